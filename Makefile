@@ -315,6 +315,12 @@ workloads-check: deps ## Docker, systemd, PostgreSQL, rclone and more in real gu
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) "$$(hack/python-client)" test/cluster/workloads.py $(ONLY)
+.PHONY: credentials-check
+credentials-check: ## keys that hosts add to HTTPS requests, with real and simulated guests; needs root; ONLY=case limits it
+	@hack/deps node
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
+	@hack/kube build > /dev/null && hack/kube helm > /dev/null
+	@VARIANT=$(VARIANT) "$$(hack/python-client)" test/credentials/run.py $(ONLY)
 .PHONY: snapshot-oracle
 snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by 0.4.0; ORACLE_ROUNDS, ORACLE_SEED
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
@@ -414,7 +420,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_e2b bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_e2b bench_network bench_credentials bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release

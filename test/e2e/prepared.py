@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The README's installation on a machine that has a kubelet and nothing of ours, up to a command in a real VM; then `helm test`, an
-upgrade, a reboot and the removal. The API server verifies kubelets, and FORWARD drops by default. The CLI is cocoon-qemu.
+upgrade, a credential, a reboot and the removal. The API server verifies kubelets, and FORWARD drops by default. The CLI is cocoon-qemu.
 The registry needs a password.
 
 A wrapper of helm adds what only this machine needs, and one of pip keeps it offline."""
@@ -24,12 +24,14 @@ import plain_images  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, Mismatch, http_get, wait  # noqa: E402
 from host_state import HostState  # noqa: E402
+from lab_dns import DnsServer  # noqa: E402
+from lab_https import Authority, Site, fingerprint  # noqa: E402
 from lab_machine import Machine as Namespace  # noqa: E402
 from scenario import expect  # noqa: E402
 from signing import verify_kubelets  # noqa: E402
 
 PROGRAMS, DATA = pathlib.Path("/var/lib/cocoon-host"), pathlib.Path("/var/lib/cocoon")
-OUTSIDE = "203.0.113.1"
+OUTSIDE, SITE = "203.0.113.1", "api.example.com"
 LOGIN, HTPASSWD = "cocoon:secret", "cocoon:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n"
 
 
@@ -71,11 +73,12 @@ class BareMachine(Machine):
 
 
 class Story:
-    stages = ("readme", "a_guest_reaches_out", "helm_test", "upgrade", "reboot", "removal")
+    stages = ("readme", "a_guest_reaches_out", "helm_test", "upgrade", "a_credential", "reboot", "removal")
 
     def __init__(self, machine):
         self.machine, self.folder, self.identity, self.count = machine, machine.dir / "bin", None, 0
         self.pair = verify_kubelets(machine, HOST, ADDRESS)
+        self.authority = Authority(self.pair.parent / "authority")  # the agent's pod mounts that folder after the upgrade
         machine.start_control_plane(["system:serviceaccount:cocoon-node:cocoon-host"])
         for path in (PROGRAMS, DATA):
             machine.own(str(path))
@@ -84,7 +87,7 @@ class Story:
         machine.start_containerd()
         machine.load_pause_image()
         machine.start_kubelet(f"--tls-cert-file={self.pair}", f"--tls-private-key-file={self.pair}")
-        self.image = oci_layout.push(plain_images.busybox(machine.dir / "busybox"), f"{machine.oci_registry}/busybox:1")
+        self.image = oci_layout.push(plain_images.busybox_with_curl(machine.dir / "busybox"), f"{machine.oci_registry}/busybox:1")
         machine.require_password()
         machine.kubectl("label", "node", HOST, "node-role.kubernetes.io/control-plane=")
         self.env = self.prepare_shell()
@@ -101,6 +104,7 @@ class Story:
         values = {"test": {"image": self.image}, "operator": {"replicas": 1}, "activator": {"replicas": 1},
                   "node": {"extraEnv": [{"name": "VK_NODE_CPU", "value": "64"}, {"name": "VK_NODE_STORAGE", "value": "1Ti"},
                                         {"name": "COCOON_DNS", "value": OUTSIDE}], "guestNetwork": {"dnsUpstreams": [OUTSIDE]}}}
+        values["node"]["extraEnv"].append({"name": "SSL_CERT_FILE", "value": str(self.authority.roots)})
         values["node"]["allowed"] = {"imageRegistries": [f"{machine.oci_registry}/busybox"]}  # as if it were public
         cli = machine.build / "cocoon-qemu"
         if not pathlib.Path("/sys/fs/cgroup/cgroup.controllers").exists():  # see VMHost
@@ -151,7 +155,7 @@ class Story:
 
     def a_guest_reaches_out(self):
         os.environ["CLUSTER_NAMESPACE"] = "1"
-        outside = Namespace.create(OUTSIDE)
+        outside = self.outside = Namespace.create(OUTSIDE)
         self.shell(f"ip link add out0 up type veth peer name eth0 netns {outside.pid}; ip address add 203.0.113.2/24 dev out0")
         outside.ip(f"address add {OUTSIDE}/24 dev eth0", "link set eth0 up")
         self.server = outside.listen(80)
@@ -172,12 +176,27 @@ class Story:
         before, profiles = self.shell(state), "charts/cocoon/profiles"
         expect_in("Helm's notes", "the hosts keep the MTU 1400", self.shell(
             "helm upgrade cocoon charts/cocoon -n cocoon-system --reset-then-reuse-values "
-            f"-f {profiles}/gke.yaml -f {profiles}/eks.yaml "
+            f"-f {profiles}/gke.yaml -f {profiles}/eks.yaml --set 'node.environmentNamespaces={{default}}' "
             f"--set node.hostKubeletCertificate={self.pair},node.logFormat=text,hosts.mtu=1300 --wait\n"
             "kubectl rollout status -n cocoon-node daemonset/vk-cocoon --timeout=300s"))
         self.expect_kept()
         expect("the guest's process and the hosts' table", self.shell(state), before)
         expect_in("the certificate", "CN = kubelet", self.shell(f"openssl s_client -nameopt oneline -connect {ADDRESS}:10350 || true"))
+
+    def a_credential(self):
+        """The proxy runs in the agent's pod. The guest booted before the upgrade allowed credentials."""
+        name, key = self.pod.removesuffix("-0"), f"Bearer {os.urandom(16).hex()}"
+        DnsServer(OUTSIDE, {SITE: [OUTSIDE]}, new_socket=self.outside.socket)
+        with self.outside.entered():
+            site = Site(self.authority.server_context(SITE), OUTSIDE)
+        with site:
+            self.shell(f"echo {key} | kubectl cocoon credential site --domain {SITE}")
+            self.machine.patch("cocoonset", name, {"spec": {"egress": {"domains": [{"name": SITE, "credential": {"secretName": "site"}}]}}})
+            self.shell(f"kubectl wait cocoonset/{name} --for=condition=CredentialsReady --timeout={PATIENCE}s")
+            expect("the key that the server got", self.in_guest(f"curl -sS -H 'Authorization: dummy' https://{SITE}/"), fingerprint(key))
+            expect("a request for another host", self.in_guest(
+                f"curl -sS -o /dev/null -w '%{{http_code}}' -H 'Host: other.example.com' https://{SITE}/"), "421")
+        self.machine.patch("cocoonset", name, {"spec": {"egress": None}})
 
     def reboot(self):
         """The agent ends while logind reports a shutdown, and the kernel forgets the network."""

@@ -59,7 +59,8 @@ NOT_KEYS = {"cocoonstack.io/vm-host-not-ready", "authentication.kubernetes.io/no
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
-            "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}
+            "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/",
+            "vm.cocoonstack.io/CredentialsReady", "cocoonstack.io/egress-credential", "cocoonstack.io/egress-ca"}
 
 
 def helm(*words, check=True, env=None):
@@ -94,7 +95,8 @@ class ChartCluster(Cluster):
 
     def new_node(self, number):
         node = Node(self, number)
-        node.vk.env.update(VK_GUEST_NETWORK="Audit", VK_ACTIVATOR_NAMESPACE="cocoon-system", VK_GUEST_DNS_UPSTREAMS="127.0.0.1")
+        node.vk.env.update(VK_GUEST_NETWORK="Audit", VK_ACTIVATOR_NAMESPACE="cocoon-system", VK_GUEST_DNS_UPSTREAMS="127.0.0.1",
+                           VK_EGRESS_CA_SECRET="cocoon-node/cocoon-egress-ca")
         return node
 
     def kubeconfig_of(self, namespace, account):
@@ -230,6 +232,18 @@ class Suite:
              "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local", "VK_GUEST_DNS_PORT": "12553"},
             ["--enforce-network-policy", "--isolate-namespaces", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
 
+    def test_credentials_follow_the_environment_namespaces(self):
+        def rendered(*settings):
+            text = helm("template", "c", CHART, "-n", "own", "--set", ",".join(("registry.url=none", *settings))).stdout
+            return (re.findall(r"^kind: (\w+)\nmetadata:\n  name: \S*egress-ca$", text, re.M),
+                    re.findall(r'name: VK_(?:EGRESS_CA_SECRET|CREDENTIAL_HEADERS), value: "(.*)"', text))
+        on, objects = "node.environmentNamespaces={a,b}", ["Secret", "Role", "RoleBinding"]
+        expect("by default", rendered(), ([], []))
+        expect("with the values of an earlier release", rendered(on, "node.guestNetwork=null"), (objects, ["cocoon-node/cocoon-egress-ca"]))
+        expect("for agents under systemd", rendered(on, "node.enabled=false"), (objects, []))
+        expect("changed", rendered(on, "node.guestNetwork.credentialHeaders={A,B-c}", "node.namespace=")[1], ["A,B-c", "own/cocoon-egress-ca"])
+        self.rejected("a header with a space", "--set=registry.url=none,node.guestNetwork.credentialHeaders={a b}")
+
     def test_the_table_of_writers_is_complete(self):
         expect("the chart's copy of the table is current", (CHART / "files/writers.txt").read_text() == TABLE.read_text(), True)
         expect("rows with the same key", len(ROWS) - len({row[:3] for row in ROWS}), 0)
@@ -314,7 +328,7 @@ class Suite:
         expect("node name", env["VK_NODE_NAME"], "$(HOST_NODE_NAME)-cocoon")
         c.kubectl("delete", "node", "host-1")
         policies = [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]]
-        expect("policies", len([p for p in policies if "cocoonstack" in p]), 26)
+        expect("policies", len([p for p in policies if "cocoonstack" in p]), 27)
         expect("warnings of the type checker", [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]
                                                if p.get("status", {}).get("typeChecking", {}).get("expressionWarnings")], [])
 
@@ -372,6 +386,33 @@ class Suite:
                                     "envFrom": [{"secretRef": {"name": "keys"}}, {"configMapRef": {"name": "settings"}}]}}})
         c.kubectl("wait", "cocoonset/reader", "--for=condition=EnvironmentDelivered", "--timeout=60s")
         c.kubectl("delete", "cocoonset", "reader", "--timeout=60s")
+
+    def egress_ca(self):
+        return self.cluster.get("secret", "cocoon-egress-ca", "-n", "cocoon-node").get("data")
+
+    def test_credentials_with_the_charts_rights(self):
+        """A node writes the CA once. Neither a node nor an upgrade replaces it."""
+        def refusal(*words):
+            return subprocess.run(["kubectl", f"--as={AGENT}", "-n", "cocoon-node", *words, "--dry-run=server"], env=c.env,
+                                  capture_output=True, text=True, check=False).stderr
+
+        def is_patch_refused(patch):
+            return "only write the first CA" in refusal("patch", "secret", "cocoon-egress-ca", "--type=merge", "-p", json.dumps(patch))
+        c, replacement = self.cluster, {"stringData": {"tls.key": "x"}}
+        expect("the CA before its first use", self.egress_ca(), None)
+        expect("refused: a first key, a finalizer", [is_patch_refused(p) for p in (replacement, {"metadata": {"finalizers": ["a.b/c"]}})], [False, True])
+        expect("creating a Secret is refused", "forbidden" in refusal("create", "secret", "generic", "other"), True)
+        c.kubectl("create", "secret", "generic", "site", "--type=cocoonstack.io/egress-credential",
+                  "--from-literal=domains=api.example.com", "--from-literal=value=key")
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "caller"},
+                 "spec": {"snapshotPolicy": "never", "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"},
+                          "egress": {"domains": [{"name": "api.example.com", "credential": {"secretName": "site"}}]}}})
+        ca = wait("the node has written the CA", 60, self.egress_ca, 0.5)
+        c.kubectl("delete", "cocoonset", "caller", "--timeout=60s")
+        for patch in (replacement, {"stringData": {"ca.crt": "x"}}, {"data": None}):
+            expect(f"{patch} is refused", is_patch_refused(patch), True)
+        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "--reuse-values", "--no-hooks")
+        expect("the upgrade has kept the CA", self.egress_ca() == ca, True)
 
     def test_pools_with_the_charts_rights(self):
         """The finalizer makes the operator delete the set itself."""
@@ -530,7 +571,8 @@ class Suite:
         for user, roles in ((OPERATOR, [("clusterrole", "cocoon-operator", None), ("role", "cocoon-operator-leader", "cocoon-system"),
                                         ("role", "cocoon-host-guard", "cocoon-system")]),
                             (AGENT, [("clusterrole", "vk-cocoon", None), ("role", "vk-cocoon", "kube-node-lease"),
-                                     ("role", "vk-cocoon", "kube-system"), ("role", "vk-cocoon-environment", "default")])):
+                                     ("role", "vk-cocoon", "kube-system"), ("role", "vk-cocoon-environment", "default"),
+                                     ("role", "vk-cocoon-egress-ca", "cocoon-node")])):
             for kind, name, namespace in roles:
                 for rule in self.cluster.get(kind, name, *(["-n", namespace] if namespace else []))["rules"]:
                     granted |= {(user, resource, verb) for resource in rule["resources"] for verb in rule["verbs"]}
@@ -544,7 +586,9 @@ class Suite:
         c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "kept"},
                  "spec": {"agent": {"image": "x", "mode": "run"}}})
         c.before_uninstall()
+        ca = self.egress_ca()
         self.helm("uninstall", "cocoon", "-n", "cocoon-system")
+        expect("the CA is kept", self.egress_ca() == ca, True)
         expect("set", c.get("cocoonset", "kept")["metadata"].get("deletionTimestamp"), None)
         expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 5)
         expect("namespace of the agents, with users' Secrets", c.get("namespace", "cocoon-node")["status"]["phase"], "Active")
@@ -554,7 +598,7 @@ class Suite:
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
 OFFLINE = ("test_the_threat_model_names_existing_tests", "test_one_value_turns_encryption_on",
-           "test_one_value_turns_the_e2b_server_on",
+           "test_one_value_turns_the_e2b_server_on", "test_credentials_follow_the_environment_namespaces",
            "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
            "test_values_turn_the_handling_of_hosts_off", "test_the_guest_network_values_reach_all_three_programs",

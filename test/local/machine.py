@@ -12,6 +12,7 @@ import sys
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cluster import REPO, Mismatch  # noqa: E402
 from lab_dns import DnsServer  # noqa: E402
+from lab_https import Authority  # noqa: E402
 
 ROUTER, ADDRESS, PUBLIC_ADDRESS, STUB_RESOLVER = "192.168.50.1", "192.168.50.2", "198.51.100.2", "127.0.0.53"
 INTERNET, PRIVATE = "203.0.113.10", [ROUTER, "10.1.2.3", "172.20.0.9", "100.64.0.9", "169.254.7.7"]
@@ -39,6 +40,8 @@ class Machine:
         self.folder, self.data, self.build = folder, folder / "data", REPO / build
         self.env = {name: os.environ[name] for name in ("PATH", "HOME", "XDG_CACHE_HOME", "VARIANT", "KUBE_VERSION", "KUBEBUILDER_ASSETS")
                     if name in os.environ} | {"COCOON_DATA": str(self.data), "SUDO_UID": str(OWNER)}
+        self.authority = Authority(folder / "authority")
+        self.env["SSL_CERT_FILE"] = str(self.authority.roots)
         self.holder = self.init = None
         self.enter = []  # words before nsenter
         self.cleanup = contextlib.ExitStack()  # closed after the last power_off()

@@ -18,6 +18,7 @@ import reader
 import under_systemd
 import upgrade
 import warm_pool
+from credential import credential_kept
 from machine import INTERNET, ROUTER, SITES, outside
 from steps import PATIENCE, apply, claim, contains, ensure_up, memory_kept, scale_pool
 
@@ -171,8 +172,8 @@ def failing_save(m):
 
 
 def interrupted(m):
-    """Ctrl-C and kill -9 while guests are saved and resumed"""
-    with memory_kept(m, claim(m)):
+    """Ctrl-C and kill -9 while guests are saved and resumed; a guest's credential works before and afterwards"""
+    with memory_kept(m, pod := claim(m)), credential_kept(m, pod):
         interrupt(m, "make down", "Hibernating")
         interrupt(m, "make up", "resuming any saved guests", signal.SIGKILL)
         interrupt(m, "make down", "Stopping the servers", signal.SIGKILL)

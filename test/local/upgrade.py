@@ -2,6 +2,7 @@
 import subprocess
 import sys
 
+from credential import credential_kept
 from machine import REPO
 from steps import claim, memory_kept, scale_pool, set_of
 
@@ -33,7 +34,8 @@ def from_0_4(m):
     with memory_kept(m, running, paused):
         m.shell(f"kubectl cocoon suspend {set_of(paused)} --wait; rm -r {old}; make up")
         expect_programs(m.build)
-        m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
+        with credential_kept(m, running):
+            m.shell("make down; make up")  # with a collection of the registry
         m.shell(f"kubectl cocoon wake {set_of(paused)} --wait; kubectl cocoon fork named fork --wait")
     expect("the fork's memory", m.shell("kubectl exec fork-0 -- cat /dev/shm/mark"), "in the snapshot")
     scale_pool(m, 1)

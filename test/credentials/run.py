@@ -1,0 +1,26 @@
+#!/usr/bin/env python3
+"""make credentials-check: guests use keys that they never hold. Words on the command line choose cases.
+
+Every address is a stand-in within the test's own network namespaces, which have no route to the outside."""
+import os
+import pathlib
+import resource
+import sys
+
+REPO = pathlib.Path(__file__).resolve().parents[2]
+sys.path += [str(REPO / name) for name in ("python", "test/cluster", "test/integration")]
+import guest_image  # noqa: E402
+import test_credential_limits  # noqa: E402
+import test_credential_programs  # noqa: E402
+from cases import run_suite  # noqa: E402
+from client_cases import prepare  # noqa: E402
+from cluster import enter_namespace  # noqa: E402
+from credential_lab import CredentialCluster  # noqa: E402
+
+if os.geteuid():
+    sys.exit("credentials-check needs root")
+guest_image.base_layout()  # may download, which the namespace cannot
+enter_namespace()
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+sys.exit(run_suite([test_credential_programs.moves_and_forks, *test_credential_limits.CASES], prepare=prepare,
+                   cluster_class=CredentialCluster))

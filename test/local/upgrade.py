@@ -34,8 +34,7 @@ def from_0_4(m):
     with memory_kept(m, running, paused):
         m.shell(f"kubectl cocoon suspend {set_of(paused)} --wait; rm -r {old}; make up")
         expect_programs(m.build)
-        with credential_kept(m, running):
-            m.shell("make down; make up")  # with a collection of the registry
+        m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
         m.shell(f"kubectl cocoon wake {set_of(paused)} --wait; kubectl cocoon fork named fork --wait")
     expect("the fork's memory", m.shell("kubectl exec fork-0 -- cat /dev/shm/mark"), "in the snapshot")
     scale_pool(m, 1)
@@ -43,3 +42,6 @@ def from_0_4(m):
     expect("the pool's sets that came from a snapshot", "python-boot-" in m.shell(
         "kubectl get cocoonsets -l cocoonset.cocoonstack.io/pool-name -o jsonpath='{..spec.fromSnapshot}'"), True)
     m.shell("kubectl delete cocoonset/fork cocoonclaim/paused cocoonsnapshot/named")
+    with credential_kept(m, claim(m, "new")):  # the guests of 0.4.0 cannot install the CA
+        m.run("make up")
+    m.shell("kubectl delete cocoonclaim/new")

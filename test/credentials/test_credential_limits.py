@@ -54,7 +54,7 @@ def as_user(host, uid, code):
                             input=script).strip()
 
 
-def variables(host, case, name="demo"):
+def variables(host, case, name):
     return host.cocoon("vm", "exec", case.vm_name(f"{name}-0"), "--", "cat", "/run/cocoon/env", check=False)
 
 
@@ -323,10 +323,13 @@ def killed_proxy_and_agent(case):
 
 
 def unused_costs_nothing(case):
+    def has_trust(pod):
+        return bool(case.kubectl("exec", pod, "--", "sh", "-c", "printenv SSL_CERT_FILE; grep -rsl 'BEGIN CERTIFICATE' /etc /run; :"))
+
     def costs():
         return {"process": bool(proxy_pids(host)), "socket": bool(host.machine.run("ss", "-Hltn", f"sport = {PROXY_PORT}")),
                 "rule": bool(re.search(rf"(dport |to :){PROXY_PORT}\b|skuid", host.machine.run("nft", "list", "ruleset"))),
-                "trust": "SSL_CERT_FILE" in variables(host, case),
+                "trust": has_trust("demo-0"),
                 "condition": "CredentialsReady" in json.dumps([case.cocoonset()["status"], case.pods()["demo-0"]["status"]])}
 
     def has_read_a_secret():
@@ -339,9 +342,10 @@ def unused_costs_nothing(case):
     case.edit(egress=WITH_KEY)
     lab.await_reason("Ready")
     expect("with one", (lab.guest().ask(), costs(), has_read_a_secret()), (served(key), dict.fromkeys(nothing, True), True))
-    expect("the neighbour's variables and certificate", (variables(host, case, "neighbour"), lab.guest("neighbour").is_from_the_lab(API)), ("", True))
+    expect("the neighbour's trust and certificate", (has_trust("neighbour-0"), lab.guest("neighbour").is_from_the_lab(API)), (False, True))
     case.edit(egress=WITHOUT_KEY)
-    eventually("after the last one", lambda: (lab.guest().ask(), costs()), (served(), nothing), 90)
+    # The guest keeps its bundle, because running programs have its path.
+    eventually("after the last one", lambda: (lab.guest().ask(), costs()), (served(), nothing | {"trust": True}), 90)
     case.expect_kept(before)
 
 

@@ -535,6 +535,27 @@ static bool fork_stays(const json_t *old, const json_t *self) {
     return !cc_json_member(old, "fork") || field_stays(old, self, "fork");
 }
 
+static bool credentials_stay(const json_t *old, const json_t *self) {
+    return field_stays(old, self, "credentials");
+}
+
+static bool credentials_fit(const json_t *old CC_UNUSED, const json_t *self) {
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_array_size(self); i++)
+        count += cc_json_member(json_array_get(self, i), "credential") != NULL;
+    return count <= 16;
+}
+
+static bool credential_is_for_https(const json_t *old CC_UNUSED, const json_t *self) {
+    const json_t *ports = cc_json_member(self, "ports");
+    bool has_https = false;
+
+    for (size_t i = 0; i < json_array_size(ports); i++)
+        has_https = has_https || json_integer_value(json_array_get(ports, i)) == 443;
+    return !cc_json_member(self, "credential") || (has_https && !cc_text_starts_with(cc_json_text(self, "name"), "*"));
+}
+
 #define IMMUTABLE(key)                                                                                                 \
     "has(self." key ") ? has(oldSelf." key ") && self." key " == oldSelf." key " : !has(oldSelf." key ")"
 #define SET_ONCE(key)                                                                                                  \
@@ -574,6 +595,9 @@ static const struct rule {
     {IMMUTABLE("env"), env_stays},
     {IMMUTABLE("envFrom"), env_from_stays},
     {IMMUTABLE("podLabels"), labels_stay},
+    {IMMUTABLE("credentials"), credentials_stay},
+    {"size(self.filter(d, has(d.credential))) <= 16", credentials_fit},
+    {"!has(self.credential) || (!self.name.startsWith('*') && 443 in self.ports)", credential_is_for_https},
 };
 
 static void check_rules(struct check *check, const json_t *schema, const char *field, const json_t *old,

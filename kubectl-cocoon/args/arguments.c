@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "args/credentials.h"
 #include "base/text.h"
 #include "base/time.h"
 
@@ -152,6 +151,14 @@ static int add_group(struct kc_arguments *arguments, const char *value, struct c
     return 0;
 }
 
+static int add_domain(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return kc_arguments_add_domain(&arguments->credential, value, err);
+}
+
+static int add_credential(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return kc_arguments_add_credential(&arguments->credential, value, err);
+}
+
 static int add_skips(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     for (const char *at = value; *at;) {
         size_t length = strcspn(at, ", ");
@@ -206,8 +213,8 @@ static const struct flag flags[] = {
     {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
     {"secret", .is_list = true, .offset = AT(claim.secrets)},
     {"configmap", .is_list = true, .offset = AT(claim.config_maps)},
-    {"credential", .set = kc_arguments_add_credential},
-    {"domain", .set = kc_arguments_add_domain},
+    {"credential", .set = add_credential},
+    {"domain", .set = add_domain},
     {"header", .offset = AT(credential.header)},
     {"username", .offset = AT(credential.username)},
     {"bearer", .is_switch = true, .offset = AT(credential.is_bearer)},
@@ -599,6 +606,24 @@ static int check_claim(const struct kc_arguments *arguments, struct cc_err *err)
     return 0;
 }
 
+static int check_credentials(const struct kc_arguments *arguments, struct cc_err *err) {
+    const struct kc_credential_arguments *own = &arguments->credential;
+
+    if (own->replacement_count > 0 && arguments->command != KC_CLAIM && arguments->command != KC_FORK)
+        return cc_err_set(err, CC_INVALID, "--credential belongs to claim and fork");
+    if (arguments->command != KC_CREDENTIAL)
+        return own->domain_count > 0 || own->header || own->username || own->is_bearer
+                   ? cc_err_set(err, CC_INVALID, "--domain, --header, --username and --bearer belong to credential")
+                   : 0;
+    if (own->domain_count == 0)
+        return cc_err_set(err, CC_INVALID, "credential needs --domain for each name that may receive the key");
+    if (own->username && own->is_bearer)
+        return cc_err_set(err, CC_INVALID, "--username cannot be combined with --bearer");
+    if (arguments->wait)
+        return cc_err_set(err, CC_INVALID, "credential does not wait; running guests use a new key within 90 s");
+    return 0;
+}
+
 /* The first name after `image` chooses the command. */
 static int check_image(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     if (!cc_text_equal(arguments->names[0], arguments->name_count == 1 ? "unused" : "load"))
@@ -632,7 +657,7 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
     if (rc == 0)
         rc = check_claim(arguments, err);
     if (rc == 0)
-        rc = kc_arguments_check_credentials(arguments, err);
+        rc = check_credentials(arguments, err);
     /* What is not stored never completes. */
     arguments->wait = (arguments->wait || command->command == KC_CLAIM) && !arguments->dry_run;
     return rc;

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "args/credentials.h"
 #include "base/attributes.h"
 #include "base/error.h"
 
@@ -77,12 +78,6 @@ struct kc_claim_arguments {
     bool has_stdin, has_tty;
 };
 
-struct kc_credential_arguments {
-    struct kc_values domains;
-    const char *header, *username;
-    bool is_bearer;
-};
-
 /* The type with which a name was given, where a command takes several. */
 enum kc_name_type { KC_NAME_UNTYPED, KC_NAME_OF_SET, KC_NAME_OF_CLAIM, KC_NAME_OF_OTHER };
 
@@ -97,7 +92,6 @@ struct kc_arguments {
     struct kc_connection connection;
     struct kc_claim_arguments claim;
     struct kc_credential_arguments credential;
-    struct kc_values replaced_credentials; /* claim, fork: each is DOMAIN=SECRET */
     const char *registry;
     const char *node; /* fork --node */
     enum kc_output output;

@@ -3,15 +3,25 @@
 #ifndef KC_ARGS_CREDENTIALS_H
 #define KC_ARGS_CREDENTIALS_H
 
-#include "args/arguments.h"
 #include "base/strmap.h"
+#include "meta/egress.h"
+
+#define KC_DOMAINS_MAX 64
+
+struct kc_credential_arguments {
+    const char *domains[KC_DOMAINS_MAX];
+    const char *replacements[CC_EGRESS_CREDENTIALS_MAX]; /* claim, fork: each is DOMAIN=SECRET */
+    int domain_count, replacement_count;
+    const char *header, *username;
+    bool is_bearer;
+};
 
 /* The value is borrowed. */
-CC_MUST_USE int kc_arguments_add_domain(struct kc_arguments *arguments, const char *value, struct cc_err *err);
-CC_MUST_USE int kc_arguments_add_credential(struct kc_arguments *arguments, const char *value, struct cc_err *err);
-/* Whether these flags suit the command and each other. */
-CC_MUST_USE int kc_arguments_check_credentials(const struct kc_arguments *arguments, struct cc_err *err);
+CC_MUST_USE int kc_arguments_add_domain(struct kc_credential_arguments *arguments, const char *value,
+                                        struct cc_err *err);
+CC_MUST_USE int kc_arguments_add_credential(struct kc_credential_arguments *arguments, const char *value,
+                                            struct cc_err *err);
 /* The Secrets of --credential by lower-case domain, in the arena. */
-struct cc_strmap kc_replaced_credentials(const struct kc_arguments *arguments, struct cc_arena *arena);
+struct cc_strmap kc_replaced_credentials(const struct kc_credential_arguments *arguments, struct cc_arena *arena);
 
 #endif

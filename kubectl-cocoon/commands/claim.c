@@ -35,7 +35,7 @@ static struct cc_pair split_assignment(const char *text, struct cc_arena *arena)
 
 /* New reference; NULL = none. */
 static json_t *build_credentials(struct kc_app *app) {
-    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments, &app->arena);
+    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments.credential, &app->arena);
     json_t *list = secrets.count > 0 ? json_array() : NULL;
 
     for (size_t i = 0; i < secrets.count; i++)
@@ -105,7 +105,7 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
         kc_print_inline(change->app->progress, ready->message);
         fputc('\n', change->app->progress);
         rc = cc_err_set(err, CC_INVALID, "CocoonClaim %s has failed: %s", change->name, ready->reason);
-    } else if (cc_text_equal(ready->status, "True") && change->app->arguments.replaced_credentials.count > 0 &&
+    } else if (cc_text_equal(ready->status, "True") && change->app->arguments.credential.replacement_count > 0 &&
                !status->are_credentials_replaced) {
         rc = cc_err_set(
             err, CC_UNSUPPORTED,

@@ -26,11 +26,11 @@ static void add_data(json_t *data, const char *name, const char *text) {
 /* Sets the Secret's data, and refuses what a node would. */
 static int fill(struct kc_app *app, const char *key, json_t *secret, struct cc_credential *ret, struct cc_err *err) {
     const struct kc_credential_arguments *flags = &app->arguments.credential;
-    const char *domains = flags->domains.items[0];
+    const char *domains = flags->domains[0];
     json_t *data = json_object();
 
-    for (int i = 1; i < flags->domains.count; i++)
-        domains = cc_arena_printf(&app->arena, "%s,%s", domains, flags->domains.items[i]);
+    for (int i = 1; i < flags->domain_count; i++)
+        domains = cc_arena_printf(&app->arena, "%s,%s", domains, flags->domains[i]);
     if (flags->is_bearer && !cc_text_starts_with(key, BEARER))
         key = cc_arena_printf(&app->arena, BEARER "%s", key);
     add_data(data, "domains", domains);

@@ -170,7 +170,7 @@ static struct cc_strlist new_names(struct kc_app *app) {
 }
 
 static int replace_credentials(struct kc_app *app, json_t *template, struct cc_err *err) {
-    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments, &app->arena);
+    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments.credential, &app->arena);
     const char *unknown = cc_credentials_replace(cc_json_path(template, "spec", "egress", NULL), &secrets);
 
     if (unknown)

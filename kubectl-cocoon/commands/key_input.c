@@ -40,6 +40,11 @@ CC_YIELDS static int read_hidden(struct kc_app *app, const char *prompt, char *t
 
     if (tcgetattr(STDIN_FILENO, &before) != 0)
         return read_input(false, text, count, err);
+    /* The program's signal handlers must be in place first, or Ctrl-C would leave the echo off. */
+    int rc = cc_yield(err);
+
+    if (rc != 0)
+        return rc;
     struct termios hidden = before;
 
     hidden.c_lflag &= ~(tcflag_t)ECHO;
@@ -49,7 +54,7 @@ CC_YIELDS static int read_hidden(struct kc_app *app, const char *prompt, char *t
         return cc_err_set(err, CC_IO, "turn off the terminal's echo: %s; pass the key through a pipe", strerror(errno));
     fputs(prompt, app->progress);
     fflush(app->progress);
-    int rc = read_input(true, text, count, err);
+    rc = read_input(true, text, count, err);
 
     /* Flushed, so that the shell does not get further lines of a paste. */
     cc_ignore(tcsetattr(STDIN_FILENO, TCSAFLUSH, &before), "it fails only when the terminal is gone");

@@ -26,6 +26,7 @@ static struct op_health failed(const char *message) {
     return (struct op_health){OP_HEALTH_FAILED, CC_CLAIM_GUEST_FAILED, message};
 }
 
+/* Only for a guest that runs: clients take this reason to mean that they can use it. */
 static struct op_health lacking_credentials(const char *message) {
     return (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_CREDENTIALS_NOT_READY, message};
 }
@@ -67,7 +68,7 @@ static bool is_running(const struct cc_cocoonset *set, const struct cc_pod *pod)
 static struct op_health combine(const struct cc_cocoonset *set, const struct cc_pod *pod,
                                 struct cc_claim_verdict verdict) {
     if (cc_text_equal(verdict.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
-        return lacking_credentials(verdict.message);
+        return is_running(set, pod) ? lacking_credentials(verdict.message) : why_not_running(set, pod);
     if (verdict.state == CC_CLAIM_FAILED)
         return (struct op_health){OP_HEALTH_FAILED, verdict.reason, verdict.message};
     if (!is_running(set, pod) || op_pod_failure(pod))

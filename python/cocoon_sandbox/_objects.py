@@ -168,9 +168,14 @@ class Objects:
             ready = _set_readiness(found) if self.kind == SET else condition(found)
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
-            return _has_credentials(found, deadline) and ready.get("status") == "True"
-        found = self.wait(first, is_done, deadline)
+            if is_new:
+                return _has_credentials(found, deadline) and ready.get("status") == "True"
+            # A revoked key must not keep the owner from the guest's state.
+            return _is_usable(ready) and condition(found, "CredentialsReady").get("reason") != "Pending"
         is_new = not self.set_uid
+        found = self.wait(first, is_done, deadline)
+        if (credentials := condition(found, "CredentialsReady") or condition(found)).get("status") != "True":
+            log.warning("%s: the sandbox runs without its credentials: %s", deadline.what, credentials.get("message"))
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
             log.warning("%s: %s", deadline.what, warning)
         self.bind(found)
@@ -178,7 +183,7 @@ class Objects:
     def pause(self, deadline: Deadline) -> None:
         self._change_set({"spec": {"suspend": True}}, deadline)
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
-        self.wait(self.read(deadline), lambda found: condition(found).get("status") != "True", deadline)
+        self.wait(self.read(deadline), lambda found: not _is_usable(condition(found)), deadline)
 
     def resume(self, deadline: Deadline) -> None:
         is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
@@ -301,6 +306,10 @@ def _set_readiness(found: Object) -> Object:
     has_variables = agent.get("env") or agent.get("envFrom") or condition(found, "EnvironmentDelivered")
     needs_variables = condition(found).get("status") == "True" and has_variables
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
+
+
+def _is_usable(ready: Object) -> bool:
+    return ready.get("status") == "True" or ready.get("reason") == "CredentialsNotReady"
 
 
 def credentials_ignored(deadline: Deadline) -> Unsupported:

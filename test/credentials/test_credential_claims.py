@@ -12,7 +12,7 @@ from claims import await_claim, claims_of, cocoonclaim, cocoonpool, fill_pool
 from client_cases import Tenant, raised
 from client_forks import plugin
 from cluster import IMAGE, wait
-from cocoon_sandbox import ConditionError, Unsupported, aio, create
+from cocoon_sandbox import ConditionError, Unsupported, aio, attach, create
 from credential_lab import Lab, egress, served
 from https_probe import API, RELAYED
 from tenants import account_with_rules
@@ -75,6 +75,24 @@ def create_waits_for_credentials(case):
     expect("a key in the error", key in str(raised(ValueError, "must map", new, {API: key})), False)
 
 
+def revoked_key_locks_no_one_out(case):
+    lab, user, _ = start(case, "own")
+    case.apply(cocoonpool(case, template={"egress": egress({API: "missing"})}, replicas=0))
+    claimed = user.claim(credentials={API: "own"})
+    boxes = [claimed, claimed.fork()]
+    for box in boxes:
+        box.pause()
+    case.api.must("DELETE", f"{case.core}/secrets/own")
+    for box in boxes:
+        again = attach(box.name, **user.access)
+        again.resume(timeout=PATIENCE)
+        lab.await_reason("SecretNotFound", box.set_name)
+        expect("a command", again.run(["echo", "in"]).text, "in\n")
+    await_claim(case, claimed.name, "CredentialsNotReady", "not found")
+    for verb in ("suspend", "wake"):
+        plugin(user, verb, claimed.name, "--wait")
+
+
 def terminal_hides_the_key(case):
     user, (screen, terminal) = Tenant(case), os.openpty()
     for descriptor in (screen, terminal):
@@ -110,5 +128,6 @@ def older_operator_is_noticed(case):
     await_claim(case, "old", "CredentialsNotReady", "does not name")
 
 
-CASES = [forks_keep_the_replacement, snapshots_grant_nothing, create_waits_for_credentials, terminal_hides_the_key]
+CASES = [forks_keep_the_replacement, snapshots_grant_nothing, create_waits_for_credentials, revoked_key_locks_no_one_out,
+         terminal_hides_the_key]
 ALONE = [older_operator_is_noticed]

@@ -10,6 +10,7 @@ import sys
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / name) for name in ("python", "test/cluster", "test/integration")]
 import guest_image  # noqa: E402
+import test_credential_claims  # noqa: E402
 import test_credential_limits  # noqa: E402
 import test_credential_programs  # noqa: E402
 from cases import run_suite  # noqa: E402
@@ -22,5 +23,5 @@ if os.geteuid():
 guest_image.base_layout()  # may download, which the namespace cannot
 enter_namespace()
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-sys.exit(run_suite([test_credential_programs.moves_and_forks, *test_credential_limits.CASES], prepare=prepare,
-                   cluster_class=CredentialCluster))
+sys.exit(run_suite([test_credential_programs.moves_and_forks, *test_credential_limits.CASES, *test_credential_claims.CASES],
+                   test_credential_claims.ALONE, prepare=prepare, cluster_class=CredentialCluster))

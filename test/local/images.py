@@ -28,7 +28,8 @@ def examples(m):
     apply("snapshots/snapshot", "snapshots/fork")
     await_ready(m, "fork")
     delete("minimal", "fork")
-    for file, name in (("checkpoints", "durable"), *((name, name) for name in ("locked-down", "release", "sandbox"))):
+    for file, name in (("checkpoints", "durable"), ("credentials/api-key", "api-key"),
+                       *((name, name) for name in ("locked-down", "release", "sandbox"))):
         apply(file)
         await_ready(m, name)
         delete(name)

@@ -98,7 +98,7 @@ def manual(m):
         expect("what a guest without a domain list reaches", isolation.reached(m, "kubectl cocoon claim python 2> /dev/null --", sites), sites)
         for page in documented.PAGES:
             reader.follow(m, page)
-    m.shell("kubectl delete cocoonset/app networkpolicy/app secret/api-keys; kubectl delete cocoonsnapshots --all")
+    m.shell("kubectl delete cocoonset/app networkpolicy/app secret/api-keys secret/example; kubectl delete cocoonsnapshots --all")
 
 
 def twice(m):

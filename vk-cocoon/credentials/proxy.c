@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "credentials/sockets.h"
+#include "credentials/sweeper.h"
 
 struct change {
     struct vk_proxy *proxy;
@@ -116,6 +117,8 @@ bool vk_proxy_is_running(const struct vk_proxy *proxy) {
 int vk_proxy_apply(struct vk_proxy *proxy, struct vk_proxy_plan *take_plan, struct cc_err *err) {
     int rc = proxy->process ? 0 : vk_proxy_process_start(&proxy->options, &proxy->process, err);
 
+    if (rc == 0 && !proxy->sweeper)
+        proxy->sweeper = vk_sweeper_start(proxy->options.loop, proxy->process);
     if (rc == 0)
         rc = send_changes(&(struct change){proxy, take_plan, err});
     vk_proxy_plan_done(rc == 0 ? &proxy->loaded : take_plan);
@@ -137,6 +140,7 @@ const char *vk_proxy_refusal(const struct vk_proxy *proxy, const struct cc_egres
 
 void vk_proxy_stop(struct vk_proxy *proxy) {
     cc_ignore(reset_outdated(proxy, &(struct cc_strmap){0}, &(struct cc_err){0}), "they close with the process");
+    cc_fiber_join_p(&proxy->sweeper);
     vk_proxy_process_free(proxy->process);
     proxy->process = NULL;
     vk_proxy_plan_done(&proxy->loaded);

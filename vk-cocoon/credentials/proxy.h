@@ -12,6 +12,7 @@ struct vk_proxy {
 
     struct vk_proxy_process *process;
     struct vk_proxy_plan loaded;
+    struct cc_fiber *sweeper;
 };
 
 bool vk_proxy_is_running(const struct vk_proxy *proxy);

@@ -29,7 +29,8 @@ __asm__(".pushsection .rodata\n"
         ".popsection");
 extern const char vk_proxy_configuration[];
 
-#define DESCRIPTORS_MAX 65536
+#define CONNECTIONS_MAX 4096
+#define HEAP_BYTES_MAX ((rlim_t)384 << 20)
 #define DESCRIPTORS_SPARE 256
 #define DESCRIPTORS_PER_CONNECTION 4
 #define HANDOVER_QUEUE_BYTES (8 << 20) /* each connection that waits for the second frontend takes about 1 KiB */
@@ -159,9 +160,9 @@ static int confine(void *ctx) {
     return setsid() < 0 || chdir("/") != 0 || !write_setting("/proc/self/coredump_filter", "0") ||
            !write_setting("/proc/self/oom_score_adj", "1000") || setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) != 0 ||
            setrlimit(RLIMIT_NOFILE, &(struct rlimit){launch->descriptors, launch->descriptors}) != 0 ||
-           setgroups(0, NULL) != 0 || setgid(VK_PROXY_UID) != 0 || setuid(VK_PROXY_UID) != 0 ||
-           prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 || prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 ||
-           getppid() != launch->parent;
+           setrlimit(RLIMIT_DATA, &(struct rlimit){HEAP_BYTES_MAX, HEAP_BYTES_MAX}) != 0 || setgroups(0, NULL) != 0 ||
+           setgid(VK_PROXY_UID) != 0 || setuid(VK_PROXY_UID) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 ||
+           prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 || getppid() != launch->parent;
 }
 
 static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
@@ -178,7 +179,7 @@ static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
     if (open_files(process->options.headers, launch.fds, err) != 0 ||
         open_sockets(launch.fds, &process->admin_fd, err) != 0)
         return err->code;
-    launch.descriptors = MIN(limit.rlim_max, DESCRIPTORS_MAX);
+    launch.descriptors = MIN(limit.rlim_max, CONNECTIONS_MAX * DESCRIPTORS_PER_CONNECTION + DESCRIPTORS_SPARE);
     int connections = ((int)launch.descriptors - DESCRIPTORS_SPARE) / DESCRIPTORS_PER_CONNECTION;
 
     for (int i = 0; i < INHERITED; i++) {
@@ -251,6 +252,10 @@ void vk_proxy_process_free(struct vk_proxy_process *process) {
     free(process);
 }
 
+void vk_proxy_process_kill(struct vk_proxy_process *process) {
+    cc_process_kill(process->child, SIGKILL);
+}
+
 bool vk_proxy_process_has_ended(const struct vk_proxy_process *process) {
     return process->has_ended;
 }
@@ -281,18 +286,32 @@ static int connect_admin(const struct vk_proxy_process *process, int *ret, struc
     return sendmsg(process->admin_fd, &message, MSG_NOSIGNAL) < 0 ? cc_err_errno(err, errno, "connect") : 0;
 }
 
-int vk_proxy_process_call(struct vk_proxy_process *process, const char *command, const char *expected,
-                          struct cc_err *err) {
+int vk_proxy_process_query(struct vk_proxy_process *process, const char *command, struct cc_buf *response,
+                           struct cc_err *err) {
     int fd cc_cleanup(cc_fd_close_p) = -1;
-    char response[RESPONSE_BYTES] = "";
+    char chunk[RESPONSE_BYTES];
     CC_DEADLINE_MS(VK_PROXY_COMMAND_MS);
     int rc = connect_admin(process, &fd, err);
 
     if (rc == 0)
         rc = cc_io_write_all(fd, command, strlen(command), err);
-    for (size_t length = 0, count = 1; rc == 0 && count > 0 && length < sizeof response - 1; length += count)
-        rc = cc_io_read(fd, response + length, sizeof response - 1 - length, &count, err);
-    if (rc == 0 && !(expected ? cc_text_contains(response, expected) : cc_text_equal(response, "\n")))
-        rc = cc_err_set(err, CC_PROTOCOL, "%s", *response ? "the command was refused" : "no response");
+    for (size_t count = 1; rc == 0 && count > 0;) {
+        rc = cc_io_read(fd, chunk, sizeof chunk, &count, err);
+        if (rc == 0 && cc_buf_append(response, chunk, count) != 0)
+            rc = cc_buf_check(response, "response", err);
+    }
     return rc == 0 ? 0 : cc_err_wrap(err, "admin socket");
+}
+
+int vk_proxy_process_call(struct vk_proxy_process *process, const char *command, const char *expected,
+                          struct cc_err *err) {
+    struct cc_buf response cc_cleanup(cc_buf_done) = {0};
+
+    cc_buf_init(&response, RESPONSE_BYTES);
+    int rc = vk_proxy_process_query(process, command, &response, err);
+
+    if (rc != 0 || (expected ? cc_text_contains(response.data, expected) : cc_text_equal(response.data, "\n")))
+        return rc;
+    return cc_err_set(err, CC_PROTOCOL, "admin socket: %s",
+                      response.len > 0 ? "the command was refused" : "no response");
 }

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "credentials/guests.h"
 #include "credentials/proxy.h"
+#include "credentials/sockets.h"
 #include "meta/credentials.h"
 #include "obs/log.h"
 
@@ -257,6 +258,8 @@ const char *vk_credentials_why_unsupported(const struct vk_guest_network_options
     if (!settings->ca_name)
         return "the node has no CA for credentials; an administrator must add the namespace to the chart value "
                "node.environmentNamespaces, or set VK_EGRESS_CA_SECRET";
+    if (!vk_sockets_can_reset())
+        return "the host's kernel cannot reset a guest's connections; use one with CONFIG_INET_DIAG_DESTROY";
     return program ? NULL : "the node lacks the program haproxy; install it and restart vk-cocoon";
 }
 

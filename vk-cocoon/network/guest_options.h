@@ -12,7 +12,7 @@
 #include "base/strmap.h"
 
 #define VK_GUEST_DESTINATIONS_MAX 64 /* in one variable */
-#define VK_CREDENTIAL_HEADERS_MAX 64
+#define VK_CREDENTIAL_HEADERS_MAX 16
 
 enum vk_guest_network_mode { VK_GUEST_NETWORK_OFF, VK_GUEST_NETWORK_AUDIT, VK_GUEST_NETWORK_ENFORCE };
 

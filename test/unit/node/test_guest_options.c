@@ -40,6 +40,7 @@ START_TEST(guest_options__defaults) {
     ck_assert_int_eq(options.mode, VK_GUEST_NETWORK_AUDIT);
     ck_assert(!options.isolates_namespaces && !options.protects_host && options.allowed.count == 0);
     expect_destination(options.metadata.items[0], 0xa9fe0000, 0xa9feffff, 0);
+    ck_assert(!options.ca_name && cc_strlist_has(&options.credential_headers, "x-goog-api-key"));
 }
 END_TEST
 
@@ -79,6 +80,11 @@ static const struct variable MALFORMED[] = {
     {"VK_GUEST_DNS_UPSTREAMS", "192.0.2.0/24"},
     {"VK_GUEST_DNS_PORT", "65536"},
     {"VK_GUEST_CLUSTER_DOMAIN", "a b"},
+    {"VK_EGRESS_CA_SECRET", "name"},
+    {"VK_EGRESS_CA_SECRET", "a/b/c"},
+    {"VK_CREDENTIAL_HEADERS", "Api-Key, Host"},
+    {"VK_CREDENTIAL_HEADERS", "Api-Key,"},
+    {"VK_CREDENTIAL_HEADERS", "a\nb"},
 };
 
 START_TEST(guest_options__an_error_names_the_variable) {

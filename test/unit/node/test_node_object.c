@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "meta/credentials.h"
 #include "base/text.h"
 #include "node/lease.h"
 #include "node/node_object.h"
@@ -108,6 +109,23 @@ START_TEST(node_object__equal_objects_need_no_patch) {
     /* By value: the server may write 131072Mi. */
     cc_json_set_text(json_object_get(json_object_get(node, "status"), "capacity"), "memory", "131072Mi");
     ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, LATER));
+    json_decref(node);
+}
+END_TEST
+
+START_TEST(node_object__credentials_need_the_firewall) {
+    struct vk_node_identity id = identity();
+    struct vk_capacity amounts = capacity();
+    id.firewall = &(struct vk_node_condition){"True", "Audit", ""};
+    id.adds_credentials = true;
+    json_t *node = stored(&id, &amounts);
+    ck_assert_pstr_eq(cc_json_text(cc_json_path(node, "metadata", "labels", NULL), CC_KEY_EGRESS_CREDENTIALS), "true");
+
+    id.firewall = NULL;
+    json_t *patch = vk_node_label_patch(&id, node);
+    ck_assert(
+        json_is_null(json_object_get(cc_json_path(patch, "metadata", "labels", NULL), CC_KEY_EGRESS_CREDENTIALS)));
+    json_decref(patch);
     json_decref(node);
 }
 END_TEST
@@ -256,6 +274,7 @@ int main(void) {
     TCase *tests = tcase_create("node_object");
     tcase_add_test(tests, node_object__registration_carries_the_whole_table);
     tcase_add_test(tests, node_object__equal_objects_need_no_patch);
+    tcase_add_test(tests, node_object__credentials_need_the_firewall);
     tcase_add_test(tests, node_object__the_host_is_named_in_one_write_with_the_version);
     tcase_add_test(tests, node_object__heartbeat_keeps_transition_times);
     tcase_add_test(tests, node_object__a_changed_condition_is_put_back);

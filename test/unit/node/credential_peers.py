@@ -1,0 +1,113 @@
+"""The guest and the server of test_credentials_proxy.c, each in its own network namespace.
+
+`server` echoes requests. `guest` evaluates one expression for each line of its input, and prints the result.
+"""
+import base64
+import contextlib
+import functools
+import hashlib
+import http.client
+import http.server
+import socket
+import ssl
+import sys
+
+API = "api.example.com"
+SERVER = ("203.0.113.2", 443)
+TIMEOUT_S = 30
+FLOOD_BYTES = 1 << 20
+NONCE = base64.b64encode(bytes(16))
+WEBSOCKET = ("Connection: upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {NONCE.decode()}")
+ACCEPT = base64.b64encode(hashlib.sha1(NONCE + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
+
+
+class Echo(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_GET(self):
+        body = "".join(sorted(f"[{name.lower()}={value}]" for name, value in self.headers.items())).encode()
+        if "upgrade" in self.headers:
+            self.wfile.write(b"HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
+                             b"Sec-WebSocket-Accept: %s\r\n\r\n" % ACCEPT)
+            if self.path == "/flood":
+                self.wfile.write(bytes(FLOOD_BYTES))
+            return
+        self.close_connection = self.path == "/close"
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s"
+                         % (b"close" if self.close_connection else b"keep-alive", len(body), body))
+
+
+def serve():
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain("/run/server.pem")
+    server = http.server.socketserver.ThreadingTCPServer(("", 443), Echo)
+    server.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
+        server.socket.setsockopt(socket.SOL_SOCKET, option, 16384)
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    print("listening", flush=True)
+    server.serve_forever()
+
+
+@functools.cache
+def client_context(verify):
+    context = ssl.create_default_context(cafile="/run/ca.pem")
+    context.set_alpn_protocols(["h2", "http/1.1"])
+    if not verify:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
+
+
+def connect(name=API, verify=True):
+    connection = socket.socket()
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.settimeout(TIMEOUT_S)
+    connection.connect(SERVER)
+    return client_context(verify).wrap_socket(connection, server_hostname=name)
+
+
+def get(*headers, on=None, host=API, line="GET /"):
+    connection = on or connect()
+    connection.sendall("\r\n".join([f"{line} HTTP/1.1", f"Host: {host}", *headers, "", ""]).encode())
+    response = http.client.HTTPResponse(connection)
+    response.begin()
+    body = response.read().decode()
+    return body if response.status == 200 else response.status
+
+
+def is_dropped(address):
+    with contextlib.suppress(TimeoutError), socket.create_connection(address, 0.2):
+        return False
+    return True
+
+
+def hold(count):
+    return [socket.create_connection(SERVER, TIMEOUT_S) for _ in range(count)]
+
+
+def stall(count):
+    """Tunnels that are full in both directions, because neither end reads."""
+    tunnels = [connect() for _ in range(count)]
+    for tunnel in tunnels:
+        get(*WEBSOCKET, on=tunnel, line="GET /flood")
+        tunnel.setblocking(False)
+    for tunnel in tunnels * 32:
+        with contextlib.suppress(OSError):
+            tunnel.send(bytes(65536))
+    return tunnels
+
+
+def evaluate():
+    for line in sys.stdin:
+        try:
+            print(eval(line, globals()), flush=True)
+        except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            print("closed", flush=True)
+        except OSError as error:
+            print(repr(error), flush=True)
+
+
+if __name__ == "__main__":
+    {"server": serve, "guest": evaluate}[sys.argv[1]]()

@@ -15,6 +15,7 @@ from https_probe import API, GIT, RELAYED, REMOVED, ROTATED, UNLISTED, Client
 from lab_dns import DnsServer
 from lab_https import Authority, Site, fingerprint
 from lab_machine import RESOLVER
+from tenants import install_roles
 
 CA_SECRET, PROXY_PORT = "cocoon-egress-ca", 843
 SHARING_NAMES = (API, GIT, ROTATED, REMOVED, UNLISTED)
@@ -23,6 +24,7 @@ SHARING_NAMES = (API, GIT, ROTATED, REMOVED, UNLISTED)
 class CredentialCluster(network_lab.LabCluster):
     def start_servers(self):
         super().start_servers()
+        install_roles(self)
         self.authority, self.numbers = Authority(self.dir / "authority"), itertools.count(1)
         self.servers = network_lab.add_machine("203.0.113.128", "203.0.113.128/25")
         self.servers.ip("route add local 203.0.113.128/25 dev lo")

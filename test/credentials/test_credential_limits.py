@@ -195,6 +195,7 @@ def reused_address(case):
         expect(f"the first request of guest {number}", guest.ask(), outcome)
         case.delete(name="next")
         wait("the lease is released", PATIENCE, lambda: len(host.leases()) == 1)
+        case.watch.forget(guest.machine.vm_name)
     expect("their addresses", len(addresses), 1)
 
 
@@ -202,6 +203,9 @@ def unverified_addresses_are_refused(case):
     lab, host, key, guest = start(case)
     [port] = (link["ifname"] for link in json.loads(host.machine.run("ip", "-j", "link", "show", "master", host.bridge)))
     host.machine.ip(f"link set {port} nomaster address {host.gateway_mac}", f"route add {guest.machine.address} dev {port}")
+    expect_denied("a request once the NIC has left the bridge", guest, API, lab.address, outcomes=(served(), *NO_RESPONSE))
+    host.vk.kill()  # an agent classifies a NIC when it first sees the VM
+    host.vk.start()
     expect_in("the message for a NIC that is routed", "bridge", lab.await_reason("Unsupported"))
     expect_denied("its request", guest, API, lab.address, outcomes=(served(), "503", *NO_RESPONSE))
     host.machine.ip(f"route delete {guest.machine.address} dev {port}", f"link set {port} master {host.bridge}")

@@ -19,7 +19,6 @@ from lab_https import fingerprint
 from network_lab import get_router
 from oci_layout import push
 from qemu_node import Host
-from tenants import install_roles
 
 SLOW = 900  # seconds for anything in an emulated guest
 CHANGE_SECONDS = 90  # within which a rotation or a removal applies
@@ -49,7 +48,6 @@ def programs(key, upload_mib):
 
 class Story:
     def __init__(self, case):
-        install_roles(case.cluster)
         self.case, self.lab, self.user, self.begun = case, Lab(case), Tenant(case), time.monotonic()
         self.mark, self.variable, self.identity = secrets.token_hex(24), secrets.token_hex(24), None
         self.search = Search(key=self.mark, variable=self.variable)
@@ -102,7 +100,6 @@ class Story:
         wait("the pool is full", SLOW, lambda: case.api.get(pool).get("status", {}).get("readyReplicas"), 1)
         [warm] = warm_sets(case)
         expect("the warm guest", wait("its command", SLOW, lambda: self.resident(warm, "ask"), 1), served(self.pools_key))
-        case.kubectl("cordon", case.nodes[0].name)  # or the pool would boot another guest
         self.lab.add_secret("variable", kind="Opaque", value=self.variable)
         box = self.user.claim(credentials={API: "own"}, secrets=["variable"], timeout=SLOW)
         expect("the first request after the claim", self.resident(warm, "ask"), served(self.key))

@@ -36,7 +36,8 @@ static bool add_names(X509 *certificate, const char *host_name, const char *addr
     return added;
 }
 
-static bool fill(X509 *certificate, EVP_PKEY *key, const char *host_name, const char *address, int64_t now_unix_s) {
+static bool fill_self_signed(X509 *certificate, EVP_PKEY *key, const char *host_name, const char *address,
+                             int64_t now_unix_s) {
     X509_NAME *name = X509_get_subject_name(certificate);
     size_t length = strlen(host_name);
     int shown = length < COMMON_NAME_BYTES_MAX ? (int)length : COMMON_NAME_BYTES_MAX;
@@ -70,7 +71,7 @@ int cc_tls_self_signed(const char *host_name, const char *address, int64_t now_u
     X509 *certificate = X509_new();
     BIO *certificate_text = BIO_new(BIO_s_mem()), *key_text = BIO_new(BIO_s_mem());
     bool made = key && certificate && certificate_text && key_text &&
-                fill(certificate, key, host_name, address, now_unix_s) &&
+                fill_self_signed(certificate, key, host_name, address, now_unix_s) &&
                 PEM_write_bio_X509(certificate_text, certificate) &&
                 PEM_write_bio_PrivateKey(key_text, key, NULL, NULL, 0, NULL, NULL);
     X509_free(certificate);

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "encryption.h"
+#include "credentials.h"
 #include "isolation.h"
 #include "kube/event_recorder.h"
 #include "local_copies.h"
@@ -99,7 +100,9 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
 }
 
 static int open_node(struct sim_node_core *core, struct cc_err *err) {
+    static const struct vk_node_condition firewall = {"True", "Ready", "the rules are installed"};
     struct sim_daemon *daemon = core->daemon;
+    bool adds_credentials = sim_credentials_port(daemon).ops != NULL;
     struct vk_capacity capacity;
     int rc = compute_capacity(core, &capacity, err);
 
@@ -114,6 +117,8 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
                      .provider_id = "",
                      .version = "sim",
                      .encryption = daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF,
+                     .firewall = adds_credentials ? &firewall : NULL,
+                     .adds_credentials = adds_credentials,
                      .kubelet_port = 10250},
         .capacity = capacity,
         .storage = read_storage,
@@ -191,6 +196,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .runtime = daemon->runtime,
         .network = daemon->network,
         .isolation = sim_isolation_port(daemon),
+        .credentials = sim_credentials_port(daemon),
         .macos = daemon->macos,
         .snapshots = core->snapshots,
         .disk_space = sim_disk_space_port(daemon),

@@ -394,6 +394,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"delete-saves", "the save before a delete meets a refused push and a reboot", 1, story_delete_saves},
     {"push-queue", "twelve sets wait for one push slot and none times out", 1, story_push_queue},
     {"command", "a command starts once for each boot, also across a move", 2, story_command},
+    {"credential", "a guest trusts the egress CA before its command, and never gets the key", 1, story_credential},
     {"pool-claim", "a claim brings a Secret to a command, pauses and outlives its pool", 1, story_pool_claim},
     {"pool-empty", "claims find a pool empty, and expire", 1, story_pool_empty},
     {"pool-edit", "a claim follows an edit of the template", 1, story_pool_edit},

@@ -135,6 +135,9 @@ CC_YIELDS void story_idle_slow_reclaim(struct sim_world *world);
 CC_YIELDS void story_idle_pod_replaced(struct sim_world *world);
 CC_YIELDS void story_expiry(struct sim_world *world);
 
+/* credentials.c */
+CC_YIELDS void story_credential(struct sim_world *world);
+
 /* scenarios_command.c */
 CC_YIELDS void story_command(struct sim_world *world);
 

@@ -1,4 +1,6 @@
 /* The keys of a Secret, each ended by "|"; an empty one is absent. What is accepted is safe to put into a header. */
+#include <string.h>
+
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/json.h"

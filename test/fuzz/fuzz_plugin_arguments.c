@@ -1,6 +1,7 @@
 /* Lines as the command line of `kubectl cocoon`: what is accepted has valid names and bounded times, and every refusal
  * says why. The parser needs only the library, so its source is included. */
 #include "../../kubectl-cocoon/args/arguments.c"
+#include "../../kubectl-cocoon/args/credentials.c"
 
 #include "base/alloc.h"
 #include "base/arena.h"

@@ -77,7 +77,8 @@ def create_waits_for_credentials(case):
 
 def revoked_key_locks_no_one_out(case):
     lab, user, _ = start(case, "own")
-    case.apply(cocoonpool(case, template={"egress": egress({API: "missing"})}, replicas=0))
+    template = {"egress": egress({API: "missing"}), "agent": {"command": ["sleep", "999"]}}
+    case.apply(cocoonpool(case, template=template, replicas=0))
     claimed = user.claim(credentials={API: "own"})
     boxes = [claimed, claimed.fork()]
     for box in boxes:

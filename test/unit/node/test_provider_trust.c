@@ -246,14 +246,44 @@ static void hibernate_interrupts_the_wait(struct provider_bench *bench) {
 static void claim_waits_for_its_secret(struct provider_bench *bench) {
     make(bench, RUN_POD "," CC_KEY_POOLED "=" CC_POOLED_ON_CLAIM, CREDENTIAL, NULL);
     proxy.await_code = CC_NOT_FOUND;
+    proxy.await_ms = 1500;
     change(bench, CLAIM(""));
+    ck_assert_uint_eq(guest.starts, 0);
+    proxy.await_ms = 0;
+    provider_bench_sleep(1000);
     ck_assert_str_eq(environment(bench).reason, CC_CLAIM_CREDENTIALS_NOT_READY);
     ck_assert_str_eq(environment(bench).message, "from the proxy");
-    ck_assert_uint_eq(guest.starts, 0);
+    ck_assert_uint_gt(guest.starts, 0);
     proxy.await_code = 0;
     provider_bench_sleep(2000);
     expect_running(bench);
     ck_assert_uint_eq(guest.trusts, 1);
+}
+
+static void expect_running_without_key(struct provider_bench *bench) {
+    provider_bench_sleep(MINUTE_MS);
+    guest.starts = 0;
+    provider_bench_sleep(MINUTE_MS);
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
+    ck_assert_str_eq(environment(bench).reason, CC_CLAIM_CREDENTIALS_NOT_READY);
+    ck_assert_uint_gt(guest.starts, 0);
+}
+
+static void revoked_key_stops_no_command(struct provider_bench *bench) {
+    put_secret(bench, "Opaque");
+    make(bench, RUN_POD "," CC_KEY_POOLED "=" CC_POOLED_ON_CLAIM, CREDENTIAL, FROM_SECRET);
+    change(bench, CLAIM(""));
+    change(bench, CC_KEY_HIBERNATE "=true");
+    proxy.await_code = CC_NOT_FOUND;
+    change(bench, CC_KEY_HIBERNATE);
+    expect_running_without_key(bench);
+    /* The retries must not read the variables again. */
+    ck_assert(fake_kube_drop(bench->server, "secrets", "ns", "key"));
+    provider_bench_restart(bench);
+    expect_running_without_key(bench);
+    proxy.await_code = 0;
+    announce(bench);
+    expect_running(bench);
 }
 
 static void node_without_the_port_refuses_a_claim(struct provider_bench *bench) {
@@ -295,17 +325,10 @@ static void ca_is_no_variable_of_a_claim(struct provider_bench *bench) {
 }
 
 static void (*const CASES[])(struct provider_bench *) = {
-    command_waits_for_the_ca_and_the_proxy,
-    follows_edits_of_the_list,
-    new_roots_leave_the_variables_alone,
-    failed_installation_is_retried,
-    older_guest_gets_a_remedy,
-    wait_for_an_outage_is_bounded,
-    hibernate_interrupts_the_wait,
-    claim_waits_for_its_secret,
-    node_without_the_port_refuses_a_claim,
-    windows_is_unsupported,
-    credential_is_no_variable,
+    command_waits_for_the_ca_and_the_proxy, follows_edits_of_the_list,  new_roots_leave_the_variables_alone,
+    failed_installation_is_retried,         older_guest_gets_a_remedy,  wait_for_an_outage_is_bounded,
+    hibernate_interrupts_the_wait,          claim_waits_for_its_secret, revoked_key_stops_no_command,
+    node_without_the_port_refuses_a_claim,  windows_is_unsupported,     credential_is_no_variable,
     ca_is_no_variable_of_a_claim,
 };
 

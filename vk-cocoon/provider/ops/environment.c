@@ -45,6 +45,10 @@ static bool is_of_this_run(const struct cc_env_report *report, const struct vk_v
     return vm && cc_text_equal(report->vm_id, vm->id) && cc_text_equal(report->started, vm->started);
 }
 
+static bool lacks_only_credentials(const struct cc_env_report *report) {
+    return cc_text_equal(report->reason, CC_CLAIM_CREDENTIALS_NOT_READY);
+}
+
 /* The report, which may be of a failure, is from before the pod was claimed. */
 static bool has_new_claim(const struct vk_entry *entry) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -271,6 +275,20 @@ static bool deliver_ca(struct vk_op *op, struct attempt *attempt) {
            !cc_fiber_is_canceled();
 }
 
+/* Like deliver_ca, it leaves the variables alone. */
+static bool retry_credentials(struct vk_op *op, struct attempt *attempt) {
+    struct cc_err err = {0};
+
+    if (vk_pod_names_credential(op->pod) && prepare_credentials(op, &attempt->report, &err) != 0) {
+        note_failure(op, attempt, CC_CLAIM_CREDENTIALS_NOT_READY, &err);
+        return !cc_fiber_is_canceled();
+    }
+    attempt->is_complete = true;
+    attempt->report.reason = CC_ENV_DELIVERED;
+    attempt->report.message = "";
+    return true;
+}
+
 static bool try_once(struct vk_op *op, deliver_fn deliver, struct attempt *ret) {
     struct vk_entry *entry = op->entry;
 
@@ -343,7 +361,7 @@ static bool needs_variables(const struct vk_entry *entry) {
     struct cc_env_report report = report_of(entry, &arena);
 
     return !is_of_this_run(&report, entry->vm) || has_new_claim(entry) ||
-           !cc_text_equal(report.reason, CC_ENV_DELIVERED) ||
+           !(cc_text_equal(report.reason, CC_ENV_DELIVERED) || lacks_only_credentials(&report)) ||
            (!report.is_expanded && cc_flag_is_set(&entry->pod->base.meta.annotations, CC_KEY_EXPAND_ENV));
 }
 
@@ -355,7 +373,10 @@ int vk_op_deliver_environment(struct vk_op *op, struct cc_err *err) {
     if (!vk_environment_applies(entry) ||
         !(needs_variables(entry) || vk_pod_names_credential(op->pod) || has_new_credentials(entry)))
         return 0;
-    if (try_once(op, needs_variables(entry) ? deliver_all : deliver_ca, &attempt))
+    struct cc_env_report report = report_of(entry, &op->arena);
+    deliver_fn deliver_rest = lacks_only_credentials(&report) ? retry_credentials : deliver_ca;
+
+    if (try_once(op, needs_variables(entry) ? deliver_all : deliver_rest, &attempt))
         conclude(op, &attempt);
     else
         vk_timer_set(entry, VK_ON_ENVIRONMENT, AT_ONCE_MS);
@@ -368,7 +389,8 @@ void vk_environment_notice(struct vk_entry *entry) {
 
     if (entry->state.phase != VK_PHASE_READY || !vk_environment_applies(entry))
         return;
-    bool is_incomplete = needs_variables(entry) || *report_of(entry, &arena).ca_problem;
+    struct cc_env_report report = report_of(entry, &arena);
+    bool is_incomplete = needs_variables(entry) || lacks_only_credentials(&report) || *report.ca_problem;
 
     if (has_new_claim(entry) || has_new_credentials(entry) ||
         (is_incomplete && !vk_inbox_expects(entry, VK_ON_ENVIRONMENT)))

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credentials.h"
 #include "meta/program.h"
 #include "runtime/guest_calls.h"
 
@@ -20,6 +21,9 @@ struct cc_env_report vk_program_variables(const struct vk_entry *entry, struct c
             container && cc_env_is_declared(container->env_from, container->env) ? CC_ENV_PENDING : CC_ENV_DELIVERED;
     else if (!cc_text_equal(report.vm_id, entry->vm->id) || !cc_text_equal(report.started, entry->vm->started))
         report.reason = CC_ENV_PENDING;
+    /* The guest has its variables then, and a revoked key must not stop its command. */
+    else if (cc_text_equal(report.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
+        report.reason = CC_ENV_DELIVERED;
     return report;
 }
 

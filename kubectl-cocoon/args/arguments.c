@@ -291,6 +291,17 @@ static int add_value(const struct flag *flag, struct kc_values *values, const ch
     return 0;
 }
 
+/* How much of the current flag an error may quote: with `credential`, a key may follow the "=". All arguments are
+ * searched, because flags may precede the command. */
+static int quotable_bytes(const struct parser *parser) {
+    const char *argument = parser->argv[parser->index];
+
+    for (int i = 1; i < parser->argc; i++)
+        if (cc_text_equal(parser->argv[i], "credential"))
+            return (int)strcspn(argument, "=");
+    return (int)strlen(argument);
+}
+
 /* value: what was attached to the flag, or NULL. A flag that needs one takes the next argument then. */
 static int set_flag(struct parser *parser, const struct flag *flag, const char *value, struct cc_err *err) {
     void *field = (char *)&parser->arguments + flag->offset;
@@ -313,7 +324,8 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
     if (!flag->is_switch)
         *(const char **)field = value;
     else if (!cc_parse_bool(value, (bool *)field))
-        return cc_err_set(err, CC_INVALID, "--%s=%s: expected true or false", flag->name, value);
+        return cc_err_set(err, CC_INVALID, "%.*s: expected true or false", quotable_bytes(parser),
+                          parser->argv[parser->index]);
     return 0;
 }
 
@@ -326,7 +338,7 @@ static int read_long_flag(struct parser *parser, struct cc_err *err) {
         if (is_word(name, length, flags[i].name))
             return set_flag(parser, &flags[i], name[length] == '=' ? name + length + 1 : NULL, err);
     }
-    return cc_err_set(err, CC_INVALID, "unknown flag: --%s", name);
+    return cc_err_set(err, CC_INVALID, "unknown flag: %.*s", quotable_bytes(parser), parser->argv[parser->index]);
 }
 
 static const struct flag *find_letter(char letter) {
@@ -345,7 +357,7 @@ static int read_short_flags(struct parser *parser, struct cc_err *err) {
     for (const char *at = argument + 1; *at && rc == 0; at++) {
         const struct flag *flag = find_letter(*at);
         if (!flag)
-            return cc_err_set(err, CC_INVALID, "unknown flag: %s", argument);
+            return cc_err_set(err, CC_INVALID, "unknown flag: %.*s", quotable_bytes(parser), argument);
         if (!flag->is_switch || at[1] == '=')
             return set_flag(parser, flag, at[1] ? at + 1 + (at[1] == '=') : NULL, err);
         rc = set_flag(parser, flag, NULL, err);

@@ -1,6 +1,8 @@
 /* `kubectl cocoon credential NAME --domain DOMAIN`: creates or rotates the Secret of an egress credential. */
 #include "commands/commands.h"
 
+#include <strings.h>
+
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/json.h"
@@ -11,7 +13,8 @@
 #include "meta/credential_secret.h"
 #include "meta/credentials.h"
 
-#define BEARER "Bearer "
+#define BEARER "Bearer"
+#define BLANKS " \t"
 #define LAST_APPLIED "kubectl.kubernetes.io/last-applied-configuration"
 
 static const struct cc_kube_resource secret_resource = {
@@ -31,8 +34,6 @@ static int fill(struct kc_app *app, const char *key, json_t *secret, struct cc_c
 
     for (int i = 1; i < flags->domain_count; i++)
         domains = cc_arena_printf(&app->arena, "%s,%s", domains, flags->domains[i]);
-    if (flags->is_bearer && !cc_text_starts_with(key, BEARER))
-        key = cc_arena_printf(&app->arena, BEARER "%s", key);
     add_data(data, "domains", domains);
     add_data(data, "header", flags->header);
     add_data(data, "username", flags->username);
@@ -43,18 +44,83 @@ static int fill(struct kc_app *app, const char *key, json_t *secret, struct cc_c
     return 0;
 }
 
+/* In any case, and followed by one of the separators or by the end of the text. */
+static bool starts_with_word(const char *text, const char *word, const char *separators) {
+    return strcspn(text, separators) == strlen(word) && strncasecmp(text, word, strlen(word)) == 0;
+}
+
+static void warn_of_quotes(struct kc_app *app, const char *key) {
+    if ((*key == '"' || *key == '\'') && key[strlen(key) - 1] == *key)
+        fputs("warning: the quotes around the key are stored as part of it\n", app->progress);
+}
+
+/* Replaces *key, as it was typed or pasted, with the header's value. */
+static int make_value(struct kc_app *app, const char *header, const char **key, struct cc_err *err) {
+    bool is_bearer = app->arguments.credential.is_bearer, has_scheme = starts_with_word(*key, BEARER, BLANKS);
+    const char *token = *key + (has_scheme ? strlen(BEARER) : 0);
+
+    token += strspn(token, BLANKS);
+    if (starts_with_word(*key, "authorization", ":") || starts_with_word(*key, header, ":"))
+        return cc_err_set(err, CC_INVALID, "standard input starts with a header's name; give only the key");
+    if (*token == '\0')
+        return cc_err_set(err, CC_INVALID, "standard input has no key after `Bearer`; check that your variable is set");
+    if (is_bearer && strpbrk(token, BLANKS))
+        return cc_err_set(err, CC_INVALID, "a key for --bearer cannot contain spaces or tabs; give only the key");
+    warn_of_quotes(app, token);
+    if (is_bearer || has_scheme)
+        *key = cc_arena_printf(&app->arena, BEARER " %s", token);
+    return 0;
+}
+
+static void warn_of_header(struct kc_app *app, const struct cc_credential *credential) {
+    static const char *const ALLOWED_BY_DEFAULT[] = {"authorization", "x-api-key", "api-key", "x-goog-api-key"};
+
+    if (cc_text_equal(credential->header, "authorization") && !strchr(credential->value, ' '))
+        fputs("warning: the header will be `Authorization: KEY`; for `Authorization: Bearer KEY`, add --bearer\n",
+              app->progress);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(ALLOWED_BY_DEFAULT); i++)
+        if (cc_text_equal(credential->header, ALLOWED_BY_DEFAULT[i]))
+            return;
+    fputs("warning: nodes refuse this header unless node.guestNetwork.credentialHeaders lists it\n", app->progress);
+}
+
+static bool has_domain(const struct cc_credential *credential, const char *domain) {
+    for (size_t i = 0; i < credential->domains.count; i++)
+        if (cc_text_equal(credential->domains.items[i], domain))
+            return true;
+    return false;
+}
+
+static void warn_of_changes(struct kc_app *app, const json_t *present, const json_t *secret) {
+    struct cc_credential before, after;
+
+    if (cc_credential_parse(present, &app->arena, &before, NULL) != 0 ||
+        cc_credential_parse(secret, &app->arena, &after, NULL) != 0)
+        return;
+    if (!cc_text_equal(before.header, after.header))
+        fprintf(app->progress, "warning: the header changes; to keep it, repeat the command with --header %s\n",
+                before.header);
+    for (size_t i = 0; i < before.domains.count; i++)
+        if (!has_domain(&after, before.domains.items[i]))
+            fprintf(app->progress, "warning: a domain is removed; to keep it, repeat the command and add --domain %s\n",
+                    before.domains.items[i]);
+}
+
 CC_YIELDS static int ask(struct kc_app *app, json_t *secret, struct cc_err *err) {
-    struct cc_credential parsed;
+    struct cc_credential parsed = {.header = "", .value = ""};
     const char *key = "placeholder"; /* so that a wrong flag is reported before the key is typed */
     int rc = fill(app, key, secret, &parsed, err);
 
     if (rc == 0)
         rc = kc_read_key(app, app->arguments.credential.username ? "Password (hidden): " : "Key (hidden): ", &key, err);
+    if (rc == 0 && app->arguments.credential.username)
+        warn_of_quotes(app, key);
+    else if (rc == 0)
+        rc = make_value(app, parsed.header, &key, err);
     if (rc == 0)
         rc = fill(app, key, secret, &parsed, err);
-    if (rc == 0 && cc_text_equal(parsed.header, "authorization") && !strchr(parsed.value, ' '))
-        fputs("warning: the header will be `Authorization: KEY`; for `Authorization: Bearer KEY`, add --bearer\n",
-              app->progress);
+    if (rc == 0)
+        warn_of_header(app, &parsed);
     return rc;
 }
 
@@ -71,6 +137,7 @@ CC_YIELDS static int store(struct kc_change *change, const json_t *secret, struc
         return cc_err_set(err, CC_INVALID,
                           "Secret %s exists, and its type is not " CC_SECRET_TYPE_CREDENTIAL "; give another name",
                           change->name);
+    warn_of_changes(change->app, present, secret);
     cc_json_set_new(present, "data", json_incref(cc_json_member(secret, "data")));
     /* `kubectl apply` has copied the previous key there. */
     json_object_del(cc_json_path(present, "metadata", "annotations", NULL), LAST_APPLIED);

@@ -1,5 +1,6 @@
 #include "commands/key_input.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <termios.h>
@@ -69,14 +70,15 @@ int kc_read_key(struct kc_app *app, const char *prompt, const char **ret, struct
 
     if (rc != 0)
         return rc;
-    while (count > 0 && (text[count - 1] == '\n' || text[count - 1] == '\r'))
+    while (count > 0 && isspace((unsigned char)text[count - 1]))
         count--;
     text[count] = '\0';
     if (strcspn(text, "\r\n") != count)
         return cc_err_set(err, CC_INVALID, "standard input must have only the key, as one line of UTF-8");
     if (cc_text_starts_with(text, BYTE_ORDER_MARK))
         text += strlen(BYTE_ORDER_MARK);
-    if (text[strspn(text, " ")] == '\0')
+    text += strspn(text, " \t");
+    if (*text == '\0')
         return cc_err_set(err, CC_INVALID, "standard input is empty; type the key, or pass it through a pipe");
     *ret = text;
     return 0;

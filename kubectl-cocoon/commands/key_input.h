@@ -4,7 +4,7 @@
 
 #include "cluster/context.h"
 
-/* *ret: one line that is not blank, without its line break, in the app's arena. A terminal gets the prompt on
+/* *ret: one line that is not blank, without outer white space, in the app's arena. A terminal gets the prompt on
  * app->progress, and does not echo. Errors quote no input: INVALID, LIMIT, IO and CANCELED. */
 CC_YIELDS CC_MUST_USE int kc_read_key(struct kc_app *app, const char *prompt, const char **ret, struct cc_err *err);
 

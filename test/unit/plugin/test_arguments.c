@@ -316,6 +316,24 @@ START_TEST(arguments__refused) {
 }
 END_TEST
 
+START_TEST(arguments__errors_repeat_no_key) {
+    static const char *const rows[][2] = {
+        {"credential key --value=k3y", "unknown flag: --value"},
+        {"-z=k3y credential key", "unknown flag: -z"},
+        {"credential key --bearer=k3y", "--bearer: expected true or false"},
+        {"wake demo --wait=maybe", "--wait=maybe: expected true or false"},
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct kc_arguments arguments;
+        struct cc_err err = {0};
+
+        ck_assert_int_eq(parse(rows[i][0], &arguments, &err), CC_INVALID);
+        ck_assert_str_eq(err.msg, rows[i][1]);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("arguments");
     TCase *tests = tcase_create("arguments");
@@ -329,6 +347,7 @@ int main(void) {
     tcase_add_test(tests, arguments__paths_in_the_home_directory);
     tcase_add_test(tests, arguments__each_command_has_help_whose_examples_parse);
     tcase_add_test(tests, arguments__refused);
+    tcase_add_test(tests, arguments__errors_repeat_no_key);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

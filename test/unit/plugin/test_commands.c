@@ -768,16 +768,21 @@ START_TEST(commands__credential_creates_and_rotates) {
 
     open_run(&run);
     execute_with_input(&run, "credential key --domain a --domain b --bearer",
-                       _i ? "Bearer k3y" : "\xef\xbb\xbfk3y\r\n");
+                       _i ? " \tbEARER \tk3y\t \n" : "\xef\xbb\xbfk3y\r\n");
     ck_assert_str_eq(run.out, "secret/key created\n");
+    ck_assert(!strstr(run.progress, "warning"));
     ck_assert_pstr_eq(stored(&run, "data/domains"), "YSxi");
     ck_assert_pstr_eq(stored(&run, "data/value"), "QmVhcmVyIGszeQ==");
     ck_assert(fake_kube_touch(run.kube, "secrets", "prod", "key", "{'metadata':{'annotations':{'copy':'k3y'}}}"));
     execute_with_input(&run, "credential key --domain a --username u -o json", "k3y");
+    ck_assert(strstr(run.progress, "--domain b") && !strstr(run.progress, "header"));
     ck_assert_pstr_eq(stored(&run, "data/password"), "azN5");
     ck_assert(cc_text_is_empty(stored(&run, "data/value")) && !strstr(run.out, "azN5"));
     execute_with_input(&run, "credential key --domain a", "k3y");
     ck_assert_ptr_nonnull(strstr(run.progress, "add --bearer"));
+    execute_with_input(&run, "credential key --domain a --header X-Own", "'k3y'");
+    ck_assert(strstr(run.progress, "quotes") && strstr(run.progress, "--header authorization") &&
+              strstr(run.progress, "credentialHeaders"));
     close_run(&run);
 }
 END_TEST
@@ -788,6 +793,11 @@ START_TEST(commands__credential_writes_nothing_wrong) {
         {"credential key --domain a", "k3y", "give another name"},
         {"credential new --domain a --bearer", " \n", "is empty"},
         {"credential new --domain a --username u", "k3y\nmore", "one line"},
+        {"credential new --domain a --bearer", "Bearer \n", "no key after"},
+        {"credential new --domain a", "bearer ", "no key after"},
+        {"credential new --domain a --bearer", "token k3y", "spaces or tabs"},
+        {"credential new --domain a", "Authorization: Bearer k3y", "header's name"},
+        {"credential new --domain a --header X-Api-Key", "X-API-Key:k3y", "header's name"},
         {"credential new --domain a", large, "too long"},
         {"credential new --domain *.a", "", "not a domain name"},
         {"credential new --domain a --header x:k3y", "", "its key header"},

@@ -66,9 +66,16 @@ static bool is_running(const struct cc_cocoonset *set, const struct cc_pod *pod)
 }
 
 static struct op_health combine(const struct cc_cocoonset *set, const struct cc_pod *pod,
-                                struct cc_claim_verdict verdict) {
-    if (cc_text_equal(verdict.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
-        return is_running(set, pod) ? lacking_credentials(verdict.message) : why_not_running(set, pod);
+                                struct cc_claim_verdict verdict, struct cc_arena *arena) {
+    if (cc_text_equal(verdict.reason, CC_CLAIM_CREDENTIALS_NOT_READY)) {
+        if (is_running(set, pod))
+            return lacking_credentials(verdict.message);
+        /* The missing key may be why the command or its probe fails. */
+        struct op_health health = why_not_running(set, pod);
+        health.message =
+            cc_arena_printf(arena, "%s; its credentials are not ready: %s", health.message, verdict.message);
+        return health;
+    }
     if (verdict.state == CC_CLAIM_FAILED)
         return (struct op_health){OP_HEALTH_FAILED, verdict.reason, verdict.message};
     if (!is_running(set, pod) || op_pod_failure(pod))
@@ -98,7 +105,7 @@ static struct op_health judge_warm(const struct cc_cocoonset *set, const struct 
         return why_not_running(set, NULL);
     if (*cc_pod_annotation(pod, CC_KEY_STATE_LOSS))
         return failed("it has lost its memory");
-    struct op_health health = combine(set, pod, cc_claim_judge_identity(pod, arena));
+    struct op_health health = combine(set, pod, cc_claim_judge_identity(pod, arena), arena);
     if (health.state != OP_HEALTH_READY)
         return health;
     if (environment && cc_text_equal(environment->status, "False"))
@@ -129,10 +136,19 @@ static struct op_health judge_credentials(const struct cc_cocoonset *set, const 
 struct op_health op_claimed_health(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     if (cc_cocoonset_is_suspended(set))
         return with_name(set, (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_SUSPENDED, "it is suspended"}, arena);
-    struct op_health health =
-        pod ? combine(set, pod, cc_claim_judge(&set->base.meta, pod, arena)) : why_not_running(set, NULL);
-    if (pod && health.state == OP_HEALTH_READY && cc_egress_has_credentials(set->egress))
+    if (!pod)
+        return with_name(set, why_not_running(set, NULL), arena);
+    struct cc_claim_verdict verdict = cc_claim_judge(&set->base.meta, pod, arena);
+    struct op_health health = combine(set, pod, verdict, arena);
+    if (health.state == OP_HEALTH_READY && cc_egress_has_credentials(set->egress))
         health = judge_credentials(set, pod, arena);
+    if (cc_text_equal(op_network_credentials_of(set, pod, arena).reason, CC_CREDENTIALS_SECRET_NOT_FOUND) &&
+        (cc_text_equal(health.reason, CC_CLAIM_CREDENTIALS_NOT_READY) ||
+         cc_text_equal(verdict.reason, CC_CLAIM_CREDENTIALS_NOT_READY)))
+        health.message = cc_arena_printf(arena,
+                                         "%s; all claims share a Secret that the pool names, so for your own key, "
+                                         "name another in a new claim's spec.credentials or with --credential",
+                                         health.message);
     if (health.state == OP_HEALTH_READY && set->status.loss_count > 0)
         health.message = "the guest is ready, but has lost memory; see status.stateLosses";
     return with_name(set, health, arena);

@@ -2,6 +2,8 @@
 #include "cocoonset/pass/late_creates.h"
 #include "op_restart.h"
 
+#include "meta/claim.h"
+#include "meta/guest_network.h"
 #include "meta/idle.h"
 #include "cocoonset/pass/starting_pods.h"
 #include "meta/saved_pods.h"
@@ -750,6 +752,29 @@ static void tag_of_an_unlisted_evicted_guest_goes_with_the_set(void *arg) {
     op_test_end(&t);
 }
 
+/* The cache may show the claimed pod before it shows that the set has left its pool. */
+static void stale_set_leaves_a_claimed_pod_its_list(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, true, SPEC(""));
+    json_t *pod = op_copy(&t, "pods", "demo-0");
+    json_t *annotations = cc_json_path(pod, "metadata", "annotations", NULL);
+    cc_json_set_text(annotations, CC_KEY_CLAIM_RECORD, "{\"uid\":\"u\"}");
+    cc_json_set_text(annotations, CC_KEY_EGRESS, "{}");
+    op_put(&t, pod);
+    for (int is_stale = 1; is_stale >= 0; is_stale--) {
+        json_t *set = op_copy(&t, "cocoonsets", "demo");
+        cc_json_set_new(cc_json_member(set, "metadata"), "ownerReferences",
+                        json_pack("[{s:s, s:s, s:s, s:b}]", "kind", is_stale ? "CocoonPool" : "CocoonClaim", "name",
+                                  "owner", "uid", "u", "controller", true));
+        op_put(&t, set);
+        op_passes(&t, 2);
+        annotations = cc_json_path(fake_kube_get(t.api, "pods", "ns", "demo-0"), "metadata", "annotations", NULL);
+        ck_assert_str_eq(cc_text_or(cc_json_text(annotations, CC_KEY_EGRESS), ""), is_stale ? "{}" : "");
+    }
+    op_test_end(&t);
+}
+
 static void (*const CASES[])(void *) = {
     eviction_is_recorded_before_it_is_acknowledged,
     eviction_that_no_operator_saw_is_no_loss,
@@ -765,6 +790,7 @@ static void (*const CASES[])(void *) = {
     discard_reaches_a_pod_that_is_being_evicted,
     harmless_edits_are_patched_in_place,
     refused_pod_metadata_stops_nothing,
+    stale_set_leaves_a_claimed_pod_its_list,
     admission_is_no_drift_and_an_older_pod_gets_the_record,
     pod_goes_only_after_its_snapshot_is_durable,
     reverted_edit_resumes_in_place,

@@ -31,6 +31,7 @@ static const struct row {
 } ROWS[] = {
     {WITH_ENV, WITH_ENV, {GOOD, GOOD}, "True", "Delivered", "every running agent"},
     {WITH_ENV, WITH_ENV, {GOOD, {"hibernated", ""}}, "True", "Delivered", ""},
+    {WITH_ENV, WITH_ENV, {{"ready", REPORT("CredentialsNotReady", "VM")}}, "True", "Delivered", ""},
     {WITH_ENV, WITH_ENV, {{NULL, NULL}}, "Unknown", "NotRunning", ""},
     {WITH_ENV, WITH_ENV, {{"hibernated", REPORT("Delivered", "VM")}}, "Unknown", "NotRunning", ""},
     {WITH_ENV, WITH_ENV, {GOOD, {"creating", REPORT("Delivered", "VM")}}, "Unknown", "Pending", "pod demo-1"},

@@ -128,6 +128,8 @@ START_TEST(network__credentials) {
 
     ck_assert_pstr_eq(found ? found->status : NULL, CREDENTIALS[_i].status);
     ck_assert_pstr_eq(found ? found->reason : NULL, CREDENTIALS[_i].reason);
+    if (found && cc_text_equal(found->reason, "Unschedulable"))
+        ck_assert(cc_text_contains(found->message, "CONFIG_INET_DIAG_DESTROY"));
     ck_assert(op_pod_update_is_relevant(before, &pod));
     cc_pod_unref(before);
     api_set_free(set);

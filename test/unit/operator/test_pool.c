@@ -495,6 +495,26 @@ static void claim_is_ready_only_with_its_own_credential(void) {
     ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
 }
 
+static bool claim_mentions(const char *name, const char *part) {
+    char *status cc_cleanup(cc_free_p) =
+        cc_json_dump(cc_json_member(fake_kube_get(t.api, CLAIMS, "ns", name), "status"));
+    return cc_text_contains(status, part);
+}
+
+static void claim_explains_a_missing_secret(void) {
+    const char *set = fill_with_credential(0);
+    claim("c", ",'env':[{'name':'A','value':'1'}]");
+    report_credentials(set, CC_CREDENTIALS_UNAVAILABLE);
+    report_claim("c", CC_CLAIM_CREDENTIALS_NOT_READY);
+    ck_assert(!claim_mentions("c", "--credential"));
+    report_credentials(set, CC_CREDENTIALS_SECRET_NOT_FOUND);
+    ck_assert(claim_mentions("c", "spec.credentials or with --credential"));
+    edit("pods", TEXT("%s-0", set), "{'status':{'conditions':[{'type':'Ready','status':'False'}]}}");
+    pass_ms(2000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_PENDING);
+    ck_assert(claim_mentions("c", "its credentials are not ready"));
+}
+
 /* The edit stands for a hand-over by an operator that did not know the field. */
 static void claim_whose_credentials_were_ignored_is_not_ready(void) {
     const char *set = fill_with_credential(0);
@@ -564,6 +584,7 @@ static void (*const cases[])(void) = {
     claim_is_ready_only_with_its_own_credential,
     claim_whose_credentials_were_ignored_is_not_ready,
     claim_cannot_add_a_credential,
+    claim_explains_a_missing_secret,
     credentials_of_several_guests_need_a_new_set,
     credentials_need_the_current_template,
 };

@@ -13,6 +13,7 @@ import guest_image  # noqa: E402
 import test_credential_claims  # noqa: E402
 import test_credential_limits  # noqa: E402
 import test_credential_programs  # noqa: E402
+import test_credential_trust  # noqa: E402
 from cases import run_suite  # noqa: E402
 from client_cases import prepare  # noqa: E402
 from cluster import enter_namespace  # noqa: E402
@@ -23,5 +24,6 @@ if os.geteuid():
 guest_image.base_layout()  # may download, which the namespace cannot
 enter_namespace()
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-sys.exit(run_suite([test_credential_programs.moves_and_forks, *test_credential_limits.CASES, *test_credential_claims.CASES],
+sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_trust.guests_trust_the_ca,
+                    *test_credential_limits.CASES, *test_credential_claims.CASES],
                    test_credential_claims.ALONE, prepare=prepare, cluster_class=CredentialCluster))

@@ -4,7 +4,7 @@ import inspect
 import json
 import pathlib
 import re
-import socket
+import select
 
 import https_probe
 from cases import PATIENCE, SET, cocoonset, expect, expect_in
@@ -38,6 +38,13 @@ def start(case, *others, **settings):
 
 def expect_denied(what, client, *target, outcomes=NO_RESPONSE):
     expect_in(what, client.ask(*target, timeout=SILENCE_SECONDS), outcomes)
+
+
+def await_reset(connection):
+    """A narrower policy resets the guest's connections, which shows that it is in force."""
+    poller = select.poll()
+    poller.register(connection, select.POLLRDHUP)
+    wait("the open connection is reset", PATIENCE, lambda: poller.poll(0))
 
 
 def add_service(host, address, endpoint):
@@ -94,11 +101,9 @@ def policies_hold(case):
             expect("open connections", [exchange(terminated), exchange(relayed)], list(targets.values()))
             allow_egress(case, *rules)
             for target, connection in zip(targets, (terminated, relayed), strict=True):
-                wait(f"{rules} deny {target}", PATIENCE, lambda to=target: not guest.machine.reaches(to[1], 443, timeout=1))
-                connection.settimeout(SILENCE_SECONDS)
-                expect_in("its open connection", exchange(connection, "GET /denied"), NO_RESPONSE)
-                # With a reset, or TCP would send the request again under the next policy.
-                connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1" + bytes(7))
+                await_reset(connection)
+                expect("a request on it", exchange(connection, "GET /denied"), "closed")
+                expect_denied(f"a new connection to {target} under {rules}", guest, *target)
         expect("denied requests that arrived", [r for r in lab.site.requests + lab.relayed.requests if r.path == "/denied"], [])
 
 
@@ -121,8 +126,9 @@ def baseline_holds(case):
     sites["a public address that a policy denies", address] = lab.serve(case.cluster.servers, excepted, context=context)
     lab.zone[API] = [lab.address, excepted]
     guest.resolve(API)
-    allow_egress(case, {"to": [{"ipBlock": {"cidr": "203.0.113.0/24", "except": [f"{excepted}/32"]}}]})
-    wait("the policy", PATIENCE, lambda: not guest.machine.reaches(excepted, 443, timeout=1))
+    with guest.open(API, excepted) as connection:
+        allow_egress(case, {"to": [{"ipBlock": {"cidr": "203.0.113.0/24", "except": [f"{excepted}/32"]}}]})
+        await_reset(connection)
 
     for (what, address), site in sites.items():
         for name in (API, RELAYED):
@@ -216,11 +222,11 @@ def unverified_addresses_are_refused(case):
         return "cocoonstack.io/egress-credentials" in case.api.get(f"/api/v1/nodes/{host.name}")["metadata"]["labels"]
     expect("the Node has its label", has_label(), True)
     usual = host.vk.env
-    for variable, value in (("VK_EGRESS_CA_SECRET", ""), ("VK_GUEST_NETWORK", "Off")):
+    for variable, value, cause in (("VK_EGRESS_CA_SECRET", "", "VK_EGRESS_CA_SECRET"), ("VK_GUEST_NETWORK", "Off", "no network rules")):
         expect("exit status of the agent", host.vk.stop(), 0)
         host.vk.env = usual | {variable: value}
         host.vk.start()
-        case.await_condition("Unsupported", variable)
+        case.await_condition("Unsupported", cause)
         eventually("the Node has its label", has_label, False)
         expect_denied(f"a request with {variable}={value}", guest, API, lab.address, outcomes=(served(), *NO_RESPONSE))
         expect("proxies", proxy_pids(host), [])

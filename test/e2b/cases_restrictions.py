@@ -4,8 +4,9 @@ import json
 import random
 
 import harness
+from cases_envd import raised
 from checks import claims, create, expect_response, own_replica, program_after
-from cocoon_sandbox.integrations.e2b import options, specs, tokens
+from cocoon_sandbox.integrations.e2b import options, records, snapshots, specs, tokens
 from cocoon_sandbox.integrations.e2b.errors import Refusal
 
 import lab_dns as dns
@@ -133,6 +134,10 @@ def credentials_stay_with_their_names(_case):
                            (["*.example.com"], [wildcard, keyed]), (["*.example.com", NAMES[0]], [wildcard, keyed]),
                            (below, [{"name": name, "ports": [443]} for name in below])):
         expect(f"the list for {names}", specs.set_from(template, names).spec["egress"].get("domains", []), domains)
+    snapshot = {"metadata": {"name": "a"}, "status": {"phase": "Ready", "forkTemplate": template}}
+    raised(Refusal, "no SDK has taken it", snapshots.template_of, snapshot)
+    snapshot["metadata"]["labels"] = {records.ID_LABEL: "id"}
+    expect("the template of an SDK's snapshot", snapshots.template_of(snapshot), template)
 
 
 QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names]

@@ -90,6 +90,11 @@ def template_of(snapshot: Object) -> Object:
     if status.get("phase") != "Ready" or "forkTemplate" not in status:
         raise Refusal(409, f"CocoonSnapshot {snapshot['metadata']['name']} is not ready, or has no "
                            "status.forkTemplate; wait for it, or take a new one")
+    domains = status["forkTemplate"]["spec"].get("egress", {}).get("domains", [])
+    # Such a credential may be that of another user's claim.
+    if records.ID_LABEL not in snapshot["metadata"].get("labels", {}) and any("credential" in each for each in domains):
+        raise Refusal(403, f"CocoonSnapshot {snapshot['metadata']['name']} has a credential in spec.egress, and no SDK "
+                           "has taken it; name the snapshot and the credential in the template of a CocoonPool")
     return dict(status["forkTemplate"])
 
 

@@ -3,11 +3,23 @@
 
 Each module cases_*.py may have these lists: CASES run side by side on simulated guests, ALONE after them one by one,
 and REAL on real guests. QUICK has those of CASES that test/integration/test_e2b.py runs."""
+import functools
 import importlib
 import pathlib
 import sys
+import threading
 
 import harness
+
+TURNS = threading.Semaphore(4)  # each case has its own node, and all of them together overload a small machine
+
+
+def in_turn(function):
+    @functools.wraps(function)
+    def limited(case):
+        with TURNS:
+            function(case)
+    return limited
 
 
 def cases(kind):
@@ -21,4 +33,4 @@ if __name__ == "__main__":
     if is_real:
         sys.argv.remove("--real")
         harness.run(cases("REAL"), real=True)
-    harness.run(cases("CASES"), cases("ALONE"))
+    harness.run([in_turn(case) for case in cases("CASES")], cases("ALONE"))

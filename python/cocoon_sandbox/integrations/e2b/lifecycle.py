@@ -50,9 +50,8 @@ def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
     objects.await_ready(found, deadline, has_state)
 
 
-def _start(objects: Objects, spec: Object, annotations: Object, deadline: Deadline) -> None:
+def _start(objects: Objects, spec: Object, annotations: Object, is_copy: bool, deadline: Deadline) -> None:
     """Returns when the new claim or set is Ready, or else deletes it."""
-    is_copy = "fork" in spec and "fromSnapshot" in spec
     creating = objects.begin_create({**spec, **_WITHOUT_PODS} if is_copy else spec, annotations)
     try:
         created = deadline.result(creating)
@@ -98,7 +97,7 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
     deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
     spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
     try:
-        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, deadline)
+        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, manifest.is_copy, deadline)
     except SandboxGone:
         if end := spec.get("fork", {}).get("deadline"):
             raise Refusal(409, f"create from {record.template}: the sandbox was deleted before it was ready. It has "

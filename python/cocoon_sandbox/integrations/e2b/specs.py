@@ -21,6 +21,7 @@ class Manifest:
     kind: str
     spec: Object
     annotations: Object = dataclasses.field(default_factory=dict)
+    is_copy: bool = False  # of another sandbox, whose NetworkPolicies must select it too
 
 
 def time_after(seconds: float, precision: str = "milliseconds") -> str:
@@ -87,7 +88,7 @@ def set_from(template: Object, names: list[str] | None = None, variables: dict[s
         annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
     elif variables:
         spec["agent"] = _with_variables(spec["agent"], variables)
-    return Manifest("CocoonSet", spec, annotations)
+    return Manifest("CocoonSet", spec, annotations, is_copy="fork" in spec and "fromSnapshot" in spec)
 
 
 def from_pool(pool: Object, name: str, names: list[str] | None, variables: dict[str, str]) -> Manifest:

@@ -42,6 +42,14 @@ static const char *const variables[INHERITED] = {"CERTIFICATES", "CREDENTIALS", 
                                                  "TICKETS",      "CONFIGURATION", "ROOTS",       "LISTENER",
                                                  "ADMIN",        "INNER_CLIENT",  "INNER_SERVER"};
 
+/* The limits in haproxy.cfg, in sixteenths of all connections. A share is for one namespace; sweeper.c relies on them.
+ */
+static const struct {
+    const char *variable;
+    int sixteenths;
+} limits[] = {{"SESSIONS", 32},        {"CONNECTIONS", 16}, {"UNRESERVED", 12},         {"SHARE", 8},
+              {"SHARE_UNRESERVED", 6}, {"TLS_SHARE", 3},    {"TLS_SHARE_UNRESERVED", 2}};
+
 struct vk_proxy_process {
     struct vk_proxy_options options;
     struct cc_arena arena;
@@ -169,7 +177,7 @@ static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
     char *program cc_cleanup(cc_free_p) = vk_proxy_find_program();
     struct launch launch cc_cleanup(launch_done) = {.fds = {[0 ... INHERITED - 1] = -1}, .parent = getpid()};
     struct cc_arena *arena = &process->arena;
-    const char *env[INHERITED + 4] = {0};
+    const char *env[INHERITED + CC_ARRAY_LENGTH(limits) + 1] = {0};
     struct rlimit limit;
 
     if (!program)
@@ -186,9 +194,9 @@ static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
         process->names[i] = cc_arena_printf(arena, "%s%d", i < LISTENER ? "/proc/self/fd/" : "", launch.fds[i]);
         env[i] = cc_arena_printf(arena, "%s=%s", variables[i], process->names[i]);
     }
-    env[INHERITED] = cc_arena_printf(arena, "CONNECTIONS=%d", connections);
-    env[INHERITED + 1] = cc_arena_printf(arena, "UNRESERVED=%d", connections / 4 * 3);
-    env[INHERITED + 2] = cc_arena_printf(arena, "SESSIONS=%d", connections * 2);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(limits); i++)
+        env[INHERITED + i] =
+            cc_arena_printf(arena, "%s=%d", limits[i].variable, connections * limits[i].sixteenths / 16);
     struct cc_process_options options = {
         .argv = (const char *const[]){program, "-db", "-f", process->names[CONFIGURATION], NULL},
         .env = env,

@@ -50,7 +50,10 @@ static void reconcile_done(struct reconcile *reconcile) {
 static struct vk_credentials_report plan_guest(const struct vk_credentials *service, struct vk_credential_guest *guest,
                                                struct reconcile *reconcile) {
     const struct vk_issuer *issuer = &service->issuer;
-    struct vk_plan_guest input = {.ticket = guest->ticket, .addresses = guest->addresses, .egress = &guest->egress};
+    struct vk_plan_guest input = {.ticket = guest->ticket,
+                                  .namespace = guest->pod->base.meta.namespace,
+                                  .addresses = guest->addresses,
+                                  .egress = &guest->egress};
 
     guest->was_read |= vk_credential_guest_is_read(guest);
     if (guest->problem)

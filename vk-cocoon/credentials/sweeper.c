@@ -7,13 +7,14 @@
 
 #define BUDGET_MS 500
 #define POOLS_MS 2000
-#define POOLS_MIB_MAX 200
+#define POOLS_MIB_MAX 240
 #define POOLS_FIELD "\nPoolUsed_MB: "
 #define INFO_BYTES_MAX 65536
 #define WARNING_INTERVAL_MS 600000
 
 /* A stream that is full in both directions misses that its peers have gone, and HAProxy 2.6 has no command that ends it
- * before its timeout. One guest's connections hold about a quarter of the limit. */
+ * before its timeout. One namespace stays below the limit: its shares allow 2,048 sessions with two buffers of 24 KiB
+ * and 768 with six, which is 204 MiB. */
 static int restart_if_full(struct vk_proxy_process *process, struct cc_err *err) {
     struct cc_buf info cc_cleanup(cc_buf_done) = {0};
     int64_t used_mib = 0;

@@ -11,10 +11,12 @@ import http.server
 import socket
 import ssl
 import sys
+import time
 
 API = "api.example.com"
 SERVER = ("203.0.113.2", 443)
 TIMEOUT_S = 30
+CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 FLOOD_BYTES = 1 << 20
 NONCE = base64.b64encode(bytes(16))
 WEBSOCKET = ("Connection: upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {NONCE.decode()}")
@@ -87,15 +89,26 @@ def hold(count):
     return [socket.create_connection(SERVER, TIMEOUT_S) for _ in range(count)]
 
 
+def connect_up_to(count, *args):
+    connections = []
+    with contextlib.suppress(*CLOSED):
+        while len(connections) < count:
+            get(on=(connection := connect(*args)))
+            connections.append(connection)
+    return connections
+
+
 def stall(count):
     """Tunnels that are full in both directions, because neither end reads."""
-    tunnels = [connect() for _ in range(count)]
+    tunnels = connect_up_to(count)
     for tunnel in tunnels:
         get(*WEBSOCKET, on=tunnel, line="GET /flood")
         tunnel.setblocking(False)
-    for tunnel in tunnels * 32:
-        with contextlib.suppress(OSError):
-            tunnel.send(bytes(65536))
+    for _ in range(32 if tunnels else 0):
+        for tunnel in tunnels:
+            with contextlib.suppress(OSError):
+                tunnel.send(bytes(65536))
+        time.sleep(0.01)
     return tunnels
 
 
@@ -103,7 +116,7 @@ def evaluate():
     for line in sys.stdin:
         try:
             print(eval(line, globals()), flush=True)
-        except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+        except CLOSED:
             print("closed", flush=True)
         except OSError as error:
             print(repr(error), flush=True)

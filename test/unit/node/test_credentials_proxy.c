@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 
 #include "aio/io.h"
 #include "aio/process.h"
@@ -59,6 +60,7 @@ static int nft_fd;
 static struct vk_credentials *service;
 static struct vk_credentials_port port;
 static struct cc_process *client;
+static const char *tenant = "team";
 
 static void shell(const char *command) {
     struct cc_buf output cc_cleanup(cc_buf_done);
@@ -104,12 +106,12 @@ static const char *encoded(const char *text) {
 }
 
 static void put_secret(const char *header, const char *value) {
-    fake_kube_put_text(
-        api_server,
-        cc_arena_printf(&arena,
-                        "{'apiVersion':'v1','kind':'Secret','metadata':{'namespace':'team','name':'key'},"
-                        "'type':'" CC_SECRET_TYPE_CREDENTIAL "','data':{'domains':'%s','header':'%s','value':'%s'}}",
-                        encoded(API " other.test " LONG_NAME), encoded(header), encoded(value)));
+    fake_kube_put_text(api_server,
+                       cc_arena_printf(&arena,
+                                       "{'apiVersion':'v1','kind':'Secret','metadata':{'namespace':'%s','name':'key'},"
+                                       "'type':'" CC_SECRET_TYPE_CREDENTIAL
+                                       "','data':{'domains':'%s','header':'%s','value':'%s'}}",
+                                       tenant, encoded(API " other.test " LONG_NAME), encoded(header), encoded(value)));
 }
 
 static void write_file(const char *path, const char *text) {
@@ -138,7 +140,7 @@ static void set_pod(const char *uid, const char *list) {
     struct cc_pod *pod = CC_NEW(struct cc_pod);
 
     pod->base.references = 1;
-    pod->base.meta = (struct cc_object_meta){.namespace = "team", .uid = uid};
+    pod->base.meta = (struct cc_object_meta){.namespace = tenant, .uid = uid};
     cc_strmap_set(&pod->base.meta.annotations, &arena, CC_KEY_EGRESS, list);
     vk_ticket_set_pod(ticket, pod);
     cc_pod_unref(pod);
@@ -235,11 +237,43 @@ static void check_other_senders(void) {
     cc_process_free(stranger);
 }
 
+static void replace_pod(const char *namespace) {
+    tenant = namespace;
+    put_secret("Authorization", "Bearer a;b\\ %");
+    set_pod(cc_arena_printf(&arena, "pod-%d", (int)model.clock), LIST);
+    announce(NULL);
+    await(0);
+}
+
+/* Each pod leaves sessions behind that are full in both directions. */
+static void check_abandoned_stalls(int pods, int connections) {
+    shell("echo " PROXY_PID " >/run/proxy.pid");
+    for (int i = 0; i < pods; i++) {
+        replace_pod("team");
+        expect(cc_arena_printf(&arena, "stall(%d).clear()", connections), "None");
+    }
+    replace_pod("neighbor");
+    expect("get()", WITH_KEY);
+    shell("[ " PROXY_PID " = $(cat /run/proxy.pid) ]");
+}
+
+/* The next proxy has descriptors for 32 connections. */
+static void check_shares(void) {
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){384, 384}), 0);
+    replace_pod("team");
+    check_abandoned_stalls(4, 12);
+    replace_pod("terminated");
+    expect("len(connect_up_to(7))", "6");
+    replace_pod("relayed");
+    expect("len(connect_up_to(17, 'plain.test', False))", "16");
+}
+
 static void check_budget(void) {
     expect("get(on=(quiet := connect()))", WITH_KEY);
     expect("len(stalled := stall(250))", "250");
     shell("while [ $(ss -Htn state established | wc -l) -ge 490 ]; do sleep 0.1; done");
     expect("get(on=quiet)", WITH_KEY);
+    check_abandoned_stalls(20, 250);
 }
 
 static void check_new_pod(void) {
@@ -319,7 +353,7 @@ static void add_guest(void) {
 }
 
 static void run_guest(void *ctx CC_UNUSED) {
-    CC_DEADLINE_MS(100000);
+    CC_DEADLINE_MS(getenv("STALLS") ? 280000 : 100000);
 
     shell(network);
     open_service();
@@ -335,9 +369,10 @@ static void run_guest(void *ctx CC_UNUSED) {
     check_rotation();
     check_other_senders();
     check_new_pod();
-    if (getenv("STALLS")) /* takes 300 MiB */
+    if (getenv("STALLS")) /* takes 700 MiB */
         check_budget();
     check_process();
+    check_shares();
     cc_process_free(client);
     cc_process_free(server);
     close_service();

@@ -445,11 +445,11 @@ int main(void) {
 
     tcase_set_timeout(tests, 120);
     tcase_add_test(tests, service__reads_nothing_without_a_guest);
-    if (geteuid() == 0) {
+    if (geteuid() == 0 && !cc_test_is_slow()) {
         tcase_add_test(tests, proxy__adds_replaces_and_deletes_any_name);
         tcase_add_test(tests, proxy__adds_the_key_only_where_it_belongs);
     } else {
-        puts("skipped: the tests of the proxy need root");
+        puts("skipped: the tests of the proxy need root, and cannot set its descriptor limit under valgrind");
     }
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -13,6 +13,7 @@
 #include "credentials/budget.h"
 #include "firewall/netlink.h"
 #include "firewall/proxied.h"
+#include "meta/egress.h"
 
 #define TIME_WAIT_TIMER 3 /* such a socket has no data and no owner, whatever state it shows */
 #define SCANS_MAX 8
@@ -122,7 +123,10 @@ CC_NO_YIELD static void note_use(void *ctx, struct vk_bytes message) {
     memcpy(&found, message.data, sizeof found);
     memcpy(&memory, attribute.data, sizeof memory);
     /* A socket that is closed or not yet accepted may show no user. */
-    if (found.idiag_uid != VK_PROXY_UID && (found.idiag_inode != 0 || found.id.idiag_sport != htons(VK_PROXY_PORT)))
+    bool may_be_orphan = found.idiag_inode == 0 && (found.id.idiag_sport == htons(VK_PROXY_PORT) ||
+                                                    found.id.idiag_dport == htons(CC_EGRESS_DEFAULT_PORT));
+
+    if (found.idiag_uid != VK_PROXY_UID && !may_be_orphan)
         return;
     if (uses->count == uses->capacity) {
         uses->capacity = uses->capacity * 2 + 64;

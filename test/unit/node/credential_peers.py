@@ -17,7 +17,7 @@ API = "api.example.com"
 SERVER = ("203.0.113.2", 443)
 TIMEOUT_S = 30
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
-FLOOD_BYTES = 1 << 20
+FLOOD_BYTES, UPLOAD_BYTES = 1 << 20, 80_000
 NONCE = base64.b64encode(bytes(16))
 WEBSOCKET = ("Connection: upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {NONCE.decode()}")
 ACCEPT = base64.b64encode(hashlib.sha1(NONCE + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
@@ -38,6 +38,11 @@ class Echo(http.server.BaseHTTPRequestHandler):
         self.close_connection = self.path == "/close"
         self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s"
                          % (b"close" if self.close_connection else b"keep-alive", len(body), body))
+
+    def do_PUT(self):
+        """Reads late, so that the end of the body still waits in the proxy when the guest closes its side."""
+        time.sleep(0.3)
+        self.wfile.write(b"%d" % len(self.rfile.read(UPLOAD_BYTES)))
 
 
 def serve():
@@ -77,6 +82,12 @@ def get(*headers, on=None, host=API, line="GET /"):
     response.begin()
     body = response.read().decode()
     return body if response.status == 200 else response.status
+
+
+def upload_and_half_close(connection):
+    connection.sendall(b"PUT / HTTP/1.1\r\n\r\n" + bytes(UPLOAD_BYTES))
+    socket.socket.shutdown(connection, socket.SHUT_WR)
+    return connection.recv(100).decode()
 
 
 def is_dropped(address):

@@ -187,6 +187,7 @@ static void check_requests(void) {
         {"connect().selected_alpn_protocol()", "http/1.1"},
         {"get(on=connect('plain.test', False))", "[host=" API "]"},
         {"get(on=connect('a.b.wild.test', False))", "[host=" API "]"},
+        {"upload_and_half_close(connect('plain.test', False))", "80000"},
         {"connect('wild.test', False)", "closed"},
         {"connect('http.test', False)", "closed"},
         {"connect(None, False)", "closed"},

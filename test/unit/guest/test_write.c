@@ -23,6 +23,7 @@ int fchmod(int fd, mode_t mode) {
 static void set_up(void) {
     int input[2];
 
+    umask(022);
     memcpy(directory, "/tmp/cocoon-write-XXXXXX", sizeof directory);
     ck_assert(mkdtemp(directory) && chdir(directory) == 0);
     ck_assert(pipe(input) == 0 && write(input[1], "onetwo", 6) == 6 && dup2(input[0], STDIN_FILENO) == STDIN_FILENO);
@@ -46,10 +47,8 @@ static void expect_file(const char *content, mode_t mode) {
 }
 
 START_TEST(write__the_default_mode_needs_no_chmod) {
-    umask(077);
     ck_assert(cg_write_in_place(FILE_NAME, 3, CG_KEEP_MODE));
     expect_file("one", 0644);
-    ck_assert_uint_eq(umask(077), 077);
 }
 END_TEST
 

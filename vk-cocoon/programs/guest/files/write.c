@@ -84,10 +84,10 @@ bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
     bool is_new = fd < 0 && errno == ENOENT;
 
     if (is_new) {
-        mode_t mask = umask(0); /* the default mode must not need chmod, which some file systems refuse */
-
         fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode == CG_KEEP_MODE ? 0644 : 0600);
-        umask(mask);
+        /* This overrides the umask, and programs for E2B expect its event. Some file systems refuse it. */
+        if (fd >= 0 && mode == CG_KEEP_MODE)
+            (void)fchmod(fd, 0644);
     }
     /* A mode that cannot be set must not cost the content. Devices and pipes cannot be truncated. */
     return (fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) &&

@@ -49,12 +49,13 @@ def revoked_key_starts_nothing(case):
     start = enveloped({"process": {"cmd": "touch", "args": ["/tmp/started"]}})
     with contextlib.closing(server.connect()) as early:
         early.request("POST", "/process.Process/Start", headers={
-            **harness.guest_headers(sandbox), "Content-Type": "application/connect+json", "Content-Length": len(start)})
+            **harness.guest_headers(sandbox), "Content-Type": "application/connect+json", "Content-Length": len(start),
+            "Expect": "100-continue"})
+        expect_in("the request is admitted", b" 100 ", early.sock.recv(1024))
         early.sock.settimeout(1)
         raised(TimeoutError, "", early.sock.recv, 1)  # an SDK would discard its body after so early a response
         early.sock.settimeout(early.timeout)
         early.send(start[:1])
-        response = early.getresponse()
         revoking, sent = in_background(lambda: tenant.command("revoke-key", "default")), 1
         # The server refuses the next part, or closes the connection if its periodic check comes first.
         with contextlib.suppress(OSError, http.client.IncompleteRead):
@@ -62,7 +63,7 @@ def revoked_key_starts_nothing(case):
                 early.send(start[sent:sent + 1])
                 sent += 1
             early.send(start[sent:])
-            expect_in("a request that began before", b"revoked", response.read())
+            expect_in("a request that began before", b"revoked", early.getresponse().read())
         revoking.result()
     expect_statuses(server, [*rest_routes(sandbox), ("GET", "/volumes")], {"X-API-Key": tenant.key}, 401)
     expect_statuses(server, guest_routes(), harness.guest_headers(sandbox), 401)

@@ -62,7 +62,7 @@ static struct vk_credentials_report find_problem(const struct vk_secret_state *s
 
 struct vk_credentials_report vk_proxy_plan_add(struct vk_proxy_plan *plan, const struct vk_plan_guest *guest,
                                                const struct cc_strlist *headers, const char *certificate_version) {
-    const char *ticket = FORMAT(plan, "%" PRIu64 ":%s", guest->ticket, guest->namespace);
+    const char *ticket = FORMAT(plan, "%" PRIu64 ":%s:%s", guest->ticket, guest->namespace, guest->pod_uid);
     const struct vk_secret_state *const *next = guest->secrets;
     struct vk_credentials_report first = {0};
 

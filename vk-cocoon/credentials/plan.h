@@ -7,7 +7,7 @@
 #include "network/credentials.h"
 #include "policy/addresses.h"
 
-/* Keys and values have no character that HAProxy's admin socket interprets. TICKET is NUMBER:NAMESPACE. */
+/* Keys and values have no character that HAProxy's admin socket interprets. TICKET is NUMBER:NAMESPACE:POD_UID. */
 enum vk_proxy_table {
     VK_PROXY_CERTIFICATES, /* NAME -> a version, whose change has it reissued */
     VK_PROXY_CREDENTIALS,  /* TICKET/NAME -> HEADER:BASE64, in one entry so that both change together */
@@ -31,7 +31,7 @@ struct vk_secret_state {
 };
 struct vk_plan_guest {
     uint64_t ticket;
-    const char *namespace;
+    const char *namespace, *pod_uid;
     const struct cc_addresses *addresses;
     const struct cc_egress *egress;
     const struct vk_secret_state *secrets[CC_EGRESS_CREDENTIALS_MAX]; /* in the order of the entries that name one */

@@ -118,7 +118,7 @@ int vk_proxy_apply(struct vk_proxy *proxy, struct vk_proxy_plan *take_plan, stru
     int rc = proxy->process ? 0 : vk_proxy_process_start(&proxy->options, &proxy->process, err);
 
     if (rc == 0 && !proxy->sweeper)
-        proxy->sweeper = vk_sweeper_start(proxy->options.loop, proxy->process);
+        proxy->sweeper = vk_sweeper_start(proxy->options.loop);
     if (rc == 0)
         rc = send_changes(&(struct change){proxy, take_plan, err});
     vk_proxy_plan_done(rc == 0 ? &proxy->loaded : take_plan);

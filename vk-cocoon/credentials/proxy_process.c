@@ -15,6 +15,7 @@
 #include "aio/io.h"
 #include "aio/process.h"
 #include "base/alloc.h"
+#include "base/buf.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "firewall/proxied.h"
@@ -30,7 +31,7 @@ __asm__(".pushsection .rodata\n"
 extern const char vk_proxy_configuration[];
 
 #define CONNECTIONS_MAX 4096
-#define HEAP_BYTES_MAX ((rlim_t)384 << 20)
+#define HEAP_BYTES_MAX ((rlim_t)640 << 20) /* enough for full buffers at the limits below */
 #define DESCRIPTORS_SPARE 256
 #define DESCRIPTORS_PER_CONNECTION 4
 #define HANDOVER_QUEUE_BYTES (8 << 20) /* each connection that waits for the second frontend takes about 1 KiB */
@@ -42,13 +43,11 @@ static const char *const variables[INHERITED] = {"CERTIFICATES", "CREDENTIALS", 
                                                  "TICKETS",      "CONFIGURATION", "ROOTS",       "LISTENER",
                                                  "ADMIN",        "INNER_CLIENT",  "INNER_SERVER"};
 
-/* The limits in haproxy.cfg, in sixteenths of all connections. A share is for one namespace; sweeper.c relies on them.
- */
+/* The limits in haproxy.cfg, in sixteenths of all connections. */
 static const struct {
     const char *variable;
     int sixteenths;
-} limits[] = {{"SESSIONS", 32},        {"CONNECTIONS", 16}, {"UNRESERVED", 12},         {"SHARE", 8},
-              {"SHARE_UNRESERVED", 6}, {"TLS_SHARE", 3},    {"TLS_SHARE_UNRESERVED", 2}};
+} limits[] = {{"SESSIONS", 32}, {"CONNECTIONS", 16}, {"UNRESERVED", 12}, {"TLS_CONNECTIONS", 6}, {"TLS_UNRESERVED", 4}};
 
 struct vk_proxy_process {
     struct vk_proxy_options options;
@@ -260,10 +259,6 @@ void vk_proxy_process_free(struct vk_proxy_process *process) {
     free(process);
 }
 
-void vk_proxy_process_kill(struct vk_proxy_process *process) {
-    cc_process_kill(process->child, SIGKILL);
-}
-
 bool vk_proxy_process_has_ended(const struct vk_proxy_process *process) {
     return process->has_ended;
 }
@@ -294,8 +289,7 @@ static int connect_admin(const struct vk_proxy_process *process, int *ret, struc
     return sendmsg(process->admin_fd, &message, MSG_NOSIGNAL) < 0 ? cc_err_errno(err, errno, "connect") : 0;
 }
 
-int vk_proxy_process_query(struct vk_proxy_process *process, const char *command, struct cc_buf *response,
-                           struct cc_err *err) {
+static int query(struct vk_proxy_process *process, const char *command, struct cc_buf *response, struct cc_err *err) {
     int fd cc_cleanup(cc_fd_close_p) = -1;
     char chunk[RESPONSE_BYTES];
     CC_DEADLINE_MS(VK_PROXY_COMMAND_MS);
@@ -316,7 +310,7 @@ int vk_proxy_process_call(struct vk_proxy_process *process, const char *command,
     struct cc_buf response cc_cleanup(cc_buf_done) = {0};
 
     cc_buf_init(&response, RESPONSE_BYTES);
-    int rc = vk_proxy_process_query(process, command, &response, err);
+    int rc = query(process, command, &response, err);
 
     if (rc != 0 || (expected ? cc_text_contains(response.data, expected) : cc_text_equal(response.data, "\n")))
         return rc;

@@ -4,7 +4,6 @@
 #define VK_CREDENTIALS_PROXY_PROCESS_H
 
 #include "aio/loop.h"
-#include "base/buf.h"
 #include "credentials/plan.h"
 
 #define VK_PROXY_COMMAND_MS 20000
@@ -24,14 +23,9 @@ CC_YIELDS CC_MUST_USE int vk_proxy_process_start(const struct vk_proxy_options *
                                                  struct cc_err *err);
 /* Kills it. NULL is fine. */
 CC_YIELDS void vk_proxy_process_free(struct vk_proxy_process *process);
-/* on_exit follows. */
-void vk_proxy_process_kill(struct vk_proxy_process *process);
 bool vk_proxy_process_has_ended(const struct vk_proxy_process *process);
 /* The name of that table in commands. Borrowed. */
 const char *vk_proxy_process_table(const struct vk_proxy_process *process, enum vk_proxy_table table);
-/* Appends the response. LIMIT: it does not fit. */
-CC_YIELDS CC_MUST_USE int vk_proxy_process_query(struct vk_proxy_process *process, const char *command,
-                                                 struct cc_buf *response, struct cc_err *err);
 /* The admin socket has no status codes: the response must contain `expected`, or be an empty line if that is NULL.
  * Errors quote neither the command nor the response, which may hold a key. */
 CC_YIELDS CC_MUST_USE int vk_proxy_process_call(struct vk_proxy_process *process, const char *command,

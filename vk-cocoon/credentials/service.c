@@ -52,6 +52,7 @@ static struct vk_credentials_report plan_guest(const struct vk_credentials *serv
     const struct vk_issuer *issuer = &service->issuer;
     struct vk_plan_guest input = {.ticket = guest->ticket,
                                   .namespace = guest->pod->base.meta.namespace,
+                                  .pod_uid = guest->pod->base.meta.uid,
                                   .addresses = guest->addresses,
                                   .egress = &guest->egress};
 

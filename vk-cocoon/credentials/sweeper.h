@@ -1,11 +1,10 @@
-/* Periodically frees the proxy's memory that stalled connections hold, by budget.h or, as a last resort, by
- * killing the proxy. */
+/* Periodically resets the proxy's connections that budget.h chooses. */
 #ifndef VK_CREDENTIALS_SWEEPER_H
 #define VK_CREDENTIALS_SWEEPER_H
 
-#include "credentials/proxy_process.h"
+#include "aio/loop.h"
 
-/* The caller cancels and joins the fiber before it frees the process. */
-struct cc_fiber *vk_sweeper_start(struct cc_loop *loop, struct vk_proxy_process *process);
+/* The caller cancels and joins the fiber. */
+struct cc_fiber *vk_sweeper_start(struct cc_loop *loop);
 
 #endif

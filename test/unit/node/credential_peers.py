@@ -15,7 +15,7 @@ import time
 
 API = "api.example.com"
 SERVER = ("203.0.113.2", 443)
-TIMEOUT_S = 30
+TIMEOUT_S, SILENCE_S = 30, 12
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 FLOOD_BYTES, UPLOAD_BYTES = 1 << 20, 80_000
 NONCE = base64.b64encode(bytes(16))
@@ -35,9 +35,18 @@ class Echo(http.server.BaseHTTPRequestHandler):
             if self.path == "/flood":
                 self.wfile.write(bytes(FLOOD_BYTES))
             return
+        if self.path == "/slow":
+            for part in (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n6\r\nfirst,\r\n", b"4\r\nlast\r\n0\r\n\r\n"):
+                time.sleep(SILENCE_S)
+                self.wfile.write(part)
+            return
         self.close_connection = self.path == "/close"
         self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s"
                          % (b"close" if self.close_connection else b"keep-alive", len(body), body))
+
+    def do_POST(self):
+        """Responds without reading the body."""
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (FLOOD_BYTES, bytes(FLOOD_BYTES)))
 
     def do_PUT(self):
         """Reads late, so that the end of the body still waits in the proxy when the guest closes its side."""
@@ -109,18 +118,21 @@ def connect_up_to(count, *args):
     return connections
 
 
-def stall(count):
-    """Tunnels that are full in both directions, because neither end reads."""
-    tunnels = connect_up_to(count)
-    for tunnel in tunnels:
-        get(*WEBSOCKET, on=tunnel, line="GET /flood")
-        tunnel.setblocking(False)
-    for _ in range(32 if tunnels else 0):
-        for tunnel in tunnels:
+def stall(count, is_tunnel=True):
+    """Connections that are full in both directions, because neither end reads."""
+    connections = connect_up_to(count)
+    for connection in connections:
+        if is_tunnel:
+            get(*WEBSOCKET, on=connection, line="GET /flood")
+        else:
+            connection.sendall(f"POST / HTTP/1.1\r\nHost: {API}\r\nContent-Length: {1 << 30}\r\n\r\n".encode())
+        connection.setblocking(False)
+    for _ in range(32 if connections else 0):
+        for connection in connections:
             with contextlib.suppress(OSError):
-                tunnel.send(bytes(65536))
+                connection.send(bytes(65536))
         time.sleep(0.01)
-    return tunnels
+    return connections
 
 
 def evaluate():

@@ -145,13 +145,13 @@ static void plans_only_what_the_secret_allows(void) {
 
     ck_assert_int_eq(cc_egress_parse(list, &arena, &egress, NULL), 0);
     struct vk_credentials_report report = vk_proxy_plan_add(
-        &plan, &(struct vk_plan_guest){7, "team", NULL, &egress, {&good, &good, &cookie}}, &headers, "1");
+        &plan, &(struct vk_plan_guest){7, "team", "uid", NULL, &egress, {&good, &good, &cookie}}, &headers, "1");
 
     ck_assert_str_eq(report.reason, CC_CREDENTIALS_INVALID_SECRET);
     ck_assert(cc_text_starts_with(report.message, "Secret good for own.test: "));
     ck_assert_uint_eq(plan.tables[VK_PROXY_CREDENTIALS].count, 1);
-    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_CREDENTIALS], "7:team/a.test"), "api-key:" ONE);
-    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_NAMES], "7:team/a.test"), "terminate");
+    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_CREDENTIALS], "7:team:uid/a.test"), "api-key:" ONE);
+    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_NAMES], "7:team:uid/a.test"), "terminate");
 }
 
 static const struct cc_addresses *range(uint32_t first, uint32_t last) {

@@ -34,6 +34,7 @@
 #define RELAYED "{\"name\":\"plain.test\"},{\"name\":\"*.wild.test\"},{\"name\":\"http.test\",\"ports\":[80]}"
 #define LIST "{\"domains\":[" WITH_SECRET(API) "," WITH_SECRET("other.test") "," WITH_SECRET(LONG_NAME) "," RELAYED "]}"
 #define WITH_KEY "[authorization=Bearer a;b\\ %][host=" API "]"
+#define STALLS_MS 580000
 #define PROXY_PID "$(pgrep -x -P $PPID haproxy)"
 
 static const char network[] =
@@ -178,8 +179,8 @@ static void check_requests(void) {
         {"get('Connection: authorization', 'X-Forwarded-Host: plain.test', 'Forwarded: host=plain.test')", WITH_KEY},
         {"get('Connection: upgrade, http2-settings', 'Upgrade: h2c', 'HTTP2-Settings: AA')", WITH_KEY},
         {"get(on=connect(API.upper()), host='Api.example.com:443')", WITH_KEY},
-        {"get(host='other.test'), get(host=API + '.'), get(host=API + ':80'), get(host='a,' + API)",
-         "(421, 421, 421, 421)"},
+        {"get(host='other.test'), get(host=API + '.'), get(host=API + ':80')", "(421, 421, 421)"},
+        {"get(host='a,' + API) in (400, 421)", "True"}, /* HAProxy 3.0 rejects the comma while parsing */
         {"get('Host: other.test'), get(line='GET https://other.test/')", "(400, 400)"},
         {"get(line='TRACE /'), get(line='trace /'), get('X-HTTP-Method-Override: TRACE')", "(405, 405, 405)"},
         {"get(line=f'CONNECT {API}:443', host=API + ':443')", "405"},
@@ -238,20 +239,24 @@ static void check_other_senders(void) {
     cc_process_free(stranger);
 }
 
-static void replace_pod(const char *namespace) {
+static void issue_ticket(const char *namespace, uint64_t pod) {
     tenant = namespace;
     put_secret("Authorization", "Bearer a;b\\ %");
-    set_pod(cc_arena_printf(&arena, "pod-%d", (int)model.clock), LIST);
+    set_pod(cc_arena_printf(&arena, "00000000-0000-0000-0000-%012d", (int)pod), LIST);
     announce(NULL);
     await(0);
 }
 
+static void replace_pod(const char *namespace) {
+    issue_ticket(namespace, model.clock);
+}
+
 /* Each pod leaves sessions behind that are full in both directions. */
-static void check_abandoned_stalls(int pods, int connections) {
+static void check_abandoned_stalls(int namespaces, int pods) {
     shell("echo " PROXY_PID " >/run/proxy.pid");
-    for (int i = 0; i < pods; i++) {
-        replace_pod("team");
-        expect(cc_arena_printf(&arena, "stall(%d).clear()", connections), "None");
+    for (int i = 0; i < namespaces * pods; i++) {
+        replace_pod(cc_arena_printf(&arena, "%063d", i / pods));
+        expect("stall(250).clear()", "None");
     }
     replace_pod("neighbor");
     expect("get()", WITH_KEY);
@@ -261,12 +266,11 @@ static void check_abandoned_stalls(int pods, int connections) {
 /* The next proxy has descriptors for 32 connections. */
 static void check_shares(void) {
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){384, 384}), 0);
-    replace_pod("team");
-    check_abandoned_stalls(4, 12);
     replace_pod("terminated");
     expect("len(connect_up_to(7))", "6");
     replace_pod("relayed");
     expect("len(connect_up_to(17, 'plain.test', False))", "16");
+    check_abandoned_stalls(2, 2);
 }
 
 static void check_budget(void) {
@@ -274,7 +278,41 @@ static void check_budget(void) {
     expect("len(stalled := stall(250))", "250");
     shell("while [ $(ss -Htn state established | wc -l) -ge 490 ]; do sleep 0.1; done");
     expect("get(on=quiet)", WITH_KEY);
-    check_abandoned_stalls(20, 250);
+    expect("stalled.clear()", "None");
+}
+
+static void stop_proxy(void) {
+    announce("no bridge");
+    await(CC_UNSUPPORTED);
+}
+
+/* A set's author gets a new ticket by editing the list. */
+static void check_new_tickets(void) {
+    stop_proxy();
+    for (int i = 0; i < 3; i++) {
+        issue_ticket("team", 0);
+        expect("stall(250).clear()", "None");
+    }
+    replace_pod("team");
+    expect("len(connect_up_to(200))", "200");
+}
+
+/* With seconds for minutes: abandoned sessions end, and responses may take longer. */
+static void check_timeouts(void) {
+    stop_proxy();
+    shell("mkdir -m 777 /run/fast; cd /run/fast; cat >haproxy <<END\n"
+          "#!/bin/sh\n"
+          "sed -E 's/(timeout (client|tunnel)) 5m/\\1 10s/; s/-fin 1m/-fin 2s/' \\$3 >/run/fast/cfg\n"
+          "exec $(PATH=$PATH:/usr/sbin command -v haproxy) -db -f /run/fast/cfg\n"
+          "END\n"
+          "chmod 755 haproxy");
+    setenv("PATH", cc_arena_printf(&arena, "/run/fast:%s", getenv("PATH")), 1);
+    replace_pod("team");
+    expect("stall(3).clear(), stall(3, is_tunnel=False).clear()", "(None, None)");
+    replace_pod("neighbor");
+    expect("get(line='GET /slow')", "first,last");
+    replace_pod("team");
+    expect("len(connect_up_to(7))", "6");
 }
 
 static void check_new_pod(void) {
@@ -300,8 +338,7 @@ static void check_process(void) {
         await_reason(CC_CREDENTIALS_READY);
     expect("len(held := hold(255)), get(on=(last := connect()))[:14]", "(255, '[authorization')");
     expect("connect()", "closed");
-    announce("no bridge");
-    await(CC_UNSUPPORTED);
+    stop_proxy();
     expect("is_dropped(SERVER)", "True");
     shell("[ -z \"" PROXY_PID "\" ]");
 }
@@ -348,13 +385,13 @@ static void add_guest(void) {
     guest->bindings = CC_NEW(struct vk_binding);
     *guest->bindings = (struct vk_binding){.port = (int)if_nametoindex("guest"), .mac = MAC, .address = GUEST};
     vk_domains_set_list(&guest->domains, "vm", LIST);
-    vk_domains_add(&guest->domains, (struct vk_resolved){SERVER, 443}, cc_now_mono(), 300000);
+    vk_domains_add(&guest->domains, (struct vk_resolved){SERVER, 443}, cc_now_mono(), STALLS_MS);
     put_secret("Authorization", "Bearer a;b\\ %");
     set_pod("first", LIST);
 }
 
 static void run_guest(void *ctx CC_UNUSED) {
-    CC_DEADLINE_MS(getenv("STALLS") ? 280000 : 100000);
+    CC_DEADLINE_MS(getenv("STALLS") ? STALLS_MS : 100000);
 
     shell(network);
     open_service();
@@ -370,10 +407,15 @@ static void run_guest(void *ctx CC_UNUSED) {
     check_rotation();
     check_other_senders();
     check_new_pod();
-    if (getenv("STALLS")) /* takes 700 MiB */
+    if (getenv("STALLS")) { /* takes about 1 GiB */
         check_budget();
+        check_new_tickets();
+        check_abandoned_stalls(3, 20);
+    }
     check_process();
     check_shares();
+    if (getenv("STALLS"))
+        check_timeouts();
     cc_process_free(client);
     cc_process_free(server);
     close_service();

@@ -291,15 +291,17 @@ static int add_value(const struct flag *flag, struct kc_values *values, const ch
     return 0;
 }
 
-/* How much of the current flag an error may quote: with `credential`, a key may follow the "=". All arguments are
- * searched, because flags may precede the command. */
-static int quotable_bytes(const struct parser *parser) {
-    const char *argument = parser->argv[parser->index];
-
+/* With `credential`, a key may follow a flag's "=". Flags may also precede the command. */
+static bool may_hold_key(const struct parser *parser) {
     for (int i = 1; i < parser->argc; i++)
         if (cc_text_equal(parser->argv[i], "credential"))
-            return (int)strcspn(argument, "=");
-    return (int)strlen(argument);
+            return true;
+    return false;
+}
+
+/* How much of the current flag an error may quote. */
+static int quotable_bytes(const struct parser *parser) {
+    return (int)strcspn(parser->argv[parser->index], may_hold_key(parser) ? "=" : "");
 }
 
 /* value: what was attached to the flag, or NULL. A flag that needs one takes the next argument then. */
@@ -324,8 +326,8 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
     if (!flag->is_switch)
         *(const char **)field = value;
     else if (!cc_parse_bool(value, (bool *)field))
-        return cc_err_set(err, CC_INVALID, "%.*s: expected true or false", quotable_bytes(parser),
-                          parser->argv[parser->index]);
+        return cc_err_set(err, CC_INVALID, "--%s%s%s: expected true or false", flag->name,
+                          may_hold_key(parser) ? "" : "=", may_hold_key(parser) ? "" : value);
     return 0;
 }
 

@@ -321,6 +321,7 @@ START_TEST(arguments__errors_repeat_no_key) {
         {"credential key --value=k3y", "unknown flag: --value"},
         {"-z=k3y credential key", "unknown flag: -z"},
         {"credential key --bearer=k3y", "--bearer: expected true or false"},
+        {"status -A=maybe", "--all-namespaces=maybe: expected true or false"},
         {"wake demo --wait=maybe", "--wait=maybe: expected true or false"},
     };
 

@@ -73,22 +73,11 @@ static int make_value(struct kc_app *app, const char *header, const char **key, 
 }
 
 static void warn_of_header(struct kc_app *app, const struct cc_credential *credential) {
-    static const char *const ALLOWED_BY_DEFAULT[] = {"authorization", "x-api-key", "api-key", "x-goog-api-key"};
-
     if (cc_text_equal(credential->header, "authorization") && !strchr(credential->value, ' '))
         fputs("warning: the header will be `Authorization: KEY`; for `Authorization: Bearer KEY`, add --bearer\n",
               app->progress);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(ALLOWED_BY_DEFAULT); i++)
-        if (cc_text_equal(credential->header, ALLOWED_BY_DEFAULT[i]))
-            return;
-    fputs("warning: nodes refuse this header unless node.guestNetwork.credentialHeaders lists it\n", app->progress);
-}
-
-static bool has_domain(const struct cc_credential *credential, const char *domain) {
-    for (size_t i = 0; i < credential->domains.count; i++)
-        if (cc_text_equal(credential->domains.items[i], domain))
-            return true;
-    return false;
+    if (!strcasestr("," CC_CREDENTIAL_DEFAULT_HEADERS ",", cc_arena_printf(&app->arena, ",%s,", credential->header)))
+        fputs("warning: nodes refuse this header unless node.guestNetwork.credentialHeaders lists it\n", app->progress);
 }
 
 static void warn_of_changes(struct kc_app *app, const json_t *present, const json_t *secret) {
@@ -101,7 +90,7 @@ static void warn_of_changes(struct kc_app *app, const json_t *present, const jso
         fprintf(app->progress, "warning: the header changes; to keep it, repeat the command with --header %s\n",
                 before.header);
     for (size_t i = 0; i < before.domains.count; i++)
-        if (!has_domain(&after, before.domains.items[i]))
+        if (!cc_strlist_has(&after.domains, before.domains.items[i]))
             fprintf(app->progress, "warning: a domain is removed; to keep it, repeat the command and add --domain %s\n",
                     before.domains.items[i]);
 }

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/strmap.h"
 
+#define CC_CREDENTIAL_DEFAULT_HEADERS "Authorization,X-Api-Key,Api-Key,X-Goog-Api-Key" /* that nodes allow */
 #define CC_CREDENTIAL_HEADER_BYTES_MAX 64
 #define CC_CREDENTIAL_VALUE_BYTES_MAX 4096
 

@@ -159,7 +159,7 @@ static bool can_carry_credential(const char *header) {
 }
 
 static int read_headers(const struct reader *reader, struct cc_strlist *ret, struct cc_err *err) {
-    char *rest = text_of(reader, "VK_CREDENTIAL_HEADERS", "Authorization,X-Api-Key,Api-Key,X-Goog-Api-Key");
+    char *rest = text_of(reader, "VK_CREDENTIAL_HEADERS", CC_CREDENTIAL_DEFAULT_HEADERS);
 
     for (char *at = rest; *at; at++)
         *at = (char)tolower((unsigned char)*at);

@@ -140,6 +140,29 @@ def baseline_holds(case):
     expect("the real server", guest.ask(), served(key))
 
 
+def flushed_tables(case):
+    """The proxy is still retrying a denied address when the tables go. The agent is stopped, so they stay missing."""
+    lab, host, key, guest = start(case)
+    pod = case.cluster.add_pod(case.namespace, "inside")
+    add_service(host, address := lab.new_address(), f"{pod.address}:8443")
+    lab.zone[API] = [lab.address, address]
+    guest.resolve(API)
+    with pod.socket() as listener, guest.open(API, address) as waiting:
+        listener.bind(("", 8443))
+        listener.listen()
+        with host.vk.held():
+            waiting.settimeout(0.5)
+            expect("a request for the Service", exchange(waiting), "timeout")
+            host.machine.run("nft", "flush ruleset inet; flush ruleset bridge")
+            expect_denied("the guest's own server", guest, API, lab.address)
+            expect("a user of the host at the proxy", as_user(host, NOBODY, f"socket.create_connection(('127.0.0.1', {PROXY_PORT}), 1)"),
+                   "TimeoutError")
+            expect("connections to the pod", select.select([listener], [], [], SILENCE_SECONDS)[0], [])
+            host.machine.connect(address, 443, timeout=PATIENCE).close()
+            expect("the host's own connection", select.select([listener], [], [], PATIENCE)[0], [listener])
+    eventually("once the tables are back", lambda: guest.ask(API, lab.address, timeout=SILENCE_SECONDS), served(key))
+
+
 def only_its_guest_gets_the_key(case):
     lab, host, key, guest = start(case, cocoonset("listed", egress=WITHOUT_KEY), cocoonset("open"))
     other, victim = other_namespace(case), guest.machine
@@ -359,6 +382,6 @@ def unused_costs_nothing(case):
     case.expect_kept(before)
 
 
-CASES = [requests_are_checked, policies_hold, baseline_holds, only_its_guest_gets_the_key, reused_address,
+CASES = [requests_are_checked, policies_hold, baseline_holds, flushed_tables, only_its_guest_gets_the_key, reused_address,
          unverified_addresses_are_refused, one_guest_cannot_exhaust_the_proxy, authors_cannot_read_the_key, missing_secret,
          killed_proxy_and_agent, unused_costs_nothing]

@@ -53,6 +53,17 @@ static void drop_addresses(struct cc_buf *script, const char *hook, const char *
                   field);
 }
 
+/* The proxy keeps retrying a denied address for its guest, so its own packets need a stamp too. */
+static void write_proxy(struct cc_buf *script, const struct vk_model *model) {
+    begin_chain(script, INET, "output", VK_AFTER_INET_OUTPUT);
+    if (!vk_model_needs_proxy_rules(model))
+        return;
+    cc_buf_printf(script, "add rule " INET " input " UNSTAMPED " tcp dport %d ct state new drop\n",
+                  VK_HALVES(VK_STAMP_INET), VK_PROXY_PORT);
+    cc_buf_printf(script, "add rule " INET " output " UNSTAMPED " meta skuid %d drop\n", VK_HALVES(VK_STAMP_INET),
+                  VK_PROXY_UID);
+}
+
 /* The bridge table does not suffice: an unfiltered packet could wait for ARP until the main tables are back. */
 static void write_inet(struct cc_buf *script, const struct vk_model *model) {
     cc_buf_puts(script, "add table " INET " { flags owner; }\n");
@@ -65,9 +76,7 @@ static void write_inet(struct cc_buf *script, const struct vk_model *model) {
     }
     begin_chain(script, INET, "input", VK_AFTER_INET_INPUT);
     drop_addresses(script, "input", "ip saddr");
-    if (vk_model_needs_proxy_rules(model))
-        cc_buf_printf(script, "add rule " INET " input " UNSTAMPED " tcp dport %d ct state new drop\n",
-                      VK_HALVES(VK_STAMP_INET), VK_PROXY_PORT);
+    write_proxy(script, model);
     /* Frames for these MACs reach the host without passing the bridge's hooks. IP never uses them. */
     cc_buf_puts(script, "add rule " INET
                         " input meta pkttype multicast ether daddr 01:80:c2:00:00:00-01:80:c2:00:00:ff drop\n");

@@ -24,6 +24,7 @@
 #define VK_AFTER_BRIDGE_CHAINS (-309)
 #define VK_AFTER_INET_FORWARD (-8)
 #define VK_AFTER_INET_INPUT 102
+#define VK_AFTER_INET_OUTPUT (-8)
 
 /* Their elements count packets: by port in the bridge table from VK_FORGED on, otherwise by address. */
 extern const char *const vk_counter_sets[VK_COUNTERS];

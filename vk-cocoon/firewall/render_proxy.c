@@ -79,7 +79,7 @@ static void render_output(struct vk_render *render) {
 
     VK_RULE(render, "meta skuid %d goto from_proxy", VK_PROXY_UID);
     vk_render_chain(render, VK_TABLE_INET, "proxy_before_dnat", "type filter hook output priority -120");
-    VK_RULE(render, "meta skuid %d goto from_proxy", VK_PROXY_UID);
+    VK_RULE(render, "meta skuid %d meta priority set %x:%x goto from_proxy", VK_PROXY_UID, VK_HALVES(VK_STAMP_INET));
     vk_render_chain(render, VK_TABLE_INET, "proxy_after_dnat", "type filter hook output priority -11");
 }
 

@@ -232,7 +232,7 @@ def says_why_it_cannot_resume(one, _two):
     for key in ("runtime", "accelerator", "machine", "cpu", "disk_digest", "devices"):
         says(clone_with("machine.json", json.dumps(machine | {key: "other"}).encode()), f'{key} is "other"')
     says(clone_with("snapshot.json", envelope(hypervisor="cloud-hypervisor")), "use a host with the cocoon CLI")
-    says(clone_with("snapshot.json", envelope(image_digest="../vms/x")), "is not on this host")
+    says(clone_with("snapshot.json", envelope(image="../vms/x", image_digest="../vms/x")), "is not on this host")
     says(clone_with("memory-ranges", b"short"), "memory-ranges is damaged")
     says(clone_with("cow.raw", None), "symbolic links")
     says(clone_with("device-state", (files / "device-state").read_bytes()[:1000]), "the snapshot is kept")

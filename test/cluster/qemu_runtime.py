@@ -342,7 +342,22 @@ def saves_and_resumes_without_space_for_a_copy(one, _two):
                     expect("snapshots whose disk the guest changes", snapshots(host), {})
                     is_intact(host)
                     host.cocoon("vm", "hibernate", "--name", "saved", "main")
+                    expect("directories of snapshots", list(host.root.glob("snapshot/*/*")), [snapshots(host)["saved"]])
         expect("states", seen, {("stopped", True), ("running", True), ("running", False)})
+
+
+@case
+def frees_the_space_after_a_removal_that_is_killed(one, _two):
+    one.cocoon("snapshot", "save", "--name", "old", "main")
+    (unknown := one.root / "snapshot/localfile/unknown").mkdir()
+    names = sorted(os.listdir(snapshots(one)["old"]))
+    for call in ("rename", "fsync", "unlink"):
+        for _ in interrupted(one, call, "signal=KILL", "snapshot", "rm", "old"):
+            if not snapshots(one):
+                one.cocoon("snapshot", "save", "--name", "old", "main")
+            files = snapshots(one)["old"]
+            expect("what is on the disk", (set(one.root.glob("snapshot/*/*")), sorted(os.listdir(files))), ({files, unknown}, names))
+    unknown.rmdir()
 
 
 @case

@@ -1,6 +1,5 @@
 #include "machine/removal.h"
 
-#include <stdio.h>
 #include <sys/file.h>
 
 #include "base/json.h"
@@ -12,27 +11,44 @@
 #include "machine/disk.h"
 #include "store/store.h"
 
-/* Files are moved here after their record is gone. A directory that merely lacks a record is never removed. */
-static void empty_trash(void) {
-    char trash[PATH_BYTES];
-    path_of(trash, "%s/snapshot/trash", root_dir());
-    remove_tree(trash);
+/* The record of the snapshot whose files are being removed. A directory that merely lacks a record is never removed. */
+#define REMOVED "removed-snapshot"
+
+static void remove_files(const json_t *snapshot) {
+    char path[PATH_BYTES];
+    snapshot_dir(path, snapshot);
+    remove_tree(path);
 }
 
-/* The host is locked. The record goes first, so that no snapshot ever lacks files. Nothing here needs free space. */
+/* The host is locked. */
+static void finish_removal(void) {
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = store_load(".", REMOVED);
+    char trash[PATH_BYTES];
+    path_of(trash, "%s/snapshot/trash", root_dir()); /* from an interrupted removal by 0.4.0 */
+    remove_tree(trash);
+    if (!snapshot)
+        return;
+    remove_files(snapshot);
+    store_delete(".", REMOVED);
+}
+
+/* The host is locked. The record goes first, so that no snapshot ever lacks files. This works without free space. */
 static void discard(const json_t *snapshot) {
-    char path[PATH_BYTES], trash[PATH_BYTES];
-    snapshot_dir(path, snapshot);
-    path_of(trash, "%s/snapshot/trash", root_dir());
-    store_delete("snapshots", cc_json_text(snapshot, "id"));
-    remove_tree(rename(path, trash) == 0 ? trash : path);
+    const char *id = cc_json_text(snapshot, "id");
+    finish_removal();
+    if (store_move("snapshots", id, ".", REMOVED)) {
+        finish_removal();
+    } else {
+        store_delete("snapshots", id);
+        remove_files(snapshot);
+    }
 }
 
 void remove_abandoned_snapshots(void) {
     snapshot_unlock();
     store_unlock();
     store_lock();
-    empty_trash();
+    finish_removal();
     json_t *all cc_cleanup(cc_json_decref_p) = store_list("snapshots"), *snapshot;
     size_t index;
     json_array_foreach (all, index, snapshot)

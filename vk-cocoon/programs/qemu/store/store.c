@@ -94,6 +94,19 @@ void store_delete(const char *kind, const char *id) {
     sync_path(path);
 }
 
+bool store_move(const char *kind, const char *id, const char *new_kind, const char *new_id) {
+    char from[PATH_BYTES], to[PATH_BYTES];
+    record_path(from, kind, id);
+    record_path(to, new_kind, new_id);
+    if (rename(from, to))
+        return false;
+    store_dir(to, new_kind);
+    sync_path(to);
+    store_dir(from, kind);
+    sync_path(from);
+    return true;
+}
+
 static int by_creation(const void *a, const void *b) {
     const char *first = cc_json_text(*(json_t *const *)a, "created_at");
     const char *second = cc_json_text(*(json_t *const *)b, "created_at");

@@ -77,6 +77,8 @@ def a_full_namespace_can_kill(case):
     other, *_readers = (each.commands.run("sleep 999", background=True, timeout=0)
                         for each in (sandbox, limited, limited))
     expect_response(replica.request("GET", "/health", harness.guest_headers(sandbox)), 429, "bytes of memory")
+    with_body = replica.request("DELETE", f"/sandboxes/{sandbox.sandbox_id}", {"X-API-Key": tenant.key}, {"a": "b"})
+    expect_response(with_body, 429, "bytes of memory")
     expect("killing a command and the sandbox", (limited.commands.kill(other.pid), limited.kill()), (True, True))
 
 

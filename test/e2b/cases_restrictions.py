@@ -140,6 +140,15 @@ def credentials_stay_with_their_names(_case):
     expect("the template of an SDK's snapshot", snapshots.template_of(snapshot), template)
 
 
-QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names]
+def a_pools_sandbox_is_no_copy(_case):
+    """Its snapshot and its deadline give it the same fields as a fork, but it has no source with policies."""
+    pool = {"spec": {"maxClaimDuration": "1h", "template": {"spec": {"fromSnapshot": "golden"}}}}
+    restricted = specs.from_pool(pool, "a", NAMES, {})
+    expect("it and its fork are copies", (restricted.is_copy, specs.set_from({"spec": restricted.spec}).is_copy),
+           (False, True))
+
+
+QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names,
+         a_pools_sandbox_is_no_copy]
 CASES = [*QUICK, a_copy_outside_a_policy_gets_no_pod]
 ALONE = [copies_keep_restrictions]

@@ -86,8 +86,8 @@ class Application:
         grant = self._open(request, Purpose.KEY)
         api = self._clients.api(grant)
         # A slow body would hold the memory that is reserved for kills.
-        has_body = request.headers.get("content-length", "0") != "0" or "transfer-encoding" in request.headers
-        allowance = exchange.admit(self._memory, grant.namespace, kills=request.method == "DELETE" and not has_body)
+        kills = request.method == "DELETE" and not limits.has_body(request.headers)
+        allowance = exchange.admit(self._memory, grant.namespace, kills=kills)
         await in_thread(records.check_rights, api)
         body = await exchange.while_authorized(
             api, limits.read_body(request.stream(), allowance, limits.BODY_BYTES, "put large values into files"))

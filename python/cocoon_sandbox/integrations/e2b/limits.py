@@ -2,7 +2,7 @@
 import collections
 import contextlib
 import threading
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 
 from .errors import Refusal
 
@@ -83,6 +83,10 @@ class Allowance:
 def parsed_bytes(data: bytes | bytearray) -> int:
     """The memory for a part of a JSON text, the objects that it becomes, and their copies on the way to a guest."""
     return 12 * len(data) + 200 * sum(map(data.count, b",[{"))
+
+
+def has_body(headers: Mapping[str, str]) -> bool:
+    return "transfer-encoding" in headers or headers.get("content-length", "0") != "0"
 
 
 async def read_body(chunks: AsyncIterator[bytes], allowance: Allowance, limit: int, remedy: str) -> bytes:

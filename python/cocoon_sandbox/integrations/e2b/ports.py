@@ -153,8 +153,7 @@ async def relay(request: Request, send: Send, host: str, open_session: Callable[
     Programs open a URL as soon as they have started its server. A node reports a closed port like a broken connection,
     so only a request that HTTP allows to repeat waits for the port."""
     head, end = request_head(request, host), time.monotonic() + limits.PORT_SECONDS
-    has_body = "transfer-encoding" in request.headers or request.headers.get("content-length", "0") != "0"
-    if is_repeatable := request.method in ("GET", "HEAD") and not has_body:
+    if is_repeatable := request.method in ("GET", "HEAD") and not limits.has_body(request.headers):
         await request.body()  # its stream can then be read again
     while True:
         try:

@@ -35,6 +35,9 @@ class Echo(http.server.BaseHTTPRequestHandler):
             if self.path == "/flood":
                 self.wfile.write(bytes(FLOOD_BYTES))
             return
+        if self.path == "/quiet":
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+            return
         if self.path == "/slow":
             for part in (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n6\r\nfirst,\r\n", b"4\r\nlast\r\n0\r\n\r\n"):
                 time.sleep(SILENCE_S)
@@ -97,6 +100,12 @@ def upload_and_half_close(connection):
     connection.sendall(b"PUT / HTTP/1.1\r\n\r\n" + bytes(UPLOAD_BYTES))
     socket.socket.shutdown(connection, socket.SHUT_WR)
     return connection.recv(100).decode()
+
+
+def cancel_quiet_stream():
+    with connect() as connection:
+        connection.sendall(f"GET /quiet HTTP/1.1\r\nHost: {API}\r\n\r\n".encode())
+        return connection.recv(1000).split()[1].decode()
 
 
 def is_dropped(address):

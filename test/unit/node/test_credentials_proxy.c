@@ -203,6 +203,15 @@ static void check_requests(void) {
         expect(cases[i][0], cases[i][1]);
 }
 
+static void await_no_server_connection(void) {
+    shell("timeout 20 sh -c 'until [ -z \"$(ss -Htn state established dport 443)\" ]; do sleep 0.01; done'");
+}
+
+static void check_cancellation(void) {
+    expect("cancel_quiet_stream()", "200");
+    await_no_server_connection();
+}
+
 static void check_rotation(void) {
     expect("get(on=(kept := connect()))", WITH_KEY);
     put_secret("X-Api-Key", "second");
@@ -325,7 +334,7 @@ static void check_new_pod(void) {
     await(0);
     expect("tunnel.recv(1) or 'closed'", "closed");
     expect("relayed.recv(1) or 'closed'", "closed");
-    shell("until [ -z \"$(ss -Htn state established dport 443)\" ]; do sleep 0.01; done");
+    await_no_server_connection();
     expect("connect('plain.test', False)", "closed");
     expect("get()", WITH_KEY);
 }
@@ -403,6 +412,7 @@ static void run_guest(void *ctx CC_UNUSED) {
     announce(NULL);
     await(0);
     expect_of(server, "", "listening");
+    check_cancellation();
     check_requests();
     check_rotation();
     check_other_senders();

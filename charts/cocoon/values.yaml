@@ -240,7 +240,7 @@ node:
   hostKubeletCertificate: ""
   resources:
     requests: {cpu: 100m, memory: 64Mi}
-    limits: {memory: 1536Mi}  # 512Mi is enough without credentials; their proxy and its socket buffers count too
+    limits: {memory: 2Gi}  # 512Mi is enough without credentials; their proxy and its socket buffers count too
   serviceAccount:
     annotations: {}
   podAnnotations: {}

@@ -24,14 +24,17 @@ class Cluster(TenantCluster, ImageCluster):
         super().__init__(directory)
         self.images = {}
 
+    def image_of(self, build):
+        if build not in self.images:
+            self.images[build] = self.publish(build)[0]
+        return self.images[build]
+
 
 @contextlib.contextmanager
 def booted(case, build=plain_images.busybox, **node_environment):
-    if build not in case.cluster.images:
-        case.cluster.images[build] = case.cluster.publish(build)[0]
     case.add_node(**node_environment)
     user = Tenant(case)
-    with create(case.cluster.images[build], cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
+    with create(case.cluster.image_of(build), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
         yield user, box
 
 
@@ -162,12 +165,13 @@ def image_without_tar_or_shell(case):
         expect("the copies", [tree_of(case.cluster.dir / name) for name in ("back", "downloaded")], [tree_of(source)] * 2)
         expect("one file, and its owner", ((case.cluster.dir / "one").read_bytes() == (source / "large").read_bytes(), box.stat("one").uid), (True, 1234))
         expect_in("a copy beyond the USER's rights", "Permission denied", user.run("kubectl", "cp", source / "none", f"{box.pod_name}:/etc/x")[2])
-        expect("the home of a user without an account", box.list("~"), box.list("/"))
+        expect("the home of the USER", box.list("~"), box.list("/srv"))
+        expect("the home of a user without an account", box.list("~/etc", user="4242"), box.list("/etc"))
         expect_in("the image's defaults", "user 1234:4321\ndirectory /srv\n", box.run([plain_images.WITNESS, "self"]).text)
 
 
 def full_disk_pauses_only_the_writer(case):
-    image = case.cluster.publish(plain_images.busybox)[0]
+    image = case.cluster.image_of(plain_images.busybox)
     with small_disk(case.cluster.dir / "small", 4096) as disk:
         node = case.add_node(COCOON_ROOT_DIR=str(disk), VK_COCOON_SNAPSHOT_DIR=f"{disk}/snapshot/localfile",
                              VK_HIBERNATE_ON_SHUTDOWN="always")

@@ -364,7 +364,7 @@ class Cluster:
         self.dir = pathlib.Path(directory)
         self.dir.mkdir(parents=True, exist_ok=True)
         self.build = REPO / "build" / variant
-        self.env = dict(os.environ)
+        self.env = dict(os.environ, KUBECACHEDIR=str(self.dir / "kubectl-cache"))  # kubectl tells clusters apart by port
         self.env.setdefault("ASAN_OPTIONS", "detect_leaks=1:abort_on_error=0:exitcode=99")
         self.env.setdefault("UBSAN_OPTIONS", "print_stacktrace=1:halt_on_error=1")
         for proxy in ("http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "no_proxy", "NO_PROXY"):
@@ -420,10 +420,12 @@ class Cluster:
         self.registry_url, self.oci_registry = f"http://{self.registry_host}:{port}", f"{self.registry_host}:{port}/cocoon"
         self.registry = self.new_registry("registry", f"{self.registry_host}:{port}").start()
         wait("the registry", 10, lambda: http_get(self.registry_url + "/v2/") is not None)
-        self.kubectl("apply", "-f", str(self.crds))
+        names = [line.split("/")[1] for line in self.kubectl("apply", "-o=name", "-f", str(self.crds)).split()]
         # kubectl wait gives up on an object that has no conditions yet, so ask it again.
         wait("the CRDs are established", 30, lambda: self.kubectl(
             "wait", "--for=condition=Established", "--timeout=10s", "-f", str(self.crds)))
+        # kubectl's cache predates the CRDs. It looks again for an unknown resource, but not for an unknown category.
+        wait("kubectl knows the CRDs", 30, lambda: set(self.kubectl("api-resources", "-o=name").split()).issuperset(names))
 
     def start_daemons(self):
         self.metrics_port, self.health_port = free_ports(2)

@@ -85,7 +85,7 @@ static struct finding judge_credentials(const struct cc_cocoonset *set, const st
             UNREPORTED, "Unschedulable",
             "it waits for a Node with the label " CC_KEY_EGRESS_CREDENTIALS
             "; that needs vk-cocoon 0.5.0 or later with the guest firewall, HAProxy, node.environmentNamespaces "
-            "and a kernel with CONFIG_INET_DIAG_DESTROY"};
+            "and Linux 5.12 or later with CONFIG_INET_DIAG_DESTROY"};
     return cc_pod_is_managed(pod) ? judge_report(&CREDENTIALS, set, pod, arena) : NOT_RUNNING;
 }
 

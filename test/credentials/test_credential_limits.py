@@ -163,6 +163,24 @@ def flushed_tables(case):
     eventually("once the tables are back", lambda: guest.ask(API, lab.address, timeout=SILENCE_SECONDS), served(key))
 
 
+def no_proxy_without_the_failsafe(case):
+    """A saved ruleset has taken the name of the table that confines the proxy during a flush."""
+    lab, host, key, guest = start(case, cocoonset("plain", egress=WITHOUT_KEY))
+    before = case.boot_ids()
+    host.vk.kill()
+    wait("the name is free", PATIENCE, lambda: "cocoon_failsafe" not in host.machine.run("nft", "list tables"))
+    host.machine.run("nft", "add table inet cocoon_failsafe")
+    host.vk.start()
+    expect_in("the message", "cocoon_failsafe", lab.await_reason("Unsupported"))
+    expect("proxies", proxy_pids(host), [])
+    expect_denied("a request", guest)
+    expect("a guest without a credential", lab.guest("plain").ask(), served())
+    host.machine.run("nft", "delete table inet cocoon_failsafe")
+    lab.await_reason("Ready")
+    expect("once the table is deleted", guest.ask(), served(key))
+    case.expect_kept(before)
+
+
 def only_its_guest_gets_the_key(case):
     lab, host, key, guest = start(case, cocoonset("listed", egress=WITHOUT_KEY), cocoonset("open"))
     other, victim = other_namespace(case), guest.machine
@@ -382,6 +400,6 @@ def unused_costs_nothing(case):
     case.expect_kept(before)
 
 
-CASES = [requests_are_checked, policies_hold, baseline_holds, flushed_tables, only_its_guest_gets_the_key, reused_address,
-         unverified_addresses_are_refused, one_guest_cannot_exhaust_the_proxy, authors_cannot_read_the_key, missing_secret,
-         killed_proxy_and_agent, unused_costs_nothing]
+CASES = [requests_are_checked, policies_hold, baseline_holds, flushed_tables, no_proxy_without_the_failsafe,
+         only_its_guest_gets_the_key, reused_address, unverified_addresses_are_refused, one_guest_cannot_exhaust_the_proxy,
+         authors_cannot_read_the_key, missing_secret, killed_proxy_and_agent, unused_costs_nothing]

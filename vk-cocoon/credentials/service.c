@@ -7,6 +7,7 @@
 #include "credentials/guests.h"
 #include "credentials/proxy.h"
 #include "credentials/sockets.h"
+#include "firewall/failsafe.h"
 #include "meta/credentials.h"
 #include "obs/log.h"
 
@@ -264,6 +265,9 @@ const char *vk_credentials_why_unsupported(const struct vk_guest_network_options
                "node.environmentNamespaces, or set VK_EGRESS_CA_SECRET";
     if (!vk_sockets_can_reset())
         return "the host's kernel cannot reset a guest's connections; use one with CONFIG_INET_DIAG_DESTROY";
+    if (!vk_failsafe_is_supported())
+        return "the host's kernel cannot confine the credential proxy when nftables is flushed; use Linux 5.12 or "
+               "later";
     return program ? NULL : "the node lacks the program haproxy; install it and restart vk-cocoon";
 }
 

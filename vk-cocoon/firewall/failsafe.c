@@ -85,6 +85,15 @@ static void write_inet(struct cc_buf *script, const struct vk_model *model) {
     drop_addresses(script, "forward", "ip daddr");
 }
 
+bool vk_failsafe_is_supported(void) {
+    static const char script[] = "add table inet cocoon_probe { flags owner; }\n"
+                                 "delete table inet cocoon_probe\n";
+    int fd cc_cleanup(cc_fd_close_p) = -1;
+    struct cc_err err = {0};
+
+    return vk_netlink_open(NETLINK_NETFILTER, 0, &fd, &err) == 0 && vk_batch_apply(fd, script, &err) == 0;
+}
+
 void vk_failsafe_update(struct vk_failsafe *failsafe, const struct vk_model *model) {
     struct cc_buf wanted;
     struct cc_err err = {0};

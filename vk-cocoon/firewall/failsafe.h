@@ -10,11 +10,14 @@
 
 /* Zeroed storage has no tables. */
 struct vk_failsafe {
-    int fd; /* owns the tables; valid if is_open */
-    bool is_open, has_warned;
+    int fd;       /* owns the tables; valid if is_open */
+    bool is_open; /* the last update has installed the tables */
+    bool has_warned;
     struct cc_buf installed; /* the last transaction */
 };
 
+/* Whether the kernel lets this process own a table. Leaves no table behind. */
+bool vk_failsafe_is_supported(void);
 /* Call it when the main tables match the model. A failure is logged once and removes the tables, because outdated ones
  * would drop allowed traffic. The next call tries again. */
 void vk_failsafe_update(struct vk_failsafe *failsafe, const struct vk_model *model);

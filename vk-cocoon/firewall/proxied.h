@@ -19,7 +19,7 @@ struct vk_proxy_client {
     const struct cc_pod *pod;
     uint64_t ticket;
     const struct cc_addresses *addresses;
-    const char *problem; /* why the firewall cannot vouch for the addresses, or NULL */
+    const char *problem; /* why the firewall cannot vouch for the addresses or confine the proxy, or NULL */
 };
 /* All such guests, borrowed for the call. Unless they have a problem, the kernel admits no other ticket by now. */
 typedef CC_NO_YIELD void (*vk_proxy_clients_fn)(void *ctx, const struct vk_proxy_client *clients, size_t count);

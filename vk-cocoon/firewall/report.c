@@ -99,6 +99,15 @@ static void report_node(const struct vk_firewall *firewall) {
         options->on_status(options->ctx, true, CC_GUEST_NETWORK_AUDIT, AUDIT_MESSAGE);
 }
 
+static const char *proxy_problem_of(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
+    const char *failure = failure_of(firewall, guest);
+
+    if (failure || firewall->failsafe.is_open)
+        return failure;
+    return "the node cannot install the nftables tables cocoon_failsafe, which confine the credential proxy; see its "
+           "log, and delete tables of that name that a saved ruleset has loaded";
+}
+
 static void report_proxy_clients(const struct vk_firewall *firewall) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_proxy_client *clients =
@@ -110,7 +119,7 @@ static void report_proxy_clients(const struct vk_firewall *firewall) {
 
         if (ticket->number != 0)
             clients[count++] = (struct vk_proxy_client){guest->name, ticket->pod, ticket->number, ticket->addresses,
-                                                        failure_of(firewall, guest)};
+                                                        proxy_problem_of(firewall, guest)};
     }
     firewall->options.on_proxy_clients(firewall->options.ctx, clients, count);
 }

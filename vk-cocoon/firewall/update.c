@@ -147,8 +147,12 @@ static int apply(struct vk_firewall *firewall, struct cc_err *err) {
 
     VK_EACH_GUEST (guest, &firewall->model)
         guest->rendered_version = guest->domains.version;
-    if (!*script)
+    if (!*script) {
+        /* Credentials are refused without the failsafe, so its next attempt cannot wait for a change of the rules. */
+        if (!firewall->failsafe.is_open && vk_model_needs_proxy_rules(&firewall->model))
+            vk_failsafe_update(&firewall->failsafe, &firewall->model);
         return 0;
+    }
     int rc = vk_nft_apply(firewall->transaction_fd, firewall->options.settings->nft_binary, script, err);
 
     cc_metric_add(firewall->updates, 1, (const char *[]){rc == 0 ? "ok" : "failed"});

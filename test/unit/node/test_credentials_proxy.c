@@ -488,6 +488,7 @@ static void run_unused(void *ctx CC_UNUSED) {
 }
 
 START_TEST(service__reads_nothing_without_a_guest) {
+    ck_assert(geteuid() != 0 || unshare(CLONE_NEWNET) == 0); /* the service probes nftables */
     cc_test_run_virtual(run_unused, NULL);
 }
 END_TEST

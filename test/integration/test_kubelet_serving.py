@@ -4,17 +4,19 @@ kube-controller-manager: self-signed, by request, renewed, kept over a restart, 
 `N passed, M failed`."""
 import os
 import pathlib
+import select
 import signal
 import socket
 import ssl
 import subprocess
 import sys
 import tempfile
+import time
 
 import kubelet_suite
 from kubelet_suite import POD, Mismatch, enter_namespace, expect, wait
 
-LIFE_S = 40  # of an issued certificate; it is renewed after 28 to 36 s
+HOUR_S, SHORT_LIFE_S = 3600, 40
 
 
 class Suite(kubelet_suite.Suite):
@@ -55,6 +57,26 @@ class Suite(kubelet_suite.Suite):
         have = self.served()
         return have if "cluster-signer" in have["issuer"] and have["serial"] != but_not else None
 
+    def restart_with_old_certificate(self, remaining_s):
+        """It is a day old, so its renewal is due at once, however much time the test needs after that."""
+        path, stored = self.certificates.path, self.node.root / "vk-cocoon-serving.pem"
+        self.node.vk.kill(signal.SIGKILL)
+        self.certificates.serving("old", self.node.name, f"{self.node.subnet}.1")
+        pathlib.Path(path("index")).write_text("")
+        pathlib.Path(path("ca.cnf")).write_text(
+            f"[signer]\ndatabase={path('index')}\nrand_serial=yes\npolicy=names\n[names]\ncommonName=supplied\n")
+        start, end = time.time() - 24 * HOUR_S, time.time() + remaining_s
+        kubelet_suite.openssl(
+            "ca", "-batch", "-notext", "-config", path("ca.cnf"), "-name", "signer", "-md", "sha256",
+            "-cert", path("cluster-signer.crt"), "-keyfile", path("cluster-signer.key"), "-extfile", path("serving.ext"),
+            "-startdate", time.strftime("%Y%m%d%H%M%SZ", time.gmtime(start)),
+            "-enddate", time.strftime("%Y%m%d%H%M%SZ", time.gmtime(end)),
+            "-in", path("old.csr"), "-outdir", self.certificates.dir, "-out", path("old.crt"))
+        stored.write_text("".join(pathlib.Path(path(name)).read_text() for name in ("old.crt", "old.key")))
+        os.utime(stored, (start, start))
+        self.node.vk.start()
+        wait("the old certificate", 30, lambda: self.served()["subject"] == "CN = old")
+
     # --- the story --------------------------------------------------------------------------------------------------------
     def test_1_self_signed_until_approved(self):
         have = self.served()
@@ -85,20 +107,25 @@ class Suite(kubelet_suite.Suite):
 
     def test_4_renewed(self):
         """A session that runs meanwhile goes on."""
+        self.restart_with_old_certificate(HOUR_S)
+        wait("kube-apiserver trusts it", 10, self.verified)
         have = self.served()
         session = subprocess.Popen(["kubectl", "exec", "-i", POD, "--", "guest", "cat"], env=self.cluster.env,
-                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        name = wait("a request for a new one", LIFE_S + 10, self.pending)[0]
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        session.stdin.write(b".")
+        wait("the session responds", 30, lambda: select.select([session.stdout], [], [], 0)[0])
+        name = wait("a request for a new one", 30, self.pending)[0]
         self.cluster.kubectl("certificate", "approve", name)
         wait("another certificate", 30, lambda: self.issued(have["serial"]))
         wait("kube-apiserver trusts it", 10, self.verified)
         out, _ = session.communicate(b"still there", timeout=20)
-        expect("the session", (session.returncode, out), (0, b"still there"))
+        expect("the session", (session.returncode, out), (0, b".still there"))
 
     def test_5_denied_and_ended(self):
-        name = wait("a request for a new one", LIFE_S + 10, self.pending)[0]
+        self.restart_with_old_certificate(SHORT_LIFE_S)
+        name = wait("a request for a new one", 30, self.pending)[0]
         self.cluster.kubectl("certificate", "deny", name)
-        wait("self-signed again", LIFE_S, lambda: f"CN = {self.node.name}" == self.served()["issuer"])
+        wait("self-signed again", SHORT_LIFE_S + 25, lambda: f"CN = {self.node.name}" == self.served()["issuer"])
         wait("the log tells of the denial", 25, lambda: f"CertificateSigningRequest {name}: Denied" in
              pathlib.Path(self.node.vk.log).read_text(errors="replace"))
 
@@ -124,7 +151,7 @@ def flags(certificates):
     certificates.authority("cluster-signer")
     os.environ["KUBE_CONTROLLER_FLAGS"] = " ".join([
         f"--cluster-signing-cert-file={certificates.path('cluster-signer.crt')}",
-        f"--cluster-signing-key-file={certificates.path('cluster-signer.key')}", f"--cluster-signing-duration={LIFE_S}s"])
+        f"--cluster-signing-key-file={certificates.path('cluster-signer.key')}", f"--cluster-signing-duration={HOUR_S}s"])
     return [f"--kubelet-certificate-authority={certificates.path('cluster-signer.crt')}"]
 
 

@@ -361,6 +361,15 @@ def frees_the_space_after_a_removal_that_is_killed(one, _two):
 
 
 @case
+def removes_a_snapshot_without_space_for_a_rename(one, _two):
+    one.cocoon("snapshot", "save", "--name", "unwanted", "main")
+    others = {name: files for name, files in snapshots(one).items() if name != "unwanted"}
+    done = traced(one, ["--trace=rename", "--inject=rename:error=ENOSPC"], "snapshot", "rm", "unwanted")
+    expect("the status, and whether a rename failed", (done.returncode, "INJECTED" in str(done.stderr)), (0, True))
+    expect("what is left", (snapshots(one), set(one.root.glob("snapshot/*/*"))), (others, set(others.values())))
+
+
+@case
 def never_changes_the_disk_of_a_snapshot(one, _two):
     for words in (["vm", "start"], ["vm", "unpause"], ["snapshot", "save", "--name", "later"]):
         next(interrupted(one, "pidfd_send_signal", "signal=KILL", "vm", "hibernate", "--name", "saved", "main"))

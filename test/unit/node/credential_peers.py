@@ -18,6 +18,7 @@ SERVER = ("203.0.113.2", 443)
 TIMEOUT_S, SILENCE_S = 30, 12
 CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 FLOOD_BYTES, UPLOAD_BYTES = 1 << 20, 80_000
+STALL_ROUNDS, STALL_ROUNDS_MAX = 20, 1000
 NONCE = base64.b64encode(bytes(16))
 WEBSOCKET = ("Connection: upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {NONCE.decode()}")
 ACCEPT = base64.b64encode(hashlib.sha1(NONCE + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
@@ -127,6 +128,14 @@ def connect_up_to(count, *args):
     return connections
 
 
+def takes_data(connection):
+    """False if it is full, or the proxy has reset it for holding too much."""
+    try:
+        return connection.send(bytes(65536)) > 0
+    except (ssl.SSLWantWriteError, *CLOSED):
+        return False
+
+
 def stall(count, is_tunnel=True):
     """Connections that are full in both directions, because neither end reads."""
     connections = connect_up_to(count)
@@ -136,12 +145,13 @@ def stall(count, is_tunnel=True):
         else:
             connection.sendall(f"POST / HTTP/1.1\r\nHost: {API}\r\nContent-Length: {1 << 30}\r\n\r\n".encode())
         connection.setblocking(False)
-    for _ in range(32 if connections else 0):
-        for connection in connections:
-            with contextlib.suppress(OSError):
-                connection.send(bytes(65536))
+    blocked_rounds = 0
+    for _ in range(STALL_ROUNDS_MAX):
+        blocked_rounds = 0 if sum(map(takes_data, connections)) else blocked_rounds + 1
+        if blocked_rounds == STALL_ROUNDS or not connections:
+            return connections
         time.sleep(0.01)
-    return connections
+    raise OSError("the connections keep taking data")
 
 
 def evaluate():

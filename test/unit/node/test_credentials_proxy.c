@@ -265,7 +265,10 @@ static void check_abandoned_stalls(int namespaces, int pods) {
     shell("echo " PROXY_PID " >/run/proxy.pid");
     for (int i = 0; i < namespaces * pods; i++) {
         replace_pod(cc_arena_printf(&arena, "%063d", i / pods));
-        expect("stall(250).clear()", "None");
+        if (i % pods == 0)
+            expect("len(stall(250)) > 0", "True");
+        else /* the namespace's share may be used up */
+            expect("stall(250).clear()", "None");
     }
     replace_pod("neighbor");
     expect("get()", WITH_KEY);
@@ -298,10 +301,12 @@ static void stop_proxy(void) {
 /* A set's author gets a new ticket by editing the list. */
 static void check_new_tickets(void) {
     stop_proxy();
+    expect("(opened := [])", "[]");
     for (int i = 0; i < 3; i++) {
         issue_ticket("team", 0);
-        expect("stall(250).clear()", "None");
+        expect("opened.append(len(stall(250)))", "None");
     }
+    expect("opened[0]", "250");
     replace_pod("team");
     expect("len(connect_up_to(200))", "200");
 }
@@ -317,7 +322,7 @@ static void check_timeouts(void) {
           "chmod 755 haproxy");
     setenv("PATH", cc_arena_printf(&arena, "/run/fast:%s", getenv("PATH")), 1);
     replace_pod("team");
-    expect("stall(3).clear(), stall(3, is_tunnel=False).clear()", "(None, None)");
+    expect("len(stall(3)), len(stall(3, is_tunnel=False))", "(3, 3)");
     replace_pod("neighbor");
     expect("get(line='GET /slow')", "first,last");
     replace_pod("team");

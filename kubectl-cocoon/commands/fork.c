@@ -35,8 +35,6 @@ static void origin_done(struct origin *origin) {
 
 /* For a fork that runs. */
 static int check_credentials(const struct cc_cocoonset *set, struct kc_progress *progress, struct cc_err *err) {
-    static const char *const needs_user[] = {CC_CREDENTIALS_FORBIDDEN, CC_CREDENTIALS_SECRET_NOT_FOUND,
-                                             CC_CREDENTIALS_INVALID_SECRET, CC_CREDENTIALS_UNSUPPORTED};
     const struct cc_condition *ready =
         cc_condition_find(set->status.conditions, set->status.condition_count, CC_SET_CONDITION_CREDENTIALS);
     const char *name = set->base.meta.name;
@@ -45,9 +43,8 @@ static int check_credentials(const struct cc_cocoonset *set, struct kc_progress 
         return cc_err_set(
             err, CC_UNSUPPORTED,
             "CocoonSet %s runs, but its credentials are not confirmed; upgrade the operator to 0.5.0 or later", name);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(needs_user); i++)
-        if (cc_text_equal(ready->reason, needs_user[i]))
-            return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its credentials: %s", name, ready->message);
+    if (cc_credentials_lasting_error(ready->reason) != CC_OK)
+        return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its credentials: %s", name, ready->message);
     progress->is_done = cc_text_equal(ready->status, "True") || cc_cocoonset_is_suspended(set);
     snprintf(progress->text, sizeof progress->text, "%s: %s", name, ready->message);
     return 0;

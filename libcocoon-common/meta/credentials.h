@@ -2,6 +2,8 @@
 #ifndef CC_META_CREDENTIALS_H
 #define CC_META_CREDENTIALS_H
 
+#include "base/error.h"
+
 /* Types of Secrets. A node never delivers either as variables. */
 #define CC_SECRET_TYPE_CREDENTIAL "cocoonstack.io/egress-credential"
 #define CC_SECRET_TYPE_EGRESS_CA "cocoonstack.io/egress-ca"
@@ -25,5 +27,8 @@
 
 /* The reason in the environment report of a claimed pod, and so of its claim, while any of the above holds. */
 #define CC_CLAIM_CREDENTIALS_NOT_READY "CredentialsNotReady"
+
+/* The error for a reason that lasts until a user or an administrator acts. CC_OK for any other reason, and for NULL. */
+enum cc_code cc_credentials_lasting_error(const char *reason);
 
 #endif

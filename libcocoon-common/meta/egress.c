@@ -48,15 +48,12 @@ static const char *read_domain(const json_t *entry, struct cc_arena *arena, stru
 static const char *read_credential(const json_t *credential, const struct cc_egress *earlier, struct cc_arena *arena,
                                    struct cc_egress_domain *domain) {
     const char *secret_name = cc_text_or(cc_json_text(credential, "secretName"), "");
-    bool has_https = false;
     size_t count = 0;
 
     if (json_object_size(credential) != 1 || !cc_name_is_dns1123_subdomain(secret_name) ||
         strlen(secret_name) != json_string_length(json_object_get(credential, "secretName")))
         return "credential must have one field, secretName, with the name of a Secret";
-    for (size_t i = 0; i < domain->port_count; i++)
-        has_https = has_https || domain->ports[i] == CC_EGRESS_DEFAULT_PORT;
-    if (domain->name[0] == '*' || !has_https)
+    if (domain->name[0] == '*' || !cc_egress_domain_has_https(domain))
         return "a credential needs an exact name and port 443";
     for (size_t i = 0; i < earlier->count; i++)
         count += earlier->domains[i].secret_name != NULL;
@@ -96,6 +93,14 @@ bool cc_egress_domain_matches(const struct cc_egress_domain *domain, const char 
     if (domain->name[0] == '*')
         return cc_text_ends_with(name, domain->name + 1) && cc_egress_name_is_valid(name);
     return cc_text_equal(name, domain->name);
+}
+
+bool cc_egress_domain_has_https(const struct cc_egress_domain *domain) {
+    for (size_t i = 0; i < domain->port_count; i++) {
+        if (domain->ports[i] == CC_EGRESS_DEFAULT_PORT)
+            return true;
+    }
+    return false;
 }
 
 bool cc_egress_allows(const struct cc_egress *egress, const char *name) {

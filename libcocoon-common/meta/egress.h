@@ -41,6 +41,8 @@ bool cc_egress_name_is_valid(const char *name);
  * invalid name matches nothing. */
 bool cc_egress_domain_matches(const struct cc_egress_domain *domain, const char *name);
 bool cc_egress_allows(const struct cc_egress *egress, const char *name);
+/* Whether 443 is one of its ports. */
+bool cc_egress_domain_has_https(const struct cc_egress_domain *domain);
 /* The Secret whose credential requests for the name get, or NULL. Borrowed. */
 const char *cc_egress_secret_of(const struct cc_egress *egress, const char *name);
 /* Whether a valid entry names a credential. annotation may be NULL or empty. */

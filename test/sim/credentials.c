@@ -18,7 +18,7 @@ static uint64_t installations[INSTALLATIONS_MAX]; /* of the present roots */
 static size_t installation_count;
 static bool is_rotated;
 
-static void watch(void *ctx CC_UNUSED, vk_credentials_change_fn on_change, void *change_ctx) {
+static void set_listener(void *ctx CC_UNUSED, vk_credentials_change_fn on_change, void *change_ctx) {
     watcher = (struct watcher){on_change, change_ctx};
 }
 
@@ -39,7 +39,7 @@ static int read_roots(void *ctx CC_UNUSED, struct cc_arena *arena CC_UNUSED, con
 }
 
 struct vk_credentials_port sim_credentials_port(struct sim_daemon *daemon) {
-    static const struct vk_credentials_ops ops = {watch, report, await, read_roots};
+    static const struct vk_credentials_ops ops = {set_listener, report, await, read_roots};
     const struct sim_scenario *scenario = daemon->world->options->scenario;
 
     if (!scenario || !cc_text_equal(scenario->name, "credential"))

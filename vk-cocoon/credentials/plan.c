@@ -19,14 +19,6 @@ static void put(struct vk_proxy_plan *plan, enum vk_proxy_table table, const cha
     cc_strmap_set(&plan->tables[table], &plan->arena, key, value);
 }
 
-static bool has_https(const struct cc_egress_domain *domain) {
-    for (size_t i = 0; i < domain->port_count; i++) {
-        if (domain->ports[i] == CC_EGRESS_DEFAULT_PORT)
-            return true;
-    }
-    return false;
-}
-
 static void add_routes(struct vk_proxy_plan *plan, const struct vk_plan_guest *guest, const char *ticket) {
     for (size_t i = 0; guest->addresses && i < guest->addresses->count; i++) {
         for (uint64_t at = guest->addresses->ranges[i].first; at <= guest->addresses->ranges[i].last; at++)
@@ -35,7 +27,7 @@ static void add_routes(struct vk_proxy_plan *plan, const struct vk_plan_guest *g
     for (size_t i = 0; i < guest->egress->count; i++) {
         const char *name = guest->egress->domains[i].name;
 
-        if (!has_https(&guest->egress->domains[i]))
+        if (!cc_egress_domain_has_https(&guest->egress->domains[i]))
             continue;
         if (*name == '*')
             put(plan, VK_PROXY_SUFFIXES, FORMAT(plan, "%s/%s", name + 1, ticket), "relay");

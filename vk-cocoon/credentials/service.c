@@ -181,7 +181,7 @@ void vk_credentials_set_clients(struct vk_credentials *service, const struct vk_
 
 /* --- the port ----------------------------------------------------------------------------------------------------- */
 
-CC_NO_YIELD static void watch(void *ctx, vk_credentials_change_fn on_change, void *change_ctx) {
+CC_NO_YIELD static void set_listener(void *ctx, vk_credentials_change_fn on_change, void *change_ctx) {
     struct vk_credentials *service = ctx;
 
     service->guests.on_change = on_change;
@@ -198,18 +198,10 @@ CC_NO_YIELD static struct vk_credentials_report report(void *ctx, const char *na
 }
 
 static int error_of(struct vk_credentials_report now, struct cc_err *err) {
-    static const struct {
-        const char *reason;
-        enum cc_code code;
-    } lasting[] = {{CC_CREDENTIALS_FORBIDDEN, CC_DENIED},
-                   {CC_CREDENTIALS_SECRET_NOT_FOUND, CC_NOT_FOUND},
-                   {CC_CREDENTIALS_INVALID_SECRET, CC_INVALID},
-                   {CC_CREDENTIALS_UNSUPPORTED, CC_UNSUPPORTED}};
+    enum cc_code lasting = cc_credentials_lasting_error(now.reason);
 
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(lasting); i++) {
-        if (cc_text_equal(now.reason, lasting[i].reason))
-            return cc_err_set(err, lasting[i].code, "%s", now.message);
-    }
+    if (lasting != CC_OK)
+        return cc_err_set(err, lasting, "%s", now.message);
     return cc_text_equal(now.reason, CC_CREDENTIALS_READY) ? 0 : cc_err_set(err, CC_UNAVAILABLE, "%s", now.message);
 }
 
@@ -247,7 +239,8 @@ CC_YIELDS static int roots(void *ctx, struct cc_arena *arena, const char **ret, 
 }
 
 struct vk_credentials_port vk_credentials_port(struct vk_credentials *service) {
-    static const struct vk_credentials_ops ops = {.watch = watch, .report = report, .await = await, .roots = roots};
+    static const struct vk_credentials_ops ops = {
+        .set_listener = set_listener, .report = report, .await = await, .roots = roots};
 
     return (struct vk_credentials_port){&ops, service};
 }

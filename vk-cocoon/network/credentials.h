@@ -15,7 +15,7 @@ typedef CC_NO_YIELD void (*vk_credentials_change_fn)(void *ctx, const struct cc_
 
 struct vk_credentials_ops {
     /* on_change is called when a pod's report or the roots change. NULL ends that. */
-    CC_NO_YIELD void (*watch)(void *ctx, vk_credentials_change_fn on_change, void *change_ctx);
+    CC_NO_YIELD void (*set_listener)(void *ctx, vk_credentials_change_fn on_change, void *change_ctx);
     /* Ready only while the rules and the proxy have exactly the credentials that this version of the pod names. */
     CC_NO_YIELD struct vk_credentials_report (*report)(void *ctx, const char *name, const struct cc_pod *pod);
     /* Reads the pod's Secrets again, and waits until its report is not Pending. Needs a deadline. 0: it is Ready.

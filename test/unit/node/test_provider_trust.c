@@ -38,7 +38,7 @@ static struct {
 } guest;
 static struct cc_arena arena;
 
-static void watch(void *ctx CC_UNUSED, vk_credentials_change_fn on_change, void *change_ctx) {
+static void set_listener(void *ctx CC_UNUSED, vk_credentials_change_fn on_change, void *change_ctx) {
     proxy.on_change = on_change;
     proxy.change_ctx = change_ctx;
 }
@@ -333,7 +333,7 @@ static void (*const CASES[])(struct provider_bench *) = {
 };
 
 START_TEST(trust__cases) {
-    static const struct vk_credentials_ops ops = {watch, report, await, roots};
+    static const struct vk_credentials_ops ops = {set_listener, report, await, roots};
 
     proxy = (typeof(proxy)){.reason = CC_CREDENTIALS_READY, .roots = "first\n"};
     guest = (typeof(guest)){0};

@@ -98,19 +98,12 @@ static void note_change(void *provider, const struct cc_pod *pod) {
     vk_inbox_post(entry, VK_ON_ENVIRONMENT);
 }
 
-/* hack/check-yields tells pointers apart by name, and the runtime's `watch` yields. */
-static void set_listener(const struct vk_credentials_port *port, vk_credentials_change_fn on_change, void *change_ctx) {
-    CC_NO_YIELD void (*watch_credentials)(void *, vk_credentials_change_fn, void *) = port->ops->watch;
-
-    watch_credentials(port->ctx, on_change, change_ctx);
-}
-
 void vk_trust_watch(struct vk_provider *provider) {
     const struct vk_credentials_port *port = &provider->options.credentials;
 
     if (!port->ops)
         return;
-    set_listener(port, note_change, provider);
+    port->ops->set_listener(port->ctx, note_change, provider);
     /* The roots may have changed while no process ran. */
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
         if (entry->pod && vk_pod_names_credential(entry->pod))
@@ -121,5 +114,5 @@ void vk_trust_unwatch(struct vk_provider *provider) {
     const struct vk_credentials_port *port = &provider->options.credentials;
 
     if (port->ops)
-        set_listener(port, NULL, NULL);
+        port->ops->set_listener(port->ctx, NULL, NULL);
 }

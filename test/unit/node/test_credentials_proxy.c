@@ -222,9 +222,10 @@ static void check_rotation(void) {
     expect("get('Cookie: ' + 'c' * 16000, on=kept).count('0')", "4096");
     fake_kube_drop(api_server, "secrets", "team", "key");
     await(CC_NOT_FOUND);
-    expect("get(on=kept)", "503");
+    expect("get(on=kept), get(on=kept, host='other.test')", "(503, 421)");
     put_secret("Authorization", "Bearer a;b\\ %");
     await(0);
+    expect("get(on=kept)", WITH_KEY);
 }
 
 static void check_other_senders(void) {

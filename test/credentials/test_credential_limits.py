@@ -164,7 +164,7 @@ def flushed_tables(case):
 
 
 def no_proxy_without_the_failsafe(case):
-    """A saved ruleset has taken the name of the table that confines the proxy during a flush."""
+    """Another program has taken the name of the table that confines the proxy during a flush."""
     lab, host, key, guest = start(case, cocoonset("plain", egress=WITHOUT_KEY))
     before = case.boot_ids()
     host.vk.kill()

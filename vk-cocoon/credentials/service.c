@@ -260,7 +260,7 @@ const char *vk_credentials_why_unsupported(const struct vk_guest_network_options
         return "the host's kernel cannot reset a guest's connections; use one with CONFIG_INET_DIAG_DESTROY";
     if (!vk_failsafe_is_supported())
         return "the host's kernel cannot confine the credential proxy when nftables is flushed; use Linux 5.12 or "
-               "later";
+               "later with the module nf_tables, and restart vk-cocoon";
     return program ? NULL : "the node lacks the program haproxy; install it and restart vk-cocoon";
 }
 

@@ -91,7 +91,10 @@ bool vk_failsafe_is_supported(void) {
     int fd cc_cleanup(cc_fd_close_p) = -1;
     struct cc_err err = {0};
 
-    return vk_netlink_open(NETLINK_NETFILTER, 0, &fd, &err) == 0 && vk_batch_apply(fd, script, &err) == 0;
+    if (vk_netlink_open(NETLINK_NETFILTER, 0, &fd, &err) == 0 && vk_batch_apply(fd, script, &err) == 0)
+        return true;
+    cc_log_warn("cannot create an nftables table with the flag owner", CC_KV("error", err.msg));
+    return false;
 }
 
 void vk_failsafe_update(struct vk_failsafe *failsafe, const struct vk_model *model) {
@@ -107,11 +110,13 @@ void vk_failsafe_update(struct vk_failsafe *failsafe, const struct vk_model *mod
     cc_buf_done(&failsafe->installed);
     failsafe->installed = wanted;
     failsafe->is_open = failsafe->is_open || vk_netlink_open(NETLINK_NETFILTER, 0, &failsafe->fd, &err) == 0;
-    if (failsafe->is_open && (is_same || vk_batch_apply(failsafe->fd, wanted.data, &err) == 0))
+    if (failsafe->is_open && (is_same || vk_batch_apply(failsafe->fd, wanted.data, &err) == 0)) {
+        failsafe->has_warned = false;
         return;
+    }
     if (!failsafe->has_warned)
-        cc_log_warn("cannot install the tables " TABLE ", which need Linux 5.12; a flush of nftables leaves guests "
-                    "unfiltered for up to a second",
+        cc_log_warn("cannot install the tables " TABLE ", which need Linux 5.12 and must not exist already; "
+                    "credentials are refused, and a flush of nftables leaves guests unfiltered for up to a second",
                     CC_KV("error", err.msg));
     failsafe->has_warned = true;
     vk_failsafe_done(failsafe);

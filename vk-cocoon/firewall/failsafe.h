@@ -16,7 +16,7 @@ struct vk_failsafe {
     struct cc_buf installed; /* the last transaction */
 };
 
-/* Whether the kernel lets this process own a table. Leaves no table behind. */
+/* Whether the kernel lets this process own a table; a refusal is logged. Leaves no table behind. */
 bool vk_failsafe_is_supported(void);
 /* Call it when the main tables match the model. A failure is logged once and removes the tables, because outdated ones
  * would drop allowed traffic. The next call tries again. */

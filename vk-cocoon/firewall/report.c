@@ -104,8 +104,8 @@ static const char *proxy_problem_of(const struct vk_firewall *firewall, const st
 
     if (failure || firewall->failsafe.is_open)
         return failure;
-    return "the node cannot install the nftables tables cocoon_failsafe, which confine the credential proxy; see its "
-           "log, and delete tables of that name that a saved ruleset has loaded";
+    return "the node cannot install the nftables tables `inet cocoon_failsafe` and `bridge cocoon_failsafe`, which "
+           "confine the credential proxy; delete them if another program has created them, or see the node's log";
 }
 
 static void report_proxy_clients(const struct vk_firewall *firewall) {

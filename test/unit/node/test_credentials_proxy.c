@@ -358,6 +358,14 @@ static void check_process(void) {
     shell("[ -z \"" PROXY_PID "\" ]");
 }
 
+/* With the name taken, the kernel refuses the table, as one before Linux 5.12 always does. */
+static void check_kernel_probe(void) {
+    ck_assert_ptr_null(vk_credentials_why_unsupported(&settings));
+    shell("nft create table inet cocoon_probe");
+    ck_assert(cc_text_contains(vk_credentials_why_unsupported(&settings), "Linux 5.12"));
+    shell("nft delete table inet cocoon_probe");
+}
+
 static void open_service(void) {
     api_server = fake_kube_new(NULL);
     kube.transport = fake_kube_transport(api_server);
@@ -409,6 +417,7 @@ static void run_guest(void *ctx CC_UNUSED) {
     CC_DEADLINE_MS(getenv("STALLS") ? STALLS_MS : 100000);
 
     shell(network);
+    check_kernel_probe();
     open_service();
     add_guest();
     write_certificates();

@@ -511,7 +511,7 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .runtime = &app->cli_check.status,
                      .has_disk_pressure = &app->has_disk_pressure,
                      .firewall = &app->guest_network.condition,
-                     .adds_credentials = !vk_credentials_why_unsupported(&app->options.guest_network),
+                     .adds_credentials = &app->guest_network.adds_credentials,
                      .host = &app->host_check.condition},
         .capacity = *capacity,
         .storage = read_storage,

@@ -15,6 +15,7 @@ struct vk_guest_network {
     struct vk_credentials *credentials;
     struct vk_peer_nodes *nodes;
     struct vk_node_condition condition; /* for the Node; its strings last until the close */
+    bool adds_credentials;              /* for the Node */
 };
 
 /* firewall: all options but the nodes and the callbacks. */

@@ -102,6 +102,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
 static int open_node(struct sim_node_core *core, struct cc_err *err) {
     static const struct vk_node_condition firewall = {"True", "Ready", "the rules are installed"};
     struct sim_daemon *daemon = core->daemon;
+    static const bool is_supported = true;
     bool adds_credentials = sim_credentials_port(daemon).ops != NULL;
     struct vk_capacity capacity;
     int rc = compute_capacity(core, &capacity, err);
@@ -118,7 +119,7 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
                      .version = "sim",
                      .encryption = daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF,
                      .firewall = adds_credentials ? &firewall : NULL,
-                     .adds_credentials = adds_credentials,
+                     .adds_credentials = adds_credentials ? &is_supported : NULL,
                      .kubelet_port = 10250},
         .capacity = capacity,
         .storage = read_storage,

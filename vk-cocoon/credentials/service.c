@@ -247,7 +247,7 @@ struct vk_credentials_port vk_credentials_port(struct vk_credentials *service) {
 
 /* --- life --------------------------------------------------------------------------------------------------------- */
 
-const char *vk_credentials_why_unsupported(const struct vk_guest_network_options *settings) {
+static const char *find_unmet_requirement(const struct vk_guest_network_options *settings) {
     char *program cc_cleanup(cc_free_p) = vk_proxy_find_program();
 
     if (settings->mode == VK_GUEST_NETWORK_OFF)
@@ -270,7 +270,7 @@ struct vk_credentials *vk_credentials_new(struct cc_loop *loop, const struct vk_
 
     *service = (struct vk_credentials){
         .options = *options,
-        .unsupported = vk_credentials_why_unsupported(settings),
+        .unsupported = find_unmet_requirement(settings),
         .guests.secrets = vk_secrets_new(loop, options->kube, touch, service),
         .issuer = {.kube = options->kube, .namespace = settings->ca_namespace, .name = settings->ca_name},
         .proxy = {.options = {loop, &settings->credential_headers, touch, service}, .issuer = &service->issuer},
@@ -280,6 +280,10 @@ struct vk_credentials *vk_credentials_new(struct cc_loop *loop, const struct vk_
     service->reconciler = cc_fiber_start(loop, "credentials", run_reconciler, service);
     service->ca_poller = cc_fiber_start(loop, "credentials CA", poll_ca, service);
     return service;
+}
+
+const char *vk_credentials_why_unsupported(const struct vk_credentials *service) {
+    return service->unsupported;
 }
 
 void vk_credentials_free(struct vk_credentials *service) {

@@ -21,8 +21,8 @@ struct vk_credentials_options {
 struct vk_credentials *vk_credentials_new(struct cc_loop *loop, const struct vk_credentials_options *options);
 /* Ends the proxy. After the provider, and before the firewall. NULL is fine. */
 CC_YIELDS void vk_credentials_free(struct vk_credentials *service);
-/* NULL if the node has the settings, kernel and program; otherwise a literal with the cause and the remedy. */
-const char *vk_credentials_why_unsupported(const struct vk_guest_network_options *settings);
+/* NULL if the node had the settings, kernel and program at start; otherwise a literal with the cause and the remedy. */
+const char *vk_credentials_why_unsupported(const struct vk_credentials *service);
 /* See vk_proxy_clients_fn. */
 void vk_credentials_set_clients(struct vk_credentials *service, const struct vk_proxy_client *clients, size_t count);
 struct vk_credentials_port vk_credentials_port(struct vk_credentials *service);

@@ -58,7 +58,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))
         cc_json_set_text(labels, CC_KEY_GUEST_FIREWALL, "true");
-    if (identity->adds_credentials && cc_json_member(labels, CC_KEY_GUEST_FIREWALL))
+    if (identity->adds_credentials && *identity->adds_credentials && cc_json_member(labels, CC_KEY_GUEST_FIREWALL))
         cc_json_set_text(labels, CC_KEY_EGRESS_CREDENTIALS, "true");
     if (identity->encryption != CC_ENCRYPTION_OFF)
         cc_json_set_text(labels, CC_KEY_SNAPSHOT_ENCRYPTION, "true");

@@ -44,7 +44,7 @@ struct vk_node_identity {
     const struct vk_node_condition *firewall;
     const struct vk_node_condition *host; /* condition VMHostReady, likewise */
     const bool *has_disk_pressure;        /* condition VMDiskPressure, likewise */
-    bool adds_credentials;                /* a label, while the firewall has its own */
+    const bool *adds_credentials;         /* a label, while the firewall has its own; NULL = false */
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

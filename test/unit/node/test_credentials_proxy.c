@@ -358,14 +358,6 @@ static void check_process(void) {
     shell("[ -z \"" PROXY_PID "\" ]");
 }
 
-/* With the name taken, the kernel refuses the table, as one before Linux 5.12 always does. */
-static void check_kernel_probe(void) {
-    ck_assert_ptr_null(vk_credentials_why_unsupported(&settings));
-    shell("nft create table inet cocoon_probe");
-    ck_assert(cc_text_contains(vk_credentials_why_unsupported(&settings), "Linux 5.12"));
-    shell("nft delete table inet cocoon_probe");
-}
-
 static void open_service(void) {
     api_server = fake_kube_new(NULL);
     kube.transport = fake_kube_transport(api_server);
@@ -379,6 +371,18 @@ static void close_service(void) {
     vk_credentials_free(service);
     fake_kube_free(api_server);
     cc_arena_done(&arena);
+}
+
+/* With the name taken, the kernel refuses the table, as one before Linux 5.12 always does. */
+static void check_kernel_probe(void) {
+    ck_assert_ptr_null(vk_credentials_why_unsupported(service));
+    shell("nft create table inet cocoon_probe");
+    struct vk_credentials *refused =
+        vk_credentials_new(cc_loop_current(), &(struct vk_credentials_options){&settings, &kube, admit, NULL});
+
+    ck_assert(cc_text_contains(vk_credentials_why_unsupported(refused), "Linux 5.12"));
+    vk_credentials_free(refused);
+    shell("nft delete table inet cocoon_probe");
 }
 
 static void write_certificates(void) {
@@ -417,8 +421,8 @@ static void run_guest(void *ctx CC_UNUSED) {
     CC_DEADLINE_MS(getenv("STALLS") ? STALLS_MS : 100000);
 
     shell(network);
-    check_kernel_probe();
     open_service();
+    check_kernel_probe();
     add_guest();
     write_certificates();
     struct cc_process *server = start_peer("server", "server");

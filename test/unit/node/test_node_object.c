@@ -117,7 +117,7 @@ START_TEST(node_object__credentials_need_the_firewall) {
     struct vk_node_identity id = identity();
     struct vk_capacity amounts = capacity();
     id.firewall = &(struct vk_node_condition){"True", "Audit", ""};
-    id.adds_credentials = true;
+    id.adds_credentials = &(bool){true};
     json_t *node = stored(&id, &amounts);
     ck_assert_pstr_eq(cc_json_text(cc_json_path(node, "metadata", "labels", NULL), CC_KEY_EGRESS_CREDENTIALS), "true");
 

@@ -302,12 +302,12 @@ static void stop_proxy(void) {
 /* A set's author gets a new ticket by editing the list. */
 static void check_new_tickets(void) {
     stop_proxy();
-    expect("(opened := [])", "[]");
-    for (int i = 0; i < 3; i++) {
+    issue_ticket("team", 0);
+    expect("len(stall(250))", "250");
+    for (int i = 0; i < 2; i++) {
         issue_ticket("team", 0);
-        expect("opened.append(len(stall(250)))", "None");
+        expect("stall(250).clear()", "None");
     }
-    expect("opened[0]", "250");
     replace_pod("team");
     expect("len(connect_up_to(200))", "200");
 }

@@ -3,6 +3,7 @@
 #ifndef CC_OCI_PAGE_HASHER_H
 #define CC_OCI_PAGE_HASHER_H
 
+#include "oci/page_job.h"
 #include "oci/page_table.h"
 
 /* Pages of one file in ascending order. */
@@ -13,13 +14,15 @@ struct cc_page_batch {
     uint32_t numbers[CC_FRAME_PAGES];
     uint8_t hashes[CC_FRAME_PAGES][CC_SHA256_BYTES];
     uint8_t *pages;
-    uint32_t hashed; /* the pages that no tag has spared */
+    uint32_t hashed;        /* number of pages that needed SHA-256 */
+    bool is_pending;        /* set by cc_page_scan until the receiver has returned */
+    struct cc_page_job job; /* in which cc_page_scan hashes the batch */
 };
 
 struct cc_page_hasher;
 /* Both are borrowed. Packs may be added to the base at any time; once it has a new map, only free() may follow. */
 struct cc_page_hasher *cc_page_hasher_new(const struct cc_page_table *base, const struct cc_pack_cache *cache);
-/* Sets hashes and hashed. Blocks; several threads may call it at once. */
+/* Sets hashes and hashed. Blocks; several threads may call it at once. With a NULL hasher, every page is hashed. */
 void cc_page_hasher_run(const struct cc_page_hasher *hasher, struct cc_page_batch *batch);
 
 #endif

@@ -95,10 +95,12 @@ static void hash_with_tags(const struct cc_page_hasher *hasher, struct cc_page_b
 void cc_page_hasher_run(const struct cc_page_hasher *hasher, struct cc_page_batch *batch) {
     struct place places[CC_FRAME_PAGES] = {0};
     batch->hashed = 0;
-    find_places(hasher, batch, places);
-    for (uint32_t i = 0; i < batch->count; i++)
-        if (places[i].pack && !places[i].has_hash)
-            hash_with_tags(hasher, batch, places, i);
+    if (hasher) {
+        find_places(hasher, batch, places);
+        for (uint32_t i = 0; i < batch->count; i++)
+            if (places[i].pack && !places[i].has_hash)
+                hash_with_tags(hasher, batch, places, i);
+    }
     for (uint32_t i = 0, run; i < batch->count; i += run + 1) {
         for (run = 0; i + run < batch->count && !places[i + run].has_hash;)
             run++;

@@ -14,8 +14,6 @@ struct lane {
     const struct cc_page_hasher *hasher;
     int fd; /* from which the job reads the batch's pages; -1 = they are in the batch */
     int64_t file_bytes;
-    bool is_pending; /* not yet given to the receiver */
-    struct cc_page_job job;
 };
 
 struct cc_page_scan {
@@ -31,7 +29,7 @@ struct cc_page_scan {
     int64_t partial; /* the page that is being put together after the last of the batch; -1 = none */
 };
 
-struct cc_page_scan *cc_page_scan_new(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx) {
+struct cc_page_scan *(cc_page_scan_new)(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx) {
     struct cc_page_scan *scan = CC_NEW(struct cc_page_scan);
     *scan = (struct cc_page_scan){.receiver = receiver, .ctx = ctx, .lane_count = cc_page_job_lanes(), .partial = -1};
     scan->lanes = cc_xcalloc(scan->lane_count, sizeof *scan->lanes);
@@ -44,7 +42,7 @@ void cc_page_scan_free(struct cc_page_scan *scan) {
     if (!scan)
         return;
     for (size_t i = 0; i < scan->lane_count; i++) {
-        cc_ignore(cc_page_job_wait(&scan->lanes[i].job, NULL), "the scan has failed already");
+        cc_ignore(cc_page_job_wait(&scan->lanes[i].batch.job, NULL), "the scan has failed already");
         free(scan->lanes[i].batch.pages);
     }
     free(scan->lanes);
@@ -105,10 +103,10 @@ static int hash_batch(void *arg, struct cc_err *err) {
 static CC_YIELDS int next_lane(struct cc_page_scan *scan, struct cc_err *err) {
     scan->lane = (scan->lane + 1) % scan->lane_count;
     struct lane *lane = &scan->lanes[scan->lane];
-    int rc = cc_page_job_wait(&lane->job, err);
-    if (rc == 0 && lane->is_pending)
+    int rc = cc_page_job_wait(&lane->batch.job, err);
+    if (rc == 0 && lane->batch.is_pending)
         rc = scan->receiver(scan->ctx, &lane->batch, err);
-    lane->is_pending = false;
+    lane->batch.is_pending = false;
     lane->batch.count = 0;
     return rc;
 }
@@ -119,9 +117,9 @@ static CC_YIELDS int submit(struct cc_page_scan *scan, bool is_last, struct cc_e
     lane->batch.is_last = is_last;
     lane->fd = scan->fd;
     lane->file_bytes = scan->layout.file_bytes;
-    lane->is_pending = true;
+    lane->batch.is_pending = true;
     if (lane->batch.count > 0)
-        cc_page_job_start(&lane->job, hash_batch, lane);
+        cc_page_job_start(&lane->batch.job, hash_batch, lane);
     return next_lane(scan, err);
 }
 

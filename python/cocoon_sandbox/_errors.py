@@ -1,6 +1,8 @@
 """The package's exceptions."""
+import contextlib
 import errno
 import os
+from collections.abc import Iterator
 
 QUOTE_MAX = 2048
 OUT_OF_MEMORY = "the sandbox ran out of memory, and its kernel killed a process of this command"
@@ -45,6 +47,25 @@ class ApiError(Error):
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.status = status
+
+
+class FieldValueError(ApiError, ValueError):
+    """The client refused the value of a field before sending it. `status` is 422."""
+
+
+class FieldTypeError(ApiError, TypeError):
+    """The client refused the type of a field before sending it. `status` is 422."""
+
+
+@contextlib.contextmanager
+def validating_fields() -> Iterator[None]:
+    """For checks that anticipate the API server's. Callers get an ApiError whichever of the two refuses a field."""
+    try:
+        yield
+    except ValueError as error:
+        raise FieldValueError(str(error), 422) from None
+    except TypeError as error:
+        raise FieldTypeError(str(error), 422) from None
 
 
 class ConditionError(Error):

@@ -15,7 +15,7 @@ from ._streams import Collector, Source
 
 Path = str | os.PathLike[str]
 TILDE = re.compile(r"~([A-Za-z_][-\w.]*)?(?=/|\Z)")
-VARIABLE = re.compile(r"\$([A-Z_]+|\{[A-Z_]+\})(?=/|\Z)")
+VARIABLE = re.compile(r"\$([A-Z_]+|\{[A-Z_]+\})/")
 ACCOUNTS_BYTES_MAX = 4 << 20
 
 

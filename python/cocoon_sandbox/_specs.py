@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from . import _values
 from ._api import Object
+from ._errors import validating_fields
 from ._values import Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
@@ -23,6 +24,19 @@ def maker() -> str:
     return "".join(filter(str.isprintable, f"{user[:CREATED_BY_MAX // 2]}@{socket.gethostname()}"))[:CREATED_BY_MAX]
 
 
+@validating_fields()
+def image(value: object) -> str:
+    if not isinstance(value, str) or len(value.split()) != 1:
+        raise ValueError(f'image must be the name of a container image such as "python:3.12", not {value!r}')
+    return value.strip()
+
+
+@validating_fields()
+def labels(value: Variables | None) -> dict[str, str]:
+    return _values.strings("pod_labels", value)
+
+
+@validating_fields()
 def variables(env: Variables | None, secrets: Names, config_maps: Names) -> Object:
     return without_empty({
         "env": [{"name": name, "value": value} for name, value in _values.strings("env", env).items()],
@@ -94,6 +108,7 @@ def end_of(found: Object) -> datetime.datetime | None:
     return min(filter(None, map(time_of, texts)), default=None)
 
 
+@validating_fields()
 def resources(cpu: object, memory: object) -> Object:
     limits = without_empty({"cpu": cpu is not None and _values.cpus("cpu", cpu),
                             "memory": memory is not None and _values.memory("memory", memory)})
@@ -105,6 +120,7 @@ def _merged(base: Object, more: Mapping[str, object]) -> Object:
                        for key, value in more.items()}}
 
 
+@validating_fields()
 def with_fields(own: Object, more: Mapping[str, object] | None) -> Object:
     """`more` is the argument `spec`. The sizes of its agent are read like the argument `memory`."""
     if more and (not isinstance(more, Mapping) or not isinstance(more.get("agent", {}), Mapping)):
@@ -112,6 +128,8 @@ def with_fields(own: Object, more: Mapping[str, object] | None) -> Object:
     spec = _merged(own, more or {})
     agent = spec["agent"]
     stated = agent.get("resources") or {}
+    if not isinstance(stated, Mapping):
+        raise TypeError('agent.resources of spec must be a mapping such as {"limits": {"memory": "2Gi"}}')
     for fields, key in ((agent, "storage"), (stated.get("limits"), "memory"), (stated.get("requests"), "memory")):
         if isinstance(fields, dict) and fields.get(key):
             fields[key] = _values.memory(key, fields[key])

@@ -25,6 +25,9 @@ UNIT_SECONDS = {unit: seconds for units, seconds in (
     ("d day days", 86400)) for unit in units.split()}
 YEAR_SECONDS = 365 * 86400
 PREFIXES = "KMGTPE"
+FRACTIONS = {"m": 10 ** 3, "u": 10 ** 6, "n": 10 ** 9}  # Kubernetes' suffixes below 1, with their divisors
+EXPONENT = r"[eE][-+]?0*\d\d?"
+MEMORY_BYTES_MIN = 1 << 20
 # By their numbers on Linux, from 1.
 SIGNALS = ("HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU "
            "URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS").split()
@@ -72,7 +75,7 @@ def moment(name: str, value: Moment) -> datetime.datetime:
                              '"2030-01-31T18:00:00Z"; or pass a duration such as "2h"')
         return value
     seconds = _seconds(value)
-    if abs(seconds - time.time()) < YEAR_SECONDS:
+    if not isinstance(value, datetime.timedelta) and abs(seconds - time.time()) < YEAR_SECONDS:
         raise ValueError(f"{name} counts seconds from now, but {value} looks like a timestamp; "
                          f"pass datetime.fromtimestamp({value}, timezone.utc)")
     if not 0 < seconds < 5000 * YEAR_SECONDS:
@@ -80,11 +83,21 @@ def moment(name: str, value: Moment) -> datetime.datetime:
     return datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=seconds)
 
 
+def _quantity_text(value: object) -> str:
+    """kubernetes.utils.parse_quantity() returns a Decimal."""
+    return str(value).strip() if isinstance(value, (str, numbers.Real, decimal.Decimal)) else ""
+
+
 def _size(name: str, value: object) -> tuple[str, int]:
     """As a Kubernetes quantity, and in bytes. `2G` is decimal, as in Kubernetes. `2GB` and Docker's `2g` and `512m`
-    are binary, as memory is sold."""
-    text = str(value).strip() if isinstance(value, (str, numbers.Real)) else ""
-    match = re.fullmatch(rf"\+?({NUMBER}(?:e[-+]?\d\d?)?) *(?:([{PREFIXES}])(i?b?)|b?)", text, re.IGNORECASE)
+    are binary, as memory is sold. Kubernetes prints 1.2Gi in thousandths of a byte, as `1288490188800m`, so its
+    meaning of `m` applies where that gives at least 1 MiB."""
+    text = _quantity_text(value)
+    if fraction := re.fullmatch(rf"\+?({NUMBER})([mun])", text):
+        size = decimal.Decimal(fraction[1]) / FRACTIONS[fraction[2]]
+        if size >= MEMORY_BYTES_MIN or fraction[2] != "m":
+            return text, math.ceil(size)
+    match = re.fullmatch(rf"\+?({NUMBER}(?:{EXPONENT})?) *(?:([{PREFIXES}])(i?b?)|b?)", text, re.IGNORECASE)
     if not match:
         raise _refusal(name, value, 'a size such as "2Gi" or "512Mi"')
     count, prefix = decimal.Decimal(match[1]), match[2]
@@ -102,14 +115,15 @@ def byte_limit(value: Size | None) -> int:
 
 def memory(name: str, value: object) -> str:
     quantity, size = _size(name, value)
-    if 0 < size < 1 << 20:
+    if 0 < size < MEMORY_BYTES_MIN:
         raise ValueError(f'{name}={value!r} is only {size} bytes; give a unit, as in "2Gi" or "512Mi"')
     return quantity
 
 
 def cpus(name: str, value: object) -> str:
-    text = str(value).strip() if isinstance(value, (str, numbers.Real)) else ""
-    if not re.fullmatch(f"{NUMBER}m?", text):
+    """Any Kubernetes quantity that is not negative."""
+    text = _quantity_text(value)
+    if not re.fullmatch(rf"\+?{NUMBER}([numkMGTPE]|[{PREFIXES}]i|{EXPONENT})?", text):
         raise _refusal(name, value, 'a number of CPUs such as 2, 0.5 or "500m"')
     return text
 

@@ -18,6 +18,7 @@ from kubernetes.client import ApiClient
 from . import _objects, _specs, _values
 from ._api import Api, Object
 from ._deadline import Deadline, in_background
+from ._errors import validating_fields
 from ._files import Files
 from ._forward import forward
 from ._guest import Guest, uses_sessions
@@ -96,7 +97,8 @@ class Sandbox(Programs, Files):
         """Returns the name of a new CocoonSnapshot once it is ready. It outlives the sandbox, and expires after
         `ttl`."""
         chosen = random_name(self.name) if name is None else _values.object_name("snapshot", name)
-        seconds = _values.duration("ttl", ttl, may_be_zero=True)
+        with validating_fields():
+            seconds = _values.duration("ttl", ttl, may_be_zero=True)
         whole = None if seconds == math.inf else min(math.ceil(seconds), _TTL_MAX)
         deadline = self._objects.deadline(f"take snapshot {chosen}", timeout)
         await offload(lambda: self._objects.snapshot(chosen, name is None, whole, deadline), deadline)
@@ -205,7 +207,7 @@ async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (),
         raise ValueError(f"{pool!r} is not a Kubernetes name, which a pool has; to boot an image, use create({pool!r})")
     pool, has_sessions = _values.object_name("pool", pool, "cocoonpool", "cpool"), uses_sessions(sessions)
     spec = _specs.without_empty({
-        "poolRef": {"name": pool}, "podLabels": _values.strings("pod_labels", pod_labels),
+        "poolRef": {"name": pool}, "podLabels": _specs.labels(pod_labels),
         "credentials": [{"domain": domain, "secretName": name}
                         for domain, name in _specs.credentials(credentials).items()],
         **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
@@ -224,11 +226,9 @@ async def create(image: str, *, cpu: float | str | None = None, memory: Size | N
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
     reaches only these domains and those of `spec`."""
-    if not isinstance(image, str) or len(image.split()) != 1:
-        raise ValueError(f'image must be the name of a container image such as "python:3.12", not {image!r}')
-    labels, has_sessions = _values.strings("pod_labels", pod_labels), uses_sessions(sessions)
+    image, labels, has_sessions = _specs.image(image), _specs.labels(pod_labels), uses_sessions(sessions)
     agent = _specs.without_empty({
-        "mode": "run", "image": image.strip(), "lockRootPassword": True, "resources": _specs.resources(cpu, memory),
+        "mode": "run", "image": image, "lockRootPassword": True, "resources": _specs.resources(cpu, memory),
         **_specs.variables(env, secrets, config_maps)})
     own = _specs.without_empty({"agent": agent, "snapshotPolicy": "never", "podMetadata": labels and {"labels": labels},
                                 **_specs.lifecycle(SET, shutdown_time)})

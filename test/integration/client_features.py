@@ -203,7 +203,8 @@ def sessions(case):
     with user.claim() as box:
         for part in (long_arguments, servers_in_the_background, background_processes, terminals, file_errors_and_links, directories,
                      coroutines, rights, client_mistakes.home_directories, client_mistakes.tilde_from_a_guest,
-                     client_mistakes.values, *client_watches.PARTS):
+                     client_mistakes.values, client_mistakes.refused_fields, client_mistakes.names_with_a_dollar,
+                     *client_watches.PARTS):
             part(user, box)
         expect("a signal, for the agent and the client",
                (user.run("kubectl", "exec", box.pod_name, "--", *sh("kill $$"))[0], box.shell("kill $$").exit_code), (255, 143))

@@ -2,7 +2,9 @@
 client_features.py runs these cases."""
 import contextlib
 import datetime
+import decimal
 import enum
+import functools
 import getpass
 import io
 import os
@@ -41,6 +43,8 @@ def readings(_):
             (_values.moment, {"2030-01-31T18:00:00Z": datetime.datetime(2030, 1, 31, 18, tzinfo=UTC)})):
         expect("what the values mean", {value: read("it", value) for value in table}, table)
     expect("every permission", [_values.file_mode(mode) for mode in range(0o1000)], list(range(0o1000)))
+    span = datetime.timedelta(seconds=time.time())
+    expect("a timedelta is never a timestamp", _values.moment("it", span) - datetime.datetime.now(UTC) > span - HOUR, True)
     level = enum.Enum("Level", {"HIGH": "high"}, type=str)
     expect("a string that is an Enum's member", repr(_values.strings("env", {"A": level.HIGH})), "{'A': 'high'}")
     unreported = summary_of({"kind": "CocoonSet", "metadata": {"name": "old"}, "spec": {"agent": {"resources": {
@@ -59,6 +63,59 @@ def readings(_):
         raised((ValueError, TypeError), example, call, "python", api_client="none", **options)
     raised(ValueError, "create('python:3.12')", claim, "python:3.12", api_client="none")
     raised(ValueError, "python:3.12", create, "", api_client="none")
+
+
+def kubernetes_quantities(case):
+    for read, texts in ((_values.memory, ("1288490188800m", "1048576000m", "+2097152000000u", "2097152000000000n")),
+                        (_values.cpus, ("+2", "2e0", "5E-1", "500000u", "1500000000n", "0.002k"))):
+        expect("quantities that are sent unchanged", tuple(read("it", text) for text in texts), texts)
+    expect("just below 1 MiB, and a long exponent", [_values.memory("it", text) for text in ("1048575999m", "1e+009")],
+           ["1048575999Mi", "1000000000"])
+    expect("a limit", _values.byte_limit("1288490188800m"), 1288490189)
+    expect("Decimals", (_values.cpus("it", decimal.Decimal("0.5")), _values.memory("it", decimal.Decimal(1 << 30))),
+           ("0.5", "1073741824"))
+    user, memory, storage = start(case, replicas=0), "1288490188800m", "10952166604800m"
+    spec = {"nodePool": case.pool, "agent": {"storage": storage, "resources": {"requests": {"memory": memory}}}}
+    with create(IMAGE, cpu="1000000u", memory=memory, spec=spec, **user.access) as box:
+        agent = case.cocoonset(box.name)["spec"]["agent"]
+        expect("the set", (agent["storage"], agent["resources"]),
+               (storage, {"limits": {"cpu": "1000000u", "memory": memory}, "requests": {"memory": memory}}))
+
+
+def refused_fields(user, box):
+    """Callers of 0.4.0 catch ApiError, and those of 0.5.0 catch ValueError or TypeError."""
+    boot = functools.partial(create, image=IMAGE, **user.access)
+    shared = ((ValueError, {"env": {"A=b": "c"}}), (ValueError, {"env": {"": "c"}}), (TypeError, {"env": {"A": [1]}}),
+              (ValueError, {"secrets": ["API_KEY"]}), (ValueError, {"config_maps": [""]}), (TypeError, {"secrets": [1]}),
+              (ValueError, {"pod_labels": {"a=b": "c"}}), (TypeError, {"pod_labels": {"a": ["b"]}}))
+    for call, kind, options in (
+            *((call, *row) for call in (boot, user.claim) for row in shared),
+            (boot, ValueError, {"memory": "lots"}), (boot, ValueError, {"memory": 512}), (boot, TypeError, {"cpu": [2]}),
+            (boot, ValueError, {"cpu": "two"}), (boot, ValueError, {"image": ""}),
+            (boot, ValueError, {"spec": {"agent": {"storage": "lots"}}}), (boot, TypeError, {"spec": {"agent": "x"}}),
+            (boot, ValueError, {"spec": {"agent": {"resources": {"requests": {"memory": "lots"}}}}}),
+            (boot, TypeError, {"spec": {"agent": {"resources": "large"}}}), (boot, ApiError, {"spec": {"egress": "x"}}),
+            (box.snapshot, ValueError, {"ttl": -1}), (box.snapshot, TypeError, {"ttl": [1]})):
+        error = pickle.loads(pickle.dumps(raised(ApiError, "", call, **options)))
+        expect(f"the error for {options}", (isinstance(error, kind), error.status), (True, 422))
+    # No release sent these to the server, so a loop that retries after an Error must not catch them.
+    for options in ({"timeout": 0}, {"pool": "My Pool"}, {"shutdown_time": datetime.datetime(2030, 1, 1)}):
+        expect(f"the error for {options}", type(raised(ValueError, "", user.claim, **options)), ValueError)
+
+
+def names_with_a_dollar(user, box):
+    for name in ("$FILE", "${FILE}"):
+        box.write(name, "plain")
+        expect("the file", (box.read(name), box.read(f"/{name}")), (b"plain", b"plain"))
+        box.remove(name)
+        box.mkdir(name)
+        expect("the directory", box.run(["pwd"], cwd=name).text, f"/{name}\n")
+        raised(ValueError, "not expanded", box.write, f"{name}/note", "")
+    box.write("/original", "text")
+    script = (f"import cocoon_sandbox; box = cocoon_sandbox.attach('{box.name}');"
+              "box.download('/original', '$LOCAL'); box.upload('$LOCAL', '.')")
+    expect("the script", user.run("env", "-C", user.cluster.dir, sys.executable, "-c", script), (0, "", ""))
+    expect("the copy of a local file", box.read("$LOCAL"), b"text")
 
 
 def memory_in_the_protocol(_):
@@ -252,4 +309,4 @@ def listed_and_gone(case):
         expect_in("the remedy", "sandboxes()", str(raised(SandboxGone, "not found", attach, box.name, **user.access)))
 
 
-CASES = [readings, memory_in_the_protocol, waits_are_explained, listed_and_gone]
+CASES = [readings, kubernetes_quantities, memory_in_the_protocol, waits_are_explained, listed_and_gone]

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""Runs the last release's client tests, unchanged, against the working tree's client, chart and programs, on
+simulated guests. The harness, and the documents whose examples the tests run, are the release's too.
+
+    released_client.py [SUITE [CASE...]]
+"""
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import releases
+from releases import REPO
+
+SUITES = ("features", "faults", "forks")  # test/integration/client_*.py
+# What is under test, the generator of the client's blocking calls, and the history with the older releases.
+FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-blocking", ".git")
+
+
+def _site_packages(python: Path) -> Path:
+    return next(python.parents[1].glob("lib/python*/site-packages"))
+
+
+def install_client(directory: Path) -> Path:
+    """Returns a Python that has the client installed, as the tests require. Its dependencies stay in the cache."""
+    cached = Path(subprocess.check_output([REPO / "hack/python-client"], text=True).strip())
+    subprocess.run([cached, "-m", "venv", "--without-pip", directory], check=True)
+    python = directory / "bin/python"
+    subprocess.run([cached, "-m", "pip", "-q", "--disable-pip-version-check", "install", "--no-deps", "--target",
+                    _site_packages(python), REPO / "python"], check=True)
+    (_site_packages(python) / "dependencies.pth").write_text(f"{_site_packages(cached)}\n")
+    return python
+
+
+def run_suite(python: Path, script: Path, cases: list[str]) -> tuple[int, int]:
+    """Returns the numbers of passed and failed cases, and prints all other output."""
+    passed = failed = 0
+    with subprocess.Popen([python, script, *cases], cwd=python.parents[1], stdout=subprocess.PIPE, text=True,
+                          env=dict(os.environ, OTHER_PYTHON=str(python))) as suite:
+        for line in suite.stdout or ():
+            if total := re.fullmatch(r"(\d+) passed, (\d+) failed\n", line):
+                passed, failed = map(int, total.groups())
+            else:
+                print(line, end="", flush=True)
+    if not failed and (suite.returncode or not passed):
+        print(f"FAIL {script.name}: exit status {suite.returncode} after {passed} cases")
+        failed = 1
+    return passed, failed
+
+
+def main() -> int:
+    suites, version = sys.argv[1:2] or SUITES, releases.versions()[-1]
+    if suites[0] not in SUITES:
+        sys.exit(f"no such suite: {suites[0]}; choose from {', '.join(SUITES)}")
+    os.environ.pop("PYTHONPATH", None)
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or each client would compile `kubernetes` again
+    with tempfile.TemporaryDirectory(prefix="cocoon-released-client-") as directory:
+        try:
+            tree = releases.export(version, Path(directory, version), *(f":!{name}" for name in FROM_WORKING_TREE))
+        except releases.NotInHistory as error:
+            print(f"skipped: the client tests of {version}: {error}\n0 passed, 0 failed")
+            return 0
+        for name in FROM_WORKING_TREE:
+            (tree / name).symlink_to(REPO / name)
+        python = install_client(Path(directory, "client"))
+        results = [run_suite(python, tree / f"test/integration/client_{suite}.py", sys.argv[2:]) for suite in suites]
+    passed, failed = map(sum, zip(*results, strict=True))
+    print(f"{passed} passed, {failed} failed")
+    return int(failed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,122 @@
+#!/usr/bin/env python3
+"""Edits a copy of 0.5.0, and checks that interfaces.py reports exactly the breaks. A release never changes, so these
+edits cannot become stale."""
+import contextlib
+import io
+import sys
+import tempfile
+from pathlib import Path
+
+import interfaces
+import releases
+
+LIB, CLIENT, CRD = "libcocoon-common/", "python/cocoon_sandbox/", "charts/cocoon/crds/cocoonsnapshots.yaml"
+SCHEMA, PLUGIN, SPEC = "charts/cocoon/values.schema.json", "kubectl-cocoon/args/arguments.c", "CocoonSnapshot/v1.spec"
+
+# File, text, its replacement, and the start of each report. An edit without a report is compatible.
+EDITS: dict[str, list[tuple[str, ...]]] = {
+    "c_headers": [
+        (LIB + "oci/page_scan.h", "const char *name, ", "", "cc_page_scan_begin_file(): too many arguments"),
+        (LIB + "oci/page_scan.h", "void *ctx);", "void *ctx, int more);", "cc_page_scan_new(): too few arguments"),
+        (LIB + "oci/page_scan.h", "size_t count", "uint32_t count", "cc_page_scan_write(): implicit conversion"),
+        (LIB + "oci/page_scan.h", "int cc_page_scan_finish", "bool cc_page_scan_finish", "cc_page_scan_finish(): static"),
+        (LIB + "oci/page_scan.h", "end_file(struct", "end_file(const struct"),
+        (LIB + "oci/page_scan.h", "(void *ctx, const", "(const", "cc_page_batch_fn: static"),
+        (LIB + "oci/page_job.h", "size_t cc_page_job_lanes(void);", "", "cc_page_job_lanes(): moved to oci/page_scan.h"),
+        (LIB + "oci/page_scan.h", "#endif", "size_t cc_page_job_lanes(void);\nvoid cc_added(void);\n#endif"),
+        (LIB + "oci/page_hasher.h", "bool is_last;", "bool added;", "struct cc_page_batch.is_last: removed"),
+        (LIB + "oci/page_hasher.h", "uint32_t hashed;", "char hashed;", "struct cc_page_batch.hashed: static"),
+        (LIB + "oci/pages.h", "    CC_BASE_CHECK_SIZE,", "CC_ADDED,", "CC_BASE_CHECK_SIZE: removed"),
+        (LIB + "meta/keys.h", '"-capture"', '"-other"', 'CC_CAPTURE_SUFFIX: changed from "-capture" to "-other"'),
+        (LIB + "public-headers.txt", "oci/late_write.h\n", "", "oci/late_write.h: removed", "CC_LATE_WRITE_MS: removed"),
+        (LIB + "aio/aio_internal.h", "#define", "#error internal headers are not read\n#define")],
+    "python": [
+        (CLIENT + "_files.py", " in_place: bool = False,", "", "cocoon_sandbox.aio.Sandbox.write: argument in_place removed"),
+        (CLIENT + "_sandbox.py", "columns: int, *,", "*, columns: int,",
+         "cocoon_sandbox.Process.resize: argument columns lost its position"),
+        (CLIENT + "_sandbox.py", "wait: bool = True", "wait: bool = False", "cocoon_sandbox.Process.read: default of wait"),
+        (CLIENT + "aio.py", "attach(name: str,", "attach(name: str, more,", "cocoon_sandbox.aio.attach: argument more is now"),
+        (CLIENT + "aio.py", "sandboxes(*,", "sandboxes(*, added=None,"),
+        (CLIENT + "aio.py", "async def delete", "def delete", "cocoon_sandbox.aio.Sandbox.delete: changed from coroutine"),
+        (CLIENT + "_errors.py", "(CommandError, OSError)", "(CommandError)", "cocoon_sandbox.FileError.<base OSError>: removed"),
+        (CLIENT + "_errors.py", "self.reason = reason", "pass", "cocoon_sandbox.ConditionError.reason: removed"),
+        (CLIENT + "__init__.py", "claim, create", "create", "cocoon_sandbox.claim: removed")],
+    "flags": [
+        ("cocoon-operator/options.c", '{"kubeconfig",', '{"added",', "cocoon-operator --kubeconfig: removed"),
+        ("cocoon-operator/activator/options.c", '{"--hold-timeout"', '{"--added"', "cocoon-operator activator --hold-timeout:"),
+        ("cocoon-operator/apply_crds.c", '"--check"', '"--added"', "cocoon-operator apply-crds --check:"),
+        ("cocoon-operator/start.c", '"guard"', '"added"', "cocoon-operator guard:"),
+        ("vk-cocoon/main.c", '"-version"', '"--added"', "vk-cocoon -version:"),
+        (PLUGIN, """{"selector", 'l',""", '{"added",', "kubectl-cocoon --selector:", "kubectl-cocoon -l:"),
+        (PLUGIN, '{"ls",', '{"added",', "kubectl-cocoon ls:"),
+        ("vk-cocoon/programs/qemu/cli/commands.c", 'SWITCH("--force"', 'SWITCH("--added"', "cocoon-qemu vm rm --force:"),
+        ("vk-cocoon/programs/qemu/main.c", '"--cpu",', '"--added",', "cocoon-qemu vm run --cpu:"),
+        ("vk-cocoon/programs/host/main.c", '"mtu",', '"added",', "cocoon-host --mtu:"),
+        ("vk-cocoon/programs/guest/main.c", '{"trim",', '{"added",', "cocoon-guest trim:"),
+        ("vk-cocoon/programs/image/main.c", '"merge"', '"added"', "cocoon-image merge:"),
+        (CLIENT + "integrations/e2b/cli.py", '"--listen",', '"--added",', "cocoon-sandbox-e2b serve --listen:"),
+        (CLIENT + "integrations/mcp.py", '"--cpu",', '"--cpu", required=True,', "cocoon-sandbox-mcp [--cpu]:")],
+    "chart_values": [
+        (SCHEMA, '"caConfigMap"', '"added"', "values.registry.caConfigMap: removed"),
+        ("charts/cocoon/values.yaml", "\nimagePullSecrets:", "\nadded:", "values.imagePullSecrets: removed from values.yaml"),
+        (SCHEMA, '"minLength": 1', '"minLength": 2', "values.registry.url: minLength narrowed from 1 to 2"),
+        (SCHEMA, '"global": {', '"global": {"additionalProperties": false,', "values.global: no longer accepts other keys"),
+        (SCHEMA, '"required": [', '"required": ["crds", "more",', "values.more: is now required")],
+    "crd_fields": [
+        (CRD, "ttlSecondsAfterFinished:", "added:", SPEC + ".ttlSecondsAfterFinished: removed"),
+        (CRD, "- source\n", "- source\n            - added\n", SPEC + ".added: is now required"),
+        (CRD, "- Pod\n", "- Added\n", SPEC + ".source.kind: no longer accepts Pod"),
+        (CRD, "string\n                    minLength", "integer\n                    minLength",
+         SPEC + ".source.name: no longer accepts the type string"),
+        (CRD, "maxLength: 253", "maxLength: 300"),
+        (CRD, "- csnap", "- added", "CocoonSnapshot/v1 name csnap: removed")],
+    "make_targets": [("Makefile", "\nup:", "\nadded:", "up: removed")],
+    "variables": [("cocoon-operator/options.c", '"LATE_WRITE_WAIT"', "NULL", "LATE_WRITE_WAIT: removed")],
+    "metrics_and_events": [
+        ("docs/reference/observability.md", "| `SuspendTimedOut`", "| `Added`", "event SuspendTimedOut: removed"),
+        ("docs/reference/observability.md", "lifecycle_total` | counter | `op`,", "lifecycle_total` | gauge |",
+         "counter cocoon_vk_pod_lifecycle_total: removed", "label op of cocoon_vk_pod_lifecycle_total: removed")],
+}
+
+
+def reports_its_breaks(interface: str, release: Path, copy: Path) -> bool:
+    wanted, originals = [], dict[str, str]()
+    for name, old, new, *reports in EDITS[interface]:
+        text = (copy / name).read_text()
+        assert old in text, f"{name} lacks {old!r}"
+        originals.setdefault(name, text)
+        (copy / name).write_text(text.replace(old, new, 1))
+        wanted += reports
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        status = interfaces.compare([interface], {"0.5.0": release}, copy)
+    for name, text in originals.items():
+        (copy / name).write_text(text)
+    lines = [line.strip() for line in output.getvalue().splitlines()]
+    starts = [f"FAIL {interface}", *sorted(wanted), "0 passed, 1 failed"]
+    if status == 1 and len(lines) == len(starts) and all(map(str.startswith, lines, starts)):
+        print(f"ok   {interface}")
+        return True
+    print(f"FAIL {interface}", "expected:", *starts, f"got status {status} and:", *lines, sep="\n     ")
+    return False
+
+
+def run_cases(directory: Path) -> list[bool]:
+    release, copy = (releases.export("0.5.0", directory / name, ":!test") for name in ("release", "copy"))
+    headers = [path.relative_to(copy / LIB) for path in (copy / LIB).rglob("*.h") if "_internal" not in path.name]
+    (copy / LIB / "public-headers.txt").write_text("".join(f"{header}\n" for header in sorted(headers)))
+    return [reports_its_breaks(interface, release, copy) for interface in interfaces.available(interfaces.INTERFACES)]
+
+
+def main() -> int:
+    results = []
+    with tempfile.TemporaryDirectory(prefix="cocoon-interfaces-") as directory:
+        try:
+            results = run_cases(Path(directory))
+        except releases.NotInHistory as error:
+            print(f"skipped: the tests of interfaces.py: {error}")
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return int(not all(results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -27,7 +27,8 @@ WERROR   ?= $(if $(filter up images host-image install,$(MAKECMDGOALS)),,-Werror
 export WERROR
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
-CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS)
+# Objects do not name the checkout's folder, so all clones share the compiler cache.
+CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS) "-fdebug-prefix-map=$$PWD=."
 LDFLAGS  := -pthread
 LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
 	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
@@ -59,6 +60,11 @@ endif
 
 # The call graph is a second output of the compiler, which ccache does not keep.
 LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
+LAUNCHER := $(LAUNCHER)
+# There are hundreds of test programs, and mold links them several times faster. Products use the system's linker.
+TEST_LINKER := $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold -Wl,--no-threads,--no-fork)
+$(BUILD)/unit/%: private LDFLAGS += $(TEST_LINKER)
+$(BUILD)/fuzz/%: private LDFLAGS += $(TEST_LINKER)
 
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c cocoon-operator/*/*/*.c))
@@ -72,6 +78,8 @@ SIMULATOR_SOURCES := $(sort $(wildcard test/sim/*.c))
 
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 LIB           := $(BUILD)/libcocoon-common.a
+# The same with a constant version, so that a commit relinks no test program.
+TEST_LIB      := $(BUILD)/libcocoon-common-test.a
 OPERATOR      := $(BUILD)/cocoon-operator
 NODE_AGENT    := $(BUILD)/vk-cocoon
 PLUGIN        := $(BUILD)/kubectl-cocoon
@@ -147,6 +155,10 @@ $(BUILD)/obj/vk-cocoon/credentials/proxy_process.o: vk-cocoon/credentials/haprox
 $(BUILD)/obj/libcocoon-common/base/version.o: EXTRA_CFLAGS = -Wconversion -DCC_VERSION='"$(VERSION)"' \
 	-DCC_REVISION='"$(REVISION)"' -DCC_BUILD_TIME='"$(BUILD_TIME)"'
 $(BUILD)/obj/libcocoon-common/base/version.o: $(BUILD)/version.stamp
+$(BUILD)/obj/constant_version.o: libcocoon-common/base/version.c
+	@mkdir -p $(@D)
+	$(say) CC $<
+	$(QUIET)$(LAUNCHER) $(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
 $(BUILD)/version.stamp: FORCE
 	@mkdir -p $(@D)
 	@echo '$(VERSION) $(REVISION)' | cmp -s - $@ || echo '$(VERSION) $(REVISION)' > $@
@@ -160,6 +172,8 @@ define archive
 	@ar rcsD $@ $^
 endef
 $(LIB): $(call objects,$(LIB_SOURCES)) $(LLHTTP_OBJECTS)
+	$(archive)
+$(TEST_LIB): $(call objects,$(filter-out %/base/version.c,$(LIB_SOURCES))) $(BUILD)/obj/constant_version.o $(LLHTTP_OBJECTS)
 	$(archive)
 $(OPERATOR_LIB): $(call objects,$(filter-out cocoon-operator/main.c,$(OPERATOR_SOURCES)))
 	$(archive)
@@ -224,24 +238,24 @@ ifeq ($(VARIANT),release)
 SIMULATOR_LIBS := -lmimalloc $(CHECK_LIBS) $(LDLIBS:-ljansson=-l:libjansson.a)
 $(BUILD)/obj/test/sim/main.o: EXTRA_CFLAGS = -Itest -Itest/sim -Ivk-cocoon -Icocoon-operator -DCC_MIMALLOC
 endif
-$(SIMULATOR): $(call objects,$(SIMULATOR_SOURCES)) $(NODE_SUPPORT_LIB) $(OPERATOR_LIB) $(NODE_LIB) $(SUPPORT_LIB) $(LIB)
+$(SIMULATOR): $(call objects,$(SIMULATOR_SOURCES)) $(NODE_SUPPORT_LIB) $(OPERATOR_LIB) $(NODE_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -Wl,--wrap=swapcontext -o $@ $^ $(SIMULATOR_LIBS)
 
-$(BUILD)/unit/operator/%: $(BUILD)/obj/test/unit/operator/%.o $(OPERATOR_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/operator/%: $(BUILD)/obj/test/unit/operator/%.o $(OPERATOR_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
-$(BUILD)/unit/node/%: $(BUILD)/obj/test/unit/node/%.o $(NODE_SUPPORT_LIB) $(NODE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/node/%: $(BUILD)/obj/test/unit/node/%.o $(NODE_SUPPORT_LIB) $(NODE_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
-$(BUILD)/unit/plugin/%: $(BUILD)/obj/test/unit/plugin/%.o $(PLUGIN_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/plugin/%: $(BUILD)/obj/test/unit/plugin/%.o $(PLUGIN_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
-$(BUILD)/unit/%: $(BUILD)/obj/test/unit/%.o $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/%: $(BUILD)/obj/test/unit/%.o $(SUPPORT_LIB) $(TEST_LIB)
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
@@ -254,17 +268,17 @@ define link_fuzz
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
 endef
-$(BUILD)/unit/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_DRIVER) $(NODE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_DRIVER) $(NODE_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/unit/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_DRIVER) $(OPERATOR_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_DRIVER) $(OPERATOR_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/unit/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_DRIVER) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_DRIVER) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_SHARED) $(NODE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_SHARED) $(NODE_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_SHARED) $(OPERATOR_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_SHARED) $(OPERATOR_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
 .SECONDARY:
 
@@ -374,8 +388,8 @@ upgrade-test: deps ## sets of each earlier release, built from git history, surv
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/cluster/upgrade_test.py
 ifndef FROM_RELEASE
-	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory up-test ONLY=from_0_4; \
-		else echo "upgrade-test: skipped the data of make up: it needs root"; fi
+	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory up-test ONLY=from_0_4 && $(MAKE) --no-print-directory up-test ONLY=from_0_5; \
+		else echo "skipped: the data of make up: it needs root"; fi
 endif
 rolling-drain: deps ## drains three nodes in turn under GUESTS guests (60); each moves twice, and none may be lost
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
@@ -399,11 +413,11 @@ policy-conformance: deps ## NetworkPolicy verdicts and real packets against cycl
 .PHONY: quick
 quick: deps ## the unit tests near your uncommitted changes, tree rules, a few simulator seeds; SINCE=commit
 	@hack/quick
-check: ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
+check: ## unit tests, tree rules, 60 simulator seeds, the demo, a real VM and a few suites on real servers
 	@hack/preflight check
 	@hack/deps
 	@hack/check
-check-long: deps ## the other integration tests; sampled crash points; unit tests, simulator and demo under the sanitizers
+check-long: deps ## the other integration tests; more seeds and sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
 	@hack/check long
 check-newest: deps ## CRDs, admission, conformance and the demo on the newest API server, which is built from source
@@ -487,11 +501,11 @@ unit-build: $(UNIT_TESTS) $(FUZZ_TESTS)
 # Every source compiled, nothing linked: for the warnings of another compiler.
 objects: $(call objects,$(foreach sources,$(filter %_SOURCES,$(.VARIABLES)),$($(sources))) $(wildcard test/fuzz/*.c))
 .PHONY: objects
-fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=name limits it
+fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=names limits it
 	@hack/deps lint
 	@$(MAKE) --no-print-directory -j$(shell nproc) VARIANT=fuzz BUILD=build/fuzz fuzz-build
 	@hack/fuzz build/fuzz $(or $(FUZZ_S),20) $(ONLY)
-fuzz-build: $(if $(ONLY),$(BUILD)/fuzz/$(ONLY),$(FUZZERS))
+fuzz-build: $(if $(ONLY),$(ONLY:%=$(BUILD)/fuzz/%),$(FUZZERS))
 .PHONY: fuzz fuzz-build
 
 e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, prepared, by_hand or e2b_chart

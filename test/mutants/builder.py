@@ -1,8 +1,10 @@
 """Builds a mutant from the checkout's own build: only its changed files are compiled, and no source file is touched."""
+import hashlib
 import pathlib
 import shlex
 import shutil
 import subprocess
+import threading
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -43,8 +45,10 @@ class Builder:
     def __init__(self, variant: str) -> None:
         self.build = f"build/{variant}"
         self.make = ["make", f"VARIANT={variant}", f"{self.build}/sim"]
-        recipes = run([*self.make, "--dry-run", "--always-make", "LAUNCHER="]).splitlines()
+        recipes = run([*self.make, "--dry-run", "--always-make"]).splitlines()
         self.commands = {line.partition(" -o ")[2].split()[0]: line for line in recipes if " -o " in line}
+        self.sources: set[pathlib.Path] = set()
+        self.sources_lock = threading.Lock()
 
     def unchanged(self, jobs: int) -> pathlib.Path:
         """Brings the simulator up to date, and with it the objects and archives that `link` needs."""
@@ -63,10 +67,14 @@ class Builder:
             target = f"{self.build}/obj/{name.removesuffix('.c')}.o"
             if target not in self.commands:
                 raise Unusable(f"{name} is not a .c file that the simulator is built from")
-            source = folder / name
-            source.parent.mkdir(parents=True, exist_ok=True)
-            source.write_text(text)
-            objects[target] = str(source.with_suffix(".o"))
+            # The source's path is a part of the compiler cache's key, so it is the same in every run and clone.
+            source = pathlib.Path("build/mutants", hashlib.sha256(text.encode()).hexdigest()[:16], name)
+            (ROOT / source).parent.mkdir(parents=True, exist_ok=True)
+            with self.sources_lock:  # two mutants may make the same change to a file
+                if source not in self.sources:
+                    (ROOT / source).write_text(text)
+                    self.sources.add(source)
+            objects[target] = str(folder / f"{len(objects)}.o")
             run([*self._command(target)[0], *QUICK_COMPILE, "-o", objects[target], str(source)])
         return objects
 

@@ -24,9 +24,9 @@ $(BUILD)/obj/test/unit/guest/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/gue
 $(BUILD)/obj/test/fuzz/fuzz_guest_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/guest
 $(GUEST_LIB): $(call objects,$(filter-out vk-cocoon/programs/guest/main.c,$(GUEST_SOURCES)))
 	$(archive)
-$(BUILD)/unit/guest/%: $(BUILD)/obj/test/unit/guest/%.o $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/guest/%: $(BUILD)/obj/test/unit/guest/%.o $(GUEST_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/unit/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_DRIVER) $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_DRIVER) $(GUEST_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
-$(BUILD)/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_SHARED) $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_SHARED) $(GUEST_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)

@@ -5,7 +5,7 @@ IMAGE_LIB     := $(BUILD)/libimage.a
 LIBARCHIVE    := $(or $(wildcard $(shell pkg-config --variable=libdir libarchive 2>/dev/null)/libarchive.a),-larchive)
 
 IMAGE_SUPPORT_SOURCES := test/support/image/fixture.c
-IMAGE_TEST_INPUTS     := $(call objects,$(IMAGE_SUPPORT_SOURCES)) $(IMAGE_LIB) $(LIB)
+IMAGE_TEST_INPUTS     := $(call objects,$(IMAGE_SUPPORT_SOURCES)) $(IMAGE_LIB) $(TEST_LIB)
 
 all: $(COCOON_IMAGE)
 

@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/text.h"
+#include "support/privileges.h"
 
 struct virtual_backend {
     int64_t elapsed_ns;
@@ -104,8 +105,9 @@ void cc_test_run_seeded(uint64_t seed, cc_fiber_fn fn, void *arg) {
 }
 
 bool cc_test_small_disk(const char *directory, const char *size) {
-    return unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0 &&
-           mount("tmpfs", directory, "tmpfs", 0, size) == 0;
+    return cc_test_needs(unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0 &&
+                             mount("tmpfs", directory, "tmpfs", 0, size) == 0,
+                         "CAP_SYS_ADMIN, to mount a small disk");
 }
 
 bool cc_test_is_slow(void) {

@@ -14,6 +14,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/file.h"
+#include "support/privileges.h"
 
 #define PROGRAM "/usr/bin/docker-registry"
 #define START_MS_MAX 10000
@@ -26,7 +27,7 @@ struct real_registry {
 };
 
 bool real_registry_is_installed(void) {
-    return access(PROGRAM, X_OK) == 0;
+    return cc_test_needs(access(PROGRAM, X_OK) == 0, PROGRAM);
 }
 
 static int free_port(void) {

@@ -8,7 +8,7 @@
 #include "base/attributes.h"
 
 struct real_registry;
-/* False when the program is not installed: such a test has nothing to say then. */
+/* If it is not, this reports the running test as skipped. */
 bool real_registry_is_installed(void);
 /* Starts it on an empty store below a new directory and waits until it answers. Aborts when it cannot. */
 CC_YIELDS struct real_registry *real_registry_start(bool deletes_enabled);

@@ -23,6 +23,7 @@
 #include "meta/guest_network.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/privileges.h"
 
 #define API "api.example.com"
 #define MAC "02:00:00:00:00:02"
@@ -507,7 +508,7 @@ static void run_unused(void *ctx CC_UNUSED) {
 }
 
 START_TEST(service__reads_nothing_without_a_guest) {
-    ck_assert(geteuid() != 0 || unshare(CLONE_NEWNET) == 0); /* the service probes nftables */
+    ck_assert(!cc_test_can_unshare_network() || unshare(CLONE_NEWNET) == 0); /* the service probes nftables */
     cc_test_run_virtual(run_unused, NULL);
 }
 END_TEST
@@ -518,11 +519,10 @@ int main(void) {
 
     tcase_set_timeout(tests, 120);
     tcase_add_test(tests, service__reads_nothing_without_a_guest);
-    if (geteuid() == 0 && !cc_test_is_slow()) {
+    if (cc_test_needs(cc_test_can_unshare_network(), "CAP_SYS_ADMIN and CAP_NET_ADMIN, to run the proxy") &&
+        cc_test_needs(!cc_test_is_slow(), "to set the proxy's descriptor limit, which valgrind prevents")) {
         tcase_add_test(tests, proxy__adds_replaces_and_deletes_any_name);
         tcase_add_test(tests, proxy__adds_the_key_only_where_it_belongs);
-    } else {
-        puts("skipped: the tests of the proxy need root, and cannot set its descriptor limit under valgrind");
     }
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

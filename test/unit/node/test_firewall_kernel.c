@@ -13,6 +13,7 @@
 #include "firewall/nft.h"
 #include "firewall/render.h"
 #include "firewall/unused.h"
+#include "support/privileges.h"
 
 #define SHELL "PATH=$PATH:/usr/sbin:/sbin; "
 /* Without what depends on the time, and the types of sets, which nft prints as they were declared. */
@@ -244,21 +245,19 @@ START_TEST(unused__only_addresses_without_a_connection) {
 }
 END_TEST
 
-static bool become_root(void) {
+static bool gain_capabilities(void) {
     uid_t user = geteuid();
 
-    if (user == 0)
+    if (cc_test_can_unshare_network())
         return true;
     FILE *map = unshare(CLONE_NEWUSER) == 0 ? fopen("/proc/self/uid_map", "we") : NULL;
 
-    return map && fprintf(map, "0 %u 1", user) > 0 && fclose(map) == 0;
+    return map && fprintf(map, "0 %u 1", user) > 0 && fclose(map) == 0 && cc_test_can_unshare_network();
 }
 
 int main(void) {
-    if (!become_root()) {
-        perror("enter a user namespace");
-        return 1;
-    }
+    if (!cc_test_needs(gain_capabilities(), "CAP_SYS_ADMIN and CAP_NET_ADMIN, or a user namespace"))
+        return 0;
     Suite *suite = suite_create("firewall_kernel");
     TCase *tests = tcase_create("firewall_kernel");
 

@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "images/merger.h"
 #include "support/fiber_test.h"
+#include "support/privileges.h"
 
 static void leaves_the_cgroup(void *arg CC_UNUSED) {
     /* It fails unless it has been added to the cgroup, which lies beside its boot layer. */
@@ -32,7 +33,7 @@ static void leaves_the_cgroup(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_file_replace(boot_layer, "", 0, 0644, NULL), 0);
     ck_assert_int_eq(vk_merger_open(boot_layer, &host, &arena, &merger, &err), 0);
     ck_assert_int_ne(merger.merge(merger.ctx, input, &manifest, NULL, &verdict, &err), 0);
-    if (setns(input, CLONE_NEWCGROUP) == 0) {
+    if (cc_test_needs(setns(input, CLONE_NEWCGROUP) == 0, "CAP_SYS_ADMIN, to enter namespaces")) {
         ck_assert_int_eq(cc_file_replace(procs, "", 0, 0644, NULL), 0);
         ck_assert_msg(merger.merge(merger.ctx, input, &manifest, NULL, &verdict, &err) == 0, "%s", err.msg);
         ck_assert(unlink(procs) == 0 && rmdir(dirname(procs)) == 0 && rmdir(dirname(procs)) == 0);

@@ -20,6 +20,7 @@
 #include "network/mac.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
+#include "support/privileges.h"
 #include "support/vectors.h"
 
 /* --- MAC addresses ------------------------------------------------------------------------------------------------ */
@@ -412,7 +413,7 @@ static void pings(void *arg) {
     struct cc_err err;
 
     (void)arg;
-    if (vk_icmp_check(&err) != 0) /* no CAP_NET_RAW here */
+    if (!cc_test_needs(vk_icmp_check(&err) == 0, "CAP_NET_RAW"))
         return;
     ck_assert_int_eq(vk_icmp_ping("127.0.0.1", &err), CC_INVALID);
     CC_DEADLINE_MS(2000);

@@ -24,6 +24,7 @@
 #include "runtime/cocoon_cli.h"
 #include "runtime/save_lock.h"
 #include "support/fiber_test.h"
+#include "support/privileges.h"
 #include "support/vectors.h"
 
 static char directory[64], binary[128], log_path[128];
@@ -939,7 +940,7 @@ static void leaves_the_container(void *arg) {
     /* No cgroup to join: the child would die with the pod, so it does not start. */
     ck_assert_int_eq(port.ops->exec(port.ctx, &exec, &output, &code, &err), CC_IO);
     ck_assert_str_eq(calls(), "");
-    if (is_root) {
+    if (cc_test_needs(is_root, "CAP_SYS_ADMIN, to enter namespaces")) {
         ck_assert_int_eq(access(leaf, F_OK), 0);
         ck_assert_int_eq(cc_file_replace(procs, "", 0, 0644, NULL), 0);
         ck_assert_msg(port.ops->exec(port.ctx, &exec, &output, &code, &err) == 0, "%s", err.msg);

@@ -5,6 +5,7 @@ cocoon-sim. Everything lives in a network namespace of its own (enter_namespace)
 meet the machine's own network. Processes are ended by pid, and only those that were started here.
 """
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -49,10 +50,10 @@ def enter_namespace():
     os.environ["CLUSTER_NAMESPACE"] = "1"
     os.environ["PATH"] += ":/usr/sbin:/sbin"  # Debian gives these only to root
     os.environ["CLUSTER_OUTER_FDS"] = " ".join(str(listener.fileno()) for listener in outer)
-    flags = ["-n"] if os.geteuid() == 0 else ["-rn"]
-    if subprocess.call([REPO / "hack/preflight", "namespaces"]):
+    flags = subprocess.run([REPO / "hack/preflight", "namespaces"], stdout=subprocess.PIPE, text=True, check=False)
+    if flags.returncode:
         sys.exit(1)
-    os.execvp("unshare", ["unshare", *flags, sys.executable, *sys.argv])
+    os.execvp("unshare", ["unshare", *flags.stdout.split(), sys.executable, *sys.argv])
 
 
 def crowding():
@@ -445,7 +446,8 @@ class Cluster:
             wait(f"node {node.name} Ready", 30, lambda node=node: self.node_is_ready(node.name))
 
     def add_node(self, **environment):
-        node = self.new_node(len(self.nodes) + 1)
+        # A node that is gone leaves its folder and its bridge.
+        node = self.new_node(next(n for n in itertools.count(len(self.nodes) + 1) if not (self.dir / f"cocoon-node-{n}").exists()))
         node.vk.env.update(environment)
         node.name = node.vk.env["VK_NODE_NAME"]
         self.nodes.append(node)
@@ -510,8 +512,8 @@ class Cluster:
         log_observed(lines)
         return lines
 
-    def stop(self, remove=True):
-        """Ends everything. Returns {daemon: exit status} of the two programs under test."""
+    def stop_daemons(self):
+        """Ends the operator, the nodes and their guests. Returns {daemon: exit status}, and a list of problems."""
         statuses, problems = {}, []
         if self.operator:
             self.observe()
@@ -527,6 +529,11 @@ class Cluster:
             except Exception as problem:  # the rest must still be ended
                 problems.append(str(problem))
             node.net.kill()
+        return statuses, problems
+
+    def stop(self, remove=True):
+        """Ends everything. Returns {daemon: exit status} of the two programs under test."""
+        statuses, problems = self.stop_daemons()
         if self.registry:
             self.registry.kill()
         for forwarder in self.forwarders:

@@ -67,7 +67,7 @@ def refusals(rig):
         session.run("sudo mount -t tmpfs -o size=64m small /mnt")
         refused(session, "make up COCOON_DATA=/mnt/data", "/mnt has 64 MiB free")
         session.run("sudo mount --bind /bin/false /usr/bin/unshare")
-        refused(session, "make check", "cannot create a network namespace")
+        refused(session, "hack/preflight namespaces", "cannot create a network namespace")
         session.run(r"printf 'ID=ubuntu\nVERSION_ID=22.04\n' > /mnt/old; sudo mount --bind /mnt/old /etc/os-release")
         refused(session, "make up COCOON_DATA=/var/lib/no-installation", "too old", "Ubuntu 24.04")
         expect("packages and files", session.output(state), before)

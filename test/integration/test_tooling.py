@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The scripts that meet a new machine first: hack/preflight on described systems, the downloads of hack/kube from a
-server on loopback, and hack/check. They need no cluster. Arguments are those of unittest.
+"""The scripts that meet a new machine first: hack/preflight on described systems, and the downloads of hack/kube from a
+server on loopback. They need no cluster. Arguments are those of unittest.
 
 `make first-machine` tests hack/deps, with the real apt."""
 import functools
@@ -134,12 +134,35 @@ class Preflight(Scratch):
     def test_what_tests_need(self):
         self.program("bin/unshare", "echo Operation not permitted >&2; exit 1")
         self.write("proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1\n")
-        self.check(1, "not permitted", "unprivileged_userns=0", "modprobe br_netfilter", purpose="check")
+        self.check(1, "not permitted", "unprivileged_userns=0", "modprobe br_netfilter", purpose="firewall")
+        self.check(1, "need root", purpose="vms")
+        self.check(0, purpose="check")
         self.env["PYTHONPATH"] = str(REPO / "test/cluster")
         self.call([sys.executable, "-Bc", "import cluster; cluster.enter_namespace()"], 1, "systems.md")
         self.program("bin/unshare")
         (self.root / "proc/sys/net/bridge").mkdir(parents=True)
-        self.check(0, purpose="check")
+        self.check(0, purpose="firewall")
+
+    def test_capabilities_of_a_container(self):
+        default, net_admin, sys_admin = 0xa80425fb, 1 << 12, 1 << 21
+        self.program("bin/unshare")
+        for user in (1000, 0):
+            self.program("bin/id", f"echo {user}")
+            self.write("proc/self/status", f"CapBnd:\t{default:016x}\n")
+            self.check(1, "lacks CAP_NET_ADMIN CAP_SYS_ADMIN here", "--privileged")
+            self.check(0, "-rn", purpose="namespaces")
+        self.write("proc/self/status", f"CapBnd:\t{default | net_admin:016x}\n")
+        self.check(1, "lacks CAP_SYS_ADMIN here")
+        self.env["IMAGE"] = "app:dev"
+        self.check(0)
+        self.write("proc/self/status", f"CapBnd:\t{default | net_admin | sys_admin:016x}\n")
+        self.check(0, "-n", purpose="namespaces")
+        self.program("bin/findmnt", "echo ro,nosuid")
+        self.check(1, "/proc/sys is read-only")
+
+    def test_sudo_that_cannot_work(self):
+        self.write("proc/self/status", "NoNewPrivs:\t1\n")
+        self.check(1, "no_new_privs")
 
     def test_tools_of_a_distribution_without_apt(self):
         for name in "gcc make pkg-config git ip nft python3 curl openssl etcd docker-registry mmdebstrap".split():
@@ -215,17 +238,6 @@ class Downloads(Scratch):
         self.env["KUBE_RELEASES_URL"] = f"http://localhost:{self.server.server_port}"
         self.call([self.KUBE, "build"], 1, "cannot download")
         self.assertEqual(self.server.paths, [])
-
-
-class Check(Scratch):
-    def test_a_suite_that_cannot_run_fails(self):
-        for script in (REPO / "hack").iterdir():
-            self.program(f"hack/{script.name}")
-        for name in ("bin/make", "bin/python3", "test/sim/conformance", "test/integration/test_real_vm.py"):
-            self.program(name)
-        shutil.copy(REPO / "hack/check", self.root / "hack")
-        self.write("test/integration/test_new.py")
-        self.call(["hack/check"], 1, "FAILED: test_new (exit 126)", "FAILED: test_network (exit 127)")
 
 
 if __name__ == "__main__":

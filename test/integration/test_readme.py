@@ -28,9 +28,9 @@ RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re
 ELSEWHERE = {
     "make down DELETE_DATA=1": ("test/local/stages.py", "make down DELETE_DATA=1"),
     "make up IMAGE=app:dev": ("test/local/images.py", "make up IMAGE=app:dev"),
-    "make demo": ("hack/check", "test/cluster/demo.py"),
+    "make demo": ("hack/checks/plan.py", "test/cluster/demo.py"),
     "make check": (".ci/run", "make check"),
-    "make e2e": (".ci/run", "make e2e"),
+    "make e2e": ("hack/checks/plan.py", "make e2e"),
     "helm test cocoon -n cocoon-system": ("test/e2e/e2e.py", '"test", "cocoon", "-n", "cocoon-system"'),
 }
 PROGRAMS = {"cocoon-operator": ["usr/bin/cocoon-operator", "usr/local/bin/kubectl-cocoon"], "vk-cocoon": ["usr/bin/vk-cocoon", "usr/bin/cocoon-image"]}

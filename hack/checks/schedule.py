@@ -1,0 +1,85 @@
+"""Runs steps side by side, in their order, as slots become free. Each one's output is printed when it ends."""
+import dataclasses
+import functools
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import time
+
+from .step import ALL_SLOTS, BACKGROUND, Result, Step, result_of
+
+SUPERVISE = pathlib.Path(__file__).with_name("supervise.py")
+
+
+@functools.cache
+def obstacle(need: str) -> str:
+    """Why this machine does not meet the need, with the remedy; empty if it does."""
+    done = subprocess.run(["hack/preflight", need], capture_output=True, text=True, check=False)
+    if done.returncode == 0:
+        return ""
+    return " ".join(re.findall(r"^hack/preflight: (.*)", done.stderr, re.M)) or f"hack/preflight {need} failed"
+
+
+def next_step(waiting: list[Step], running: list[Step], slots: int) -> Step | None:
+    """One background step runs at a time. No step overtakes one that waits for slots, which would starve."""
+    unfinished = {step.name for step in waiting + running}
+    ready = [step for step in waiting if unfinished.isdisjoint(step.after)]
+    used = sum(step.slots for step in running)
+    first = next((step for step in ready if step.slots != BACKGROUND), None)
+    if first and used + min(first.slots, slots) <= slots:
+        return first
+    if any(step.slots == BACKGROUND for step in running):
+        return None
+    return next((step for step in ready if step.slots == BACKGROUND), None)
+
+
+@dataclasses.dataclass
+class Job:
+    step: Step
+    process: subprocess.Popen[bytes]
+    log: pathlib.Path
+    begun: float
+
+
+def start(step: Step, logs: pathlib.Path) -> Job:
+    log = logs / f"{step.name}.log"
+    print(f"... {step.name}: {step.command}", flush=True)
+    with log.open("ab") as output:
+        process = subprocess.Popen([sys.executable, SUPERVISE, "19" if step.slots == BACKGROUND else "0", step.command],
+                                   stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+    return Job(step, process, log, time.monotonic())
+
+
+def finish(job: Job, status: int, cpu_seconds: float) -> Result:
+    job.process.returncode = status
+    output = re.sub(r"(?m)^  (CC|AR|LINK) .*\n", "", job.log.read_text(errors="replace"))
+    result = result_of(job.step.name, status, output)
+    result.seconds, result.cpu_seconds = time.monotonic() - job.begun, cpu_seconds
+    verdict = ": FAILED" if result.failed else ""
+    print(f"\n=== {result.name} ({result.seconds:.0f} s, {cpu_seconds:.0f} s of CPU){verdict}\n{output}", flush=True)
+    return result
+
+
+def run(steps: list[Step], logs: pathlib.Path) -> list[Result]:
+    """When it is interrupted, it interrupts the running steps and waits for them."""
+    waiting = [step for step in steps if not step.needs or not obstacle(step.needs)]
+    results = [Result(step.name, skipped=[obstacle(step.needs)]) for step in steps if step not in waiting]
+    jobs: dict[int, Job] = {}
+    try:
+        while waiting or jobs:
+            while step := next_step(waiting, [job.step for job in jobs.values()], ALL_SLOTS):
+                waiting.remove(step)
+                job = start(step, logs)
+                jobs[job.process.pid] = job
+            pid, status, usage = os.wait4(-1, 0)
+            if pid in jobs:
+                results.append(finish(jobs.pop(pid), os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime))
+    finally:
+        for pid in jobs:
+            os.killpg(pid, signal.SIGINT)
+        for job in jobs.values():
+            job.process.wait()
+    return results

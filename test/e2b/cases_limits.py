@@ -69,6 +69,11 @@ def memory_has_a_budget(case):
     expect_response(small.request("GET", "/sandboxes", {"X-API-Key": tenant.key}), 429, "bytes of memory")
     expect("a list that fits", len(e2b.Sandbox.list(**tenant.options).next_items()), 2)
 
+    expect("a guest call that fits", small.request("GET", "/health", headers).status, 204)
+    case.api.merge(f"{case.sets}/{tenant.set_of(sandbox)['metadata']['name']}",
+                   {"metadata": {"annotations": {"large": "x" * 200_000}}})
+    expect_response(small.request("GET", "/health", headers), 429, "bytes of memory")
+
 
 def a_full_namespace_can_kill(case):
     tenant = harness.start(case)

@@ -3,7 +3,6 @@
 Nothing about a caller's rights is cached. Each request reads from the API server with its own token first.
 No route takes a cookie or allows other origins, and a guest's pages are served only under that guest's host names."""
 import functools
-import json
 import logging
 import re
 
@@ -103,12 +102,7 @@ class Application:
 
     async def _running(self, exchange: Exchange, grant: Grant, sandbox_id: str, allowance: limits.Allowance) -> Entry:
         api = self._clients.api(grant)
-        if data := await self._clients.sets.read(grant):
-            allowance.need("set", limits.parsed_bytes(data))
-            entry = records.identify(api, sandbox_id, json.loads(data), grant.set_uid)
-        else:
-            entry = await in_thread(records.read, api, sandbox_id, grant.set_name, grant.set_uid)
-            allowance.need("set", records.memory_of(entry.set))
+        entry = await in_thread(records.read, api, sandbox_id, grant.set_name, grant.set_uid, allowance)
         if entry.is_paused or entry.record.is_resuming:
             return await in_thread(lifecycle.running, entry, exchange.connection.is_open)
         return entry

@@ -10,7 +10,6 @@ from ..._access import access_of
 from ..._api import Api
 from . import limits
 from .records import Entry
-from .set_reader import USER_AGENT, SetReader
 from .target import Target
 from .tokens import Grant
 
@@ -30,13 +29,12 @@ class Clients:
             setattr(settings, name, getattr(own, name))
         settings.connection_pool_maxsize = _KEPT_CONNECTIONS
         self._without_credentials = client.ApiClient(settings)
-        self.sets = SetReader(settings)
         self._targets: weakref.WeakValueDictionary[Grant, Target] = weakref.WeakValueDictionary()
         self._recent: collections.OrderedDict[Grant, Target] = collections.OrderedDict()
 
     def api(self, grant: Grant) -> Api:
         caller = copy.copy(self._without_credentials)  # shares its connections
-        caller.default_headers = {"user-agent": USER_AGENT, "authorization": f"Bearer {grant.token}"}
+        caller.default_headers = {"user-agent": "cocoon-sandbox-e2b", "authorization": f"Bearer {grant.token}"}
         return Api(caller, grant.namespace)
 
     def own_api(self, namespace: str) -> Api:

@@ -140,13 +140,11 @@ def _gone(api: Api) -> SandboxGone:
     return SandboxGone(f"namespace {api.namespace} has no sandbox with this id; it may have reached its timeout")
 
 
-def read(api: Api, sandbox_id: str, set_name: str, set_uid: str | None) -> Entry:
-    return identify(api, sandbox_id, get(api, f"cocoonsets/{set_name}"), set_uid)
-
-
-def identify(api: Api, sandbox_id: str, found: Object | None, set_uid: str | None) -> Entry:
-    """Raises SandboxGone unless the set is that sandbox. Makes no request."""
-    entry = entry_of(api, found) if found and "deletionTimestamp" not in found["metadata"] else None
+def read(api: Api, sandbox_id: str, set_name: str, set_uid: str | None,
+         allowance: limits.Allowance | None = None) -> Entry:
+    """Raises SandboxGone unless the set is that sandbox. `allowance` reserves the set's memory before it is parsed."""
+    found = get(_ReservingApi(api, allowance) if allowance else api, f"cocoonsets/{set_name}")
+    entry = entry_of(api, found) if found else None
     if not entry or entry.id != sandbox_id or set_uid not in (None, entry.uid):
         raise _gone(api)
     return entry

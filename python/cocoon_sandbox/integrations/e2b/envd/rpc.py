@@ -1,4 +1,7 @@
-"""The Connect protocol as the SDKs use it: JSON without compression, and in streams a prefix before each message."""
+"""The Connect protocol as the SDKs use it: JSON without compression, and in streams a prefix before each message.
+
+The framing is our own because the library connectrpc notices a disconnect only at the next message, and enforces no
+deadline."""
 import asyncio
 import base64
 import contextlib

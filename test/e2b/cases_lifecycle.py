@@ -6,6 +6,7 @@ import itertools
 import json
 import pathlib
 import subprocess
+import sys
 
 import e2b
 import harness
@@ -48,7 +49,8 @@ Api.call = late
 
 
 def story(tenant, replica, *sdk):
-    subprocess.run([harness.python_of(*sdk), pathlib.Path(__file__).with_name("sdk_story.py")], check=True,
+    python = harness.python_of(*sdk) if sdk else sys.executable
+    subprocess.run([python, pathlib.Path(__file__).with_name("sdk_story.py")], check=True,
                    env=tenant.environment(replica), timeout=10 * PATIENCE)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""A short selection of the cases in test/e2b, with the newest SDK. test/e2b/run.py runs all of them."""
+"""test_e2b.py [--python3.13] [CASE...]: a short selection of the cases in test/e2b, with the newest SDK.
+test/e2b/run.py runs all of them."""
 import pathlib
 import sys
 

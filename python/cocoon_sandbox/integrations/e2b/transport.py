@@ -9,6 +9,8 @@ POLL_SECONDS = 0.2  # no event says that all buffers are empty
 _BUFFER_BYTES = 16 << 10
 _SOCKET_BYTES = 64 << 10
 _SIOCOUTQNSD = 0x894B  # Linux: the number of bytes that a socket has not sent
+# A Python that was built with old Linux headers, such as conda-forge's, lacks the name.
+_TCP_NOTSENT_LOWAT = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
 
 
 class Transport:
@@ -23,7 +25,7 @@ class Transport:
             layer.set_write_buffer_limits(_BUFFER_BYTES)
         if hasattr(inner, "set_read_buffer_limits"):
             inner.set_read_buffer_limits(_SOCKET_BYTES)
-        accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _SOCKET_BYTES)
+        accepted.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, _SOCKET_BYTES)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)

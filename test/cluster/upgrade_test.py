@@ -2,6 +2,7 @@
 recreated and no guest lost. A guest moves between a node of each release, and a drain afterwards keeps them all.
 One set is half way through a suspend. From 0.2.0 on, a rollback and a second upgrade follow.
 From 0.3.0 on, a pool, its claims and encrypted snapshots come through too.
+From 0.5.0 on, so do E2B sandboxes, a credential and a pending read-back.
 A default-deny NetworkPolicy, which no node enforces, is in place throughout, and the guests stay reachable.
 
 It runs once for each release. FROM_RELEASE=VERSION chooses one."""
@@ -11,41 +12,39 @@ import pathlib
 import subprocess
 import sys
 
+sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("credentials", "e2b", "integration"))
 from cases import PATIENCE, SET, Case, all_roles, cocoonset, expect, expect_in, is_ready, run_suite
 from claims import await_claim, cocoonpool, fill_pool, take
 from cluster import REPO, enter_namespace, wait
+from credential_lab import CredentialCluster
 from encryption import ENCRYPT
-from network_lab import INTERNET, LabCluster
+from network_lab import INTERNET
 from network_status import DEFAULT_DENY, await_enforcement, doctor_report
+from real_guests import allow_kubelet_access
 from rights import NAMESPACE
 from tenants import render
+from upgrade_credential import stored_credential
+from upgrade_daemons import BUILD, expect_daemons, expect_program, install, previous_folder, upgrade_node
+from upgrade_e2b import e2b_sandboxes, python_of
+from upgrade_read_back import pending_read_back
 
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 NO_HISTORY = 77  # exit status of hack/previous-release
-BUILD = REPO / "build" / (os.environ.get("VARIANT") or "release")
 
 
 def is_from_before(*version):
     return tuple(map(int, os.environ["FROM_RELEASE"].split("."))) < version
 
 
-def install(cluster, program, folder):
-    (cluster.build / program).unlink(missing_ok=True)
-    (cluster.build / program).symlink_to(folder / program)
-
-
 def install_previous_release(cluster):
-    previous = pathlib.Path(os.environ["PREVIOUS_RELEASE"])
+    previous = previous_folder()
     cluster.crds, cluster.build = previous / "crds", cluster.dir / "bin"
     cluster.build.mkdir()
+    allow_kubelet_access(cluster)
     for program in ("cocoon-sim", "kubectl-cocoon"):
         install(cluster, program, BUILD)
     for program in DAEMONS:
         install(cluster, program, previous)
-
-
-def expect_program(daemon, folder):
-    expect(f"folder of {daemon.name}", pathlib.Path(f"/proc/{daemon.pid}/exe").resolve().parent, folder.resolve())
 
 
 @contextlib.contextmanager
@@ -58,12 +57,6 @@ def hibernated_by_previous_release(case, name):
     for vm, counter in counters.items() if os.environ["FROM_RELEASE"] == "0.1.0" else ():
         with case.watch.history(vm).lock:
             case.watch.history(vm).highest = counter
-
-
-def upgrade_node(node, folder=BUILD):
-    expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
-    node.vk.argv[0] = str(folder / "vk-cocoon")
-    expect_program(node.vk.start(), folder)
 
 
 def expect_reachable(case):
@@ -93,7 +86,7 @@ def expect_warning_of_older_node(case, name, node):
 
 
 def move_between_releases(case, name, new, old):
-    expect_program(old.vk, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
+    expect_program(old.vk, previous_folder())
     case.edit(name, nodeName=old.name)
     case.await_running_on(old, name)
     with hibernated_by_previous_release(case, name):
@@ -123,7 +116,7 @@ def work(case):
 
 def roll_back_and_upgrade(case, guests):
     """0.2.0 leaves the records of this release as they are, so they are out of date at the second upgrade."""
-    for folder in (pathlib.Path(os.environ["PREVIOUS_RELEASE"]), BUILD):
+    for folder in (previous_folder(), BUILD):
         work(case)
         for name in ("suspended", "released"):
             case.suspend(name)
@@ -146,7 +139,7 @@ def pool_and_encrypted_snapshots(cluster):
     cluster.apply(render(["encryption"], "encryption.mode=Encrypt", "registry.url=registry.example", f"node.namespace={NAMESPACE}"))
     with Case(cluster, "stored") as case:
         node = case.add_node(**ENCRYPT)
-        expect_program(node.vk, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
+        expect_program(node.vk, previous_folder())
         fill_pool(case, cocoonpool(case))
         claimed = take(case, "before")["setName"]
         wait("the pool is refilled", PATIENCE, lambda: sum(map(is_ready, case.pods().values())) == 2)
@@ -177,8 +170,7 @@ def upgrade_sets(case):
     for name in ("suspended", "released"):
         with hibernated_by_previous_release(case, name):
             case.suspend(name)
-    for daemon in (cluster.operator, source.vk):
-        expect_program(daemon, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
+    expect_daemons(case, previous_folder())
     uids, pids = case.uids(), source.guest_pids()
     snapshots = {pod: case.snapshot_digest(pod) for pod in guests}
     print(f"{os.environ['FROM_RELEASE']} left {len(pids)} guests running and {sum(map(bool, snapshots.values()))} hibernated,"
@@ -241,8 +233,30 @@ def upgrade_sets(case):
         roll_back_and_upgrade(case, guests)
 
 
+@contextlib.contextmanager
+def across_upgrade(cluster, part):
+    """`part` is a generator with a Case of its own. It yields once, while the body upgrades the operator, and then
+    upgrades its node."""
+    with Case(cluster, part.__name__, interval=1) as case:
+        with contextlib.contextmanager(part)(case):
+            expect_daemons(case, previous_folder())
+            yield
+        expect_daemons(case, BUILD)
+    print(f"kept through the upgrade: {part.__name__}", flush=True)
+
+
 def upgrade(case):
-    with contextlib.nullcontext() if is_from_before(0, 3) else pool_and_encrypted_snapshots(case.cluster):
+    with contextlib.ExitStack() as parts:
+        if not is_from_before(0, 3):
+            parts.enter_context(pool_and_encrypted_snapshots(case.cluster))
+        if not is_from_before(0, 5):
+            parts.enter_context(across_upgrade(case.cluster, e2b_sandboxes))
+            if "UPGRADE_WITHOUT_ROOT" in os.environ:
+                print("skipped: stored_credential: the proxy for credentials needs root", flush=True)
+            else:
+                parts.enter_context(across_upgrade(case.cluster, stored_credential))
+            # Last in and first out, because the earlier release begins the read-back itself after ten minutes.
+            parts.enter_context(across_upgrade(case.cluster, pending_read_back))
         upgrade_sets(case)
 
 
@@ -262,10 +276,14 @@ if __name__ == "__main__":
     if "PREVIOUS_RELEASE" not in os.environ:
         built = subprocess.run([REPO / "hack/previous-release", os.environ["FROM_RELEASE"]], stdout=subprocess.PIPE, text=True, check=False)
         if built.returncode == NO_HISTORY:
-            print(f"upgrade-test: skipped: it needs {os.environ['FROM_RELEASE']} in git history")
+            print(f"skipped: the upgrade from {os.environ['FROM_RELEASE']}: that release is not in git history")
             sys.exit(NO_HISTORY)
         if built.returncode:
             sys.exit("the previous release could not be built")
         os.environ["PREVIOUS_RELEASE"] = built.stdout.strip()
+    if not is_from_before(0, 5):
+        python_of()  # may download, which the namespace cannot
+    if os.geteuid():
+        os.environ["UPGRADE_WITHOUT_ROOT"] = "1"  # in the namespace, every user has the id 0
     enter_namespace()
-    sys.exit(run_suite([], alone=[upgrade], prepare=install_previous_release, cluster_class=LabCluster))
+    sys.exit(run_suite([], alone=[upgrade], prepare=install_previous_release, cluster_class=CredentialCluster))

@@ -4,6 +4,6 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
-from test_client import HERE, install_wheel, main
+from test_client import HERE, run_with_client
 
-sys.exit(main(HERE / "client_waits.py", [install_wheel]))
+sys.exit(run_with_client(HERE / "client_waits.py"))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Runs client_faults.py with a wheel of the Python client. Words on the command line choose cases."""
+"""Runs client_faults.py with the Python client. Words on the command line choose cases."""
 import sys
 
-from test_client import HERE, install_wheel, main
+from test_client import HERE, run_with_client
 
-sys.exit(main(HERE / "client_faults.py", [install_wheel]))
+sys.exit(run_with_client(HERE / "client_faults.py"))

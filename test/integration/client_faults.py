@@ -208,8 +208,15 @@ def variable_turns_sessions_off(case):
 
 
 def previous_client_on_this_node(case):
-    path = previous_client(case.cluster.dir / "previous").parent
-    expect("the story", start(case).run("env", f"PYTHONPATH={path}", sys.executable, "-c", STORY), (0, "False 3 kepta\n", ""))
+    """Every released client. The first is that of 0.3.0, which has no shell()."""
+    def releases(*words):
+        return subprocess.check_output([REPO / "hack/previous-release", *words], text=True).split()
+    user, versions = start(case), releases("--list")
+    for version in versions[versions.index("0.3.0"):]:
+        package = previous_client(case.cluster.dir / f"client-{version}", *releases("--commit", version))
+        expect(f"the story with {version}",
+               user.run("env", f"PYTHONPATH={package.parent}", sys.executable, "-c", STORY + "\nprint(cocoon_sandbox.__path__[0])"),
+               (0, f"{version != '0.3.0'} 3 kepta\n{package}\n", ""))
 
 
 def this_client_on_the_previous_node(case):

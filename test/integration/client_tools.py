@@ -169,8 +169,8 @@ def tree_of(top):
             for path in top.rglob("*")}
 
 
-def previous_client(directory, commit="d1577f1"):
-    """Unpacks the client of a commit, by default that of 0.3.0, and returns the directory of its package."""
+def previous_client(directory, commit):
+    """Unpacks the client of a commit, and returns the directory of its package."""
     directory.mkdir(exist_ok=True)
     subprocess.run(["tar", "-xC", directory], check=True, input=subprocess.check_output(["git", "archive", f"{commit}:python"], cwd=REPO))
     return directory / "cocoon_sandbox"

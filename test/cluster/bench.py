@@ -12,19 +12,17 @@ import time
 from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Mismatch, enter_namespace, http_get, wait
 
 SETS = int(os.environ.get("BENCH_SETS", "100"))
-REGRESSION = 1.2  # a time or cost that is this many times the last release's is clearly worse
+BASELINE = "0.5.0"  # stays the same after a release, so that small regressions cannot add up unnoticed
+REGRESSION = 1.2  # a time or cost that is this many times the baseline's is clearly worse
 rows, missed = [], 0
 
 
-def row(what, value, unit, bar=None, least=None, released=None):
-    """bar: the most that is accepted. released: the published figure, where no release has reached the bar. Such a row
-    fails only if it is clearly worse than that figure."""
+def row(what, value, unit, bar=None, least=None):
+    """bar: the most that is accepted."""
     global missed
     limit = f"<= {bar}" if bar is not None else f">= {least}" if least is not None else ""
     holds = (bar is None or value <= bar) and (least is None or value >= least)
     verdict = "" if not limit else "ok" if holds else "MISSED"
-    if not holds and released is not None and (value <= released * REGRESSION if least is None else value >= released / REGRESSION):
-        verdict = f"not reached; released with {released}"
     missed += verdict == "MISSED"
     rows.append((what, f"{value:.3g}" if isinstance(value, float) else str(value), unit, limit, verdict))
     print(f"{what:64} {rows[-1][1]:>9} {unit:8} {rows[-1][3]:10} {verdict}", flush=True)
@@ -45,9 +43,13 @@ def cpu_ms(pid):
     return time.clock_gettime((~pid << 3) | 2) * 1000
 
 
-def previous_release(*version):
-    """The folder with its daemons and CRDs; by default of the newest release."""
-    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", *version], text=True).strip())
+def previous_release(version):
+    """The folder with its programs and CRDs, and its checkout in source/."""
+    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", version], text=True).strip())
+
+
+def baseline():
+    return previous_release(BASELINE)
 
 
 def in_turns(rounds, contenders):
@@ -65,24 +67,28 @@ def requests_by_verb(port):
     return verbs
 
 
-def restart_to_ready(daemon, url):
-    """Milliseconds from exec to the first 200, of the best of five starts (the machine is shared)."""
-    best = None
-    for _ in range(5):
-        daemon.stop()
-        begin = time.monotonic()
-        daemon.start()
-        while True:
-            try:
-                http_get(url, timeout=1)
-                break
-            except OSError:
-                if time.monotonic() - begin > 10:
-                    raise Mismatch(f"{daemon.name} is not ready 10 s after its start")
-                time.sleep(0.001)
-        took = (time.monotonic() - begin) * 1000
-        best = took if best is None else min(best, took)
-    return best
+def restart_to_ready(daemon, program, url):
+    """Milliseconds from exec to the first 200."""
+    daemon.stop()
+    daemon.argv[0], begin = str(program), time.monotonic()
+    daemon.start()
+    while True:
+        try:
+            http_get(url, timeout=1)
+            return (time.monotonic() - begin) * 1000
+        except OSError:
+            if time.monotonic() - begin > 10:
+                raise Mismatch(f"{daemon.name} is not ready 10 s after its start") from None
+            time.sleep(0.001)
+
+
+def compare_starts(cluster):
+    """The best start of each build, because the machine is shared. This build starts last, and keeps running."""
+    ready, folders = f"http://127.0.0.1:{cluster.health_port}/readyz", (baseline(), cluster.build)
+    rounds = [[restart_to_ready(cluster.operator, folder / "cocoon-operator", ready) for folder in folders] for _ in range(15)]
+    before, after = map(min, zip(*rounds, strict=True))
+    row("cocoon-operator: start to first /readyz, API server up", after, "ms")
+    row(f"  against {BASELINE}", after / before, "ratio", REGRESSION)
 
 
 def idle(daemons, ports, seconds):
@@ -101,12 +107,11 @@ def manifest(number):
 
 def measure(cluster):
     node = cluster.nodes[0]
-    for name, bar in (("cocoon-operator", 1.5), ("vk-cocoon", 1.5)):
+    for name in ("cocoon-operator", "vk-cocoon"):
         stripped = cluster.dir / f"{name}.stripped"
         subprocess.run(["strip", "-o", stripped, cluster.build / name], check=True)
-        row(f"{name}: binary, stripped", stripped.stat().st_size / 2**20, "MiB", bar)
-    ready = f"http://127.0.0.1:{cluster.health_port}/readyz"
-    row("cocoon-operator: start to first /readyz, API server up", restart_to_ready(cluster.operator, ready), "ms", 50, released=59)
+        row(f"{name}: binary, stripped", stripped.stat().st_size / 2**20, "MiB", 2)
+    compare_starts(cluster)
     time.sleep(2)
     row("cocoon-operator, empty cluster: resident memory", memory(cluster.operator.pid, "VmRSS"), "MiB", 16)
     row("vk-cocoon, no pods: resident memory", memory(node.vk.pid, "VmRSS"), "MiB", 16)

@@ -1,4 +1,4 @@
-"""Part of make bench: what the boot layer costs a real guest of the default image, beside the last release.
+"""Part of make bench: what the boot layer costs a real guest of the default image, beside the baseline.
 
 Each build has a host of its own that has booted the image before. The time runs from the creation of a set until a
 command has run in its guest. BENCH_ROUNDS sets the number of rounds."""
@@ -16,7 +16,7 @@ from oci_layout import push  # noqa: E402
 from plain_guests import ImageCluster, agent_of  # noqa: E402
 
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
-BUILDS = {"this": REPO / "build/release", "last": bench.previous_release()}
+BUILDS = {"this": REPO / "build/release", "baseline": bench.baseline()}
 BAR = 1.15
 
 
@@ -49,12 +49,12 @@ def default_image(case):
     for number, build in enumerate(bench.in_turns(1 + ROUNDS, BUILDS)):
         results[build].append(measure(case, image, build, number))
     for column, (what, unit) in enumerate([("time to the first command", "s"), ("size of the first snapshot", "MiB")]):
-        this, last = (statistics.median(figures[column] for figures in results[build][1:]) for build in BUILDS)
+        this, baseline = (statistics.median(figures[column] for figures in results[build][1:]) for build in BUILDS)
         bench.row(f"default image: {what}", this, unit)
-        bench.row("  the last release", last, unit)
-        bench.row("  against that", this / last, "ratio", bar=BAR)
+        bench.row(f"  {bench.BASELINE}", baseline, unit)
+        bench.row("  against that", this / baseline, "ratio", bar=BAR)
     bench.row("time on a host that must prepare the image, against that release",
-              results["this"][0][0] / results["last"][0][0], "ratio")
+              results["this"][0][0] / results["baseline"][0][0], "ratio")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""make bench-cost: CPU, API requests and memory of this build beside the previous release, and the cost of a set in a small and in a
+"""make bench-cost: CPU, API requests and memory of this build beside the baseline, and the cost of a set in a small and in a
 large namespace. Each operator has an API server of its own, with the CRDs and admission policies of its release.
 
 BENCH_COST_PARTS=operator,node,unhashed,scale selects; BENCH_COST_SETS=100 is the number of sets of `operator`; BENCH_COST_SIZES=20,200,2000
@@ -18,10 +18,10 @@ import time
 
 import bench
 from api import Api
-from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, row
+from bench import cpu_ms, in_turns, memory, requests_by_verb, row
 from bench_burst import is_ready, manifest as bare_pod
 from cluster import IMAGE, REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
-from contenders import ratio_rows, regression_row, spread_row
+from contenders import ratio_rows, regression_row
 from played_nodes import PODS, SET, PlayedNodes, follow
 from release_cluster import THIS_BUILD, ReleaseCluster
 from server_cost import server_cost
@@ -33,7 +33,7 @@ SETS = int(os.environ.get("BENCH_COST_SETS", "100"))
 PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,unhashed,scale").split(",")
 SIZES = [int(size) for size in os.environ.get("BENCH_COST_SIZES", "20,200,2000").split(",")]
 ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "5"))
-MAX_GROWTH = 1.1  # of CPU and memory, from one release to the next
+MAX_GROWTH = 1.1  # of CPU, memory and requests, against the baseline
 TAIL_S = 1.2  # covers the reconcile that follows a write after one second
 
 
@@ -179,9 +179,9 @@ class Nodes:
         return figures
 
 
-def in_turn(previous, measure):
-    """{figure: its rounds} of (previous release, this build). Which of them goes first alternates."""
-    results = {previous: [], THIS_BUILD: []}
+def in_turn(baseline, measure):
+    """{figure: its rounds} of (baseline, this build). Which of them goes first alternates."""
+    results = {baseline: [], THIS_BUILD: []}
     for folder in in_turns(ROUNDS, results):
         results[folder].append(measure(folder))
     return [{key: [run[key] for run in runs] for key in runs[0]} for runs in results.values()]
@@ -191,8 +191,8 @@ def ratio(what, before, after, key, unit, bar=None):
     row(f"{what}: {before[key]:.3g} -> {after[key]:.3g} {unit}", after[key] / before[key], "ratio", bar)
 
 
-def compare_operators(previous, present):
-    runs = {previous: [], present: []}
+def compare_operators(baseline, present):
+    runs = {baseline: [], present: []}
     for operators in runs:
         operators.measure(WARM_UP_SETS)
     for operators in in_turns(ROUNDS, runs):
@@ -212,19 +212,17 @@ def compare_operators(previous, present):
     by_round("operator, CPU of a start", "start", "ms", MAX_GROWTH)
     by_round("API server, CPU for a set", "server", "ms")
     by_round("API server, allocated for a set", "allocated, MiB", "MiB")
-    for step, bar in zip(STEPS, (None, 8, 10, None), strict=True):
-        row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar,
-            released=10.5 if step == "unsuspend" else None)
+    for step in STEPS:
+        by_round(f"operator, API requests for a set, {step}", f"{step} requests", "requests", MAX_GROWTH)
     for step, bar in zip(STEPS, (None, None, 4, None), strict=True):
         row(f"operator, registry requests for a VM, {step} (before: {before[f'{step} registry']:.3g})", after[f"{step} registry"], "", bar)
 
 
-def compare_nodes(nodes, previous, is_hashed):
-    before, after = in_turn(previous, lambda folder: nodes.measure(folder, is_hashed))
+def compare_nodes(nodes, baseline, is_hashed):
+    before, after = in_turn(baseline, lambda folder: nodes.measure(folder, is_hashed))
     pod = "a pod" if is_hashed else "a VM name without a hash"
-    spread_row(f"vk-cocoon, requests for {pod}", after["requests"], "", 5 if is_hashed else 6)
-    spread_row("  the last release", before["requests"], "")
-    for what, key, unit in ((f"CPU for {pod}", "cpu", "ms"), ("CPU of a start", "start", "ms"), ("peak memory", "memory", "MiB")):
+    for what, key, unit in ((f"requests for {pod}", "requests", ""), (f"CPU for {pod}", "cpu", "ms"),
+                            ("CPU of a start", "start", "ms"), ("peak memory", "memory", "MiB")):
         ratio_rows(f"vk-cocoon, {what}", before[key], after[key], unit, MAX_GROWTH)
 
 
@@ -259,15 +257,15 @@ def servers(folder):
 
 
 def main():
-    previous = previous_release()
+    baseline = bench.baseline()
     try:
         if node_parts := [part for part in PARTS if part in ("node", "unhashed")]:  # without the policies, which refuse a pod that belongs to no set
             with servers(THIS_BUILD) as cluster:
                 nodes = Nodes(cluster)
                 for part in node_parts:
-                    compare_nodes(nodes, previous, part == "node")
+                    compare_nodes(nodes, baseline, part == "node")
         if "operator" in PARTS:
-            with servers(previous) as old, servers(THIS_BUILD) as new:
+            with servers(baseline) as old, servers(THIS_BUILD) as new:
                 compare_operators(Operators(old), Operators(new))
         if "scale" in PARTS:
             with servers(THIS_BUILD) as cluster:

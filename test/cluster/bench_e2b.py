@@ -14,8 +14,10 @@ import harness
 
 harness.enter()
 import cocoon_sandbox  # noqa: E402
+import e2b  # noqa: E402
 import kubernetes  # noqa: E402
 from cases_envd import MIB, create, memory_mib  # noqa: E402
+from checks import own_replica  # noqa: E402
 
 import bench  # noqa: E402
 from cases import expect, run_suite  # noqa: E402
@@ -26,24 +28,29 @@ UPLOAD_MIB = int(os.environ.get("UPLOAD_MIB", 1024))
 SANDBOXES_PER_NODE = 50
 
 
-def milliseconds(call, *arguments):
+def milliseconds(call):
     begun = time.perf_counter()
-    expect("the exit code", call(*arguments).exit_code, 0)
+    expect("the exit code", call().exit_code, 0)
     return (time.perf_counter() - begun) * 1000
 
 
 def command(case):
-    """In turns on one guest. The SDK reaches the server through TLS."""
+    """In turns on one guest. The SDK reaches this build's server and the baseline's through TLS."""
     tenant = harness.start(case)
     sandbox = create(tenant)
     box, = cocoon_sandbox.sandboxes(namespace=case.namespace,
                                     api_client=kubernetes.config.new_client_from_config(str(tenant.admin.kubeconfig)))
-    pairs = [(milliseconds(sandbox.commands.run, "true"), milliseconds(box.run, ["/bin/bash", "-l", "-c", "true"]))
-             for _ in range(ROUNDS)]
-    served, direct = map(statistics.median, zip(*pairs, strict=True))
+    replica = own_replica(case, program=["env", f"PYTHONPATH={bench.baseline()}/source/python", *harness.PROGRAM])
+    through_baseline = e2b.Sandbox.connect(sandbox.sandbox_id, **tenant.options_for(replica))
+    times = {lambda: sandbox.commands.run("true"): [], lambda: box.run(["/bin/bash", "-l", "-c", "true"]): [],
+             lambda: through_baseline.commands.run("true"): []}
+    for call in bench.in_turns(ROUNDS, times):
+        times[call].append(milliseconds(call))
+    served, direct, before = map(statistics.median, times.values())
     bench.row(f"a command through E2B's SDK and the server, median of {ROUNDS}", served, "ms")
     bench.row("  through the Python client", direct, "ms")
-    bench.row("  the difference", served - direct, "ms", bar=10)
+    bench.row(f"  through the server of {bench.BASELINE}", before, "ms")
+    bench.row("  this build's server against that", served / before, "ratio", bench.REGRESSION)
 
 
 def memory(case):

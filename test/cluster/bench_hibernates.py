@@ -1,10 +1,10 @@
-"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside the last release, in formats v1 and v3.
+"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside the baseline, in formats v1 and v3.
 Half of each page is random and new in each round, so the registry has none of it."""
 import os
 import pathlib
 import time
 
-from bench import cpu_ms, in_turns, memory, row
+from bench import BASELINE, cpu_ms, in_turns, memory, row
 from bench_scale import SET_PATH
 from cases import History, cocoonset
 from cluster import enter_namespace, wait
@@ -69,7 +69,7 @@ def main() -> None:
                 runs[contender].append(contender.call("measure", name))
             before, after = ({key: [run[key] for run in each] for key in each[0]} for each in runs.values())
             ratio_rows(f"{name}: {GUESTS} guests of {GUEST_MIB} MiB hibernate", before["time"], after["time"], "s")
-            for label, figures in (("", after), (", the last release", before)):
+            for label, figures in (("", after), (f", {BASELINE}", before)):
                 spread_row(f"  busy cores{label}", figures["busy"], "")
                 spread_row(f"  CPU of vk-cocoon{label}", figures["cpu"], "s")
             row("  uploaded in a round", round(min(after["uploaded"])), "MiB")

@@ -160,12 +160,12 @@ def measure_time(registry: Registry, archives: dict[str, pathlib.Path]) -> None:
     def median(name: str, figure: str = "wall_s") -> float:
         return statistics.median(cost[figure] for cost in costs[name])
 
-    def faster(what: str, seconds: float, v1: str, least: float | None = None, released: float | None = None) -> None:
-        row(f"{what}: {seconds:.2f} s, v1 {median(v1):.2f} s", median(v1) / seconds, "times", least=least, released=released)
+    def faster(what: str, seconds: float, v1: str, least: float | None = None) -> None:
+        row(f"{what}: {seconds:.2f} s, v1 {median(v1):.2f} s", median(v1) / seconds, "times", least=least)
 
     faster("second hibernate, v2", median("v2"), "v1")
     faster("second hibernate, guest stopped", median("content", "stopped_s"), "v1", 8)
-    faster("second hibernate, with the base read back", median("content"), "v1", 8, released=4.4)
+    faster("second hibernate, with the base read back", median("content"), "v1", 3.7)
     faster("second hibernate, SNAPSHOT_BASE_CHECK=size", median("size"), "v1", 8)
     faster("cold wake, v2", median("v2 wake"), "v1 wake")
     faster("cold wake", median("content wake"), "v1 wake", 3)

@@ -17,7 +17,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 import kubelet_suite  # noqa: E402
-from bench import REGRESSION, cpu_ms, in_turns, previous_release  # noqa: E402
+from bench import REGRESSION, baseline, cpu_ms, in_turns  # noqa: E402
 from cases import cocoonset, is_ready  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 
@@ -136,7 +136,7 @@ class Bench(kubelet_suite.Suite):
         super().__init__(cluster, certificates)
         self.context = certificates.context("apiserver")
         node = kubelet_suite.RealNode(cluster, len(cluster.nodes) + 1)
-        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release() / "vk-cocoon"), "previous"
+        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(baseline() / "vk-cocoon"), "previous"
         cluster.nodes.append(node.start())
         cluster.apply(cocoonset("previous", nodePool="previous"))
         self.before, self.after = Guest(self, node, "previous-0"), Guest(self, self.node, kubelet_suite.POD)

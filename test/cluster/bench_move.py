@@ -1,4 +1,4 @@
-"""make bench, the rows of moves: how long a guest is silent when it moves or is drained, beside the last release.
+"""make bench, the rows of moves: how long a guest is silent when it moves or is drained, beside the baseline.
 
 The guest has the memory of a real one of 512 MiB (test/bench/guest_images.py) and was never hibernated. Its light work
 is done just before it is stopped, so all of it comes after a pre-copy. The target has nothing, and the link 1 Gbit/s.
@@ -19,7 +19,7 @@ from bench import row
 from bench_checkpoints import PATIENCE, guest_images, load_memory
 from bench_incremental import gigabit_link
 from cases import Case, SharedCluster, cocoonset
-from cluster import REPO, Node, enter_namespace, wait
+from cluster import Node, enter_namespace, wait
 
 RUNS = int(os.environ.get("BENCH_RUNS", "3"))
 # Times three verbs of the CLI, and holds `vm hibernate` back until the guest has done its work.
@@ -109,13 +109,13 @@ def measure(images: pathlib.Path, release: pathlib.Path | None, formats: list[st
 
 def main() -> None:
     images = guest_images.images()
-    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release"], text=True).strip())
+    release = bench.baseline()
     enter_namespace()
     print(f"load average {os.getloadavg()[0]:.1f} on {len(os.sched_getaffinity(0))} cores", flush=True)
     now = measure(images, None, ["v3"])
     for (name, kind), old in measure(images, release, ["v3"]).items():
         new = now["v3", kind]
-        print(f"a {kind}, against the last release with format {name}")
+        print(f"a {kind}, against {bench.BASELINE} with format {name}")
         for what, ours, theirs, bar in (("silence without the CLI", new.without_cli, old.without_cli, bench.REGRESSION),
                                         ("with its save and clone", new.silence, old.silence, None),
                                         ("from the request", new.whole, old.whole, None)):

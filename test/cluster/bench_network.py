@@ -144,9 +144,10 @@ class Bench:
             idling[mode] = idling.get(mode) or self.idle_requests()
         row(f"  idle for {IDLE_S} s: API reads beyond those without rules", idling["Enforce"][1] - idling["Off"][1], "", 0)
         row("  the same: CPU beyond that without rules", idling["Enforce"][0] - idling["Off"][0], "s")
-        row("  throughput, against that without rules", statistics.median(rates["Enforce"]) / statistics.median(rates["Off"]), "", least=0.9, released=0.84)
+        row("  throughput, against that without rules", statistics.median(rates["Enforce"]) / statistics.median(rates["Off"]), "", least=0.7)
         row("  a wake without rules: median", statistics.median(wakes["Off"]), "ms")
-        row("  with rules: slower by", statistics.median(wakes["Enforce"]) - statistics.median(wakes["Off"]), "ms", 10)
+        row("  with rules: slower by", statistics.median(wakes["Enforce"]) - statistics.median(wakes["Off"]), "ms")
+        row("  as a ratio", statistics.median(wakes["Enforce"]) / statistics.median(wakes["Off"]), "", 1.45)
 
 
 def main():

@@ -1,4 +1,4 @@
-"""make bench, waking on a connection: the time to the first byte beside the last release, and what 1,000 idle-suspended sets cost
+"""make bench, waking on a connection: the time to the first byte beside the baseline, and what 1,000 idle-suspended sets cost
 with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets; BENCH_TRACE=1 prints each wake's requests."""
 import concurrent.futures
 import contextlib
@@ -11,7 +11,7 @@ import tempfile
 import time
 
 from activators import SYSTEM, ActivatorCluster, endpoints_of, send_request, slices_path
-from bench import idle, memory, row
+from bench import BASELINE, idle, memory, row
 from bench_scale import SET_PATH
 from cases import cocoonset
 from cluster import Mismatch, enter_namespace, wait
@@ -115,7 +115,7 @@ def first_bytes():
     row("  this build's slowest", max(times[both[1], "enforce"]), "ms", 500)
     ratio_rows("added to a wake in Off", old_off, new_off, "ms")
     spread_row("the firewall: Enforce less Off", [a - b for a, b in zip(new, new_off, strict=True)], "ms", 15)
-    spread_row("  the last release", [a - b for a, b in zip(old, old_off, strict=True)], "ms")
+    spread_row(f"  {BASELINE}", [a - b for a, b in zip(old, old_off, strict=True)], "ms")
 
 
 def vm_name(set_name):

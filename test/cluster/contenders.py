@@ -1,4 +1,4 @@
-"""For benchmarks in which this build and the last release take turns. Each has a process, a network namespace and a cluster of
+"""For benchmarks in which this build and the baseline take turns. Each has a process, a network namespace and a cluster of
 its own, with its CRDs and admission policies, so that both can enforce network rules."""
 import contextlib
 import ctypes
@@ -35,9 +35,7 @@ class BuildCluster(ActivatorCluster):
         self.source, self.node_class = REPO, Node
         self.env.update(KUBE_APISERVER_FLAGS=kubelet_access(self.dir))
         if folder != THIS_BUILD:
-            self.source, self.crds, self.build = self.dir, folder / "crds", self.dir / "bin"
-            archive = subprocess.check_output(["git", "-C", REPO, "archive", folder.name.removeprefix("release-"), "charts", "python"])
-            subprocess.run(["tar", "-xC", self.dir], input=archive, check=True)
+            self.source, self.crds, self.build = folder / "source", folder / "crds", self.dir / "bin"
             self.build.mkdir()
             own = ("cocoon-operator", "vk-cocoon", "cocoon-guest", "cocoon-qemu", "boot-layer.tar")
             for program in (*(folder / name for name in own), THIS_BUILD / "cocoon-sim"):
@@ -115,8 +113,8 @@ def builds_of(folders: Sequence[pathlib.Path],
 
 
 def both_builds(subject_of: Callable[[BuildCluster], object]) -> contextlib.AbstractContextManager[list[Contender]]:
-    """[the last release, this build]"""
-    return builds_of((bench.previous_release(), THIS_BUILD), subject_of)
+    """[the baseline, this build]"""
+    return builds_of((bench.baseline(), THIS_BUILD), subject_of)
 
 
 def spread_row(what: str, rounds: Sequence[float], unit: str, bar: float | None = None) -> None:
@@ -135,7 +133,7 @@ def regression_row(before: Sequence[float], after: Sequence[float]) -> None:
 def ratio_rows(what: str, before: Sequence[float], after: Sequence[float], unit: str, bar: float | None = None) -> None:
     """bar: for the median ratio, in place of regression_row."""
     spread_row(what, after, unit)
-    spread_row("  the last release", before, unit)
+    spread_row(f"  {bench.BASELINE}", before, unit)
     spread_row("  against that", [new / old for old, new in zip(before, after, strict=True)], "ratio", bar)
     if bar is None:
         regression_row(before, after)

@@ -13,15 +13,13 @@ THIS_BUILD = REPO / "build/release"
 
 
 class ReleaseCluster(ApiCluster):
-    """`folder` is THIS_BUILD or the result of bench.previous_release()."""
+    """`folder` is THIS_BUILD or the result of bench.baseline()."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         super().__init__(tempfile.mkdtemp(prefix="cocoon-cost-"))
         self.folder, self.chart = folder, REPO / "charts/cocoon"
         if folder != THIS_BUILD:
-            archive = subprocess.check_output(["git", "-C", REPO, "archive", folder.name.removeprefix("release-"), "charts/cocoon"])
-            subprocess.run(["tar", "-x", "-C", self.dir], input=archive, check=True)
-            self.chart = self.dir / "charts/cocoon"
+            self.chart = folder / "source/charts/cocoon"
         self.crds = self.chart / "crds"
         # The tests' audit log would count towards the API server's CPU.
         self.env.update(GO_DEFAULTS, KUBE_PARTS="apiserver",

@@ -1,8 +1,9 @@
-"""The Python client beside that of the last release, in turns on the same guests. Rows are medians. test/cluster/bench_client.py runs this."""
+"""The Python client beside that of the baseline, in turns on the same guests. Rows are medians. test/cluster/bench_client.py runs this."""
 import filecmp
 import importlib
 import json
 import os
+import shutil
 import statistics
 import sys
 import time
@@ -10,7 +11,6 @@ import time
 import cocoon_sandbox
 from client_cases import MIB, PATIENCE, REPO, expect, start, wait
 from client_real_vms import Cluster
-from client_tools import previous_client
 
 import bench
 from cases import run_suite
@@ -39,10 +39,11 @@ class MixedCluster(Cluster):
 
 
 def clients(case):
-    if "previous_sandbox" not in sys.modules:
-        package = previous_client(case.cluster.dir / "previous", bench.previous_release().name.removeprefix("release-"))
-        sys.path.append(str(package.rename(package.with_name("previous_sandbox")).parent))
-    return cocoon_sandbox, importlib.import_module("previous_sandbox")
+    if "baseline_sandbox" not in sys.modules:
+        folder = case.cluster.dir / "baseline"
+        shutil.copytree(bench.baseline() / "source/python/cocoon_sandbox", folder / "baseline_sandbox")
+        sys.path.append(str(folder))
+    return cocoon_sandbox, importlib.import_module("baseline_sandbox")
 
 
 def timed(call, box):
@@ -54,7 +55,7 @@ def timed(call, box):
 def report(name, pairs, bar):
     new, old = map(statistics.median, zip(*pairs, strict=True))
     bench.row(name, new, "ms")
-    bench.row("  with the client of the last release", old, "ms")
+    bench.row(f"  with the client of {bench.BASELINE}", old, "ms")
     bench.row("  relative to that", new / old, "", bar=bar)
 
 

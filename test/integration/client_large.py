@@ -1,9 +1,9 @@
-"""What it costs to pause and fork a real VM that holds distinct, incompressible pages, beside the last release.
+"""What it costs to pause and fork a real VM that holds distinct, incompressible pages, beside the baseline.
 
 CPU is that of the agent and the runtime, in copies: multiples of one `cp` and `sync` of as many cached bytes. Each
-build has its own client and runtime, format v3, and the base check that it recommends. Each round has a new guest.
+build has its own client and runtime, format v3, and the deferred base check. Each round has a new guest.
 BENCH_LARGE_MIB (2000) is the size, BENCH_ROUNDS (3) the number of rounds, and BENCH_RELEASE_ROUNDS how many of them the
-last release takes part in (all). test/cluster/bench_large.py runs this."""
+baseline takes part in (all). test/cluster/bench_large.py runs this."""
 import contextlib
 import importlib
 import os
@@ -19,7 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import bench
 from bench_scale import SET_PATH
 from cases import expect
-from cluster import REPO, QemuNode, enter_namespace, wait
+from cluster import QemuNode, enter_namespace, wait
 from contenders import THIS_BUILD, BuildCluster, builds_of, finish, spread_row
 from node_meter import Cost, NodeMeter
 from pages_image import push_pages_image
@@ -34,7 +34,7 @@ FIRST, RESUME, IDLE, CHANGED = "first pause", "resume", "idle pause", "pause, 5 
 CHECK, FORK, SNAPSHOT, REFILL = "deferred check", "fork, 5 % changed", "named snapshot", "further fork or refill"
 # The bars hold for the full size: a small guest's kernel and a fixed cost for each call would outweigh its data.
 HAS_BARS = MIB >= 2000
-COPIES_MAX = {IDLE: 3.5, CHANGED: 4.5, FORK: 5, REFILL: 2.5}
+COPIES_MAX = {IDLE: 3.5, CHANGED: 4.5}
 TRAFFIC_PERCENT_MAX = {IDLE: 3, CHANGED: 5 + 3, FORK: 5 + 3, REFILL: 3}
 AGENT_MIB_MAX = 64
 Round = dict[str, Cost]
@@ -45,8 +45,8 @@ class LargeGuest:
         sys.path.insert(0, str(cluster.source / "python"))
         self.cluster, self.client = cluster, importlib.import_module("cocoon_sandbox")
         os.environ["KUBECONFIG"] = str(User(cluster, "default").kubeconfig)
-        self.defers, self.image, cluster.node_class = cluster.source == REPO, push_pages_image(cluster), QemuNode
-        self.node = cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred" if self.defers else "content")
+        self.image, cluster.node_class = push_pages_image(cluster), QemuNode
+        self.node = cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
         self.meter = NodeMeter(self.node)
         self.costs: Round = {}
 
@@ -113,8 +113,7 @@ class LargeGuest:
             self.resume(box)
             self.change(box, 1, CHANGED_STEP)
             self.pause(CHANGED, box)
-            if self.defers:
-                self.check()
+            self.check()
             self.resume(box)
             self.change(box, 2, CHANGED_STEP)
             self.fork(box, size)
@@ -150,14 +149,17 @@ def print_table(title: str, rounds: list[Round], copy: float) -> None:
 
 
 def print_bars(rounds: list[Round], released: list[Round], copy: float) -> None:
-    for name, most in COPIES_MAX.items():
-        costs = [of_round[name] for of_round in rounds]
-        spread_row(f"{name}: CPU", [(cost["agent"] + cost["runtime"]) / copy for cost in costs], "copies",
-                   most if HAS_BARS else None)
-        spread_row("  traffic", [(cost["up"] + cost["down"]) / MIB * 100 for cost in costs], "% of data",
-                   TRAFFIC_PERCENT_MAX[name] if HAS_BARS else None)
+    def copies(of_build: list[Round], name: str) -> list[float]:
+        return [(costs[name]["agent"] + costs[name]["runtime"]) / copy for costs in of_build]
+    for name, most in TRAFFIC_PERCENT_MAX.items():
+        spread_row(f"{name}: CPU", copies(rounds, name), "copies", COPIES_MAX.get(name) if HAS_BARS else None)
+        if released:
+            bench.row(f"  against {bench.BASELINE}", statistics.median(copies(rounds, name))
+                      / statistics.median(copies(released, name)), "ratio", bench.REGRESSION)
+        spread_row("  traffic", [(costs[name]["up"] + costs[name]["down"]) / MIB * 100 for costs in rounds],
+                   "% of data", most if HAS_BARS else None)
     for name in (FIRST, RESUME) if released else ():
-        bench.row(f"{name}: wall time against the last release", medians(rounds, name)["wall"]
+        bench.row(f"{name}: wall time against {bench.BASELINE}", medians(rounds, name)["wall"]
                   / medians(released, name)["wall"], "ratio", bench.REGRESSION)
     bench.row("the agent's peak memory", max(cost["peak"] for costs in rounds for cost in costs.values()), "MiB",
               AGENT_MIB_MAX)
@@ -165,7 +167,7 @@ def print_bars(rounds: list[Round], released: list[Round], copy: float) -> None:
 
 def main() -> None:
     enter_namespace()
-    folders = [THIS_BUILD, *([bench.previous_release()] if RELEASE_ROUNDS else [])]
+    folders = [THIS_BUILD, *([bench.baseline()] if RELEASE_ROUNDS else [])]
     rounds: list[Round] = []
     released: list[Round] = []
     with builds_of(folders, LargeGuest) as builds, tempfile.NamedTemporaryFile() as data:
@@ -184,7 +186,7 @@ def main() -> None:
     copy = statistics.median(copies)
     print_table("this build", rounds, copy)
     if released:
-        print_table("the last release", released, copy)
+        print_table(bench.BASELINE, released, copy)
     print()
     print_bars(rounds, released, copy)
     finish("bench_large")

@@ -1,6 +1,6 @@
 """What a user of the Python client waits for, with format v3, Enforce and the chart's admission policies.
 
-Emulation would hide a regression, so the ratios to the last release are of process guests, each build with its own client. This build then runs real VMs
+Emulation would hide a regression, so the ratios to the baseline are of process guests, each build with its own client. This build then runs real VMs
 with the image and the snapshot settings of `make up`.
 BENCH_PARTS=ratios,vms selects; BENCH_TRACE=1 prints the requests and calls of each operation. test/cluster/bench_waits.py runs this."""
 import collections

@@ -1,4 +1,5 @@
 """The stage for `make up E2B=1` and the examples of docs/e2b.md."""
+import contextlib
 import functools
 import subprocess
 
@@ -19,19 +20,19 @@ print(sandbox.sandbox_id, sandbox.get_host(8000))"""
 
 
 @functools.cache
-def sdk_folders():
-    return [subprocess.check_output([REPO / "hack" / name], text=True).strip() for name in ("python-e2b", "node-e2b")]
+def sdk_folder(language):
+    return subprocess.check_output([REPO / f"hack/{language}-e2b"], text=True).strip()
 
 
 def _python(m, code):
     """Without the variables, the SDK would call E2B's service."""
-    return m.shell(f': "${{E2B_API_URL:?}}"; {sdk_folders()[0]}/python -', stdin=f"from e2b import Sandbox\n{code}")
+    return m.shell(f': "${{E2B_API_URL:?}}"; {sdk_folder("python")}/python -', stdin=f"from e2b import Sandbox\n{code}")
 
 
 def _examples(m):
     python, typescript = (block for block in documented.blocks(PAGE) if block.language != "sh")
     expect(python.place, _python(m, python.code), python.output.strip())
-    output = m.shell(f"""cd "$(mktemp -dp /run)"; ln -s {sdk_folders()[1]}/node_modules; cat > example.mts
+    output = m.shell(f"""cd "$(mktemp -dp /run)"; ln -s {sdk_folder("node")}/node_modules; cat > example.mts
                          node --import=tsx example.mts""", stdin=typescript.code)
     expect(typescript.place, output, typescript.output.strip())
 
@@ -65,13 +66,26 @@ def _check_rights(m, sandbox):
     expect("what a guest reaches of it", reached(m, guest, [f"{gateway(m)}:{port}"]), [])
 
 
+def _expect_kept(m, sandbox, host):
+    expect("the mark", _python(m, f"print(Sandbox.connect({sandbox!r}).files.read('/dev/shm/mark'))"), "only in memory")
+    expect("the port's URL", m.run(f"curl -fs --retry {PATIENCE // 10} --retry-delay 1 http://{host}/mark"),
+           "only in memory")
+
+
+@contextlib.contextmanager
+def sandbox_kept(m):
+    """A sandbox keeps its memory and its port's URL meanwhile, and the key stays the same."""
+    key = m.shell("printenv E2B_API_KEY")
+    sandbox, host = _python(m, SERVE_A_MARK).split()
+    m.shell("kubectl scale cocoonpool base --replicas=0")  # or each make up would cost a boot
+    yield
+    expect("the key is the same", m.shell("printenv E2B_API_KEY") == key, True)
+    _expect_kept(m, sandbox, host)
+    _python(m, f"Sandbox.kill({sandbox!r})")
+
+
 def e2b(m):
     """E2B=1 runs the manual's examples without root; a sandbox, its URL and the key outlast a reboot and E2B=0"""
-    def expect_kept():
-        expect("the mark", _python(m, f"print(Sandbox.connect({sandbox!r}).files.read('/dev/shm/mark'))"), "only in memory")
-        expect("the port's URL", m.run(f"curl -fs --retry {PATIENCE // 10} --retry-delay 1 http://{host}/mark"),
-               "only in memory")
-
     ensure_up(m)
     scale_pool(m, 0)
     _expect_off(m)
@@ -84,7 +98,7 @@ def e2b(m):
     m.shell("cocoon-sandbox-e2b revoke-key local")
     m.run("make up")
     expect("the server after another make up", _servers(m), servers)
-    expect_kept()
+    _expect_kept(m, sandbox, host)
 
     key = m.shell("printenv E2B_API_KEY")
     m.run("make down")
@@ -92,12 +106,12 @@ def e2b(m):
     m.power_off()
     m.boot()
     m.run("make up")
-    expect_kept()
+    _expect_kept(m, sandbox, host)
     m.run("make up E2B=0")
     _expect_off(m)
     expect("the pool's size", m.get("cocoonpool base")["spec"]["replicas"], 0)
     m.run("make up E2B=1")
-    expect_kept()
+    _expect_kept(m, sandbox, host)
     expect("the key is the same", m.shell("printenv E2B_API_KEY") == key, True)
     _python(m, f"Sandbox.kill({sandbox!r})")
     m.shell("make up E2B=0; kubectl delete cocoonpool base; kubectl get cocoonsnapshots -o name | grep /base-boot- | "

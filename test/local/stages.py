@@ -66,18 +66,25 @@ def refusals(m):
     contains(m.run("make env", fails=True), "run make up")
 
 
-def first(m):
-    """the README's first commands, after Ctrl-C half way and with a port in use"""
+def cancelled(m):
+    """Ctrl-C during the first make up, with a port in use; the next stage continues from a second Ctrl-C"""
     before = m.network()
     with port_taken(m, 920):
         interrupt(m, "make up", "Applying the chart")
         m.run("make down")
     expect("the network and processes after an interrupted up and a down", (m.network(), m.processes()), (before, {}))
     interrupt(m, "make up", "Filling the pool")
-    output = m.run(documented.FIRST)
+
+
+def first(m):
+    """the README's first commands, and then its Python example in the same shell"""
+    commands, example = documented.blocks("README.md")[:2]
+    output = m.run(f"{commands.script()}echo '{reader.SEPARATOR}'\n{example.script()}")
     print(output)
-    contains(output, "Runtime: ")
-    contains(output, "Hello from Linux")
+    of_commands, of_example = output.split(reader.SEPARATOR)
+    contains(of_commands, "Runtime: ")
+    contains(of_commands, "Hello from Linux")
+    contains(of_example, "Hello from Linux")
     expect("the first subnet without a route", m.state()["subnet"], "10.213.2.0/24")
 
 
@@ -274,7 +281,7 @@ exec {m.build}/cocoon-sim "$@"
     expect("the boot id", m.shell(f"kubectl exec {pod} -- boot-id"), boot_id)
 
 
-ALL = [refusals, first, warm_pool.warm, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired,
+ALL = [refusals, cancelled, first, warm_pool.warm, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired,
        failing_save, interrupted, image, images.rebuilt, warm_pool.retaken, warm_pool.unchecked, disk.collection,
        under_systemd.logout_and_reboot, reboot, e2b_sdks.e2b, power_loss, delete, disk.full_disk, cli]
-ON_REQUEST = [upgrade.from_0_4, warm_pool.ten_claims]
+ON_REQUEST = [upgrade.from_0_4, upgrade.from_0_5, warm_pool.ten_claims]

@@ -19,16 +19,23 @@ from machine import Machine, create_outside
 from cluster import REPO, Mismatch
 
 
-def fill_caches(build, wants_e2b):
+def fill_caches(build, names):
+    """With only what the stages of these names need."""
     sys.path.append(str(REPO / "packaging"))
     from local.build import missing_parts
     from local.data import Data
     with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:
-        missing_parts(Data(empty), build, "", wants_e2b)
-    if wants_e2b:
+        missing_parts(Data(empty), build, "", "e2b" in names or "from_0_5" in names)
+    if "e2b" in names:
         subprocess.run([REPO / "hack/deps", "node"], check=True)
-        e2b_sdks.sdk_folders()
-    subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
+        e2b_sdks.sdk_folder("python")
+        e2b_sdks.sdk_folder("node")
+    if "cli" in names:
+        subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
+    if "from_0_4" in names or "ten_claims" in names:
+        upgrade.fill_cache("0.4.0")
+    if "from_0_5" in names:
+        upgrade.fill_cache("0.5.0", wants_e2b=True)
 
 
 def run(build, chosen):
@@ -58,14 +65,13 @@ def main():
     known = {stage.__name__: stage for stage in stages.ALL + stages.ON_REQUEST}
     if len(sys.argv) < 2 or set(sys.argv[2:]) - set(known) or os.geteuid():
         sys.exit(f"{__doc__}\nIt needs root. Stages: {' '.join(known)}")
+    names = sys.argv[2:] or [stage.__name__ for stage in stages.ALL]
     if not os.environ.get("UP_TEST_NAMESPACE"):
-        fill_caches(sys.argv[1], "e2b" in sys.argv[2:] or not sys.argv[2:])
-        if any(stage.__name__ in sys.argv for stage in stages.ON_REQUEST):
-            upgrade.fill_cache()
+        fill_caches(sys.argv[1], names)
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
                    dict(os.environ, UP_TEST_NAMESPACE="1"))
     os.umask(0o022)
-    return run(sys.argv[1], [known[name] for name in sys.argv[2:]] or stages.ALL)
+    return run(sys.argv[1], [known[name] for name in names])
 
 
 sys.exit(main())

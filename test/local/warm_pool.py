@@ -131,7 +131,7 @@ def ten_claims(m):
             time.sleep(3)
         return statistics.median(found)
     old = m.folder / "claims"
-    m.run(f"cp -a {upgrade.fill_cache()}/source {old}")
+    m.run(f"cp -a {upgrade.folder_of('0.4.0')}/source {old}")
     before, now = seconds(old), seconds(".")
     print(f"     ten claims: {now:.1f} s, with 0.4.0 {before:.1f} s; ratio {now / before:.2f}, "
           f"target {CLAIMS_RATIO_MAX}: {'ok' if now / before <= CLAIMS_RATIO_MAX else 'MISSED'}")

@@ -173,17 +173,18 @@ def helm_upgrade(case):
         (cluster.dir / "build/images").mkdir(parents=True)
         (cluster.dir / "charts").symlink_to(REPO / "charts")
         previous = cluster.dir / "previous.tgz"
-        if subprocess.run(["git", "archive", "-o", previous, "70f2d9cc:charts"], cwd=REPO, check=False).returncode:
-            print("the history lacks 0.4.0: upgrading from this chart with other images")
-            previous = "charts/cocoon"
-        old = push_images("2")
-        helm(f"helm install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds -f build/images/values.yaml"
-             " --set registry.url=registry.example/snapshots,activator.enabled=true")
-        new = push_images("3")
-        helm(block("reference/upgrade.md", "Upgrading"))
-        expect_installed(new)
-        helm(block("reference/upgrade.md", "Rolling back"))
-        expect_installed(old)
+        for version, commit in (("0.4.0", "70f2d9cc"), ("0.5.0", "468a5fc0")):  # those that the page covers
+            if subprocess.run(["git", "archive", "-o", previous, f"{commit}:charts"], cwd=REPO, check=False).returncode:
+                print(f"skipped: helm_upgrade from {version}: that release is not in git history")
+                continue
+            old = push_images("2")
+            helm(f"helm upgrade --install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds --no-hooks"
+                 " -f build/images/values.yaml --set registry.url=registry.example/snapshots,activator.enabled=true")
+            new = push_images("3")
+            helm(block("reference/upgrade.md", "Upgrading"))
+            expect_installed(new)
+            helm(block("reference/upgrade.md", "Rolling back"))
+            expect_installed(old)
 
 
 if __name__ == "__main__":

@@ -261,7 +261,9 @@ def main():
     previous = subprocess.run([REPO / "hack/previous-release"], stdout=subprocess.PIPE, text=True, check=False)
     alone = [registry_outage, upgrade]
     if previous.returncode == 77:
-        print(f"skipped: {alone.pop().__name__}, since this checkout lacks the last release")
+        print(f"skipped: {alone.pop().__name__}: the last release is not in git history")
+    else:
+        previous.check_returncode()
     os.environ["PREVIOUS_RELEASE"] = previous.stdout.strip()
     cases = [with_rows(number, column) for number, column in enumerate(shared + alone)]
     return run_suite(cases[:len(shared)], cases[len(shared):], cluster_class=EncryptingCluster)

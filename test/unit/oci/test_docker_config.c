@@ -240,7 +240,7 @@ static void refuses_helpers(void *arg) {
     write_file("home/.docker/config.json", "{\"credHelpers\":{\"" HOST "\":\"own\"}}");
     for (size_t i = 0; i < CC_ARRAY_LENGTH(cases); i++) {
         write_helper("own", cases[i].body);
-        ck_assert_int_eq(find(with_home), cases[i].code);
+        ck_assert_msg(find(with_home) == cases[i].code, "%s: %s", cases[i].body, err.msg);
         ck_assert_msg(strstr(err.msg, cases[i].part) && strstr(err.msg, "/home/.docker/config.json"), "%s", err.msg);
         check_runs("own get " HOST "\n");
     }

@@ -460,7 +460,7 @@ bench-snapshots: deps ## v3 on images of a real guest; v1 and v2 beside raw copi
 	@hack/kube build > /dev/null
 	@python3 test/cluster/bench_incremental.py; first=$$?; python3 test/cluster/bench_snapshots.py && exit $$first
 .PHONY: bench-cost plot-cost
-bench-cost: deps ## CPU, API requests and memory beside the last release, and by namespace size; BENCH_COST_PARTS
+bench-cost: deps ## CPU, API requests and memory beside the baseline, and by namespace size; BENCH_COST_PARTS
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
 	@hack/kube build > /dev/null
 	@python3 test/cluster/bench_cost.py

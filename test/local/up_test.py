@@ -16,6 +16,7 @@ import stages
 import upgrade
 from machine import Machine, create_outside
 
+from bench import BASELINE
 from cluster import REPO, Mismatch
 
 
@@ -32,7 +33,9 @@ def fill_caches(build, names):
         e2b_sdks.sdk_folder("node")
     if "cli" in names:
         subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
-    if "from_0_4" in names or "ten_claims" in names:
+    if "ten_claims" in names:
+        upgrade.fill_cache(BASELINE)
+    if "from_0_4" in names:
         upgrade.fill_cache("0.4.0")
     if "from_0_5" in names:
         upgrade.fill_cache("0.5.0", wants_e2b=True)

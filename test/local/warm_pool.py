@@ -7,10 +7,10 @@ import time
 import upgrade
 from steps import PATIENCE, claim, contains, copy_default_image, ensure_up, memory_kept, scale_pool, set_of
 
+from bench import BASELINE, REGRESSION
 from cluster import wait
 from scenario import expect
 
-CLAIMS_RATIO_MAX = 0.35
 TEN_CLAIMS = """python3 -c '
 import time
 from cocoon_sandbox import claim
@@ -121,7 +121,7 @@ def unchecked(m):
 
 
 def ten_claims(m):
-    """the time of ten claims in a row from a full pool, beside 0.4.0's; CLAIMS_ROUNDS (1) times each"""
+    """the time of ten claims in a row from a full pool, beside the baseline's; CLAIMS_ROUNDS (1) times each"""
     def seconds(checkout):
         m.run(f"make down DELETE_DATA=1; make -C {checkout} up VARIANT=release")
         found = []
@@ -131,7 +131,7 @@ def ten_claims(m):
             time.sleep(3)
         return statistics.median(found)
     old = m.folder / "claims"
-    m.run(f"cp -a {upgrade.folder_of('0.4.0')}/source {old}")
+    m.run(f"cp -a {upgrade.folder_of(BASELINE)}/source {old}")
     before, now = seconds(old), seconds(".")
-    print(f"     ten claims: {now:.1f} s, with 0.4.0 {before:.1f} s; ratio {now / before:.2f}, "
-          f"target {CLAIMS_RATIO_MAX}: {'ok' if now / before <= CLAIMS_RATIO_MAX else 'MISSED'}")
+    print(f"     ten claims: {now:.1f} s, with {BASELINE} {before:.1f} s; ratio {now / before:.2f}, "
+          f"limit {REGRESSION}: {'ok' if now / before <= REGRESSION else 'MISSED'}")

@@ -7,6 +7,12 @@ import threading
 
 from cluster import Cluster, Mismatch
 
+# The kinds that tests poll, with the path of their collection.
+POLLED = {"node": "/api/v1/nodes",
+          **{kind: f"/api/v1/namespaces/{{}}/{kind}s" for kind in ("pod", "event")},
+          **{kind: f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{{}}/{kind}s"
+             for kind in ("cocoonset", "cocoonhibernation", "cocoonsnapshot")}}
+
 
 class Api:
     """The API server without a kubectl process for each question: (status, body)."""
@@ -65,11 +71,23 @@ class Api:
 
 
 class ApiCluster(Cluster):
-    """Reads sets and pods without kubectl, which costs a test that polls most of its time."""
+    """Reads the usual objects without kubectl, which costs a test that polls most of its time."""
 
     def start_servers(self):
         super().start_servers()
         self.api = Api(self.dir / "kube")
+
+    def get(self, *words):
+        """KIND [NAME] [-n NAMESPACE] gives what kubectl would. Other forms are left to it."""
+        (kind, *name), namespace = (words[:-2], words[-1]) if words[-2:-1] == ("-n",) else (words, "default")
+        path = POLLED.get(kind.removesuffix("s"))
+        if not path or len(name) > 1 or any(word.startswith("-") for word in name):
+            return super().get(*words)
+        found = self.api.must("GET", "/".join([path.format(namespace), *name]))
+        for item in found.get("items", [found]):
+            item.update(apiVersion=found["apiVersion"], kind=found["kind"].removesuffix("List"))
+            item["metadata"].pop("managedFields", None)
+        return found
 
     def cocoonset(self, name, namespace="default"):
         return self.api.must("GET", f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{namespace}/cocoonsets/{name}")

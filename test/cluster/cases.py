@@ -3,19 +3,22 @@
 A guest counts as kept when it has its boot id, its counter never fell (guest_watch.py), and no set reports a loss."""
 import concurrent.futures
 import contextlib
+import dataclasses
 import http.client
 import json
 import os
 import secrets
+import shutil
 import socket
 import sys
 import tempfile
 import threading
 import time
 import traceback
+from collections.abc import Callable, Sequence
 
 from api import ApiCluster
-from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, as_documents, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, as_documents, http_get, wait
 from guest_watch import GuestWatch
 from scenario import expect
 
@@ -64,6 +67,28 @@ class SharedCluster(ApiCluster):
     def add_node(self, **environment):
         with self.node_lock:  # the number and the ports of a node are taken only once it runs
             return super().add_node(**environment)
+
+    def clear(self):
+        """Leaves no daemon, guest, node or snapshot for the next suite. Namespaces and roles stay."""
+        statuses, problems = self.stop_daemons()
+        expect("daemons that did not stop cleanly", problems + [name for name, status in statuses.items() if status], [])
+        self.operator, self.nodes = None, []
+        kinds = [(f"/apis/{SET}v1", crd.stem) for crd in sorted(self.crds.iterdir())] + [("/api/v1", "pods")]
+
+        def remove_objects():
+            paths = [f"{group}/namespaces/{found['metadata']['namespace']}/{kind}/{found['metadata']['name']}"
+                     for group, kind in kinds for found in self.api.must("GET", f"{group}/{kind}")["items"]]
+            for path in paths:
+                self.api.call("PATCH", path, {"metadata": {"finalizers": None}}, "application/merge-patch+json")
+                self.api.call("DELETE", path + "?gracePeriodSeconds=0")
+            expect("objects", paths, [])
+            return True
+        wait("the previous suite's objects are gone", PATIENCE, remove_objects)
+        self.api.must("DELETE", "/api/v1/nodes")
+        self.registry.kill()
+        shutil.rmtree(self.dir / "registry", ignore_errors=True)
+        self.registry.start()
+        wait("the registry", PATIENCE, lambda: http_get(self.registry_url + "/v2/"))
 
     def start_operator(self):
         self.operator.start()
@@ -357,24 +382,43 @@ def run_case(cluster, function):
     return True
 
 
-def run_suite(side_by_side, alone=(), prepare=lambda cluster: None, cluster_class=SharedCluster):
-    """Runs functions of a Case, in the network namespace of enter_namespace(), and returns the exit status. Those in
-    `alone` follow one by one and may restart the operator. Words on the command line choose cases."""
-    unknown = set(sys.argv[1:]) - {function.__name__ for function in [*side_by_side, *alone]}
-    if unknown:
+@dataclasses.dataclass
+class Suite:
+    """Functions of a Case. Those in `alone` follow the others one by one, and may restart the operator."""
+    side_by_side: Sequence
+    alone: Sequence = ()
+    prepare: Callable = lambda cluster: None  # before the servers start
+    cluster_class: type = SharedCluster
+
+
+def run_suite(*fields, **named_fields):
+    return run_suites(Suite(*fields, **named_fields))
+
+
+def run_suites(*suites):
+    """Runs them in turn on one control plane, in the network namespace of enter_namespace(), and returns the exit status.
+    Words on the command line choose cases."""
+    names = [function.__name__ for suite in suites for function in [*suite.side_by_side, *suite.alone]]
+    if unknown := set(sys.argv[1:]) - set(names):
         sys.exit(f"no such case: {', '.join(sorted(unknown))}")
+    if len(set(names)) < len(names) or len({suite.cluster_class for suite in suites}) > 1:
+        sys.exit("cases on one control plane need different names and the same class of cluster")
 
     def chosen(functions):
         return [function for function in functions if function.__name__ in sys.argv[1:] or not sys.argv[1:]]
 
-    cluster, results, is_complete = cluster_class(tempfile.mkdtemp(prefix="cocoon-cases-")), [], False
+    cluster, results, is_complete = suites[0].cluster_class(tempfile.mkdtemp(prefix="cocoon-cases-")), [], False
     try:
-        prepare(cluster)
+        for prepare in dict.fromkeys(suite.prepare for suite in suites):
+            prepare(cluster)
         cluster.start_servers()
-        cluster.start_daemons()
-        with concurrent.futures.ThreadPoolExecutor(max(len(side_by_side), 1)) as pool:
-            results += pool.map(lambda function: run_case(cluster, function), chosen(side_by_side))
-        results += [run_case(cluster, function) for function in chosen(alone)]
+        for suite in suites:
+            if cluster.operator:
+                cluster.clear()
+            cluster.start_daemons()
+            with concurrent.futures.ThreadPoolExecutor(max(len(suite.side_by_side), 1)) as pool:
+                results += pool.map(lambda function: run_case(cluster, function), chosen(suite.side_by_side))
+            results += [run_case(cluster, function) for function in chosen(suite.alone)]
         is_complete = True
     finally:
         statuses = cluster.stop(remove=is_complete and all(results))

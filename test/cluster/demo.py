@@ -11,7 +11,8 @@ import tempfile
 import time
 
 from activators import SYSTEM
-from cluster import IMAGE, Cluster, Mismatch, enter_namespace
+from api import ApiCluster
+from cluster import IMAGE, Mismatch, enter_namespace
 from demo_idle import wake_on_connection
 from demo_pool import claim_from_pool, client_python
 from demo_sandbox import lock_down_sandbox
@@ -97,7 +98,7 @@ def main():
     if real:
         os.environ["ACTIVATOR_NAMESPACE"] = SYSTEM
     os.environ.setdefault("SNAPSHOT_FORMAT", "v3")
-    cluster = Cluster(directory, variant, nodes=2 if real else 1)
+    cluster = ApiCluster(directory, variant, nodes=2 if real else 1)
     failed = None
     try:
         say("starting etcd, kube-apiserver, controller-manager, scheduler and a registry")

@@ -31,6 +31,10 @@ def kubelet_access(directory):
                      "--kubelet-preferred-address-types=InternalIP"])
 
 
+def allow_kubelet_access(cluster):
+    cluster.env["KUBE_APISERVER_FLAGS"] = kubelet_access(cluster.dir)
+
+
 def answers_ping(address):
     return subprocess.run(["ping", "-c1", "-W1", address], check=False, stdout=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL).returncode == 0

@@ -11,7 +11,8 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import REPO, Cluster, Daemon, Mismatch, Node, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import REPO, Daemon, Mismatch, Node, wait  # noqa: E402
 from host_state import HostState  # noqa: E402
 
 ADDRESS = "192.168.77.1"
@@ -86,7 +87,7 @@ class VMHost(Node):
                              {"name": "PATH", "value": f"{self.state.folder}:/usr/sbin:/usr/bin:/sbin:/bin"}]}
 
 
-class Machine(Cluster):
+class Machine(ApiCluster):
     registry_host = ADDRESS
     labels = "cocoonstack.io/vm-host=true"
 

@@ -12,7 +12,8 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import cluster as cluster_module  # noqa: E402
-from cluster import REPO, Cluster, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import REPO, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
 
 __all__ = ["enter_namespace", "free_ports", "http_get", "wait"]  # not used here: handed on to the suites
 from scenario import Scenario, describe_failure, expect  # noqa: E402
@@ -162,7 +163,7 @@ def run_suite(suite_class, prepare=lambda certificates, cluster: None, flags=lam
         f"--kubelet-client-key={certificates.path('apiserver.key')}", "--kubelet-preferred-address-types=InternalIP",
         *flags(certificates)])
     cluster_module.Node = RealNode
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release")
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release")
     passed = failed = 0
     try:
         cluster.start_servers()

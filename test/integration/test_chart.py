@@ -16,7 +16,8 @@ import urllib.request
 import ssl
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
 from kubelet_suite import tools  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
 from writers import ROWS, TABLE  # noqa: E402
@@ -71,7 +72,7 @@ def helm(*words, check=True, env=None):
     return done
 
 
-class ChartCluster(Cluster):
+class ChartCluster(ApiCluster):
     """The daemons run as who the chart says they are."""
 
     def daemon_kubeconfig(self, daemon):

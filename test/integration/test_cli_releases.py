@@ -11,10 +11,10 @@ import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, cocoonset, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, Suite, cocoonset, expect_in, run_suites  # noqa: E402
 from cluster import IMAGE, enter_namespace, wait  # noqa: E402
 from guest_watch import ask  # noqa: E402
-from real_guests import kubelet_access  # noqa: E402
+from real_guests import allow_kubelet_access  # noqa: E402
 from scenario import expect  # noqa: E402
 
 OLDER = {"COCOON_SIM_PROFILE": "older"}
@@ -178,9 +178,11 @@ def default_password_can_be_kept(case):
     expect("runs and passwords", (node.calls("vm.run"), passwords(node)), (1, []))
 
 
+SUITE = Suite([older_cli_after_a_resume, newer_cli_after_a_resume, older_cli_names_what_is_off,
+               older_cli_after_a_reboot, older_cli_clones_a_template, cli_with_only_the_essentials,
+               long_pull_is_reported, password_is_random_and_not_shown, default_password_can_be_kept],
+              prepare=allow_kubelet_access)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([older_cli_after_a_resume, newer_cli_after_a_resume, older_cli_names_what_is_off,
-                        older_cli_after_a_reboot, older_cli_clones_a_template, cli_with_only_the_essentials,
-                        long_pull_is_reported, password_is_random_and_not_shown, default_password_can_be_kept],
-                       prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))
+    sys.exit(run_suites(SUITE))

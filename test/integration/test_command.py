@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, cocoonset, expect, expect_in, run_suite
+from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import Mismatch, enter_namespace, wait
-from real_guests import kubelet_access
+from real_guests import allow_kubelet_access
 
 ODD = ["", "two  words", "it's \"$(false)\" `false` $KEY * \\", "-x", "a\nb"]
 FROM_SECRET = [{"secretRef": {"name": "keys"}}]
@@ -29,10 +29,6 @@ if sys.argv[1:]:
     server.socket = context.wrap_socket(server.socket, server_side=True)
 server.serve_forever()
 """
-
-
-def prepare(cluster):
-    cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))
 
 
 def shell(case, script):
@@ -191,7 +187,9 @@ def invalid_fields_are_refused(case):
             raise Mismatch(f"{agent} was accepted")
 
 
+SUITE = Suite([runs_once_with_its_variables, overlapping_calls_start_one, failures_name_their_cause, log_is_bounded_and_followed,
+               http_probe, probes_are_not_use, failing_probe_blocks_nothing, invalid_fields_are_refused], prepare=allow_kubelet_access)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([runs_once_with_its_variables, overlapping_calls_start_one, failures_name_their_cause, log_is_bounded_and_followed,
-                        http_probe, probes_are_not_use, failing_probe_blocks_nothing, invalid_fields_are_refused], prepare=prepare))
+    sys.exit(run_suites(SUITE))

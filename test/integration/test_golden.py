@@ -11,7 +11,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import Cluster, Mismatch, enter_namespace, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import Mismatch, enter_namespace, wait  # noqa: E402
 from scenario import Scenario, describe_failure  # noqa: E402
 
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
@@ -60,7 +61,7 @@ def self_test():
 def main():
     self_test()
     directory = tempfile.mkdtemp(prefix="cocoon-golden-")
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release")
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release")
     passed = failed = 0
     try:
         cluster.start_servers()

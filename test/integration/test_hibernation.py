@@ -8,7 +8,8 @@ import pathlib
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import Cluster, Mismatch, enter_namespace, wait, http_get  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import Mismatch, enter_namespace, wait, http_get  # noqa: E402
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 NS = "default"
@@ -189,7 +190,7 @@ class Test:
 def main():
     enter_namespace()
     directory = tempfile.mkdtemp(prefix="cocoon-hibernation-")
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release", nodes=2)
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release", nodes=2)
     failed, passed = None, 0
     try:
         cluster.start_servers()

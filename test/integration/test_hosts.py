@@ -10,7 +10,6 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from api import ApiCluster  # noqa: E402
 from cluster import IMAGE, Mismatch, Node, enter_namespace, wait  # noqa: E402
 from host_state import HostState  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
@@ -25,7 +24,7 @@ def host_of(node):
     return f"host-{node.number}"
 
 
-class HostsCluster(ChartCluster, ApiCluster):
+class HostsCluster(ChartCluster):
     def new_node(self, number):
         node = Node(self, number)
         node.state = HostState(node.dir)

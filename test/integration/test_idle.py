@@ -11,9 +11,9 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, cocoonset, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, Suite, cocoonset, expect_in, run_suites  # noqa: E402
 from cluster import enter_namespace, free_ports, http_get, wait  # noqa: E402
-from real_guests import kubelet_access  # noqa: E402
+from real_guests import allow_kubelet_access  # noqa: E402
 from scenario import expect  # noqa: E402
 
 IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}  # without one, every reading of a guest would be use
@@ -250,10 +250,12 @@ def odd_values_count(case):
     case.await_deleted()
 
 
+SUITE = Suite([open_session_keeps_the_whole_set_awake, traffic_keeps_a_set_awake_without_writes,
+               annotation_keeps_a_set_awake, exec_resumes_a_retained_set, port_forward_resumes_a_retained_set,
+               plugin_resumes_a_released_set, exec_does_not_resume_what_its_user_suspended, expiry_suspends,
+               expiry_deletes, odd_values_count, small_requests_are_use],
+              prepare=allow_kubelet_access)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([open_session_keeps_the_whole_set_awake, traffic_keeps_a_set_awake_without_writes,
-                        annotation_keeps_a_set_awake, exec_resumes_a_retained_set, port_forward_resumes_a_retained_set,
-                        plugin_resumes_a_released_set, exec_does_not_resume_what_its_user_suspended, expiry_suspends,
-                        expiry_deletes, odd_values_count, small_requests_are_use],
-                       prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))
+    sys.exit(run_suites(SUITE))

@@ -7,7 +7,7 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, cocoonset, expect, expect_in, run_suite
+from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import enter_namespace, wait
 from tenants import TenantCluster
 from test_images import Scene
@@ -145,7 +145,9 @@ def slow_image_delays_only_its_pods(case):
     case.expect_kept(guests)
 
 
+SUITE = Suite([other_disk_is_refused, resume_needs_no_image_lock, refused_address_is_final,
+               slow_image_delays_only_its_pods], cluster_class=TenantCluster)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([other_disk_is_refused, resume_needs_no_image_lock, refused_address_is_final,
-                        slow_image_delays_only_its_pods], cluster_class=TenantCluster))
+    sys.exit(run_suites(SUITE))

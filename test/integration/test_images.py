@@ -10,7 +10,7 @@ import tempfile
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, VM, cocoonset, expect, expect_in, run_suite
+from cases import PATIENCE, VM, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import REPO, Daemon, enter_namespace, free_ports, http_get, wait
 from oci_layout import MEDIA, entry, push, tar_of, write_layout
 from tenants import TenantCluster, User
@@ -217,7 +217,9 @@ def cli_that_cannot_import(case):
         expect("SOURCE_DATE_EPOCH", (scene.dir / "epoch").read_text().strip(), epoch)
 
 
+SUITE = Suite([resumes_without_source, bad_images, lost_image, backup, merged_on_older_node, cli_that_cannot_import],
+              cluster_class=TenantCluster)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([resumes_without_source, bad_images, lost_image, backup, merged_on_older_node, cli_that_cannot_import],
-                       cluster_class=TenantCluster))
+    sys.exit(run_suites(SUITE))

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites  # noqa: E402
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
 
 LABEL = "cocoonstack.io/snapshot-v3"
@@ -262,9 +262,11 @@ def wait_shows_progress(case):
     expect_in("progress", "demo-0: comparing and uploading, ", plugin(case, "suspend", "demo", "--wait"))
 
 
+SUITE = Suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
+               peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
+               latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair,
+               discard_waits_only_while_a_repair_can_come])
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
-                        peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
-                        latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair,
-                        discard_waits_only_while_a_repair_can_come]))
+    sys.exit(run_suites(SUITE))

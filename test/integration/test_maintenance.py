@@ -5,7 +5,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, all_roles, cocoonset, expect, expect_in, is_ready, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, expect, expect_in, is_ready, run_suites  # noqa: E402
 from cluster import IMAGE, Mismatch, enter_namespace, wait  # noqa: E402
 
 SLOW_PUSH_SECONDS = 6
@@ -158,7 +158,9 @@ def without_registry(case):
         expect("VMs that the other node started", other.calls("vm.run") + other.calls("vm.clone"), 0)
 
 
+SUITE = Suite([disruption_budget, drain, taint, preemption, push_outlasts_grace_period, no_capacity, pinned_main, discard],
+              alone=[without_registry])
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([disruption_budget, drain, taint, preemption, push_outlasts_grace_period, no_capacity, pinned_main, discard],
-                       alone=[without_registry]))
+    sys.exit(run_suites(SUITE))

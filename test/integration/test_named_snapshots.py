@@ -8,7 +8,7 @@ import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites  # noqa: E402
 from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, pin_of, wait  # noqa: E402
 
 STEP = 1_000_000  # more than a guest counts in five hours
@@ -596,10 +596,12 @@ def without_the_crd(case):
     expect("tags", tags(case), {})
 
 
+SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
+               hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
+               undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
+               checkpoints_with_a_full_quota, forks_clone_the_capture],
+              alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd])
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
-                        hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
-                        undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
-                        checkpoints_with_a_full_quota, forks_clone_the_capture],
-                       alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd]))
+    sys.exit(run_suites(SUITE))

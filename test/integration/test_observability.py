@@ -15,7 +15,8 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "test/cluster"))
-from cluster import Cluster, Mismatch, enter_namespace, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import Mismatch, enter_namespace, wait  # noqa: E402
 
 SET = {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "demo"},
        "spec": {"snapshotPolicy": "never", "agent": {"replicas": 1, "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", "mode": "run",
@@ -168,7 +169,7 @@ class Run:
 def main():
     enter_namespace()
     directory = tempfile.mkdtemp(prefix="cocoon-observability.")
-    cluster = Cluster(directory, os.environ.get("VARIANT", "release"), nodes=1)
+    cluster = ApiCluster(directory, os.environ.get("VARIANT", "release"), nodes=1)
     run = Run(cluster)
     try:
         cluster.start_servers()

@@ -8,7 +8,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, Case, all_roles, cocoonset, expect, run_suite  # noqa: E402
+from cases import PATIENCE, SET, Case, Suite, all_roles, cocoonset, expect, run_suites  # noqa: E402
 from cluster import as_documents, enter_namespace, wait  # noqa: E402
 
 RELEASING = cocoonset(hibernatePolicy="release")
@@ -197,8 +197,10 @@ def backup_and_restore(case):
         case.expect_kept(guests)
 
 
+SUITE = Suite([clone_from_another_namespace, orphan_running, orphan_suspended, orphan_released, same_pod_name,
+               clone_of_latest],
+              alone=[orphan_without_operator, second_cluster, adopted_by_second_cluster, backup_and_restore])
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([clone_from_another_namespace, orphan_running, orphan_suspended, orphan_released, same_pod_name,
-                        clone_of_latest],
-                       alone=[orphan_without_operator, second_cluster, adopted_by_second_cluster, backup_and_restore]))
+    sys.exit(run_suites(SUITE))

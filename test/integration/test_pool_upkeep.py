@@ -6,10 +6,10 @@ import sys
 import urllib.parse
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, Case, cocoonset, expect, expect_in, run_suite
+from cases import PATIENCE, SET, Case, Suite, cocoonset, expect, expect_in, run_suites
 from claims import await_claim, await_pool, claims_of, cocoonpool, fill_pool, pools_of, take, warm_sets
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait
-from real_guests import kubelet_access
+from real_guests import allow_kubelet_access
 from tenants import TenantCluster, User, attempt, refusal
 from test_claims import add_secret, expect_file, from_secrets, grant_secrets
 from test_environment import MARK, execute
@@ -207,10 +207,12 @@ def template_of_a_deleted_claim(case):
     case.await_warning("TemplateHadVariables")
 
 
+SUITE = Suite([resume_at_a_full_quota, resume_on_full_hosts, claim_beside_another_pool, another_namespace_cannot_empty_a_pool,
+               too_large_for_the_hosts, too_large_for_the_quota,
+               drain_saves_only_the_claimed, cordoned_host, probe_that_begins_to_fail, rotated_secret, claim_shows_a_loss,
+               rolling_update, selector_of_the_scale, template_of_a_deleted_claim], cluster_class=TenantCluster,
+              prepare=allow_kubelet_access)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([resume_at_a_full_quota, resume_on_full_hosts, claim_beside_another_pool, another_namespace_cannot_empty_a_pool,
-                        too_large_for_the_hosts, too_large_for_the_quota,
-                        drain_saves_only_the_claimed, cordoned_host, probe_that_begins_to_fail, rotated_secret, claim_shows_a_loss,
-                        rolling_update, selector_of_the_scale, template_of_a_deleted_claim], cluster_class=TenantCluster,
-                       prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))
+    sys.exit(run_suites(SUITE))

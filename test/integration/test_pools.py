@@ -5,7 +5,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import FAR_FUTURE, PATIENCE, cocoonset, expect, expect_in, run_suite
+from cases import FAR_FUTURE, PATIENCE, Suite, cocoonset, expect, expect_in, run_suites
 from claims import (
     await_claim,
     claims_of,
@@ -258,7 +258,9 @@ def schema(case):
     refused("shutdownTime", "PATCH", path, {"spec": {"lifecycle": {"shutdownTime": "2030-01-01T00:00:00+25:00"}}})
 
 
+SUITE = Suite([hand_over, burst, oldest_first, template_changes, from_a_snapshot, lost_memory, never_ready, missing_secret,
+               expiry, quota, backup_and_restore, schema], cluster_class=TenantCluster)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([hand_over, burst, oldest_first, template_changes, from_a_snapshot, lost_memory, never_ready, missing_secret,
-                        expiry, quota, backup_and_restore, schema], cluster_class=TenantCluster))
+    sys.exit(run_suites(SUITE))

@@ -10,7 +10,7 @@ import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suites  # noqa: E402
 from cluster import REPO, Daemon, enter_namespace, free_ports, http_get, wait  # noqa: E402
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -249,8 +249,10 @@ def released_by_go(case):
     case.expect_kept(guests)
 
 
+ON_REQUEST = [many_layers] if "many_layers" in sys.argv else []
+SUITE = Suite([host_is_down, backup_retained, backup_released, late_write_released, late_write_retained,
+               clone_leaves_no_base], alone=[late_tombstone, released_by_go, *ON_REQUEST])
+
 if __name__ == "__main__":
     enter_namespace()
-    on_request = [many_layers] if "many_layers" in sys.argv else []
-    sys.exit(run_suite([host_is_down, backup_retained, backup_released, late_write_released, late_write_retained,
-                        clone_leaves_no_base], alone=[late_tombstone, released_by_go, *on_request]))
+    sys.exit(run_suites(SUITE))

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster"))
-from cases import PATIENCE, SET, VM, all_roles, cocoonset, expect, expect_in, run_suite
+from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, expect, expect_in, run_suites
 from cluster import REPO, enter_namespace, wait
 from tenants import TenantCluster
 from test_images import Scene
@@ -155,6 +155,8 @@ def plain_image_and_0_3(case):
     case.expect_kept(guests)
 
 
+SUITE = Suite([many_layers, many_layers_idle, other_runtime, plain_image_and_0_3], cluster_class=TenantCluster)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([many_layers, many_layers_idle, other_runtime, plain_image_and_0_3], cluster_class=TenantCluster))
+    sys.exit(run_suites(SUITE))

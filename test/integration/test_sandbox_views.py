@@ -9,10 +9,10 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import FAR_FUTURE, PATIENCE, VM, cocoonset, expect, expect_in, run_suite
+from cases import FAR_FUTURE, PATIENCE, VM, Suite, cocoonset, expect, expect_in, run_suites
 from claims import await_claim, claims_of, cocoonclaim, cocoonpool, fill_pool
 from cluster import enter_namespace, free_ports, wait
-from real_guests import kubelet_access
+from real_guests import allow_kubelet_access
 from tenants import TenantCluster, User, attempt, refusal
 
 CREATED_BY = "client.cocoonstack.io/created-by"
@@ -160,8 +160,10 @@ def one_table_of_sandboxes(case):
         expect_in("kubectl's columns of the sets", f" {maker} ", terminal.kubectl("get", "cocoonsets", "-owide"))
 
 
+SUITE = Suite([container_image_without_a_mode, paused_sandbox_says_how_to_wake_it,
+               claim_name_works_like_that_of_a_set, one_table_of_sandboxes], cluster_class=TenantCluster,
+              prepare=allow_kubelet_access)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([container_image_without_a_mode, paused_sandbox_says_how_to_wake_it,
-                        claim_name_works_like_that_of_a_set, one_table_of_sandboxes], cluster_class=TenantCluster,
-                       prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))
+    sys.exit(run_suites(SUITE))

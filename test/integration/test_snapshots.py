@@ -15,7 +15,8 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import Cluster, Mismatch, enter_namespace, http_get, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import Mismatch, enter_namespace, http_get, wait  # noqa: E402
 from test_hibernation import NS, PATIENCE, Test, expect  # noqa: E402
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -221,7 +222,7 @@ class Snapshots(Test):
 def main():
     enter_namespace()
     directory = tempfile.mkdtemp(prefix="cocoon-snapshots-")
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release", nodes=2)
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release", nodes=2)
     failed, passed = None, 0
     try:
         cluster.start_servers()

@@ -9,7 +9,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from agent_rights import (CONTAINERS, add_pod, agent_leases, agent_nodes, agent_on, agent_other_rights,  # noqa: E402
                           agent_pods, kubelet_keys)
-from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, Suite, cocoonset, cocoonsnapshot, expect_in, run_suites  # noqa: E402
 from claims import cocoonclaim  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from scenario import expect  # noqa: E402
@@ -201,7 +201,9 @@ def policies_compile(case):
                                             if policy["status"]["typeChecking"]}, {})
 
 
+SUITE = Suite([everyday_use, foreign_source, capture_request, fields, other_accounts, agent_pods, agent_nodes, agent_leases,
+               agent_other_rights, kubelet_keys], [every_key, policies_compile], cluster_class=TenantCluster)
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([everyday_use, foreign_source, capture_request, fields, other_accounts, agent_pods, agent_nodes, agent_leases,
-                        agent_other_rights, kubelet_keys], [every_key, policies_compile], cluster_class=TenantCluster))
+    sys.exit(run_suites(SUITE))

@@ -12,7 +12,7 @@ VM_SLOTS = 3  # an emulated guest needs a processor to itself
 QUICK_SUITES = "isolation hibernation claims egress tooling".split()
 # Slow, and their subjects seldom change, so CI leaves them out.
 SLOW_SUITES = """month bad_input guests kubelet_serving bad_sets kubelet_clients edits kubelet_stop encryption_faults registries faults
-    hosts everyday kubelet_scrape image_commands client_faults claim_kills pre_copy guest_sizes""".split()
+    hosts everyday kubelet_scrape image_commands client_faults claim_kills pre_copy guest_sizes python_env""".split()
 # Each of these steps starts one control plane for several suites.
 GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split(),  # the last one removes a CRD
           "suites-pools": "pools pool_upkeep sandbox_views writers".split(),
@@ -20,7 +20,7 @@ GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split()
           "suites-images": "images image_guards runtimes".split()}
 # They start early, so that none runs alone at the end.
 LONGEST_SUITES = "tunnel kubelet host_setup network sequences readme chart".split()
-NEEDS = (dict.fromkeys("admission crd image_merge runner tooling".split(), "")
+NEEDS = (dict.fromkeys("admission crd image_merge python_env runner tooling".split(), "")
          | dict.fromkeys("activator_policy egress host_setup network network_status tunnel".split(), "firewall"))
 
 SERVERS = Step("servers", "hack/kube versions && hack/kube helm", needs="namespaces")
@@ -103,7 +103,8 @@ def installation_steps() -> list[Step]:
                   Step("e2e-prepared", "make e2e ONLY=prepared", VM_SLOTS, needs="vms"),
                   Step("e2e", "make e2e ONLY=e2e", 2, needs="vms")]),
         Step("kill-test", "make kill-test KILLS=${CI_KILLS:-12}", needs="namespaces"),
-        Step("released-client", "test/compat/released_client.py", needs="namespaces")]
+        *(Step(f"released-client-{name}", f"CC_OBSERVED_LOG= test/compat/released_client.py {name}", needs="namespaces")
+          for name in ("features", "forks"))]
 
 
 def ci() -> Part:
@@ -112,7 +113,7 @@ def ci() -> Part:
         Step("check-release", f"echo left out: {' '.join(omitted)}"),
         *installation_steps(),
         Step("upgrade-last", "CC_OBSERVED_LOG= make upgrade-test FROM_RELEASE=$(hack/previous-release --list | tail -n 1)", needs="firewall"),
-        Step("e2b-python3.13", "test/integration/test_e2b.py --python3.13", needs="namespaces"),
+        Step("e2b-python3.13", "test/integration/test_e2b.py --python3.13 everyday_guest_calls port_urls", needs="namespaces"),
         *long_steps([]),
         Step("fuzz", 'hack/fuzz-changed "${TIDY_SINCE:-none}" BASE=$ROTATION FUZZ_S=${CI_FUZZ_S:-3}', ALL_SLOTS)])
 
@@ -121,6 +122,7 @@ RELEASE_COMMANDS = {
     "e2e-by-hand": "make e2e ONLY=by_hand",
     "kill-test-node": "make kill-test NODE=1 KILLS=${CI_KILLS:-12}",
     "upgrade-all": "make upgrade-test",
+    "released-client-faults": "test/compat/released_client.py faults",
     "check-newest": "make check-newest",
     "toolchains": "hack/check-toolchains minimums mbedtls",
     "qemu-check": "make qemu-check",

@@ -44,6 +44,6 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       # It also loads br_netfilter, which make check needs.
-      - run: make up-test ONLY=first
+      - run: make up-test ONLY="cancelled first"
       - run: make check
         if: ${{ !cancelled() }}

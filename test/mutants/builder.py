@@ -62,7 +62,7 @@ class Builder:
 
     def compile(self, changed: dict[str, str], folder: pathlib.Path) -> dict[str, str]:
         """Returns the new objects, by the object that each one replaces."""
-        objects = {}
+        objects: dict[str, str] = {}
         for name, text in changed.items():
             target = f"{self.build}/obj/{name.removesuffix('.c')}.o"
             if target not in self.commands:

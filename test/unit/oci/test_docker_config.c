@@ -181,9 +181,7 @@ static const char *const with_home[] = {"HOME", "%s/home", NULL};
 
 static void asks_helpers(void *arg) {
     (void)arg;
-    char path[300];
-    snprintf(path, sizeof path, "%s/run:%s", directory, getenv("PATH"));
-    setenv("PATH", path, 1);
+    setenv("PATH", cc_arena_printf(&arena, "%s/run:%s", directory, getenv("PATH")), 1);
     write_helper("own", ANSWER("own"));
     write_helper("store", ANSWER("store"));
     write_file("home/.docker/config.json", "{\"auths\":{\"" HOST "\":{\"username\":\"u\"}},\"credsStore\":\"store\","
@@ -234,9 +232,7 @@ static void refuses_helpers(void *arg) {
         {"echo '{\"Username\":\"u\"}'", CC_PROTOCOL, "no JSON object"},
         {"head -c 100000 /dev/zero", CC_LIMIT, "more than 65536 bytes"},
     };
-    char path[300];
-    snprintf(path, sizeof path, "%s/run:%s", directory, getenv("PATH"));
-    setenv("PATH", path, 1);
+    setenv("PATH", cc_arena_printf(&arena, "%s/run:%s", directory, getenv("PATH")), 1);
     write_file("home/.docker/config.json", "{\"credHelpers\":{\"" HOST "\":\"own\"}}");
     for (size_t i = 0; i < CC_ARRAY_LENGTH(cases); i++) {
         write_helper("own", cases[i].body);

@@ -58,9 +58,8 @@ ifneq ($(filter asan valgrind fuzz callgraph,$(VARIANT)),)
 CFLAGS  += -g1
 endif
 
-# The call graph is a second output of the compiler, which ccache does not keep.
-LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
-LAUNCHER := $(LAUNCHER)
+CCACHE   := $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
+LAUNCHER ?= $(if $(and $(CCACHE),$(filter callgraph,$(VARIANT))),hack/cached-callgraph,$(CCACHE))
 # There are hundreds of test programs, and mold links them several times faster. Products use the system's linker.
 TEST_LINKER := $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold -Wl,--no-threads,--no-fork)
 $(BUILD)/unit/%: private LDFLAGS += $(TEST_LINKER)

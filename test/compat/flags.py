@@ -55,6 +55,8 @@ def _accepted_words(declaration: Node) -> Iterator[str]:
         names = _names(call)
         if len(names) > 1 and names[0] in COMPARISONS and names[1] in ARGUMENTS:
             yield from (text for text in _strings(call) if has_argv or text.startswith("-"))
+        elif declaration.get("name") == "check_image" and names[0] in COMPARISONS:  # the plugin's only subcommands
+            yield from (f"image {text}" for text in _strings(call))
 
 
 def _of_c_programs(tree: Path) -> Iterator[str]:
@@ -93,7 +95,9 @@ def _of_argparse(module: ast.Module) -> Iterator[str]:
 
 def _of_python_programs(tree: Path) -> Iterator[str]:
     for project in tree.glob("python/pyproject.toml"):
-        for program, entry in tomllib.loads(project.read_text())["project"].get("scripts", {}).items():
+        fields = tomllib.loads(project.read_text())["project"]
+        yield from (f"pip install {fields['name']}[{extra}]" for extra in fields.get("optional-dependencies", ()))
+        for program, entry in fields.get("scripts", {}).items():
             path = project.parent / (entry.partition(":")[0].replace(".", "/") + ".py")
             yield from (f"{program} {word}" for word in _of_argparse(ast.parse(path.read_text())))
 

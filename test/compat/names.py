@@ -3,6 +3,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+C_FOLDERS = ("libcocoon-common", "cocoon-operator", "vk-cocoon", "kubectl-cocoon")
+VARIABLE = r"([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+|KUBECONFIG|IMAGE|E2B)"
+
 
 def _reference(tree: Path, name: str) -> str:
     """The pages were directly in docs/ before 0.4.0."""
@@ -16,11 +19,13 @@ def read_targets(tree: Path) -> set[str]:
 
 
 class Variables(set[str]):
-    """The public ones: those that are documented, and that a string in the programs names."""
+    """The public ones: those that are documented, and that a string in a program names. Each is "NAME in FOLDER",
+    since a program that sets a variable must not hide that another no longer reads it."""
 
-    def __init__(self, in_source: set[str], documented: set[str]) -> None:
-        super().__init__(in_source & documented)
-        self.in_source = in_source
+    def __init__(self, by_folder: dict[str, set[str]], documented: set[str]) -> None:
+        super().__init__(f"{name} in {folder}" for folder, names in by_folder.items() for name in names & documented)
+        self.in_source = {f"{name} in {folder}" for folder, names in by_folder.items()
+                          for name in names | (by_folder["libcocoon-common"] if folder in C_FOLDERS else set())}
 
 
 def variable_breaks(old: Variables, new: Variables) -> Iterator[str]:
@@ -28,11 +33,12 @@ def variable_breaks(old: Variables, new: Variables) -> Iterator[str]:
 
 
 def read_variables(tree: Path) -> Variables:
-    name = r"([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+)"
-    sources = [*tree.glob("*cocoon*/**/*.[ch]"), *tree.glob("python/cocoon_sandbox/**/*.py"), *tree.glob("packaging/**/*.py")]
-    pages = [*tree.glob("docs/*.md"), *tree.glob("docs/reference/*.md")]
-    return Variables({found for path in sources for found in re.findall(f'"{name}"', path.read_text())},
-                     {found for path in pages for found in re.findall(f"`{name}[`=]", path.read_text())})
+    def names_in(pattern: str, before: str, after: str) -> set[str]:
+        return {found for path in tree.glob(pattern) for found in re.findall(before + VARIABLE + after, path.read_text())}
+    by_folder = {folder: names_in(f"{folder}/**/*.[ch]", '"', '"') for folder in C_FOLDERS}
+    by_folder["python"] = names_in("python/cocoon_sandbox/**/*.py", '"', '"')
+    by_folder["packaging"] = names_in("packaging/**/*.py", r'environ(?:\.get\(|\[)"', '"')  # it sets many others
+    return Variables(by_folder, names_in("docs/*.md", "`", "[`=]") | names_in("docs/reference/*.md", "`", "[`=]"))
 
 
 def read_observability(tree: Path) -> set[str]:

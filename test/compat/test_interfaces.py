@@ -48,6 +48,8 @@ EDITS: dict[str, list[tuple[str, ...]]] = {
         ("cocoon-operator/start.c", '"guard"', '"added"', "cocoon-operator guard:"),
         ("vk-cocoon/main.c", '"-version"', '"--added"', "vk-cocoon -version:"),
         (PLUGIN, """{"selector", 'l',""", '{"added",', "kubectl-cocoon --selector:", "kubectl-cocoon -l:"),
+        (PLUGIN, '"unused" :', '"added" :', "kubectl-cocoon image unused:"),
+        ("python/pyproject.toml", "\nmcp =", "\nadded =", "pip install cocoon-sandbox[mcp]:"),
         (PLUGIN, '{"ls",', '{"added",', "kubectl-cocoon ls:"),
         ("vk-cocoon/programs/qemu/cli/commands.c", 'SWITCH("--force"', 'SWITCH("--added"', "cocoon-qemu vm rm --force:"),
         ("vk-cocoon/programs/qemu/main.c", '"--cpu",', '"--added",', "cocoon-qemu vm run --cpu:"),
@@ -71,7 +73,8 @@ EDITS: dict[str, list[tuple[str, ...]]] = {
         (CRD, "maxLength: 253", "maxLength: 300"),
         (CRD, "- csnap", "- added", "CocoonSnapshot/v1 name csnap: removed")],
     "make_targets": [("Makefile", "\nup:", "\nadded:", "up: removed")],
-    "variables": [("cocoon-operator/options.c", '"LATE_WRITE_WAIT"', "NULL", "LATE_WRITE_WAIT: removed")],
+    "variables": [("cocoon-operator/options.c", '"LATE_WRITE_WAIT"', "NULL", "LATE_WRITE_WAIT in cocoon-operator: removed"),
+                  ("vk-cocoon/options.c", '"VK_NODE_IP"', "NULL", "VK_NODE_IP in vk-cocoon: removed")],  # make up still sets it
     "metrics_and_events": [
         ("docs/reference/observability.md", "| `SuspendTimedOut`", "| `Added`", "event SuspendTimedOut: removed"),
         ("docs/reference/observability.md", "lifecycle_total` | counter | `op`,", "lifecycle_total` | gauge |",

@@ -147,7 +147,7 @@ class Bench:
             row("  the CLI's exec, which the ratio leaves out", median(execs), "ms")
         ratio = (median(real) - (median(execs) if spec else 0)) / median(writes)
         row("  the bare writes", round(median(writes)), "ms")
-        row("  ratio", ratio, "", 2 if restarts else 1.5)  # a new operator first opens its connections
+        row("  ratio", ratio, "", 2 if is_burst else 1.5)
         return median(real), ratio
 
 

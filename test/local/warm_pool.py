@@ -133,5 +133,5 @@ def ten_claims(m):
     old = m.folder / "claims"
     m.run(f"cp -a {upgrade.folder_of(BASELINE)}/source {old}")
     before, now = seconds(old), seconds(".")
-    print(f"     ten claims: {now:.1f} s, with {BASELINE} {before:.1f} s; ratio {now / before:.2f}, "
-          f"limit {REGRESSION}: {'ok' if now / before <= REGRESSION else 'MISSED'}")
+    print(f"     ten claims: {now:.1f} s, with {BASELINE} {before:.1f} s; ratio {now / before:.2f}")
+    expect(f"the ratio is at most {REGRESSION}", now / before <= REGRESSION, True)

@@ -1,4 +1,4 @@
-# Each step is a make target, so a failure can be reproduced without GitHub.
+# Each step is one command, so a failure can be reproduced without GitHub.
 name: check
 
 on:
@@ -28,8 +28,10 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0 # for the comparison with the releases
           persist-credentials: false
       - run: make lint
+      - run: test/compat/interfaces.py
 
   test:
     runs-on: ubuntu-24.04
@@ -43,7 +45,7 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
-      # It also loads br_netfilter, which make check needs.
+      # It also loads br_netfilter, which the tests of the firewall need.
       - run: make up-test ONLY="cancelled first"
-      - run: make check
+      - run: make check check-long
         if: ${{ !cancelled() }}

@@ -21,7 +21,7 @@ GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split()
 # They start early, so that none runs alone at the end.
 LONGEST_SUITES = "tunnel kubelet host_setup network sequences readme chart".split()
 NEEDS = (dict.fromkeys("admission crd image_merge python_env runner tooling".split(), "")
-         | dict.fromkeys("activator_policy egress host_setup network network_status tunnel".split(), "firewall"))
+         | dict.fromkeys("activator_policy egress host_setup network network_status plugin tunnel".split(), "firewall"))
 
 SERVERS = Step("servers", "hack/kube versions && hack/kube helm", needs="namespaces")
 BUILD = Step("build", f"{MAKE} all build/release/sim")
@@ -34,11 +34,17 @@ class Part:
     preparation: list[Step]  # downloads and builds, which tests must not do side by side or without a network
     steps: list[Step]
 
+    def choose(self, names: list[str]) -> list[Step]:
+        """With the builds that they wait for, so that none tests an old program."""
+        builds = {other for step in self.steps if step.name in names for other in step.after if other.startswith("build-")}
+        return [step for step in self.steps if step.name in {*names, *builds}]
+
 
 def suite(name: str) -> Step:
     # With broken requests, a case of test_faults takes up to minutes. `make faults` runs those.
     arguments = " --plain" if name == "faults" else ""
-    return Step(f"test_{name}", f"test/integration/test_{name}.py{arguments}", needs=NEEDS.get(name, "namespaces"))
+    after = ("e2e-prepared",) if name == "readme" else ()  # both follow the manual, which builds into build/images
+    return Step(f"test_{name}", f"test/integration/test_{name}.py{arguments}", needs=NEEDS.get(name, "namespaces"), after=after)
 
 
 def in_turn(steps: list[Step]) -> list[Step]:
@@ -86,7 +92,7 @@ def long_steps(slow_suites: list[str]) -> list[Step]:
 def with_evidence(steps: list[Step]) -> Part:
     """Adds the check that each documented event and metric was seen, by these steps or by those of make check."""
     command = f"hack/check-observability {OBSERVED} && echo $(cut -d ' ' -f 1 {VECTORS} | sort -u | wc -l) test vectors proved"
-    if not pathlib.Path("build/check/quick/unit.log").exists():
+    if not pathlib.Path("build/check/quick/results.json").exists():
         command = "echo left out: it needs a run of make check first"
     last = Step("observability", command, needs="firewall", after=tuple(step.name for step in steps))
     return Part([SERVERS, BUILD, BOOT_LAYER, CLIENTS], [*steps, last])

@@ -47,6 +47,7 @@ class Job:
 def start(step: Step, logs: pathlib.Path) -> Job:
     log = logs / f"{step.name}.log"
     print(f"... {step.name}: {step.command}", flush=True)
+    log.unlink(missing_ok=True)
     with log.open("ab") as output:
         process = subprocess.Popen([sys.executable, SUPERVISE, "19" if step.slots == BACKGROUND else "0", step.command],
                                    stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
@@ -64,7 +65,7 @@ def finish(job: Job, status: int, cpu_seconds: float) -> Result:
 
 
 def run(steps: list[Step], logs: pathlib.Path) -> list[Result]:
-    """When it is interrupted, it interrupts the running steps and waits for them."""
+    """When it is interrupted, it interrupts the running steps, shows where they were, and waits for them."""
     waiting = [step for step in steps if not step.needs or not obstacle(step.needs)]
     results = [Result(step.name, skipped=[obstacle(step.needs)]) for step in steps if step not in waiting]
     jobs: dict[int, Job] = {}
@@ -80,6 +81,9 @@ def run(steps: list[Step], logs: pathlib.Path) -> list[Result]:
     finally:
         for pid in jobs:
             os.killpg(pid, signal.SIGINT)
+        for job in jobs.values():
+            print(f"\n=== {job.step.name}: interrupted after {time.monotonic() - job.begun:.0f} s",
+                  *job.log.read_text(errors="replace").splitlines()[-20:], sep="\n", flush=True)
         for job in jobs.values():
             job.process.wait()
     return results

@@ -50,7 +50,7 @@ def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: in
     if support["status"] == "True":
         show(cluster, host, server, say, patience)
     else:
-        say(f"skipping the locked-down sandbox, which this machine cannot run: {support['message']}")
+        print(f"skipped: the locked-down sandbox: {support['message']}", flush=True)
     expect(f"exit status of {host.vk.name}", host.vk.stop(), 0)
     host.net.kill()
     cluster.nodes.remove(host)

@@ -64,6 +64,12 @@ class Runner(unittest.TestCase):
         self.plan(GOOD, preparation=[Step("build", "false")])
         self.check(1, "0 passed, 1 failed")
 
+    def test_a_repeated_step_is_rebuilt_and_other_logs_stay(self):
+        self.plan(GOOD, Step("build-it", "touch built"), Step("it", "rm built", after=("build-it", "good")))
+        self.check(0, "5 passed, 0 failed")
+        self.check(0, "2 passed, 0 failed", "quick", "it")
+        self.assertIn("3 passed", (self.root / "build/check/quick/good.log").read_text())
+
     def test_summary_fails_for_a_part_that_did_not_end(self):
         self.plan(GOOD)
         self.check(0, "3 passed, 0 failed")
@@ -76,11 +82,12 @@ class Runner(unittest.TestCase):
         self.assertRegex(self.check(0, "1 passed, 0 failed"), r", [1-9] s of CPU")
 
     def test_an_interrupt_lets_steps_clean_up(self):
-        self.plan(Step("step", "trap 'sleep 0.2; touch clean; exit 1' INT; touch begun; for _ in {1..600}; do sleep 0.1; done"))
-        with subprocess.Popen([sys.executable, self.program], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as runner:
+        self.plan(Step("step", "trap 'sleep 0.2; touch clean; exit 1' INT; echo at $((6 * 7)); touch begun; for _ in {1..600}; do sleep 0.1; done"))
+        with subprocess.Popen([sys.executable, self.program], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as runner:
             while runner.poll() is None and not (self.root / "begun").exists():
                 time.sleep(0.05)
             runner.send_signal(signal.SIGTERM)
+            self.assertIn(b"at 42", runner.stdout.read())
         self.assertEqual((runner.returncode, (self.root / "clean").exists()), (1, True))
 
 

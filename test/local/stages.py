@@ -152,7 +152,7 @@ def kvm_repaired(m):
     """each make up says why KVM is not used, and uses it after a repair; an emulated guest keeps its memory"""
     pod, program, marker = claim(m), m.data / "bin/cocoon-qemu", m.data / "cocoon-local.json"
     if m.state()["accelerator"] != "tcg":
-        return print("     not run: this machine does not emulate")
+        return print("left out: kvm_repaired, since KVM works here")
     cause = m.run(f"COCOON_ROOT_DIR={m.data}/vms {program} version | grep ^KVM:").removeprefix("KVM:").strip()
     contains(m.run("make up"), cause)
     with memory_kept(m, pod):

@@ -4,6 +4,7 @@
 #include "api/decode_internal.h"
 #include "api/ready_condition.h"
 #include "api/summary.h"
+#include "api/time_limit.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -18,6 +19,8 @@ const struct cc_kube_resource cc_cocoonclaim_resource = {.api_version = "cocoons
 static const struct cc_api_field SPEC_FIELDS[] = {
     {"env", CC_API_ENV, offsetof(struct cc_cocoonclaim, env)},
     {"envFrom", CC_API_ENV_FROM, offsetof(struct cc_cocoonclaim, env_from)},
+    {"egress", CC_API_JSON, offsetof(struct cc_cocoonclaim, egress)},
+    {"denyIngress", CC_API_BOOL, offsetof(struct cc_cocoonclaim, denies_ingress)},
 };
 
 bool cc_claim_reason_is_error(const char *reason) {
@@ -68,6 +71,7 @@ static int decode_spec(const json_t *spec, struct cc_cocoonclaim *claim, struct 
     cc_json_strmap(cc_json_member(spec, "podLabels"), arena, &claim->pod_labels);
     claim->shutdown_time = cc_api_time(lifecycle, "shutdownTime");
     claim->has_unreadable_time = cc_json_member(lifecycle, "shutdownTime") && !cc_wall_is_set(claim->shutdown_time);
+    claim->shutdown_duration_s = cc_time_limit_duration(lifecycle);
     decode_recorded_set(claim);
     if (decode_credentials(cc_json_member(spec, "credentials"), claim, err) != 0)
         return CC_INVALID;
@@ -81,6 +85,7 @@ static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_
     ret->pod_ip = cc_api_text(json, "podIP", arena);
     ret->is_warm = cc_json_bool(json, "warm");
     ret->are_credentials_replaced = cc_json_bool(json, "credentialsReplaced");
+    ret->is_restricted = cc_json_bool(json, "restricted");
     ret->deadline = cc_api_time(json, "deadline");
     ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
     ret->summary = cc_summary_decode(cc_json_member(json, "summary"), arena);
@@ -99,6 +104,7 @@ int cc_cocoonclaim_decode(const json_t *json, struct cc_object **ret, struct cc_
         return rc;
     }
     decode_status(cc_json_member(json, "status"), &claim->base.arena, &claim->status);
+    claim->shutdown_time = cc_time_limit_in_force(cc_json_member(json, "status"), claim->shutdown_time);
     *ret = &claim->base;
     return 0;
 }
@@ -114,6 +120,8 @@ json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status)
     if (!cc_text_is_empty(status->set_name))
         cc_json_set_bool(json, "warm", status->is_warm);
     cc_json_set_new(json, "credentialsReplaced", status->are_credentials_replaced ? json_true() : json_null());
+    if (status->is_restricted)
+        cc_json_set_bool(json, "restricted", true);
     if (cc_wall_is_set(status->deadline))
         cc_json_set_text(json, "deadline", cc_rfc3339_seconds(status->deadline, time));
     cc_json_set_new(json, "stateLosses",

@@ -10,6 +10,10 @@
 #define CC_KEY_CLAIM_TERMS "cocoonset.cocoonstack.io/claim-terms"
 /* Annotation of a claim: "<set>/<claim>/<the set's CC_KEY_CLAIM_UID>". Backups keep neither UIDs nor the status. */
 #define CC_KEY_CLAIMED_SET "cocoonset.cocoonstack.io/claimed-set"
+/* The schema requires this key in podLabels of a claim with egress or denyIngress. An operator that does not know those
+ * fields refuses the label, and nodes of every release install their rules before they apply a claim that has labels.
+ * Forks have it in podMetadata, which allows no key under cocoonstack.io. */
+#define CC_LABEL_RESTRICTED_CLAIM "cocoon-restricted-claim"
 #define CC_CLAIM_TERMS_BYTES_MAX 1024
 #define CC_CLAIM_CREDENTIALS_MAX 16
 
@@ -42,6 +46,7 @@ struct cc_cocoonclaim_status {
     size_t loss_count;
     struct cc_summary summary;
     bool are_credentials_replaced; /* the claim has credentials, and its set names their Secrets */
+    bool is_restricted;            /* the claim has egress or denyIngress */
 };
 
 struct cc_cocoonclaim {
@@ -55,6 +60,9 @@ struct cc_cocoonclaim {
     const char *recorded_set, *recorded_uid;
     struct cc_cocoonclaim_status status;
     struct cc_strmap credentials; /* names of Secrets by domain */
+    int64_t shutdown_duration_s;  /* api/time_limit.h */
+    const char *egress;           /* spec.egress as JSON */
+    bool denies_ingress;
 };
 static inline const struct cc_cocoonclaim *cc_cocoonclaim_of(const struct cc_object *object) {
     return (const struct cc_cocoonclaim *)object;

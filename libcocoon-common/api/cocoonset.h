@@ -126,6 +126,7 @@ struct cc_expiry_spec {
     struct cc_wall time; /* not set = never */
     bool deletes;
     enum cc_time_form form;
+    int64_t duration_s; /* api/time_limit.h */
 };
 /* cc_cocoonset_status_patch leaves these alone too. */
 struct cc_activity_status {
@@ -135,6 +136,7 @@ struct cc_activity_status {
 struct cc_fork_spec {
     const char *family;      /* "" = the set is no fork */
     struct cc_wall deadline; /* not set = none */
+    int64_t duration_s;      /* api/time_limit.h */
 };
 #define CC_SERVICE_PORTS_MAX 16
 struct cc_service_port {
@@ -176,6 +178,7 @@ struct cc_cocoonset {
     struct cc_service service;
     const char *egress;      /* spec.egress as JSON with sorted keys; "" = absent */
     size_t annotation_bytes; /* of all keys and values, also those that are not decoded */
+    bool denies_ingress;
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {
     return (const struct cc_cocoonset *)object;

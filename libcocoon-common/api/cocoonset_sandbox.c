@@ -1,6 +1,7 @@
 /* The fields of a CocoonSet for idleness, expiry, forks and its Service. */
 #include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
+#include "api/time_limit.h"
 #include "base/date_time.h"
 #include "base/json.h"
 #include "base/quantity.h"
@@ -84,15 +85,27 @@ static struct cc_expiry_spec decode_expiry(const json_t *json, struct cc_arena *
     return expiry;
 }
 
+static void decode_time_limits(const json_t *spec, const json_t *status, struct cc_arena *arena,
+                               struct cc_cocoonset *set) {
+    const json_t *lifecycle = cc_json_member(spec, "lifecycle"), *fork = cc_json_member(spec, "fork");
+
+    set->expiry = decode_expiry(lifecycle, arena);
+    if (set->expiry.form == CC_TIME_PLAIN) {
+        set->expiry.time = cc_time_limit_in_force(status, set->expiry.time);
+        set->expiry.duration_s = cc_time_limit_duration(lifecycle);
+    }
+    set->expiry_status = decode_expiry(cc_json_member(status, "expiry"), arena);
+    set->fork.deadline = cc_time_limit_in_force(status, cc_api_time(fork, "deadline"));
+    set->fork.duration_s = cc_time_limit_duration(fork);
+}
+
 void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
                                  struct cc_cocoonset *set) {
     decode_idle(cc_json_member(spec, "idle"), arena, &set->idle);
     set->idle_counts_connections =
         set->idle.suspend_after_s > 0 && !cc_json_path(spec, "idle", "networkThreshold", NULL);
-    set->expiry = decode_expiry(cc_json_member(spec, "lifecycle"), arena);
-    set->expiry_status = decode_expiry(cc_json_member(status, "expiry"), arena);
-    const json_t *fork = cc_json_member(spec, "fork");
-    set->fork = (struct cc_fork_spec){cc_api_text(fork, "family", arena), cc_api_time(fork, "deadline")};
+    decode_time_limits(spec, status, arena, set);
+    set->fork.family = cc_api_text(cc_json_member(spec, "fork"), "family", arena);
     set->activity =
         (struct cc_activity_status){cc_api_text(status, "suspendReason", arena),
                                     cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};

@@ -79,12 +79,22 @@ static void decode_members(const json_t *array, struct cc_arena *arena, struct c
     }
 }
 
+static struct cc_local_capture decode_local_capture(const json_t *json, struct cc_arena *arena) {
+    return (struct cc_local_capture){.node_name = cc_api_text(json, "nodeName", arena),
+                                     .id = cc_api_text(json, "id", arena),
+                                     .size = cc_api_text(json, "guestSize", arena),
+                                     .is_encrypted = cc_json_bool(json, "encrypted"),
+                                     .is_upload_requested = cc_json_bool(json, "uploadRequested"),
+                                     .time = cc_api_time(json, "creationTime")};
+}
+
 static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_cocoonsnapshot_status *ret) {
     ret->phase = cc_api_text(json, "phase", arena);
     ret->tag = cc_api_text(json, "tag", arena);
     ret->set_name = cc_api_text(json, "setName", arena);
     ret->finished = cc_api_time(json, "completionTime");
     ret->withdrawn = cc_api_time(json, "withdrawalTime");
+    ret->local = decode_local_capture(cc_json_member(json, "localCapture"), arena);
     decode_members(cc_json_member(json, "members"), arena, &ret->members, &ret->member_count);
     cc_conditions_decode(cc_json_member(json, "conditions"), arena, &ret->conditions, &ret->condition_count);
 }
@@ -127,6 +137,7 @@ static int decode_spec(const json_t *json, struct cc_cocoonsnapshot *ret, struct
     /* Not every API server enforces the format int32. */
     int64_t ttl = cc_json_int(spec, "ttlSecondsAfterFinished", -1);
     ret->ttl_seconds = ttl < 0 ? -1 : ttl > INT32_MAX ? INT32_MAX : ttl;
+    ret->allows_local_capture = cc_json_bool(spec, "allowLocalCapture");
     return rc;
 }
 
@@ -160,6 +171,10 @@ bool cc_cocoonsnapshot_is_ready(const struct cc_cocoonsnapshot *snapshot) {
 
 bool cc_cocoonsnapshot_is_finished(const struct cc_cocoonsnapshot *snapshot) {
     return cc_cocoonsnapshot_is_ready(snapshot) || cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED);
+}
+
+bool cc_snapshot_has_local_capture(const struct cc_cocoonsnapshot_status *status) {
+    return !cc_text_is_empty(status->local.node_name);
 }
 
 const char *cc_cocoonsnapshot_message(const struct cc_cocoonsnapshot *snapshot) {
@@ -210,6 +225,18 @@ char *cc_snapshot_captured_encode(const char *name, const struct cc_cocoonsnapsh
     return cc_json_dump(object);
 }
 
+static json_t *encode_local_capture(const struct cc_local_capture *local) {
+    json_t *object = json_object();
+
+    cc_json_set_text(object, "nodeName", local->node_name);
+    cc_json_set_text_nonempty(object, "id", local->id);
+    cc_json_set_text_nonempty(object, "guestSize", local->size);
+    cc_json_set_bool(object, "encrypted", local->is_encrypted);
+    cc_json_set_bool(object, "uploadRequested", local->is_upload_requested);
+    put_time(object, "creationTime", local->time);
+    return object;
+}
+
 json_t *cc_cocoonsnapshot_status_encode(const struct cc_cocoonsnapshot_status *status) {
     json_t *object = json_object();
     struct cc_snapshot_member sum = {0};
@@ -222,6 +249,8 @@ json_t *cc_cocoonsnapshot_status_encode(const struct cc_cocoonsnapshot_status *s
     cc_json_set_text_nonempty(object, "setName", status->set_name);
     put_time(object, "completionTime", status->finished);
     put_time(object, "withdrawalTime", status->withdrawn);
+    if (cc_snapshot_has_local_capture(status))
+        cc_json_set_new(object, "localCapture", encode_local_capture(&status->local));
     for (size_t i = 0; i < status->member_count; i++) {
         const struct cc_snapshot_member *member = &status->members[i];
 

@@ -27,6 +27,16 @@ struct cc_snapshot_member {
     struct cc_wall time; /* of the capture, in whole seconds */
 };
 
+/* The capture of the only member, on its host. It is not durable. */
+struct cc_local_capture {
+    const char *node_name; /* NULL or "" = there is none */
+    const char *id;        /* of the local snapshot */
+    const char *size;      /* of the guest: meta/guest_size.h */
+    bool is_encrypted;     /* its upload would be */
+    bool is_upload_requested;
+    struct cc_wall time; /* when the operator recorded it */
+};
+
 struct cc_cocoonsnapshot_status {
     const char *phase, *tag;
     const char *set_name;     /* of the members; "" for a pod without a set */
@@ -36,6 +46,7 @@ struct cc_cocoonsnapshot_status {
     size_t member_count;
     struct cc_condition *conditions;
     size_t condition_count;
+    struct cc_local_capture local;
 };
 
 /* Annotation CC_KEY_SNAPSHOT_CAPTURED: what a ready snapshot consists of. Backups keep annotations, but neither the UID
@@ -57,6 +68,7 @@ struct cc_cocoonsnapshot {
     struct cc_snapshot_captured captured;
     bool had_variables; /* the set or its claim had env or envFrom */
     struct cc_cocoonsnapshot_status status;
+    bool allows_local_capture;
 };
 static inline const struct cc_cocoonsnapshot *cc_cocoonsnapshot_of(const struct cc_object *object) {
     return (const struct cc_cocoonsnapshot *)object;
@@ -65,7 +77,8 @@ static inline const struct cc_cocoonsnapshot *cc_cocoonsnapshot_of(const struct 
 int cc_cocoonsnapshot_decode(const json_t *json, struct cc_object **ret, struct cc_err *err);
 
 bool cc_cocoonsnapshot_is_ready(const struct cc_cocoonsnapshot *snapshot);
-bool cc_cocoonsnapshot_is_finished(const struct cc_cocoonsnapshot *snapshot); /* Ready or Failed */
+bool cc_cocoonsnapshot_is_finished(const struct cc_cocoonsnapshot *snapshot);      /* Ready or Failed */
+bool cc_snapshot_has_local_capture(const struct cc_cocoonsnapshot_status *status); /* it stays set in any phase */
 /* The message of its condition Ready. */
 const char *cc_cocoonsnapshot_message(const struct cc_cocoonsnapshot *snapshot);
 /* A member whose strings are all "". */

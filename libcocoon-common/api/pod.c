@@ -181,6 +181,7 @@ static void decode_spec(const json_t *spec, struct cc_arena *arena, struct cc_po
     cc_json_strmap(cc_json_member(spec, "nodeSelector"), arena, &pod->node_selector);
     decode_tolerations(cc_json_member(spec, "tolerations"), arena, pod);
     decode_containers(cc_json_member(spec, "containers"), arena, pod);
+    cc_api_resources(cc_json_member(spec, "resources"), arena, &pod->resources);
     decode_ephemeral_containers(cc_json_member(spec, "ephemeralContainers"), arena, pod);
     decode_affinity(spec, arena, pod);
     pod->relevant_digest = relevant_digest(spec, &pod->base.meta);

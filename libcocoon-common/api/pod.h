@@ -88,6 +88,8 @@ struct cc_pod {
     struct cc_container_status *container_statuses;
     size_t container_status_count;
     size_t ephemeral_status_count;
+
+    struct cc_resources resources; /* spec.resources, of the pod as a whole */
 };
 
 static inline const struct cc_pod *cc_pod_of(const struct cc_object *object) {

@@ -64,6 +64,8 @@ static void copy_spec(struct cc_pod *pod, const struct cc_pod *from, struct cc_a
         copy_resource_list(&pod->containers[i].resources.limits, arena);
         copy_resource_list(&pod->containers[i].resources.requests, arena);
     }
+    copy_resource_list(&pod->resources.limits, arena);
+    copy_resource_list(&pod->resources.requests, arena);
     pod->ports.items = copy_array(from->ports.items, from->ports.count, sizeof *from->ports.items, arena);
     for (size_t i = 0; i < pod->ports.count; i++)
         copy_text(&pod->ports.items[i].name, arena);

@@ -12,6 +12,8 @@
 #define CC_KEY_POOLED "cocoonset.cocoonstack.io/pooled"
 #define CC_POOLED_AHEAD "Ahead"
 #define CC_POOLED_ON_CLAIM "OnClaim"
+/* As Ahead, but the command of the guest's snapshot is restarted before the pod has a claim. */
+#define CC_POOLED_RESTART "Restart"
 /* Annotation of a claimed set and of its main pod: struct cc_claim_record. It never changes. */
 #define CC_KEY_CLAIM_RECORD "cocoonset.cocoonstack.io/claim-record"
 /* Values of CC_KEY_IDENTITY that only a pod with CC_KEY_POOLED has. */

@@ -6,6 +6,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credential_path.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
 
@@ -37,20 +38,61 @@ static char *to_lower_case(char *text) {
     return text;
 }
 
-static int read_domains(char *text, struct cc_arena *arena, struct cc_strlist *ret, struct cc_err *err) {
+struct cc_strlist cc_credential_paths_of(const struct cc_credential *credential, const char *name,
+                                         struct cc_arena *arena) {
+    struct cc_strlist paths = {0};
+
+    for (size_t i = 0; i < credential->paths.count; i++) {
+        const char *item = credential->paths.items[i];
+
+        if (cc_text_starts_with(item, name) && item[strlen(name)] == '/')
+            cc_strlist_add(&paths, arena, item + strlen(name));
+    }
+    return paths;
+}
+
+static int add_destination(const char *item, struct cc_arena *arena, struct cc_credential *credential,
+                           struct cc_err *err) {
+    size_t number = credential->domains.count + credential->paths.count + 1;
+    const char *path = item + strcspn(item, "/");
+    const char *name = to_lower_case(cc_arena_printf(arena, "%.*s", (int)(path - item), item));
+    const char *problem = *path ? cc_credential_path_problem(path) : NULL;
+
+    if (!cc_egress_name_is_valid(name))
+        return cc_err_set(err, CC_INVALID,
+                          "item %zu of its key domains is not a domain name; give exact names, such as "
+                          "api.example.com, without a scheme, port or wildcard",
+                          number);
+    if (problem)
+        return cc_err_set(err, CC_INVALID,
+                          "the path in item %zu of its key domains %s; give one such as /token or /v1/*", number,
+                          problem);
+    if (*path ? cc_strlist_has(&credential->domains, name) : cc_credential_paths_of(credential, name, arena).count > 0)
+        return cc_err_set(err, CC_INVALID,
+                          "its key domains has the name of item %zu both with a path and alone, which would allow "
+                          "every path; remove one",
+                          number);
+    cc_strlist_add(*path ? &credential->paths : &credential->domains, arena,
+                   cc_arena_printf(arena, "%s%s", name, path));
+    return 0;
+}
+
+static int read_domains(char *text, struct cc_arena *arena, struct cc_credential *ret, struct cc_err *err) {
+    size_t paths_bytes = 0;
     char *rest = NULL;
 
-    for (char *name = text ? strtok_r(text, SEPARATORS, &rest) : NULL; name; name = strtok_r(NULL, SEPARATORS, &rest)) {
-        if (!cc_egress_name_is_valid(to_lower_case(name)))
-            return cc_err_set(err, CC_INVALID,
-                              "item %zu of its key domains is not a domain name; give exact names, such as "
-                              "api.example.com, without a scheme, port or wildcard",
-                              ret->count + 1);
-        if (ret->count == CC_EGRESS_DOMAINS_MAX)
+    for (char *item = text ? strtok_r(text, SEPARATORS, &rest) : NULL; item; item = strtok_r(NULL, SEPARATORS, &rest)) {
+        if (add_destination(item, arena, ret, err) != 0)
+            return CC_INVALID;
+        paths_bytes += strchr(item, '/') ? strlen(item) : 0;
+        if (ret->domains.count > CC_EGRESS_DOMAINS_MAX)
             return cc_err_set(err, CC_INVALID, "its key domains may have at most %d names", CC_EGRESS_DOMAINS_MAX);
-        cc_strlist_add(ret, arena, name);
+        if (ret->paths.count > CC_CREDENTIAL_PATHS_MAX || paths_bytes > CC_CREDENTIAL_PATHS_BYTES_MAX)
+            return cc_err_set(err, CC_INVALID,
+                              "its key domains may have at most %d items with a path, of %d bytes in all",
+                              CC_CREDENTIAL_PATHS_MAX, CC_CREDENTIAL_PATHS_BYTES_MAX);
     }
-    if (ret->count == 0)
+    if (ret->domains.count + ret->paths.count == 0)
         return cc_err_set(err, CC_INVALID, "its key domains is missing or empty; list the names that may receive it");
     return 0;
 }
@@ -95,8 +137,8 @@ int cc_credential_parse(const json_t *secret, struct cc_arena *arena, struct cc_
     if (read_key(secret, "domains", arena, &domains, err) != 0 ||
         read_key(secret, "header", arena, &header, err) != 0 || read_key(secret, "value", arena, &value, err) != 0 ||
         read_key(secret, "username", arena, &username, err) != 0 ||
-        read_key(secret, "password", arena, &password, err) != 0 ||
-        read_domains(domains, arena, &ret->domains, err) != 0 || read_header(header, &ret->header, err) != 0)
+        read_key(secret, "password", arena, &password, err) != 0 || read_domains(domains, arena, ret, err) != 0 ||
+        read_header(header, &ret->header, err) != 0)
         return CC_INVALID;
     if (value ? username || password : !username || !password)
         return cc_err_set(err, CC_INVALID, "it must have either the key value, or the keys username and password");

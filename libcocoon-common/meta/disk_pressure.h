@@ -5,7 +5,10 @@
 /* Not DiskPressure: Kubernetes derives a taint from that, which would keep a hibernated guest's next pod away from the
  * host that has its snapshot. */
 #define CC_NODE_CONDITION_DISK_PRESSURE "VMDiskPressure"
-/* The reason of a paused guest: in its pod's condition Ready, in an event, and in its set's condition Reconciling. */
+/* The reason of a paused guest: in its pod's condition Ready, in an event, and in its set's condition Reconciling.
+ * Also of a set whose guest its node cannot clone for lack of space, and of a fork's CocoonSnapshot likewise. */
 #define CC_REASON_DISK_FULL "DiskFull"
+/* In CC_KEY_CAPTURE_RESULT, between the tag and the error, if the node has refused the capture for lack of space. */
+#define CC_CAPTURE_LACKS_SPACE CC_REASON_DISK_FULL ": "
 
 #endif

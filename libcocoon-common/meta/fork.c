@@ -1,5 +1,6 @@
 #include "meta/fork.h"
 
+#include "api/time_limit.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
@@ -34,6 +35,11 @@ static void inherit_deadline(const struct cc_fork_source *source, struct cc_wall
     json_t *fork = object_in(spec, "fork");
     char text[CC_RFC3339_BYTES];
 
+    /* Whether or not a claim owns the set: after a restore from a backup, that takes a moment. */
+    if (source->set && time_limit_s(source->set) > 0)
+        cc_json_set_int(fork, CC_FIELD_DURATION, time_limit_s(source->set));
+    if (cc_wall_is_set(source->deadline))
+        cc_json_set_text(fork, "deadline", cc_rfc3339_seconds(source->deadline, text));
     if (source->set && cc_limited_claim_of(source->set)) {
         now.ns += time_limit_s(source->set) * CC_NS_PER_S;
         cc_json_set_text(fork, "deadline",
@@ -69,8 +75,11 @@ static void inherit_claim(const struct cc_fork_source *source, json_t *spec, jso
         record.labels = (struct cc_strmap){0};
         cc_ignore(cc_claim_record_encode(&record, &arena, &text, NULL), "the record has only become shorter");
     }
-    if (record.labels.count > 0 || cc_env_is_declared(record.env_from, record.env)) {
-        cc_json_set_text(annotations, CC_KEY_POOLED, CC_POOLED_AHEAD);
+    /* A command that was started for a claim keeps running only in a guest with that claim's record. */
+    bool starts_on_claim = cc_starts_on_claim(source->set);
+
+    if (starts_on_claim || record.labels.count > 0 || cc_env_is_declared(record.env_from, record.env)) {
+        cc_json_set_text(annotations, CC_KEY_POOLED, starts_on_claim ? CC_POOLED_ON_CLAIM : CC_POOLED_AHEAD);
         cc_json_set_text(annotations, CC_KEY_CLAIM_RECORD, text);
     }
 }
@@ -88,4 +97,9 @@ json_t *cc_fork_template(const struct cc_fork_source *source, struct cc_wall now
     inherit_deadline(source, now, spec);
     inherit_claim(source, spec, annotations);
     return json_pack("{s:{s:o}, s:o}", "metadata", "annotations", annotations, "spec", spec);
+}
+
+void cc_fork_template_drop_deadline(json_t *template) {
+    json_object_del(cc_json_path(template, "spec", "fork", NULL), "deadline");
+    json_object_del(cc_json_member(template, "spec"), "lifecycle");
 }

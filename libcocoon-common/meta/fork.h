@@ -23,9 +23,12 @@ struct cc_fork_source {
     const json_t *spec;               /* of the snapshot's set */
     const struct cc_object_meta *set; /* NULL = it is gone */
     const json_t *claim;              /* that of cc_limited_claim_of; NULL = none, or it is gone */
+    struct cc_wall deadline;          /* the set's spec.fork.deadline as it is in force; not set = as in `spec` */
 };
 /* {metadata: {annotations}, spec} of a CocoonSet. New reference. now: from when the time limit counts, if the claim
  * shows no deadline. */
 json_t *cc_fork_template(const struct cc_fork_source *source, struct cc_wall now);
+/* Makes the template of a fork of a live set into that of a copy of a named snapshot, which has no time limit. */
+void cc_fork_template_drop_deadline(json_t *template);
 
 #endif

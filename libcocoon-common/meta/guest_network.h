@@ -6,6 +6,12 @@
  * Without the annotation there is no list. With it, a name that it does not list is denied. */
 #define CC_KEY_EGRESS "vm.cocoonstack.io/egress"
 
+/* A label of the pods of a set with spec.denyIngress, by the operator. Such a pod is isolated for ingress, as if a
+ * NetworkPolicy selected it. Only the second value makes nodes watch pods, so a set with one guest has the first. */
+#define CC_KEY_DENY_INGRESS "cocoonset.cocoonstack.io/deny-ingress"
+#define CC_DENY_INGRESS_ALL "all"
+#define CC_DENY_INGRESS_OTHER_SETS "other-sets" /* the guests of its own set are admitted */
+
 /* A label, "true", of Nodes that can install rules, in Audit mode too. Pods that need rules select it. */
 #define CC_KEY_GUEST_FIREWALL "cocoonstack.io/guest-firewall"
 /* A Node's condition. If True, its reason is the mode, Audit or Enforce. If False, its reason is Off or names what is

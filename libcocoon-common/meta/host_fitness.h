@@ -4,6 +4,14 @@
 
 /* A condition of a virtual Node, written by its agent. */
 #define CC_NODE_CONDITION_HOST_READY "VMHostReady"
+/* Reasons of that condition while it is True. */
+#define CC_HOST_REASON_EMULATED "Emulated"
+#define CC_HOST_REASON_OLD_QEMU "OldQEMU"
+/* Reasons of the condition CLIFeaturesAvailable with cocoon-qemu, which never has all features of the CLI. */
+#define CC_FEATURES_REASON_QEMU "RuntimeIsQEMU"
+#define CC_FEATURES_REASON_NO_CPU_CONTROLLER "NoCPUController"
+/* A label of a host's Node. "true" lets an agent that requires KVM emulate guests. Agents cannot write it. */
+#define CC_KEY_ALLOW_EMULATION "cocoonstack.io/allow-emulation"
 /* A NoSchedule taint that the operator keeps on the Node while that is False. Static toolboxes tolerate it. */
 #define CC_KEY_HOST_NOT_READY "cocoonstack.io/vm-host-not-ready"
 /* In the CNI directory of a host that the chart prepares: why its network is not set up. Absent when it is. */

@@ -17,6 +17,12 @@ static const char *egress_of(const struct cc_cocoonset *set, const struct cc_too
     return toolbox && cc_toolbox_is_static(toolbox) ? "" : set->egress;
 }
 
+static const char *denied_ingress_of(const struct cc_cocoonset *set) {
+    if (!set->denies_ingress)
+        return "";
+    return set->agent.replicas > 0 || set->toolbox_count > 0 ? CC_DENY_INGRESS_OTHER_SETS : CC_DENY_INGRESS_ALL;
+}
+
 void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                              const struct cc_object_meta *present, json_t *metadata) {
     /* Without the annotation, the ports that the container was created with would apply again. */
@@ -24,6 +30,7 @@ void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_too
 
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_PORTS, cc_text_or(ports_of(set, toolbox), no_ports));
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS, egress_of(set, toolbox));
+    cc_pod_metadata_put(metadata, present, "labels", CC_KEY_DENY_INGRESS, denied_ingress_of(set));
 }
 
 /* For Services and the cluster's network plugin, which do not read the annotation. */

@@ -1,4 +1,4 @@
-/* What a pod takes from its set's spec.egress and `ports`. toolbox NULL = an agent. Pure. */
+/* What a pod takes from its set's spec.egress, spec.denyIngress and `ports`. toolbox NULL = an agent. Pure. */
 #ifndef CC_META_POD_NETWORK_H
 #define CC_META_POD_NETWORK_H
 
@@ -6,10 +6,10 @@
 
 #include "api/cocoonset.h"
 
-/* Adds to the `metadata` of a merge patch the annotations that `present` lacks, as in meta/pod_metadata.h. */
+/* Adds to the `metadata` of a merge patch the keys that `present` lacks, as in meta/pod_metadata.h. */
 void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                              const struct cc_object_meta *present, json_t *metadata);
-/* Gives a pod that is being built those annotations, its container's ports and, if it needs one, the node selector. */
+/* Gives a pod that is being built those keys, its container's ports and, if it needs one, the node selector. */
 void cc_pod_network_build(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, json_t *pod);
 /* Keeps a pod that is being built from being scheduled to a node that cannot install rules. */
 void cc_pod_require_firewall(json_t *pod);

@@ -8,11 +8,17 @@
 #define CHECKSUM_DIGITS 8
 
 static const char *const names[CC_POD_REASON_COUNT] = {
-    [CC_POD_REASON_PROGRESSING] = "Progressing",        [CC_POD_REASON_ERROR] = "Error",
-    [CC_POD_REASON_BOOT_DEFERRED] = "BootDeferred",     [CC_POD_REASON_SOURCE_UNAVAILABLE] = "SourceUnavailable",
-    [CC_POD_REASON_SOURCE_CONFLICT] = "SourceConflict", [CC_POD_REASON_SNAPSHOT_UNKNOWN] = "SnapshotUnknown",
-    [CC_POD_REASON_VM_UNKNOWN] = "VMUnknown",           [CC_POD_REASON_NO_LEASE] = "NoLease",
+    [CC_POD_REASON_PROGRESSING] = "Progressing",
+    [CC_POD_REASON_ERROR] = "Error",
+    [CC_POD_REASON_BOOT_DEFERRED] = "BootDeferred",
+    [CC_POD_REASON_SOURCE_UNAVAILABLE] = "SourceUnavailable",
+    [CC_POD_REASON_SOURCE_CONFLICT] = "SourceConflict",
+    [CC_POD_REASON_SNAPSHOT_UNKNOWN] = "SnapshotUnknown",
+    [CC_POD_REASON_VM_UNKNOWN] = "VMUnknown",
+    [CC_POD_REASON_NO_LEASE] = "NoLease",
     [CC_POD_REASON_IMAGE_CONFLICT] = "ImageConflict",
+    [CC_POD_REASON_OTHER_PLATFORM] = "OtherPlatform",
+    [CC_POD_REASON_DISK_FULL] = "DiskFull",
 };
 
 static const char *checksum(const struct cc_lifecycle *lifecycle, struct cc_arena *arena) {

@@ -10,6 +10,14 @@
  * errors: those of any request. */
 CC_YIELDS CC_MUST_USE int cc_blob_probe(struct cc_registry_session *session, const char *digest, struct cc_err *err);
 
+struct cc_blob_facts {
+    int64_t bytes;      /* from Content-Range; -1 = not stated, or the read failed */
+    bool is_redirected; /* the response was an object store's */
+};
+/* The same read, of a blob that the registry has not reported yet. *ret is also set after an error. */
+CC_YIELDS CC_MUST_USE int cc_blob_measure(struct cc_registry_session *session, const char *digest,
+                                          struct cc_blob_facts *ret, struct cc_err *err);
+
 /* For a caller that can upload the blob instead: false in any doubt, and for the empty blob. */
 CC_YIELDS bool cc_blob_is_readable(struct cc_registry_session *session, const char *digest);
 

@@ -161,6 +161,8 @@ CC_YIELDS int cc_registry_stat_blob(void *ctx, const char *repository, const cha
                                     struct cc_err *err);
 CC_YIELDS int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest, const char *from,
                                      bool *ret_mounted, struct cc_err *err);
+CC_YIELDS int cc_registry_mount_blob_unchecked(void *ctx, const char *repository, const char *digest, const char *from,
+                                               bool *ret_mounted, struct cc_err *err);
 CC_YIELDS int cc_registry_put_blob(void *ctx, const char *repository, const char *digest, int64_t size,
                                    const struct cc_reader *body, int (*rewind)(void *ctx), bool force,
                                    struct cc_err *err);
@@ -180,5 +182,7 @@ CC_MUST_USE int cc_registry_url(struct cc_registry_session *session, const char 
 
 CC_YIELDS int cc_registry_get_blob(void *ctx, const char *repository, const char *digest, int64_t size,
                                    const struct cc_writer *sink, struct cc_err *err);
+CC_YIELDS int cc_registry_get_blob_unchecked(void *ctx, const char *repository, const char *digest, int64_t size,
+                                             const struct cc_writer *sink, struct cc_err *err);
 
 #endif

@@ -42,7 +42,8 @@ int cc_pack_cache_open_tags(const struct cc_pack_cache *cache, const char *origi
 CC_YIELDS void cc_pack_cache_put_tags(const struct cc_pack_cache *cache, const char *origin, const char *index_digest,
                                       int fd);
 /* Removes what was not used for CC_PACK_CACHE_UNUSED_S_MAX, then the least recently used blobs until the cache is
- * within both of its limits. Page tags outlast their packs while they take at most a quarter of the capacity. */
+ * within both of its limits. Page tags stay while they take at most a quarter of bytes_max, however full the disk is.
+ */
 CC_YIELDS void cc_pack_cache_trim(const struct cc_pack_cache *cache);
 /* How many bytes the cache can hold now, those that it has included. */
 CC_YIELDS int64_t cc_pack_cache_capacity(const struct cc_pack_cache *cache);

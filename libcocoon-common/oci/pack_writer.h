@@ -12,9 +12,10 @@ struct cc_pack_target {
     struct cc_outbox *outbox;
     const char *spool_directory;
     struct cc_pack_cache cache;
-    int64_t pack_bytes;      /* a pack ends once it has so many; 0 = chosen by the number of packs */
+    int64_t pack_bytes;      /* a pack ends once it has so many; 0 = chosen by the packs before it */
     uint32_t packs_max;      /* that the snapshot may have; fewer make packs grow sooner */
     int64_t *uploaded_bytes; /* grows with each blob */
+    int64_t blob_bytes_max;  /* that the registry takes; 0 = any. Packs exceed it only at 16 MiB or for packs_max */
 };
 
 struct cc_pack_writer;

@@ -17,6 +17,9 @@ struct cc_page_source {
 /* Streams a blob into sink, and counts it. */
 CC_YIELDS CC_MUST_USE int cc_page_fetch_blob(const struct cc_page_source *source, const char *digest, int64_t bytes,
                                              const struct cc_writer *sink, struct cc_err *err);
+/* The same without the pack's digest, for a reader that verifies each page. It does not count as a read-back. */
+CC_YIELDS CC_MUST_USE int cc_page_fetch_pack(const struct cc_page_source *source, const struct cc_pack *pack,
+                                             const struct cc_writer *sink, struct cc_err *err);
 /* From the cache, or else from the registry. Makes the pack usable. */
 CC_YIELDS CC_MUST_USE int cc_page_fetch_index(const struct cc_page_source *source, const struct cc_page_table *table,
                                               struct cc_pack *pack, struct cc_err *err);

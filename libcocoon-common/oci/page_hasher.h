@@ -17,12 +17,18 @@ struct cc_page_batch {
     uint32_t hashed;        /* number of pages that needed SHA-256 */
     bool is_pending;        /* set by cc_page_scan until the receiver has returned */
     struct cc_page_job job; /* in which cc_page_scan hashes the batch */
+    /* The page's bytes are absent, and its hash is that of a usable pack's page at the same position. */
+    bool is_unread[CC_FRAME_PAGES];
 };
 
 struct cc_page_hasher;
 /* Both are borrowed. Packs may be added to the base at any time; once it has a new map, only free() may follow. */
 struct cc_page_hasher *cc_page_hasher_new(const struct cc_page_table *base, const struct cc_pack_cache *cache);
-/* Sets hashes and hashed. Blocks; several threads may call it at once. With a NULL hasher, every page is hashed. */
+/* Sets hashed, and the hashes of all pages that were read. Blocks; several threads may call it at once. With a NULL
+ * hasher, every such page is hashed. */
 void cc_page_hasher_run(const struct cc_page_hasher *hasher, struct cc_page_batch *batch);
+/* Sets each hash to that of the base's page at the same position, or to zeros if no pack that was usable at
+ * cc_page_hasher_new has one. Needs no pages. Blocks as above; hasher may be NULL. */
+void cc_page_hasher_find_reusable(const struct cc_page_hasher *hasher, struct cc_page_batch *batch);
 
 #endif

@@ -72,6 +72,7 @@ struct cc_pages_push_options {
      * envelope is read from the archive, which is later closed with CANCELED. */
     const char *store_directory;
     struct cc_pull_counts *store_progress; /* its on_fetch hears of the bytes read there; NULL = none */
+    int64_t blob_bytes_max;                /* as in cc_pack_target */
 };
 /* Uploads what take_base (NULL = none) lacks, writes the manifest, then checks that the registry has every blob of it.
  * The archive is read a second time when too much of the base turns out to be outdated. Does not read the tag back.

@@ -72,6 +72,12 @@ struct cc_registry_ops {
                                 bool *ret_mounted, struct cc_err *err);
     /* The most layers that a manifest may have, as far as is known now; 0, or NULL: no limit. */
     CC_NO_YIELD uint32_t (*layer_limit)(void *ctx);
+    /* mount_blob without the read of the first byte, for a caller that checks the blob afterwards. NULL: mount_blob. */
+    CC_YIELDS int (*mount_blob_unchecked)(void *ctx, const char *repository, const char *digest, const char *from,
+                                          bool *ret_mounted, struct cc_err *err);
+    /* get_blob that verifies only the size, for a caller that verifies the bytes it uses. NULL: get_blob. */
+    CC_YIELDS int (*get_blob_unchecked)(void *ctx, const char *repository, const char *digest, int64_t size,
+                                        const struct cc_writer *sink, struct cc_err *err);
 };
 struct cc_registry {
     const struct cc_registry_ops *ops;
@@ -112,6 +118,10 @@ bool cc_snapshot_is_unusable(int rc, const struct cc_err *err);
  * size; PROTOCOL without that mark when it is reported but cannot be read. */
 CC_YIELDS CC_MUST_USE int cc_registry_check_blob(const struct cc_registry *registry, const char *repository,
                                                  const char *digest, int64_t size, struct cc_err *err);
+/* mount_blob_unchecked, or what the port has in its place. */
+CC_YIELDS CC_MUST_USE int cc_registry_mount(const struct cc_registry *registry, const char *repository,
+                                            const char *digest, const char *from, bool *ret_mounted,
+                                            struct cc_err *err);
 /* A small blob whole (limit bounds it); `into` initialised by the caller. */
 CC_YIELDS CC_MUST_USE int cc_registry_read_blob(const struct cc_registry *registry, const char *repository,
                                                 const char *digest, int64_t size, struct cc_buf *into,

@@ -32,5 +32,12 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_examine(const struct cc_registry *registry
 CC_YIELDS CC_MUST_USE int cc_snapshot_copy(const struct cc_registry *registry, const char *from_repository,
                                            const struct cc_manifest *manifest, const char *repository, const char *tag,
                                            char ret_digest[CC_DIGEST_BYTES], struct cc_err *err);
+/* The same with one request for each blob, for an absent tag in another repository. A damaged snapshot may get the tag,
+ * so the caller runs cc_snapshot_check_blobs before it relies on the copy, also after a restart. Falls back to
+ * cc_snapshot_copy if the registry refuses a mount or the manifest. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_copy_unchecked(const struct cc_registry *registry, const char *from_repository,
+                                                     const struct cc_manifest *manifest, const char *repository,
+                                                     const char *tag, char ret_digest[CC_DIGEST_BYTES],
+                                                     struct cc_err *err);
 
 #endif

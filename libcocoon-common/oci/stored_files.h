@@ -8,13 +8,17 @@
 #include "oci/tar.h"
 
 #define CC_STORED_FILES_MAX 16
-/* Of data in one file. Runtimes export a more fragmented file in different ways, each to suit its own import. */
+/* Of data in one file. Runtimes export a more fragmented file in different ways, each to suit its own import. Small
+ * holes are filled as cocoon-qemu does if the file is layered or has hashes (oci/layered_file.h). */
 #define CC_STORED_RUNS_MAX 16384
 
+struct cc_page_source;
 struct cc_stored_file {
-    struct cc_tar_entry entry; /* as an export describes it */
-    int fd;
-    struct stat status; /* when it was opened */
+    struct cc_tar_entry entry;     /* as an export describes it */
+    int fd;                        /* the flat file, or the base of a layered one */
+    struct stat status;            /* of fd, when it was opened */
+    struct stat delta_status;      /* likewise, if there is a delta */
+    struct cc_page_source *source; /* in the arena; owns fd */
 };
 /* Zeroed: none. */
 struct cc_stored_files {

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
 #include "meta/keys.h"
 
 struct cc_cached_policy {
@@ -158,6 +159,37 @@ static bool add_policies(struct compilation *job, enum cc_direction direction) {
     return true;
 }
 
+static const char *label_of(const struct cc_peer *pod, const char *key) {
+    return pod->labels ? cc_strmap_text(pod->labels, key) : "";
+}
+
+static bool admits_own_set(const struct cc_peer *pod) {
+    return cc_text_equal(label_of(pod, CC_KEY_DENY_INGRESS), CC_DENY_INGRESS_OTHER_SETS);
+}
+
+/* Only the operator can give these labels to a guest's pod. */
+static bool is_sibling(const struct cc_peer *pod, const struct cc_peer *other) {
+    return other->is_guest && admits_own_set(pod) && admits_own_set(other) &&
+           cc_text_equal(label_of(pod, CC_KEY_SET_NAME), label_of(other, CC_KEY_SET_NAME));
+}
+
+static void deny_ingress(const struct compilation *job, struct cc_direction_rules *side) {
+    const struct cc_inventory_namespace *namespace =
+        admits_own_set(job->pod) ? cc_inventory_namespace(job->compiler->inventory, job->pod->base.meta.namespace)
+                                 : NULL;
+    struct cc_address_builder builder = {0};
+
+    for (const struct cc_inventory_entry *at = namespace ? namespace->owners : NULL; at; at = at->next_owner) {
+        const struct cc_peer *other = cc_peer_of(at->object);
+        if (is_sibling(job->pod, other))
+            cc_addresses_add(&builder, other->address, other->address);
+    }
+    const struct cc_addresses *siblings cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
+
+    side->is_isolated = true;
+    cc_rule_list_add(&side->allowed, (struct cc_rule){siblings, CC_IP_ANY, 0, UINT16_MAX});
+}
+
 static void add_activator_ports(const struct compilation *job, struct cc_address_range ports,
                                 struct cc_rule_list *into) {
     cc_rule_list_add(into, (struct cc_rule){job->activators, CC_IP_TCP, (uint16_t)ports.first, (uint16_t)ports.last});
@@ -193,6 +225,8 @@ static void compile_direction(struct compilation *job, enum cc_direction directi
         cc_rule_list_done(&side->allowed);
         return;
     }
+    if (direction == CC_INGRESS && *label_of(job->pod, CC_KEY_DENY_INGRESS))
+        deny_ingress(job, side);
     if (direction == CC_INGRESS && side->allowed.count > 0)
         admit_activator(job, &side->allowed);
     for (size_t i = 0; i < holding_ports->count && i < CC_POLICY_RULES_MAX; i++)
@@ -249,7 +283,7 @@ unsigned cc_policy_inputs(const struct cc_policy_compiler *compiler, const struc
     unsigned for_activator = compiler->activator_namespace ? 1U << CC_INVENTORY_ACTIVATOR | 1U << CC_INVENTORY_SET : 0;
     unsigned inputs = 1U << CC_INVENTORY_POLICY;
 
-    if (compiler->isolates_namespaces)
+    if (compiler->isolates_namespaces || (pod && admits_own_set(pod)))
         inputs |= 1U << CC_INVENTORY_POD | for_activator;
     if (!pod)
         return inputs;
@@ -298,6 +332,13 @@ static void invalidate_dependents(struct cc_policy_compiler *compiler, enum cc_i
     }
 }
 
+static void mark_siblings_stale(const struct cc_policy_compiler *compiler, const struct cc_peer *pod) {
+    for (const struct cc_inventory_entry *at = first_beside(compiler, CC_INVENTORY_LOCAL, &pod->base); at;
+         at = at->hh.next)
+        if (is_sibling(cc_peer_of(at->object), pod))
+            compiler->on_stale(compiler->ctx, at->object->meta.name);
+}
+
 static bool selects_local_guest(const struct cc_policy_compiler *compiler, const struct cc_network_policy *policy) {
     for (const struct cc_inventory_entry *at = first_beside(compiler, CC_INVENTORY_LOCAL, &policy->base); at;
          at = at->hh.next)
@@ -335,6 +376,8 @@ void cc_policy_compiler_invalidate(struct cc_policy_compiler *compiler, enum cc_
     invalidate_dependents(compiler, kind, peer);
     if (kind == CC_INVENTORY_SET || (peer->is_guest && peer->address != 0 && forget_baseline(compiler, namespace)))
         mark_stale(compiler, namespace, NULL);
+    if (admits_own_set(peer))
+        mark_siblings_stale(compiler, peer);
     if (kind != CC_INVENTORY_LOCAL)
         return;
     if (cc_inventory_get(compiler->inventory, kind, namespace, object->meta.name))

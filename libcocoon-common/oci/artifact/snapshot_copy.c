@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "oci/media_types.h"
+#include "oci/snapshot_draft.h"
 #include "oci/snapshot_internal.h"
 
 int cc_snapshot_read_manifest(const struct cc_registry *registry, const char *repository, const char *reference,
@@ -135,11 +136,21 @@ struct blob_copy {
     const struct cc_registry *registry;
     const char *from, *to;
     const struct cc_manifest *manifest;
+    CC_YIELDS int (*bring)(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err);
+    bool is_refused;       /* by the registry, to mount_only */
     size_t next;           /* layer; the config comes last */
     struct cc_mutex relay; /* a stream takes two connections, so several could wait for each other's */
 };
 
-static CC_YIELDS int bring_blob(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
+static CC_YIELDS int mount_only(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
+    bool is_mounted = false;
+    int rc =
+        copy->is_refused ? 0 : cc_registry_mount(copy->registry, copy->to, blob->digest, copy->from, &is_mounted, err);
+    copy->is_refused |= !is_mounted;
+    return rc;
+}
+
+static CC_YIELDS int mount_or_stream(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
     const struct cc_registry *registry = copy->registry;
     bool is_there = false;
     int rc = registry->ops->mount_blob
@@ -163,7 +174,7 @@ static CC_YIELDS int bring_next_blobs(void *arg, struct cc_err *err) {
     int rc = 0;
     while (rc == 0 && copy->next <= manifest->layer_count) {
         size_t i = copy->next++;
-        rc = bring_blob(copy, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config, err);
+        rc = copy->bring(copy, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config, err);
     }
     return rc;
 }
@@ -180,28 +191,60 @@ static CC_YIELDS int bring_blobs(struct blob_copy *copy, struct cc_err *err) {
 
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
 
+static CC_YIELDS int write_tag(const struct blob_copy *copy, const char *tag, char ret_digest[CC_DIGEST_BYTES],
+                               struct cc_err *err) {
+    const struct cc_registry *registry = copy->registry;
+    struct cc_buf bytes cc_cleanup(cc_buf_done);
+    cc_buf_init(&bytes, CC_MANIFEST_BYTES_MAX);
+    cc_snapshot_manifest_encode(copy->manifest, &bytes);
+    int rc = cc_buf_check(&bytes, "manifest", err);
+    if (rc == 0)
+        rc =
+            registry->ops->put_manifest(registry->ctx, copy->to, tag, CC_TYPE_OCI_MANIFEST, bytes.data, bytes.len, err);
+    if (rc != 0)
+        return rc;
+    cc_digest_of(bytes.data, bytes.len, ret_digest);
+    rc = cc_snapshot_read_back(registry, copy->to, tag, ret_digest, err);
+    if (rc == CC_CONFLICT || rc == CC_NOT_FOUND)
+        return cc_err_set(err, CC_UNAVAILABLE, "the registry accepted the manifest of %s:%s, but does not name it",
+                          copy->to, tag);
+    return rc;
+}
+
+static int name_copy(int rc, const struct blob_copy *copy, const char *tag, struct cc_err *err) {
+    if (rc != 0)
+        cc_err_wrap(err, "copy a snapshot of %s to %s:%s", copy->from, copy->to, tag);
+    return rc;
+}
+
 int cc_snapshot_copy(const struct cc_registry *registry, const char *from_repository,
                      const struct cc_manifest *manifest, const char *repository, const char *tag,
                      char ret_digest[CC_DIGEST_BYTES], struct cc_err *err) {
-    struct cc_buf bytes cc_cleanup(cc_buf_done);
-    cc_buf_init(&bytes, CC_MANIFEST_BYTES_MAX);
-    cc_snapshot_manifest_encode(manifest, &bytes);
-    int rc = cc_buf_check(&bytes, "manifest", err);
-    if (rc == 0)
-        rc = cc_manifest_check_blobs(registry, from_repository, manifest, err);
+    struct blob_copy copy = {.registry = registry,
+                             .from = from_repository,
+                             .to = repository,
+                             .manifest = manifest,
+                             .bring = mount_or_stream};
+    int rc = cc_manifest_check_blobs(registry, from_repository, manifest, err);
     if (rc == 0 && strcmp(from_repository, repository) != 0)
-        rc = bring_blobs(
-            &(struct blob_copy){.registry = registry, .from = from_repository, .to = repository, .manifest = manifest},
-            err);
+        rc = bring_blobs(&copy, err);
     if (rc == 0)
-        rc = registry->ops->put_manifest(registry->ctx, repository, tag, CC_TYPE_OCI_MANIFEST, bytes.data, bytes.len,
-                                         err);
-    if (rc != 0)
-        return cc_err_wrap(err, "copy a snapshot of %s to %s:%s", from_repository, repository, tag);
-    cc_digest_of(bytes.data, bytes.len, ret_digest);
-    rc = cc_snapshot_read_back(registry, repository, tag, ret_digest, err);
-    if (rc == CC_CONFLICT || rc == CC_NOT_FOUND)
-        return cc_err_set(err, CC_UNAVAILABLE, "the registry accepted the manifest of %s:%s, but does not name it",
-                          repository, tag);
-    return rc;
+        rc = write_tag(&copy, tag, ret_digest, err);
+    return name_copy(rc, &copy, tag, err);
+}
+
+int cc_snapshot_copy_unchecked(const struct cc_registry *registry, const char *from_repository,
+                               const struct cc_manifest *manifest, const char *repository, const char *tag,
+                               char ret_digest[CC_DIGEST_BYTES], struct cc_err *err) {
+    struct blob_copy copy = {
+        .registry = registry, .from = from_repository, .to = repository, .manifest = manifest, .bring = mount_only};
+    struct cc_err failure = {0};
+    int rc = bring_blobs(&copy, &failure);
+    if (rc == 0 && !copy.is_refused)
+        rc = write_tag(&copy, tag, ret_digest, &failure);
+    if (rc == 0 ? copy.is_refused : failure.status == 400 || cc_err_is_blob_unknown(&failure))
+        return cc_snapshot_copy(registry, from_repository, manifest, repository, tag, ret_digest, err);
+    if (rc != 0 && err)
+        *err = failure;
+    return name_copy(rc, &copy, tag, err);
 }

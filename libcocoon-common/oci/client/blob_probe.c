@@ -2,7 +2,10 @@
 
 #include <string.h>
 
+#include "base/text.h"
 #include "obs/log.h"
+
+#define FIRST_BYTE_RANGE "bytes 0-0/"
 
 static bool is_empty_blob(const char *digest) {
     char empty[CC_DIGEST_BYTES];
@@ -24,9 +27,19 @@ static CC_YIELDS int read_first_byte(const struct cc_registry_session *session, 
     return rc || count == 1 ? rc : cc_err_set(err, CC_PROTOCOL, "the response is empty");
 }
 
-int cc_blob_probe(struct cc_registry_session *session, const char *digest, struct cc_err *err) {
+static int64_t size_in_range(const struct cc_http_response *response) {
+    const char *range = cc_text_or(cc_http_header(response, "Content-Range"), "");
+    int64_t bytes;
+    bool is_stated = cc_http_status(response) == 206 && cc_text_starts_with(range, FIRST_BYTE_RANGE) &&
+                     cc_parse_int64(range + strlen(FIRST_BYTE_RANGE), 1, INT64_MAX, &bytes);
+    return is_stated ? bytes : -1;
+}
+
+int cc_blob_measure(struct cc_registry_session *session, const char *digest, struct cc_blob_facts *ret,
+                    struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "GET", .range = "bytes=0-0"};
+    *ret = (struct cc_blob_facts){.bytes = -1};
     if (is_empty_blob(digest))
         return 0;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
@@ -35,6 +48,14 @@ int cc_blob_probe(struct cc_registry_session *session, const char *digest, struc
         rc = cc_registry_send_retrying(session, &fetch, &response, err);
     if (rc == 0)
         rc = read_first_byte(session, response, fetch.redirected, err);
+    if (rc == 0)
+        ret->bytes = size_in_range(response);
+    ret->is_redirected = fetch.redirected;
+    return rc;
+}
+
+int cc_blob_probe(struct cc_registry_session *session, const char *digest, struct cc_err *err) {
+    int rc = cc_blob_measure(session, digest, &(struct cc_blob_facts){0}, err);
     if (rc)
         cc_err_wrap(err, "the registry reports blob %s, but it cannot be read", digest);
     return rc;

@@ -267,6 +267,8 @@ static const struct cc_registry_ops http_ops = {
     .stat_blob = cc_registry_stat_blob,
     .mount_blob = cc_registry_mount_blob,
     .layer_limit = layer_limit,
+    .mount_blob_unchecked = cc_registry_mount_blob_unchecked,
+    .get_blob_unchecked = cc_registry_get_blob_unchecked,
 };
 
 static const char *system_getenv(void *ctx, const char *name) {

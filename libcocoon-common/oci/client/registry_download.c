@@ -16,7 +16,7 @@
 #define PROGRESS_BYTES INT64_C(16777216)
 
 struct hash_job {
-    struct cc_sha256 *hash;
+    struct cc_sha256 *hash; /* NULL: the digest is not verified */
     const char *bytes;
     size_t count;
 };
@@ -96,7 +96,8 @@ static CC_YIELDS int hand_on(struct download *download, const char *bytes, size_
     if (download->size >= 0 && (int64_t)count > download->size - download->done)
         return cc_err_set(err, CC_PROTOCOL, "blob %s is longer than manifest size %" PRId64, download->digest,
                           download->size);
-    start_hash(download, bytes, count);
+    if (download->job.hash)
+        start_hash(download, bytes, count);
     download->done += (int64_t)count;
     return download->sink->write(download->sink->ctx, bytes, count, err);
 }
@@ -197,6 +198,8 @@ static CC_YIELDS int check_whole(struct download *download, struct cc_err *err) 
     if (download->size >= 0 && download->done < download->size)
         return cc_err_set(err, CC_PROTOCOL, "blob %s is shorter than manifest size %" PRId64 ": %" PRId64 " bytes",
                           download->digest, download->size, download->done);
+    if (!download->job.hash)
+        return 0;
     end_hash(download);
     cc_sha256_final(download->job.hash, sum);
     cc_digest_format(sum, actual);
@@ -205,8 +208,8 @@ static CC_YIELDS int check_whole(struct download *download, struct cc_err *err) 
     return 0;
 }
 
-int cc_registry_get_blob(void *ctx, const char *repository, const char *digest, int64_t size,
-                         const struct cc_writer *sink, struct cc_err *err) {
+static CC_YIELDS int get_blob(void *ctx, const char *repository, const char *digest, int64_t size,
+                              struct cc_sha256 *take_hash, const struct cc_writer *sink, struct cc_err *err) {
     struct download download cc_cleanup(download_done) = {
         .registry = (struct cc_http_registry *)ctx,
         .repository = repository,
@@ -214,7 +217,7 @@ int cc_registry_get_blob(void *ctx, const char *repository, const char *digest, 
         .size = size,
         .sink = sink,
         .pieces = {(char *)cc_xmalloc(PIECE_BYTES), (char *)cc_xmalloc(PIECE_BYTES)},
-        .job = {.hash = cc_sha256_new()},
+        .job = {.hash = take_hash},
     };
     int rc = take_all(&download, err);
     if (rc == 0)
@@ -222,4 +225,14 @@ int cc_registry_get_blob(void *ctx, const char *repository, const char *digest, 
     if (rc)
         cc_err_wrap(err, "get blob of %s", repository);
     return rc;
+}
+
+int cc_registry_get_blob(void *ctx, const char *repository, const char *digest, int64_t size,
+                         const struct cc_writer *sink, struct cc_err *err) {
+    return get_blob(ctx, repository, digest, size, cc_sha256_new(), sink, err);
+}
+
+int cc_registry_get_blob_unchecked(void *ctx, const char *repository, const char *digest, int64_t size,
+                                   const struct cc_writer *sink, struct cc_err *err) {
+    return get_blob(ctx, repository, digest, size, NULL, sink, err);
 }

@@ -39,16 +39,19 @@ static CC_YIELDS int send_small(struct cc_registry_session *session, struct cc_r
 /* --- has blob
  * --------------------------------------------------------------------------------------------------------- */
 
-/* Opens the session, which the caller closes. */
-static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *digest,
-                               struct cc_registry_session *session, bool *ret_present, int64_t *ret_bytes,
-                               struct cc_err *err) {
-    struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
-    struct cc_registry_fetch fetch = {.method = "HEAD"};
+/* The caller closes the session. */
+static CC_YIELDS int open_for_check(void *ctx, const char *repository, struct cc_registry_session *session,
+                                    struct cc_err *err) {
     int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, session, err);
     session->may_create = true; /* a push follows */
-    if (rc == 0)
-        rc = cc_registry_url(session, "blobs", digest, &fetch.url, err);
+    return rc;
+}
+
+static CC_YIELDS int head_blob(struct cc_registry_session *session, const char *digest, bool *ret_present,
+                               int64_t *ret_bytes, struct cc_err *err) {
+    struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
+    struct cc_registry_fetch fetch = {.method = "HEAD"};
+    int rc = cc_registry_url(session, "blobs", digest, &fetch.url, err);
     if (rc == 0)
         rc = cc_registry_send_retrying(session, &fetch, &response, err);
     if (rc)
@@ -67,53 +70,80 @@ int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, 
     bool present = false;
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = head_blob(ctx, repository, digest, &session, &present, &bytes, err);
+    int rc = open_for_check(ctx, repository, &session, err);
+    if (rc == 0)
+        rc = head_blob(&session, digest, &present, &bytes, err);
     if (rc == 0)
         *ret_present = present && cc_blob_is_readable(&session, digest);
     return rc;
 }
 
+/* HEAD follows only where the read leaves the size open, or its failure does not say whether the blob is absent. */
 int cc_registry_stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
                           struct cc_err *err) {
     bool present = false;
+    struct cc_blob_facts facts;
+    struct cc_err failure = {0};
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = head_blob(ctx, repository, digest, &session, &present, ret_bytes, err);
+    int rc = open_for_check(ctx, repository, &session, err);
     if (rc)
         return rc;
-    return present ? cc_blob_probe(&session, digest, err)
-                   : cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
+    int read_rc = cc_blob_measure(&session, digest, &facts, &failure);
+    *ret_bytes = facts.bytes;
+    if (facts.bytes < 0 && (read_rc == 0 || read_rc == CC_PROTOCOL || facts.is_redirected)) {
+        rc = head_blob(&session, digest, &present, ret_bytes, err);
+        if (rc || !present)
+            return rc ? rc : cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
+    }
+    if (read_rc && err) {
+        *err = failure;
+        cc_err_wrap(err, present ? "the registry reports blob %s, but it cannot be read" : "check blob %s", digest);
+    }
+    return read_rc;
 }
 
 /* --- mount blob --------------------------------------------------------------------------------------------------- */
 
 /* A registry that does not mount opens an upload instead (202), which it drops when it is not used. */
-int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest, const char *from, bool *ret_mounted,
-                           struct cc_err *err) {
-    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+static CC_YIELDS int mount(void *ctx, struct cc_registry_session *session, const char *repository, const char *digest,
+                           const char *from, bool *ret_mounted, struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_buf url cc_cleanup(cc_buf_done);
     const char *source = NULL;
     bool first = true;
-    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
     cc_buf_init(&url, CC_URL_BYTES_MAX);
     *ret_mounted = false;
-    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PUSH, &session, err);
+    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PUSH, session, err);
     if (rc == 0)
-        rc = cc_registry_session_add_source(&session, from, &source, err);
+        rc = cc_registry_session_add_source(session, from, &source, err);
     if (rc)
         return rc == CC_DENIED ? 0 : rc;
-    cc_ignore(cc_buf_printf(&url, "%s/v2/%s/blobs/uploads/", cc_registry_origin(session.registry, &session.arena),
-                            session.repository),
+    cc_ignore(cc_buf_printf(&url, "%s/v2/%s/blobs/uploads/", cc_registry_origin(session->registry, &session->arena),
+                            session->repository),
               "checked below");
     cc_url_add_query(&url, &first, "mount", digest);
     cc_url_add_query(&url, &first, "from", source);
     rc = cc_buf_check(&url, "mount URL", err);
     struct cc_registry_fetch fetch = {.method = "POST", .url = url.data, .content_type = "application/json"};
     if (rc == 0)
-        rc = cc_registry_send_retrying(&session, &fetch, &response, err);
+        rc = cc_registry_send_retrying(session, &fetch, &response, err);
     *ret_mounted = rc == 0 && cc_http_status(response) == 201;
-    cc_http_response_close(cc_take(response)); /* frees its connection for the next request */
+    return rc;
+}
+
+int cc_registry_mount_blob_unchecked(void *ctx, const char *repository, const char *digest, const char *from,
+                                     bool *ret_mounted, struct cc_err *err) {
+    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    return mount(ctx, &session, repository, digest, from, ret_mounted, err);
+}
+
+int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest, const char *from, bool *ret_mounted,
+                           struct cc_err *err) {
+    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = mount(ctx, &session, repository, digest, from, ret_mounted, err);
     *ret_mounted = *ret_mounted && cc_blob_is_readable(&session, digest);
     return rc;
 }

@@ -89,7 +89,7 @@ static CC_YIELDS int fetch(struct download *download, struct cc_err *err) {
     }
     int rc = cc_scratch_open(source->spool_directory, &download->file.fd, err);
     if (rc == 0)
-        rc = cc_page_fetch_blob(source, pack->digest, pack->bytes, &(struct cc_writer){store, download}, err);
+        rc = cc_page_fetch_pack(source, pack, &(struct cc_writer){store, download}, err);
     if (rc == 0)
         cc_pack_cache_put(&source->cache, pack->origin, pack->digest, download->file.fd);
     return rc;

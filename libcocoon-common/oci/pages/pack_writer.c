@@ -1,6 +1,7 @@
 #include "oci/pack_writer.h"
 
 #include <string.h>
+#include <sys/param.h>
 #include <zstd.h>
 
 #include "aio/loop.h"
@@ -17,6 +18,9 @@
 #define FIRST_PACK_BYTES (INT64_C(16) << 20)
 #define SHARES 16U
 #define DOUBLINGS_MAX 4U
+/* Each pack costs requests in every later pause and fork, so a snapshot with this many bytes continues with packs of
+ * this size. */
+#define LARGE_PACK_BYTES (INT64_C(64) << 20)
 
 struct frame {
     uint32_t count;
@@ -44,6 +48,7 @@ struct cc_pack_writer {
     struct cc_buf index;   /* of that pack, without the ends of its frames */
     int tags;              /* of that pack; -1 = none */
     struct tagging tagging;
+    int64_t full_bytes; /* at which that pack ends */
     uint32_t pages;
     uint8_t header[CC_PAGE_HEADER_BYTES];
     struct cc_cipher_key key;
@@ -93,6 +98,19 @@ static CC_YIELDS int append(struct cc_spool *spool, const void *bytes, size_t co
     return rc ? rc : cc_spool_wait(spool, err);
 }
 
+static int64_t next_pack_bytes(const struct cc_pack_target *target) {
+    const struct cc_page_table *table = target->table;
+    uint32_t doublings = table->pack_count / (target->packs_max / SHARES + 1);
+    int64_t least = FIRST_PACK_BYTES << MIN(doublings, DOUBLINGS_MAX), stored = 0;
+    if (target->pack_bytes > 0)
+        return target->pack_bytes;
+    for (uint32_t i = 0; i < table->pack_count && stored < LARGE_PACK_BYTES; i++)
+        stored += table->packs[i].bytes;
+    bool fits =
+        target->blob_bytes_max <= 0 || target->blob_bytes_max >= LARGE_PACK_BYTES + (int64_t)CC_FRAME_STORED_BYTES_MAX;
+    return fits && stored >= LARGE_PACK_BYTES ? MAX(least, LARGE_PACK_BYTES) : least;
+}
+
 static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *err) {
     uint8_t header[CC_PAGE_HEADER_BYTES];
     uint64_t salt_a = cc_random(), salt_b = cc_random();
@@ -100,6 +118,7 @@ static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *er
     cc_buf_clear(&writer->index);
     cc_assert(cc_buf_append(&writer->index, header, sizeof header) == 0);
     writer->pages = 0;
+    writer->full_bytes = next_pack_bytes(&writer->target);
     writer->pack = cc_spool_new();
     writer->pack->make_room = cc_outbox_make_room;
     writer->pack->make_room_ctx = writer->target.outbox;
@@ -174,10 +193,7 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
 }
 
 static bool is_pack_full(const struct cc_pack_writer *writer) {
-    uint32_t doublings = writer->target.table->pack_count / (writer->target.packs_max / SHARES + 1);
-    int64_t bytes = FIRST_PACK_BYTES << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX);
-    return writer->pages == CC_PACK_PAGES_MAX ||
-           writer->pack->size >= (writer->target.pack_bytes > 0 ? writer->target.pack_bytes : bytes);
+    return writer->pages == CC_PACK_PAGES_MAX || writer->pack->size >= writer->full_bytes;
 }
 
 /* Not together with the compression: a frame's pack and number depend on the sizes of the frames before it. */

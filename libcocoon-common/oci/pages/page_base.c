@@ -83,12 +83,11 @@ static CC_YIELDS int mount(const struct opening *opening, const char *digest, st
     const struct cc_base_options *options = opening->options;
     bool is_mounted = strcmp(options->repository, options->target) == 0;
     int rc =
-        is_mounted || !registry->ops->mount_blob
-            ? 0
-            : registry->ops->mount_blob(registry->ctx, options->target, digest, options->repository, &is_mounted, err);
+        is_mounted ? 0 : cc_registry_mount(registry, options->target, digest, options->repository, &is_mounted, err);
     return rc || is_mounted ? rc : cc_err_set(err, CC_PROTOCOL, "the registry did not mount blob %s", digest);
 }
 
+/* Every kind of check reads from both blobs in the target, so their mounts need no check of their own. */
 static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *pack, struct cc_err *err) {
     const struct cc_page_source *target = &opening->target;
     int rc = mount(opening, pack->index_digest, err);

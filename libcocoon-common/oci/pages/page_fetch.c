@@ -39,6 +39,17 @@ int cc_page_fetch_blob(const struct cc_page_source *source, const char *digest, 
         err);
 }
 
+int cc_page_fetch_pack(const struct cc_page_source *source, const struct cc_pack *pack, const struct cc_writer *sink,
+                       struct cc_err *err) {
+    const struct cc_registry *registry = source->registry;
+    struct counted counted = {sink, source->counts};
+    if (!registry->ops->get_blob_unchecked)
+        return cc_page_fetch_blob(source, pack->digest, pack->bytes, sink, err);
+    int rc = registry->ops->get_blob_unchecked(registry->ctx, source->repository, pack->digest, pack->bytes,
+                                               &(struct cc_writer){write_counted, &counted}, err);
+    return name_blob(rc, pack->digest, err);
+}
+
 /* --- an index ----------------------------------------------------------------------------------------------------- */
 
 struct index_job {

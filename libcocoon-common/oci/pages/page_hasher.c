@@ -58,8 +58,10 @@ static void find_places(const struct cc_page_hasher *hasher, const struct cc_pag
         while (page >= extent.page + extent.count)
             if (extents.left == 0 || cc_extents_next(&extents, &extent, NULL) != 0)
                 return;
-        if (page >= extent.page)
-            places[i] = (struct place){.pack = &hasher->packs[extent.pack], .slot = extent.slot + page - extent.page};
+        if (page >= extent.page) {
+            places[i].pack = &hasher->packs[extent.pack];
+            places[i].slot = extent.slot + page - extent.page;
+        }
     }
 }
 
@@ -94,8 +96,13 @@ static void hash_with_tags(const struct cc_page_hasher *hasher, struct cc_page_b
 
 void cc_page_hasher_run(const struct cc_page_hasher *hasher, struct cc_page_batch *batch) {
     struct place places[CC_FRAME_PAGES] = {0};
+    uint32_t unread = 0;
     batch->hashed = 0;
-    if (hasher) {
+    for (uint32_t i = 0; i < batch->count; i++) {
+        places[i].has_hash = batch->is_unread[i];
+        unread += batch->is_unread[i];
+    }
+    if (hasher && unread < batch->count) {
         find_places(hasher, batch, places);
         for (uint32_t i = 0; i < batch->count; i++)
             if (places[i].pack && !places[i].has_hash)
@@ -107,5 +114,22 @@ void cc_page_hasher_run(const struct cc_page_hasher *hasher, struct cc_page_batc
         if (run > 0)
             cc_sha256_of_each(batch->pages + i * CC_PAGE_BYTES, CC_PAGE_BYTES, run, batch->hashes[i]);
         batch->hashed += run;
+    }
+}
+
+void cc_page_hasher_find_reusable(const struct cc_page_hasher *hasher, struct cc_page_batch *batch) {
+    struct place places[CC_FRAME_PAGES] = {0};
+    if (hasher)
+        find_places(hasher, batch, places);
+    for (uint32_t i = 0, run; i < batch->count; i += run) {
+        const struct cc_pack *pack = places[i].pack;
+        for (run = 1; i + run < batch->count && places[i + run].pack == pack &&
+                      (!pack || places[i + run].slot == places[i].slot + run);)
+            run++;
+        size_t bytes = (size_t)run * CC_SHA256_BYTES;
+        if (!pack || !pack->is_usable ||
+            cc_scratch_read(hasher->base->indexes, pack->index_at + cc_index_hash_offset(places[i].slot),
+                            batch->hashes + i, bytes, NULL) != 0)
+            memset(batch->hashes + i, 0, bytes);
     }
 }

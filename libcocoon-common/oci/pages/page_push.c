@@ -10,6 +10,7 @@
 #include "oci/media_types.h"
 #include "oci/pack_writer.h"
 #include "oci/page_diff.h"
+#include "oci/page_source.h"
 #include "oci/pages.h"
 #include "oci/repack.h"
 #include "oci/scratch.h"
@@ -87,7 +88,9 @@ static CC_YIELDS int take_batch(void *ctx, const struct cc_page_batch *batch, st
         return cc_err_set(err, CC_LIMIT, "its pages need more than %u packs", pass->push->packs_max);
     int rc = cc_work(compare_batch, pass, err);
     for (uint32_t i = 0; rc == 0 && i < batch->count; i++)
-        if (pass->is_new[i])
+        if (pass->is_new[i] && batch->is_unread[i])
+            rc = cc_err_set(err, CC_IO, "the base's index changed while file %s was compared with it", batch->file);
+        else if (pass->is_new[i])
             rc = cc_pack_writer_add(pass->packs, batch->pages + i * CC_PAGE_BYTES, batch->hashes[i], err);
     return rc;
 }
@@ -130,7 +133,8 @@ static CC_YIELDS int take_stored(struct pass *pass, struct cc_err *err) {
     for (size_t i = 0; rc == 0 && i < pass->stored.count; i++) {
         rc = begin_entry(pass, &pass->stored.items[i].entry, err);
         if (rc == 0)
-            rc = cc_page_scan_read(pass->scan, pass->stored.items[i].fd, pass->push->options->store_progress, err);
+            rc = cc_page_scan_read_source(pass->scan, pass->stored.items[i].source, pass->push->options->store_progress,
+                                          err);
         if (rc == 0)
             rc = cc_page_scan_end_file(pass->scan, err);
     }
@@ -200,7 +204,8 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
                                           .cache = options->cache,
                                           .pack_bytes = push->pack_bytes,
                                           .packs_max = push->packs_max,
-                                          .uploaded_bytes = &push->uploaded_bytes};
+                                          .uploaded_bytes = &push->uploaded_bytes,
+                                          .blob_bytes_max = options->blob_bytes_max};
     struct pass pass cc_cleanup(pass_done) = {.push = push, .tar = cc_tar_reader_new()};
     pass.hasher = cc_page_hasher_new(push->table, &options->cache);
     pass.scan = cc_page_scan_new(pass.hasher, take_batch, &pass);

@@ -1,19 +1,18 @@
 #include "oci/page_scan.h"
 
-#include <errno.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "oci/page_job.h"
+#include "oci/page_source.h"
 
 struct lane {
     struct cc_page_batch batch;
     const struct cc_page_hasher *hasher;
-    int fd; /* from which the job reads the batch's pages; -1 = they are in the batch */
-    int64_t file_bytes;
+    bool has_source; /* false = the pages are in the batch */
+    struct cc_page_source source;
 };
 
 struct cc_page_scan {
@@ -22,7 +21,8 @@ struct cc_page_scan {
     struct lane *lanes; /* a ring; the one after `lane` is the oldest */
     size_t lane, lane_count;
     const char *file;
-    int fd; /* of cc_page_scan_read; else -1 */
+    bool has_source;
+    struct cc_page_source source;
     struct cc_file_layout layout;
     size_t segment;
     int64_t done;    /* of that segment */
@@ -56,48 +56,13 @@ static bool is_zero(const uint8_t *page) {
     return memcmp(page, zeros, CC_PAGE_BYTES) == 0;
 }
 
-static int read_run(struct lane *lane, uint32_t first, uint32_t count, struct cc_err *err) {
-    uint8_t *into = lane->batch.pages + first * CC_PAGE_BYTES;
-    int64_t offset = (int64_t)(lane->batch.numbers[first] * CC_PAGE_BYTES);
-    size_t bytes = MIN(count * CC_PAGE_BYTES, (size_t)(lane->file_bytes - offset));
-    for (size_t done = 0; done < bytes;) {
-        ssize_t got = TEMP_FAILURE_RETRY(pread(lane->fd, into + done, bytes - done, offset + (int64_t)done));
-        if (got <= 0)
-            return cc_err_errno(err, got < 0 ? errno : EIO, "read file %s of the local snapshot", lane->batch.file);
-        done += (size_t)got;
-    }
-    memset(into + bytes, 0, count * CC_PAGE_BYTES - bytes);
-    return 0;
-}
-
-/* Drops the pages that turn out to be zero. */
-static int read_batch(struct lane *lane, struct cc_err *err) {
-    struct cc_page_batch *batch = &lane->batch;
-    uint32_t kept = 0;
-    for (uint32_t i = 0, run; i < batch->count; i += run) {
-        for (run = 1; i + run < batch->count && batch->numbers[i + run] == batch->numbers[i] + run;)
-            run++;
-        int rc = read_run(lane, i, run, err);
-        if (rc)
-            return rc;
-    }
-    for (uint32_t i = 0; i < batch->count; i++) {
-        if (is_zero(batch->pages + i * CC_PAGE_BYTES))
-            continue;
-        if (kept < i)
-            memcpy(batch->pages + kept * CC_PAGE_BYTES, batch->pages + i * CC_PAGE_BYTES, CC_PAGE_BYTES);
-        batch->numbers[kept++] = batch->numbers[i];
-    }
-    batch->count = kept;
-    return 0;
-}
-
 static int hash_batch(void *arg, struct cc_err *err) {
     struct lane *lane = arg;
-    int rc = lane->fd < 0 ? 0 : read_batch(lane, err);
-    if (rc == 0)
-        cc_page_hasher_run(lane->hasher, &lane->batch);
-    return rc;
+    memset(lane->batch.is_unread, 0, sizeof lane->batch.is_unread);
+    if (lane->has_source)
+        return cc_page_source_fill(&lane->source, lane->hasher, &lane->batch, err);
+    cc_page_hasher_run(lane->hasher, &lane->batch);
+    return 0;
 }
 
 static CC_YIELDS int next_lane(struct cc_page_scan *scan, struct cc_err *err) {
@@ -115,8 +80,8 @@ static CC_YIELDS int submit(struct cc_page_scan *scan, bool is_last, struct cc_e
     struct lane *lane = &scan->lanes[scan->lane];
     lane->batch.file = scan->file;
     lane->batch.is_last = is_last;
-    lane->fd = scan->fd;
-    lane->file_bytes = scan->layout.file_bytes;
+    lane->has_source = scan->has_source;
+    lane->source = scan->source;
     lane->batch.is_pending = true;
     if (lane->batch.count > 0)
         cc_page_job_start(&lane->batch.job, hash_batch, lane);
@@ -174,7 +139,7 @@ static CC_YIELDS int take_piece(struct cc_page_scan *scan, int64_t offset, const
 
 void cc_page_scan_begin_file(struct cc_page_scan *scan, const char *name, const struct cc_file_layout *layout) {
     scan->file = name;
-    scan->fd = -1;
+    scan->has_source = false;
     scan->layout = *layout;
     scan->segment = 0;
     scan->done = 0;
@@ -204,11 +169,13 @@ int cc_page_scan_write(struct cc_page_scan *scan, const void *bytes, size_t coun
 }
 
 /* Whole pages are read: a hole within one reads as zeros. Two segments may share a page. */
-int cc_page_scan_read(struct cc_page_scan *scan, int fd, struct cc_pull_counts *progress, struct cc_err *err) {
+int cc_page_scan_read_source(struct cc_page_scan *scan, const struct cc_page_source *source,
+                             struct cc_pull_counts *progress, struct cc_err *err) {
     const int64_t page_bytes = CC_PAGE_BYTES;
     int64_t number = 0;
     int rc = 0;
-    scan->fd = fd;
+    scan->has_source = true;
+    scan->source = *source;
     for (size_t i = 0; rc == 0 && i < scan->layout.count; i++) {
         const struct cc_segment *segment = &scan->layout.segments[i];
         number = MAX(number, segment->offset / page_bytes);
@@ -219,6 +186,13 @@ int cc_page_scan_read(struct cc_page_scan *scan, int fd, struct cc_pull_counts *
         }
     }
     return rc;
+}
+
+int cc_page_scan_read(struct cc_page_scan *scan, int fd, struct cc_pull_counts *progress, struct cc_err *err) {
+    const struct cc_layered_extents none = {.file_bytes = scan->layout.file_bytes,
+                                            .base_bytes = scan->layout.file_bytes};
+    const struct cc_page_source flat = {.file = {.base = fd, .delta = -1, .extents = none}, .hashes.fd = -1};
+    return cc_page_scan_read_source(scan, &flat, progress, err);
 }
 
 int cc_page_scan_end_file(struct cc_page_scan *scan, struct cc_err *err) {

@@ -8,7 +8,9 @@
 #include <unistd.h>
 
 #include "aio/io.h"
+#include "base/alloc.h"
 #include "base/file.h"
+#include "oci/page_source.h"
 
 struct opening {
     struct cc_stored_files *files;
@@ -16,37 +18,57 @@ struct opening {
     struct cc_strlist names;
 };
 
-static int find_runs(struct cc_stored_file *file, struct cc_arena *arena, struct cc_err *err) {
-    struct cc_buf map cc_cleanup(cc_buf_done);
-    cc_buf_init(&map, CC_TAR_PAX_BYTES_MAX / 4 * 3);
-    for (int64_t end = 0, runs = 0; end < file->status.st_size; runs++) {
+static int check_run_count(const struct cc_stored_file *file, struct cc_err *err) {
+    for (int64_t end = 0, runs = 0; end >= 0 && end < file->status.st_size; runs++) {
         int64_t begin = lseek(file->fd, end, SEEK_DATA);
-        if (begin < 0 && errno == ENXIO)
-            break;
         end = begin < 0 ? -1 : lseek(file->fd, begin, SEEK_HOLE);
-        if (end < 0)
-            return cc_err_errno(err, errno, "find the holes of %s", file->entry.name);
-        if (runs == CC_STORED_RUNS_MAX ||
-            cc_buf_printf(&map, "%s{\"o\":%" PRId64 ",\"l\":%" PRId64 "}", runs ? "," : "", begin, end - begin) != 0)
-            return cc_err_set(err, CC_LIMIT, "%s has more than %d runs of data", file->entry.name, CC_STORED_RUNS_MAX);
-        file->entry.size += end - begin;
+        if (end >= 0 && runs == CC_STORED_RUNS_MAX)
+            return cc_err_set(err, CC_LIMIT, "more than %d runs of data", CC_STORED_RUNS_MAX);
     }
-    if (file->entry.size < file->status.st_size) {
+    return 0;
+}
+
+static int find_runs(struct cc_stored_file *file, struct cc_arena *arena, struct cc_err *err) {
+    const struct cc_page_source *source = file->source;
+    struct cc_segment *runs cc_cleanup(cc_free_p) = NULL;
+    struct cc_buf map cc_cleanup(cc_buf_done);
+    size_t count = 0;
+    cc_buf_init(&map, CC_TAR_PAX_BYTES_MAX / 4 * 3);
+    int rc = source->file.delta >= 0 || source->hashes.fd >= 0 ? 0 : check_run_count(file, err);
+    if (rc == 0)
+        rc = cc_layered_runs(&source->file, 0, CC_STORED_RUNS_MAX, &runs, &count, err);
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        if (cc_buf_printf(&map, "%s{\"o\":%" PRId64 ",\"l\":%" PRId64 "}", i ? "," : "", runs[i].offset,
+                          runs[i].length))
+            rc = cc_buf_check(&map, "the map of its holes", err);
+        file->entry.size += runs[i].length;
+    }
+    if (rc) {
+        cc_err_wrap(err, "%s", file->entry.name);
+        return rc;
+    }
+    if (file->entry.size < source->file.extents.file_bytes) {
         file->entry.sparse_map = cc_arena_printf(arena, "[%s]", map.len > 0 ? map.data : "");
-        file->entry.sparse_size = file->status.st_size;
+        file->entry.sparse_size = source->file.extents.file_bytes;
     }
     return 0;
 }
 
 static int open_file(struct cc_stored_files *files, int directory, const char *name, struct cc_err *err) {
-    if (!cc_snapshot_name_is_plain(name))
+    if (!cc_snapshot_name_is_plain(name) || cc_layered_owner(name))
         return cc_err_set(err, CC_PROTOCOL, "bad file name \"%.100s\"", name);
     struct cc_stored_file *file = &files->items[files->count++];
-    file->fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (file->fd < 0 || fstat(file->fd, &file->status) != 0)
-        return cc_err_errno(err, errno, "open %s", name);
-    if (!S_ISREG(file->status.st_mode))
-        return cc_err_set(err, CC_UNSUPPORTED, "%s is not a regular file", name);
+    struct cc_page_source *source = CC_ARENA_ARRAY(&files->arena, struct cc_page_source, 1);
+    file->source = source;
+    source->hashes.fd = -1;
+    int rc = cc_layered_open(directory, name, &source->file, err);
+    file->fd = source->file.base;
+    if (rc)
+        return rc;
+    if (fstat(file->fd, &file->status) != 0 ||
+        (source->file.delta >= 0 && fstat(source->file.delta, &file->delta_status) != 0))
+        return cc_err_errno(err, errno, "inspect %s", name);
+    cc_base_hashes_open(directory, name, &file->status, &source->hashes);
     file->entry = (struct cc_tar_entry){.name = name, .is_regular = true, .mode = file->status.st_mode & 0777};
     return find_runs(file, &files->arena, err);
 }
@@ -54,6 +76,14 @@ static int open_file(struct cc_stored_files *files, int directory, const char *n
 /* A clone from a directory may leave an older envelope among a guest's files. No push includes it. */
 static bool is_envelope(const char *name) {
     return strcmp(name, CC_SNAPSHOT_ENVELOPE) == 0;
+}
+
+/* A layered file counts once, by its extents. */
+static bool counts_as_file(const char *name) {
+    const char *owner = cc_layered_owner(name);
+    if (owner)
+        return strcmp(name + strlen(owner), CC_LAYERED_EXTENTS) == 0;
+    return cc_snapshot_name_is_plain(name) && !is_envelope(name);
 }
 
 static int open_all(void *arg, struct cc_err *err) {
@@ -64,7 +94,7 @@ static int open_all(void *arg, struct cc_err *err) {
     if (!directory)
         return cc_err_errno(err, errno, "open %s", opening->directory);
     for (const struct dirent *entry; (entry = readdir(directory));)
-        present += cc_snapshot_name_is_plain(entry->d_name) && !is_envelope(entry->d_name);
+        present += counts_as_file(entry->d_name);
     for (size_t i = 0; rc == 0 && i < opening->names.count; i++)
         if (!is_envelope(opening->names.items[i]))
             rc = open_file(opening->files, dirfd(directory), opening->names.items[i], err);
@@ -89,21 +119,31 @@ int cc_stored_files_open(struct cc_stored_files *files, const char *store, const
     return cc_work(open_all, &(struct opening){files, directory, config.listed_files}, err);
 }
 
-int cc_stored_files_check(const struct cc_stored_files *files, struct cc_err *err) {
-    for (const struct cc_stored_file *file = files->items; file < files->items + files->count; file++) {
-        struct stat now;
-        if (fstat(file->fd, &now) != 0)
-            return cc_err_errno(err, errno, "inspect file %s of the local snapshot", file->entry.name);
-        if (now.st_size != file->status.st_size || now.st_mtim.tv_sec != file->status.st_mtim.tv_sec ||
-            now.st_mtim.tv_nsec != file->status.st_mtim.tv_nsec)
-            return cc_err_set(err, CC_IO, "file %s of the local snapshot changed while it was read", file->entry.name);
-    }
+static int check_unchanged(int fd, const struct stat *before, const char *name, struct cc_err *err) {
+    struct stat now;
+    if (fstat(fd, &now) != 0)
+        return cc_err_errno(err, errno, "inspect file %s of the local snapshot", name);
+    if (now.st_size != before->st_size || now.st_mtim.tv_sec != before->st_mtim.tv_sec ||
+        now.st_mtim.tv_nsec != before->st_mtim.tv_nsec)
+        return cc_err_set(err, CC_IO, "file %s of the local snapshot changed while it was read", name);
     return 0;
 }
 
+int cc_stored_files_check(const struct cc_stored_files *files, struct cc_err *err) {
+    int rc = 0;
+    for (const struct cc_stored_file *file = files->items; rc == 0 && file < files->items + files->count; file++) {
+        rc = check_unchanged(file->fd, &file->status, file->entry.name, err);
+        if (rc == 0 && file->source->file.delta >= 0)
+            rc = check_unchanged(file->source->file.delta, &file->delta_status, file->entry.name, err);
+    }
+    return rc;
+}
+
 void cc_stored_files_done(struct cc_stored_files *files) {
-    for (size_t i = 0; i < files->count; i++)
-        cc_fd_close(files->items[i].fd);
+    for (size_t i = 0; i < files->count; i++) {
+        cc_layered_close(&files->items[i].source->file);
+        cc_fd_close(files->items[i].source->hashes.fd);
+    }
     files->count = 0;
     cc_arena_done(&files->arena);
 }

@@ -120,6 +120,15 @@ int cc_registry_check_blob(const struct cc_registry *registry, const char *repos
     return rc;
 }
 
+int cc_registry_mount(const struct cc_registry *registry, const char *repository, const char *digest, const char *from,
+                      bool *ret_mounted, struct cc_err *err) {
+    const struct cc_registry_ops *ops = registry->ops;
+    *ret_mounted = false;
+    if (ops->mount_blob_unchecked)
+        return ops->mount_blob_unchecked(registry->ctx, repository, digest, from, ret_mounted, err);
+    return ops->mount_blob ? ops->mount_blob(registry->ctx, repository, digest, from, ret_mounted, err) : 0;
+}
+
 static CC_NO_YIELD int write_to_buffer(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
     struct cc_buf *into = (struct cc_buf *)ctx;
     if (cc_buf_append(into, bytes, count) != 0)

@@ -121,7 +121,7 @@ static int trim(void *arg, struct cc_err *err CC_UNUSED) {
     /* The clock that stamps the files, not the loop's. */
     int64_t expired = (int64_t)time(NULL) - CC_PACK_CACHE_UNUSED_S_MAX;
     for (size_t i = 0; i < count && (excess > 0 || files[i].used.tv_sec < expired); i++) {
-        if (files[i].is_tags && files[i].used.tv_sec >= expired && tag_bytes <= job->bytes / TAGS_SHARE)
+        if (files[i].is_tags && files[i].used.tv_sec >= expired && tag_bytes <= job->cache->bytes_max / TAGS_SHARE)
             continue;
         tag_bytes -= files[i].is_tags ? files[i].bytes : 0;
         unlinkat(dirfd(directory), files[i].name, 0);

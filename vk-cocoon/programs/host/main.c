@@ -15,6 +15,7 @@
 #include "network/agent.h"
 #include "network/conflist.h"
 #include "obs/log.h"
+#include "programs/bundles.h"
 #include "programs/install.h"
 #include "removal.h"
 #include "system/files.h"
@@ -26,9 +27,11 @@
 static const char usage[] =
     "Usage: cocoon-host VERB --directory=PATH [FLAG...]\n"
     "The chart runs it with hosts.prepare. The guests' data is in COCOON_ROOT_DIR.\n"
-    "  install [--source=PATH] [--host-root=PATH]   copies the programs, and waits for the host's subnet\n"
+    "  install [--runtime=cli|qemu] [--source=PATH] [--host-root=PATH]\n"
+    "                                               copies the programs, and waits for the host's subnet\n"
     "  network --node=NAME --namespace=NAME --range=CIDR --mtu=BYTES [--dns-port=PORT] [--pod-cidrs=CIDR,...]\n"
-    "                                               keeps the bridge, the tunnel, routes and NAT\n"
+    "                                               keeps the bridge, the tunnel, routes and NAT; removes unused "
+    "QEMUs\n"
     "  status                                       fails, and says why, unless the network is set up\n"
     "  check [--host-root=PATH]                     exits with 3, and says why, if `remove` would refuse\n"
     "  remove [--host-root=PATH]                    removes all of that and the data, unless a guest needs them\n";
@@ -54,13 +57,23 @@ CC_YIELDS static int install(const struct ch_host *host, struct cc_err *err) {
     return rc != 0 ? rc : await_subnet(host, err);
 }
 
+/* This is the only verb that keeps running, so it also removes a bundle once its last guest has left it. */
+CC_YIELDS static int serve(const struct ch_host *host, struct cc_err *err) {
+    struct cc_fiber *collector = cc_fiber_start(host->loop, "bundles", ch_bundles_collect_loop, (void *)host);
+    int rc = ch_network_run(host, err);
+
+    cc_fiber_cancel(collector);
+    cc_fiber_join(collector);
+    return rc;
+}
+
 static const struct verb {
     const char *name;
     CC_YIELDS int (*run)(const struct ch_host *host, struct cc_err *err);
     bool needs_cluster;
 } verbs[] = {
     {"install", .run = install, .needs_cluster = false},
-    {"network", .run = ch_network_run, .needs_cluster = true},
+    {"network", .run = serve, .needs_cluster = true},
     {"status", .run = ch_status_read, .needs_cluster = false},
     {"check", .run = ch_removal_check, .needs_cluster = true},
     {"remove", .run = ch_remove, .needs_cluster = true},
@@ -74,11 +87,11 @@ struct program {
 };
 
 static bool read_arguments(int argc, char **argv, struct program *program) {
-    static const char *const names[] = {"directory", "source", "host-root", "node",     "namespace",
-                                        "range",     "mtu",    "dns-port",  "pod-cidrs"};
+    static const char *const names[] = {"directory", "source", "host-root", "node",      "namespace",
+                                        "range",     "mtu",    "dns-port",  "pod-cidrs", "runtime"};
     struct ch_host *host = &program->host;
-    const char **values[] = {&host->directory, &host->source, &host->host_root, &host->node,     &host->namespace,
-                             &host->range,     &host->mtu,    &host->dns_port,  &host->pod_cidrs};
+    const char **values[] = {&host->directory, &host->source, &host->host_root, &host->node,      &host->namespace,
+                             &host->range,     &host->mtu,    &host->dns_port,  &host->pod_cidrs, &host->runtime};
     struct option options[CC_ARRAY_LENGTH(names) + 1] = {0};
     int index = 0, found;
 
@@ -130,6 +143,7 @@ CC_YIELDS static void main_fiber(void *arg) {
 int main(int argc, char **argv) {
     struct program program = {.host = {.root_directory = cc_text_or(getenv("COCOON_ROOT_DIR"), "/var/lib/cocoon"),
                                        .source = "/usr/lib/cocoon",
+                                       .runtime = "cli",
                                        .host_root = "/proc/1/root",
                                        .dns_port = "12553"}};
 

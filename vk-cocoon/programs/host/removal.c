@@ -1,10 +1,7 @@
 #include "removal.h"
 
-#include <errno.h>
 #include <libgen.h>
-#include <stdio.h>
 
-#include "aio/fiber.h"
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -15,26 +12,21 @@
 #include "network/filter.h"
 #include "network/links.h"
 #include "obs/log.h"
+#include "programs/install.h"
 #include "programs/only_copies.h"
 #include "system/files.h"
 #include "system/guests.h"
 
-#define LOCK_POLL_MS 250
 #define JOURNAL_BYTES_MAX ((size_t)8 << 20)
 /* No other program uses these names. The list of images stays with the images. */
-#define AGENT_DATA "{vk-staging,vk-cocoon.{bases,writes,checks,saves,lock},vk-cocoon-serving.{pem,request}}"
+#define AGENT_DATA "{vk-staging,vk-cocoon.{bases,writes,checks,owners,saves,lock},vk-cocoon-serving.{pem,request}}"
 /* Some of these names are common, so they count as ours only in a directory that is named after cocoon. */
 #define DATA                                                                                                           \
     "{run,log,metering,oci,cloudimg,cloudhypervisor,firecracker,qemu,cni,snapshot.removed,vk-staging,vk-cocoon*}"
-/* The hypervisor goes last: it marks the data as the chart's. */
-#define PROGRAMS "{" CH_CNI "," CH_SPARE_TOOLS "," CH_TOOLS "," CH_HYPERVISOR "}"
 
 CC_YIELDS static int await_lock(const char *path, const char *holder, int *ret_fd, struct cc_err *err) {
-    CC_DEADLINE_MS(CH_REMOVAL_WAIT_MS);
-    int rc = ch_lock(path, ret_fd, err);
+    int rc = ch_await_lock(path, CH_REMOVAL_WAIT_MS, ret_fd, err);
 
-    while (rc == CC_EXISTS && cc_sleep_ms(LOCK_POLL_MS, NULL) == 0)
-        rc = ch_lock(path, ret_fd, err);
     if (rc == 0 || rc == CC_NOT_FOUND)
         return 0;
     return cc_err_wrap(err, "%s still runs (if the operator is down, remove the Node's label " CC_KEY_KEEP_AGENT ")",
@@ -54,11 +46,8 @@ static int remove_matches(const char *directory, const char *pattern, struct cc_
 /* The snapshots disappear in one step, so that nobody finds half of one after a crash. */
 static int remove_all_data(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
     const char *snapshots = cc_arena_printf(arena, "%s/snapshot", host->root_directory);
-    const char *removed = cc_arena_printf(arena, "%s.removed", snapshots);
-    int rc = ch_remove_tree(removed, err);
+    int rc = ch_discard_tree(snapshots, cc_arena_printf(arena, "%s.removed", snapshots), err);
 
-    if (rc == 0 && rename(snapshots, removed) != 0 && errno != ENOENT)
-        rc = cc_err_errno(err, errno, "rename %s", snapshots);
     return rc != 0 ? rc : remove_matches(host->root_directory, DATA, err);
 }
 
@@ -86,6 +75,16 @@ CC_YIELDS static int remove_data(const struct ch_host *host, struct cc_arena *ar
     return rc;
 }
 
+/* The marks of a prepared host go last. */
+static int remove_programs(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
+    static const char *const names[] = {CH_CNI, CH_TOOLS, CH_BUNDLES, CH_RUNTIME, CH_HYPERVISOR};
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(names); i++)
+        rc = ch_discard_tree(ch_path(host, names[i], arena), ch_path(host, CH_SPARE_TOOLS, arena), err);
+    return rc;
+}
+
 static int check_no_pending_checks(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
     const char *path = cc_arena_printf(arena, "%s/" CC_CHECK_JOURNAL, host->root_directory);
     struct cc_buf text cc_cleanup(cc_buf_done) = {0};
@@ -105,7 +104,7 @@ static int check_no_pending_checks(const struct ch_host *host, struct cc_arena *
 int ch_removal_check(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    if (!ch_exists(ch_path(host, CH_HYPERVISOR, &arena)))
+    if (!ch_is_prepared(host))
         return ch_links_check_no_ports(err);
     if (ch_check_no_vms(host, err) != 0 || ch_links_check_no_ports(err) != 0)
         cc_err_wrap(err, "drain the host");
@@ -120,7 +119,7 @@ CC_YIELDS static int await_locks(const struct ch_host *host, int *ret_network, i
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     int rc = await_lock(host->directory, "`cocoon-host network`", ret_network, err);
 
-    if (rc != 0 || !ch_exists(ch_path(host, CH_HYPERVISOR, &arena)))
+    if (rc != 0 || !ch_is_prepared(host))
         return rc;
     return await_lock(cc_arena_printf(&arena, "%s/vk-cocoon.lock", host->root_directory), "vk-cocoon", ret_agent, err);
 }
@@ -132,7 +131,7 @@ int ch_remove(const struct ch_host *host, struct cc_err *err) {
     int network_lock cc_cleanup(cc_fd_close_p) = -1, agent_lock cc_cleanup(cc_fd_close_p) = -1;
     struct cc_err locking = {0};
     bool is_locked = await_locks(host, &network_lock, &agent_lock, &locking) == 0;
-    bool is_prepared = ch_exists(ch_path(host, CH_HYPERVISOR, &arena));
+    bool is_prepared = ch_is_prepared(host);
     int rc = ch_removal_check(host, err);
 
     if (rc == 0 && !is_locked)
@@ -147,7 +146,7 @@ int ch_remove(const struct ch_host *host, struct cc_err *err) {
     if (rc == 0 && is_prepared)
         rc = remove_data(host, &arena, err);
     if (rc == 0)
-        rc = remove_matches(host->directory, PROGRAMS, err);
+        rc = remove_programs(host, &arena, err);
     if (rc == 0)
         cc_log_info("programs, network and data are removed");
     return rc;

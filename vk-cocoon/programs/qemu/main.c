@@ -1,16 +1,20 @@
 /* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/qemu.md). vk-cocoon detects
  * features from the help, so that lists only the flags that are honoured. */
+#include <openssl/crypto.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "cli/commands.h"
 #include "cli/snapshot.h"
 #include "cli/vm_hibernate.h"
 #include "host/util.h"
+#include "machine/bundle.h"
 #include "machine/cgroup.h"
 #include "machine/create.h"
 #include "machine/layer.h"
@@ -18,6 +22,8 @@
 #include "machine/platform.h"
 #include "machine/relay.h"
 #include "machine/removal.h"
+#include "machine/sharing.h"
+#include "machine/traits.h"
 #include "store/store.h"
 
 #define CREATE_FLAGS                                                                                                   \
@@ -27,24 +33,44 @@
         OPTION("--cpu-quota-us", "int", "CPU time in a period"),                                                       \
         OPTION("--cpu-weight", "int", "share of the CPU, 1..10000"), OUTPUT
 
+#define RESUME_FLAGS                                                                                                   \
+    OPTION("--restore-mode", "string", "with --share: copy (default), or mmap or ondemand, which both map"),           \
+        SWITCH("--share", "the guest may share the snapshot's files with other guests")
+
+static int restore(struct arguments *arguments) {
+    sharing_take_flags(arguments, "copy");
+    return vm_restore(arguments);
+}
+
+static int save(struct arguments *arguments) {
+    sharing_take_flags(arguments, "mmap");
+    return snapshot_save(arguments);
+}
+
 static const struct verb verbs[] = {
     {"disk",
      "inspect",
      "[SNAPSHOT]",
-     "Print the read-only disk that a snapshot needs",
+     "Print the read-only disk and the platform that a snapshot needs",
      disk_inspect,
      {OPTION("--from-dir", "string", "directory of an exported snapshot")}},
     {"image", "import", "NAME", "Read a prepared image or its disk from stdin", image_import, {0}},
     {"image", "pull", "IMAGE", "Not supported: vk-cocoon imports images", image_pull, {SWITCH("--force", NULL)}},
+    {"snapshot",
+     "save",
+     "VM",
+     "Snapshot a VM, which keeps running",
+     save,
+     {SNAPSHOT_FLAGS, SWITCH("--share", "the guest may continue on the snapshot's files, which its clones share")}},
     {"vm",
      "clone",
      "[SNAPSHOT]",
      "Make a VM from a snapshot",
      vm_clone,
-     {CREATE_FLAGS, OPTION("--from-dir", "string", "directory of an exported snapshot")}},
+     {CREATE_FLAGS, RESUME_FLAGS, OPTION("--from-dir", "string", "directory of an exported snapshot")}},
     {"vm", "pause", "VM", "Keep a guest from running until vm unpause", vm_pause, {0}},
     {"vm", "unpause", "VM", "Let a paused guest run", vm_unpause, {0}},
-    {"vm", "restore", "VM SNAPSHOT", "Resume a VM from one of its snapshots", vm_restore, {OUTPUT}},
+    {"vm", "restore", "VM SNAPSHOT", "Resume a VM from one of its snapshots", restore, {OUTPUT, RESUME_FLAGS}},
     {"vm",
      "run",
      "IMAGE",
@@ -57,7 +83,7 @@ static const struct verb verbs[] = {
 
 static bool lacks(const struct verb *verb, const char *flag) {
     (void)verb;
-    return flag && cc_text_starts_with(flag, "--cpu-") && !cgroup_is_available();
+    return flag && cc_text_starts_with(flag, "--cpu-") && !cgroup_can_limit_cpu();
 }
 
 /* A save that has filled the disk must not leave it full. */
@@ -70,10 +96,26 @@ static void clean_up_after_failure(int status, void *unused) {
 static void enter(const struct verb *verb, int argc, char **argv) {
     (void)argc;
     (void)argv;
-    if (verb && (verb->run == snapshot_save || verb->run == snapshot_import || verb->run == vm_hibernate)) {
+    if (verb && (verb->run == save || verb->run == snapshot_import || verb->run == vm_hibernate)) {
         remove_abandoned_snapshots();
         on_exit(clean_up_after_failure, NULL);
     }
+}
+
+/* Fails if the bundle's QEMU could not boot a guest. */
+static int print_version(void) {
+    const char *qemu = bundle_is_installed() && geteuid() == 0 ? platform_test_qemu() : NULL;
+    const char *obstacle = platform_kvm_obstacle();
+    char *traits cc_cleanup(cc_free_p) = geteuid() == 0 ? traits_of_host(!obstacle) : NULL;
+    printf("Version: %s\nGit hash: %s\nBuilt: %s\n", cc_version(), cc_revision(), cc_build_time());
+    if (qemu)
+        printf("QEMU: %s\n", qemu);
+    if (traits)
+        printf("Platform: %s\n", traits);
+    printf("Hypervisor: %s\n", obstacle ? HYPERVISOR_TCG : HYPERVISOR_KVM);
+    if (obstacle)
+        printf("KVM: %s\n", obstacle);
+    return 0;
 }
 
 int main(int argc, char **argv) {
@@ -88,16 +130,12 @@ int main(int argc, char **argv) {
     signal(SIGXFSZ, SIG_IGN);
     signal(SIGCHLD, SIG_DFL);
     umask(077);
+    /* The host's openssl.cnf may name modules that the static program cannot load. */
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
     store_init("qemu");
     if (argc == 3 && cc_text_equal(argv[1], "relay"))
         return relay_main(argv[2]);
-    if (argc == 2 && matches("^(--)?version$", argv[1])) {
-        const char *obstacle = platform_kvm_obstacle();
-        printf("Version: %s\nGit hash: %s\nBuilt: %s\nHypervisor: %s\n", cc_version(), cc_revision(), cc_build_time(),
-               obstacle ? HYPERVISOR_TCG : HYPERVISOR_KVM);
-        if (obstacle)
-            printf("KVM: %s\n", obstacle);
-        return 0;
-    }
+    if (argc == 2 && matches("^(--)?version$", argv[1]))
+        return print_version();
     return commands_main(&cli, argc - 1, argv + 1);
 }

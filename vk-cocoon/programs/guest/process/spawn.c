@@ -18,7 +18,7 @@
 #include "process/leader.h"
 #include "process/proc.h"
 #include "process/streams.h"
-#include "process/trust.h"
+#include "process/trust_variables.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "system/io.h"

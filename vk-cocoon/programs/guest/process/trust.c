@@ -6,10 +6,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "process/leader.h"
+#include "process/spawn.h"
+#include "process/trust_variables.h"
 #include "system/io.h"
 
-#define LINK_DIRECTORY "/etc/cocoon"
-#define LINK LINK_DIRECTORY "/ca-bundle.crt"
+#define RELOAD_MS 5000 /* the node waits twice as long for the whole call */
 enum { EXIT_NOT_WRITTEN = 72, EXIT_INCOMPLETE };
 
 /* The first of each list is Debian's and Alpine's, and is created in an image that lacks it. */
@@ -40,38 +42,17 @@ char *cg_trust_merge(const char *bundle, const char *block) {
     return merged;
 }
 
-void cg_trust_set_variables(void) {
-    static const char *const names[] = {"SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "GIT_SSL_CAINFO", "NODE_EXTRA_CA_CERTS"};
-
-    if (access(LINK, F_OK) < 0)
-        return;
-    for (size_t i = 0; i < CG_LENGTH(names); i++)
-        setenv(names[i], LINK, false);
-}
-
-static bool replace_public_file(const char *path, const char *text) {
-    char *draft CG_AUTO_FREE = cg_format("%s.XXXXXX", path);
-    int fd CG_AUTO_CLOSE = mkostemp(draft, O_CLOEXEC);
-
-    if (fd >= 0 && cg_write_all(fd, text, strlen(text)) && fchmod(fd, 0644) == 0 && rename(draft, path) == 0)
-        return true;
-    cg_fail("write %s", path);
-    if (fd >= 0)
-        unlink(draft);
-    return false;
-}
-
 /* An unchanged file is not written, since the disk may be full. */
 static bool put_block(const char *path, const char *block) {
     size_t bytes = 0;
-    char *file CG_AUTO_FREE = cg_make_path(path, S_IFREG) ? realpath(path, NULL) : NULL;
-    char *old CG_AUTO_FREE = file ? cg_read_file(AT_FDCWD, file, CG_TRUST_BYTES_MAX, &bytes) : NULL;
+    char *old CG_AUTO_FREE =
+        cg_make_path(path, S_IFREG) ? cg_read_file(AT_FDCWD, path, CG_TRUST_BYTES_MAX, &bytes) : NULL;
 
     if (!old || strlen(old) != bytes)
         return cg_fail("read %s as text", path);
     char *merged CG_AUTO_FREE = cg_trust_merge(old, block);
 
-    return cg_equal(merged, old) || replace_public_file(file, merged);
+    return cg_equal(merged, old) || cg_install_text(path, merged, 0644, 0, 0) || cg_fail("write %s", path);
 }
 
 /* They matter only to a later rebuild of the bundles, and /usr may be read-only, so a failure is only printed. */
@@ -87,12 +68,12 @@ static void put_anchors(const char *block) {
 static bool put_link(const char *bundle) {
     char target[PATH_MAX] = "";
 
-    if (readlink(LINK, target, sizeof target - 1) > 0 && cg_equal(target, bundle))
+    if (readlink(CG_TRUST_LINK, target, sizeof target - 1) > 0 && cg_equal(target, bundle))
         return true;
-    unlink(LINK ".new");
-    return (cg_make_path(LINK_DIRECTORY, S_IFDIR) && symlink(bundle, LINK ".new") == 0 &&
-            rename(LINK ".new", LINK) == 0) ||
-           cg_fail("create " LINK);
+    unlink(CG_TRUST_LINK ".new");
+    return (cg_make_path(CG_TRUST_DIRECTORY, S_IFDIR) && symlink(bundle, CG_TRUST_LINK ".new") == 0 &&
+            rename(CG_TRUST_LINK ".new", CG_TRUST_LINK) == 0) ||
+           cg_fail("create " CG_TRUST_LINK);
 }
 
 static bool put_bundles(const char *block) {
@@ -108,13 +89,31 @@ static bool put_bundles(const char *block) {
     return first ? put_link(first) : put_block(BUNDLES[0], block) && put_link(BUNDLES[0]);
 }
 
+/* A slow reload continues in the background. */
+static void reload_systemd(const struct cg_guest *guest) {
+    char program[] = "systemctl", verb[] = "daemon-reload";
+    struct cg_spawn spawn = {.argv = (char *[]){program, verb, NULL},
+                             .directory = "/",
+                             .user = "0",
+                             .streams = {guest->null, guest->null, guest->null}};
+    struct cg_spawn_error error;
+    struct cg_child child;
+
+    if (cg_spawn(guest, &spawn, &child, &error) && cg_await_readable(child.fd, cg_now_ms() + RELOAD_MS))
+        cg_child_wait(&child);
+}
+
 int cg_trust(const struct cg_guest *guest, size_t count, char **words) {
     char *block CG_AUTO_FREE = cg_read_all(STDIN_FILENO, CG_TRUST_BYTES_MAX, NULL);
     const char *end = block ? strstr(block, "\n" CG_TRUST_END) : NULL;
 
-    (void)guest, (void)count, (void)words;
+    (void)count, (void)words;
     if (!end || !cg_after(block, CG_TRUST_BEGIN) || !cg_equal(end + 1, CG_TRUST_END))
         return EXIT_INCOMPLETE;
     put_anchors(block);
-    return put_bundles(block) ? 0 : EXIT_NOT_WRITTEN;
+    if (!put_bundles(block))
+        return EXIT_NOT_WRITTEN;
+    if (cg_trust_save_variables() && cg_leader_load(guest).is_init)
+        reload_systemd(guest);
+    return 0;
 }

@@ -10,8 +10,6 @@
 
 /* The bundle with this block in place of its earlier ones. The caller frees it. */
 char *cg_trust_merge(const char *bundle, const char *block);
-/* Once the CA is installed, points the variables of TLS clients at the bundle, unless this process has them. */
-void cg_trust_set_variables(void);
 
 /* Standard input is the block. */
 cg_verb cg_trust;

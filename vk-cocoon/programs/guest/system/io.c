@@ -107,6 +107,24 @@ bool cg_replace_file(int directory, const char *path, const void *data, size_t b
     return fd >= 0 && cg_write_all(fd, data, bytes) && renameat(directory, draft, directory, path) == 0;
 }
 
+bool cg_install_text(const char *path, const char *text, mode_t mode, uid_t owner, gid_t group) {
+    bool is_new = access(path, F_OK) < 0;
+    char *file CG_AUTO_FREE = cg_make_path(path, S_IFREG) ? realpath(path, NULL) : NULL;
+
+    if (!file || (is_new && chmod(file, mode) < 0))
+        return false;
+    char *draft CG_AUTO_FREE = cg_format("%s.XXXXXX", file);
+    int fd CG_AUTO_CLOSE = mkostemp(draft, O_CLOEXEC);
+
+    if (fd < 0)
+        return false;
+    if (cg_write_all(fd, text, strlen(text)) && fchown(fd, owner, group) == 0 && fchmod(fd, mode) == 0 &&
+        rename(draft, file) == 0)
+        return true;
+    unlink(draft);
+    return false;
+}
+
 int cg_lock(int directory, const char *path, bool waits) {
     int fd = openat(directory, path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 

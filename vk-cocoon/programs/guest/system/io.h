@@ -25,6 +25,9 @@ bool cg_read_record(int directory, const char *path, void *ret, size_t bytes);
 bool cg_write_text(int directory, const char *path, const char *text);
 /* Replaces a file atomically, with mode 0600. A path must have one writer at a time. */
 bool cg_replace_file(int directory, const char *path, const void *data, size_t bytes);
+/* Replaces the file that an absolute path leads to, atomically. Links stay, and missing parents are created.
+ * The temporary file's name has a dot and a random suffix, so programs that read a directory of settings skip it. */
+bool cg_install_text(const char *path, const char *text, mode_t mode, uid_t owner, gid_t group);
 /* Returns a descriptor that holds the lock until it is closed, or -1. */
 int cg_lock(int directory, const char *path, bool waits);
 /* Creates a missing directory (S_IFDIR) or empty file (S_IFREG) at an absolute path, with its parents, and at the

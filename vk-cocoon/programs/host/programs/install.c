@@ -1,21 +1,32 @@
 #include "programs/install.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "programs/bundles.h"
 #include "system/command.h"
 #include "system/files.h"
 #include "system/guests.h"
 
+#define REINSTALL "drain this host, label it cocoonstack.io/vm-host=remove, and then =true"
+
+/* A directory of the image, its name on the host, and the command that tries it there. */
+struct part {
+    const char *source, *target, *program, *argument;
+};
+static const struct part hypervisor = {CH_HYPERVISOR, CH_HYPERVISOR, "cloud-hypervisor", "--version"};
+static const struct part cli_tools = {CH_TOOLS, CH_TOOLS, "bin/cocoon", "version"};
+static const struct part qemu_tools = {CH_QEMU_TOOLS, CH_TOOLS, "bin/cocoon", "--help"};
+
 /* The image's build writes a digest of each directory into its file `id`. */
-static bool is_current(const struct ch_host *host, const char *name, struct cc_arena *arena) {
-    const char *wanted = ch_read_text(cc_arena_printf(arena, "%s/%s/id", host->source, name), arena);
+static bool is_current(const struct ch_host *host, const struct part *part) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *wanted = ch_read_text(cc_arena_printf(&arena, "%s/%s/id", host->source, part->source), &arena);
 
     return *wanted &&
-           cc_text_equal(wanted, ch_read_text(cc_arena_printf(arena, "%s/%s/id", host->directory, name), arena));
+           cc_text_equal(wanted,
+                         ch_read_text(cc_arena_printf(&arena, "%s/%s/id", host->directory, part->target), &arena));
 }
 
 /* Programs that cannot run on this host must not replace ones that can, or become its hypervisor for good. */
@@ -29,22 +40,50 @@ CC_YIELDS static int try_program(const struct ch_host *host, const char *path, c
                             "architecture, and choose a hosts.directory that is not mounted noexec)");
 }
 
-CC_YIELDS static int put(const struct ch_host *host, const char *name, const char *program, const char *argument,
-                         struct cc_err *err) {
+CC_YIELDS static int put(const struct ch_host *host, const struct part *part, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *spare = ch_path(host, CH_SPARE_TOOLS, &arena), *target = ch_path(host, name, &arena);
+    const char *spare = ch_path(host, CH_SPARE_TOOLS, &arena), *target = ch_path(host, part->target, &arena);
+
+    if (is_current(host, part))
+        return 0;
     int rc = ch_remove_tree(spare, err);
 
     if (rc == 0)
-        rc = ch_copy_tree(cc_arena_printf(&arena, "%s/%s", host->source, name), spare, err);
+        rc = ch_copy_tree(ch_source_path(host, part->source, &arena), spare, err);
     if (rc == 0)
-        rc = try_program(host, cc_arena_printf(&arena, "%s/%s", spare, program), argument, err);
-    if (rc != 0)
-        return rc;
-    if (renameat2(AT_FDCWD, spare, AT_FDCWD, target, ch_exists(target) ? RENAME_EXCHANGE : 0) != 0)
-        return cc_err_errno(err, errno, "rename %s to %s", spare, target);
-    cc_log_info("installed", CC_KV("directory", target));
-    return 0;
+        rc = try_program(host, cc_arena_printf(&arena, "%s/%s", spare, part->program), part->argument, err);
+    if (rc == 0)
+        rc = ch_rename(spare, target, ch_exists(target) ? RENAME_EXCHANGE : 0, err);
+    if (rc == 0)
+        cc_log_info("installed", CC_KV("directory", target));
+    return rc;
+}
+
+CC_YIELDS static int install_cli(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
+    int rc = is_prepared ? 0 : put(host, &hypervisor, err);
+
+    if (is_prepared && !is_current(host, &hypervisor))
+        cc_log_warn("the image has another hypervisor; the installed one stays, because snapshots may need it",
+                    CC_KV("remedy", REINSTALL));
+    return rc != 0 ? rc : put(host, &cli_tools, err);
+}
+
+/* The host gets no CH_HYPERVISOR, so that the installer of 0.5.0 refuses it while it has guests or snapshots. */
+static int mark_as_qemu_host(const struct ch_host *host, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *record = ch_path(host, CH_SPARE_TOOLS "/" CH_RUNTIME, &arena);
+    int rc = ch_write_text(record, "qemu\n", err);
+
+    return rc != 0 ? rc : ch_rename(record, ch_path(host, CH_RUNTIME, &arena), 0, err);
+}
+
+/* The tools go first: a new cocoon-qemu works with older bundles, since guests keep running on those. */
+CC_YIELDS static int install_qemu(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
+    int rc = put(host, &qemu_tools, err);
+
+    if (rc == 0)
+        rc = ch_bundles_install(host, err);
+    return rc != 0 || is_prepared ? rc : mark_as_qemu_host(host, err);
 }
 
 /* The kernel loads the other modules on their first use. */
@@ -56,22 +95,40 @@ CC_YIELDS static void load_bridge_filter(const struct ch_host *host) {
         cc_log_warn("br_netfilter is not loaded; install that kernel module", CC_KV("error", err.msg));
 }
 
+bool ch_is_prepared(const struct ch_host *host) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    return ch_exists(ch_path(host, CH_HYPERVISOR, &arena)) || ch_exists(ch_path(host, CH_RUNTIME, &arena));
+}
+
 int ch_programs_install(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    int rc = 0;
+    const char *record = ch_path(host, CH_RUNTIME, &arena), *runtime = host->runtime;
+    bool is_prepared = ch_is_prepared(host);
 
-    if (!ch_exists(ch_path(host, CH_HYPERVISOR, &arena))) {
-        if (ch_check_no_vms(host, err) != 0 || ch_check_no_snapshots(host, err) != 0)
-            return cc_err_wrap(err, "nothing is installed, because guests need the hypervisor and network that they "
-                                    "started with (set hosts.prepare=false again, or use an empty host)");
-        rc = put(host, CH_HYPERVISOR, "cloud-hypervisor", "--version", err);
-    } else if (!is_current(host, CH_HYPERVISOR, &arena)) {
-        cc_log_warn("the image has another hypervisor; the installed one stays, because snapshots may need it",
-                    CC_KV("remedy", "drain this host, label it cocoonstack.io/vm-host=remove, and then =true"));
-    }
-    if (rc == 0 && !is_current(host, CH_TOOLS, &arena))
-        rc = put(host, CH_TOOLS, "bin/cocoon", "version", err);
-    if (rc == 0)
-        load_bridge_filter(host);
-    return rc;
+    if (is_prepared)
+        runtime = ch_exists(ch_path(host, CH_HYPERVISOR, &arena)) ? "cli" : ch_read_line(record, &arena);
+    else if (ch_check_no_vms(host, err) != 0 || ch_check_no_snapshots(host, err) != 0)
+        return cc_err_wrap(err, "nothing is installed, because guests need the hypervisor and network that they "
+                                "started with (set hosts.prepare=false again, or use an empty host)");
+    bool is_qemu = cc_text_equal(runtime, "qemu");
+
+    if (!is_qemu && !cc_text_equal(runtime, "cli"))
+        return cc_err_set(err, CC_INVALID, "%s is \"%.64s\": must be cli or qemu", is_prepared ? record : "--runtime",
+                          runtime);
+    if (!cc_text_equal(runtime, host->runtime))
+        cc_log_warn("this host keeps its runtime, because its guests and snapshots need it", CC_KV("runtime", runtime),
+                    CC_KV("remedy", REINSTALL));
+    load_bridge_filter(host);
+    if (ch_exists(ch_source_path(host, is_qemu ? CH_BUNDLES : CH_HYPERVISOR, &arena)))
+        return is_qemu ? install_qemu(host, is_prepared, err) : install_cli(host, is_prepared, err);
+    cc_err_set(err, CC_NOT_FOUND,
+               "nothing is installed, because the image lacks the runtime %s; build it with "
+               "`make host-image HOST_RUNTIME=%s`",
+               runtime, runtime);
+    if (!is_prepared || !ch_exists(ch_path(host, CH_TOOLS, &arena)))
+        return err->code;
+    /* A failure would keep the agent from starting, and only the agent can save this host's guests. */
+    cc_log_error("this host keeps its old programs", CC_KV("error", err->msg));
+    return 0;
 }

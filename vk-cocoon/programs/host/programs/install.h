@@ -6,7 +6,12 @@
 
 /* Each directory appears whole or not at all, so it can be repeated after a crash. An installed hypervisor stays: a
  * snapshot may not open in another version, and those in the registry are not known here. EXISTS, with nothing changed,
- * on a host whose guests or snapshots were made with other programs. */
+ * on a host whose guests or snapshots were made with other programs.
+ *
+ * A prepared host keeps its runtime. An image without that runtime changes nothing, which is NOT_FOUND if the host has
+ * no programs. */
 CC_YIELDS CC_MUST_USE int ch_programs_install(const struct ch_host *host, struct cc_err *err);
+/* Whether the host has a runtime from the chart, which makes its data the chart's too. */
+bool ch_is_prepared(const struct ch_host *host);
 
 #endif

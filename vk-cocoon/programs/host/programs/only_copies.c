@@ -3,9 +3,13 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 
+#include "api/cocoonset.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "meta/records.h"
+#include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "meta/vm_spec.h"
 #include "oci/http_registry.h"
 #include "oci/snapshot.h"
@@ -79,20 +83,129 @@ CC_YIELDS static bool is_in_registry(const struct ch_host *host, const char *nam
     return is_there;
 }
 
+/* These two remove the VM names that an object may need from `unowned`. */
+static int note_pod(void *unowned, const json_t *pod, struct cc_err *err) {
+    (void)err;
+    json_object_del(unowned,
+                    cc_text_or(cc_json_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_VM_NAME), ""));
+    return 0;
+}
+
+static int note_set(void *unowned, const json_t *set, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const json_t *metadata = cc_json_member(set, "metadata");
+    const char *namespace = cc_json_text_dup(metadata, "namespace", &arena);
+    const char *name = cc_json_text_dup(metadata, "name", &arena), *vm_name;
+    struct cc_reclaim_record hibernated;
+    json_t *value;
+    void *next;
+
+    (void)err;
+    cc_reclaim_parse(cc_json_text_dup(cc_json_member(metadata, "annotations"), CC_KEY_HIBERNATE_RECLAIM, &arena),
+                     &arena, &hibernated);
+    json_object_foreach_safe (unowned, next, vm_name, value) {
+        if (cc_is_vm_name_of_set(namespace, name, vm_name) || cc_strlist_has(&hibernated.vms, vm_name))
+            json_object_del(unowned, vm_name);
+    }
+    return 0;
+}
+
+/* Puts the snapshots that are named after a guest, and belong to no pod and no set, into the object `unowned`. */
+CC_YIELDS static int find_unowned(const struct ch_host *host, const json_t *snapshots, json_t *unowned,
+                                  struct cc_err *err) {
+    struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = ""};
+    struct cc_kube_selection sets = {.resource = &cc_cocoonset_resource, .namespace = ""};
+
+    for (size_t i = 0; i < json_array_size(snapshots); i++) {
+        const char *name = cc_text_or(cc_json_text(json_array_get(snapshots, i), "name"), "");
+
+        if (cc_vm_name_may_be_derived(name))
+            cc_json_set_bool(unowned, name, true);
+    }
+    int rc = json_object_size(unowned) ? cc_kube_list(&host->kube, &sets, note_set, NULL, unowned, NULL, err) : 0;
+
+    return rc != 0 || !json_object_size(unowned) ? rc
+                                                 : cc_kube_list(&host->kube, &pods, note_pod, NULL, unowned, NULL, err);
+}
+
+/* A guest with that tag is not deleted: it resumes when its set is restored. Without a registry, that is unknown. */
+CC_YIELDS static bool has_no_hibernate_tag(const struct ch_host *host, const char *name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_identity found = {0};
+    struct cc_http_registry *http = NULL;
+    struct cc_err err = {0};
+
+    if (open_registry(host, &http, &err) != 0 || !http)
+        return false;
+    struct cc_registry registry = cc_http_registry_port(http);
+    int rc = cc_snapshot_identify(&registry, name, CC_TAG_HIBERNATE, &arena, &found, &err);
+
+    cc_http_registry_free(http);
+    return rc == CC_NOT_FOUND;
+}
+
+/* Puts the status of each hibernated guest into the object `hibernated`, by its VM name. */
+static int note_hibernated(void *hibernated, const json_t *set, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *namespace = cc_json_text_dup(cc_json_member(set, "metadata"), "namespace", &arena);
+    const json_t *guests = cc_json_path(set, "status", "guests", NULL), *guest;
+    size_t i;
+
+    (void)err;
+    json_array_foreach (guests, i, guest) {
+        if (cc_json_bool(guest, "hibernated"))
+            cc_json_set_new(hibernated, cc_vm_name(namespace, cc_json_text_dup(guest, "podName", &arena), &arena),
+                            json_deep_copy(guest));
+    }
+    return 0;
+}
+
+/* The guest has run in another VM since, and the registry has all that the node of that VM has saved. vk-cocoon names
+ * the VM in the description of each save. guest may be NULL. */
+CC_YIELDS static bool is_superseded(const struct ch_host *host, const json_t *snapshot, const json_t *guest) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *name = cc_json_text(snapshot, "name"), *description = cc_json_text_dup(snapshot, "description", &arena);
+    const char *last_id = cc_json_text(guest, "vmID"), *last_node = cc_json_text(guest, "nodeName");
+    struct cc_snapshot_identity tagged = {0};
+    struct cc_http_registry *http = NULL;
+    struct cc_err err = {0};
+
+    if (cc_text_is_empty(last_id) || cc_text_is_empty(last_node) || !cc_text_starts_with(description, "vk-cocoon ") ||
+        cc_text_contains(description, last_id) || open_registry(host, &http, &err) != 0 || !http)
+        return false;
+    struct cc_registry registry = cc_http_registry_port(http);
+    bool is_stored = cc_snapshot_identify(&registry, name, CC_TAG_HIBERNATE, &arena, &tagged, &err) == 0 &&
+                     cc_text_equal(tagged.from_node, last_node) &&
+                     cc_snapshot_check_blobs(&registry, name, CC_TAG_HIBERNATE, &err) == 0;
+
+    cc_http_registry_free(http);
+    return is_stored;
+}
+
 int ch_check_no_only_copies(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = ""};
     json_t *snapshots cc_cleanup(cc_json_decref_p) = NULL;
     json_t *running cc_cleanup(cc_json_decref_p) = json_object();
+    json_t *unowned cc_cleanup(cc_json_decref_p) = json_object();
+    json_t *hibernated cc_cleanup(cc_json_decref_p) = json_object();
+    struct cc_kube_selection sets = {.resource = &cc_cocoonset_resource, .namespace = ""};
     int rc = ch_cli_list_snapshots(host, &snapshots, err);
 
     if (snapshots)
         rc = cc_kube_list(&host->kube, &pods, note_running, NULL, running, NULL, err);
+    if (rc == 0)
+        rc = find_unowned(host, snapshots, unowned, err);
+    if (rc == 0 && json_array_size(snapshots) > 0)
+        cc_ignore(cc_kube_list(&host->kube, &sets, note_hibernated, NULL, hibernated, NULL, &(struct cc_err){0}),
+                  "no copy counts as superseded then");
     for (size_t i = 0; rc == 0 && i < json_array_size(snapshots); i++) {
         const json_t *snapshot = json_array_get(snapshots, i);
         const char *name = cc_json_text_dup(snapshot, "name", &arena), *id = cc_json_text_dup(snapshot, "id", &arena);
 
-        if (!is_working_copy(name) && !(*name && cc_json_bool(running, name)) && !is_in_registry(host, name, id))
+        if (!is_working_copy(name) && !(*name && cc_json_bool(running, name)) &&
+            !(cc_json_bool(unowned, name) && has_no_hibernate_tag(host, name)) && !is_in_registry(host, name, id) &&
+            !is_superseded(host, snapshot, cc_json_member(hibernated, name)))
             rc = cc_err_set(err, CC_EXISTS,
                             "this host may have the only copy of snapshot %s: resume its guest and drain the host, or "
                             "discard it there with `COCOON_ROOT_DIR=%s %s snapshot rm %s`",

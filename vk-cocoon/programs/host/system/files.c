@@ -12,9 +12,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+
+#define LOCK_POLL_MS 250
 
 bool ch_exists(const char *path) {
     return access(path, F_OK) == 0;
@@ -25,6 +28,12 @@ const char *ch_read_text(const char *path, struct cc_arena *arena) {
 
     cc_buf_init(&text, CH_TEXT_BYTES_MAX);
     return cc_file_read(path, &text, NULL) == 0 ? cc_arena_strdup(arena, text.data) : "";
+}
+
+const char *ch_read_line(const char *path, struct cc_arena *arena) {
+    const char *text = ch_read_text(path, arena);
+
+    return cc_arena_printf(arena, "%.*s", (int)strcspn(text, "\n"), text);
 }
 
 int ch_write_text(const char *path, const char *text, struct cc_err *err) {
@@ -122,6 +131,22 @@ int ch_remove_tree(const char *path, struct cc_err *err) {
     return walk(path, remove_entry, path, err) == 0 ? 0 : cc_err_wrap(err, "remove");
 }
 
+int ch_rename(const char *from, const char *to, unsigned flags, struct cc_err *err) {
+    char *copy cc_cleanup(cc_free_p) = cc_xstrdup(to);
+
+    if (renameat2(AT_FDCWD, from, AT_FDCWD, to, flags) != 0 || !sync_directory(dirname(copy)))
+        return cc_err_errno(err, errno, "rename %s to %s", from, to);
+    return 0;
+}
+
+int ch_discard_tree(const char *path, const char *scratch, struct cc_err *err) {
+    int rc = ch_remove_tree(scratch, err);
+
+    if (rc == 0)
+        rc = ch_rename(path, scratch, 0, err);
+    return rc != 0 && rc != CC_NOT_FOUND ? rc : ch_remove_tree(scratch, err);
+}
+
 int ch_lock(const char *path, int *ret_fd, struct cc_err *err) {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
 
@@ -132,4 +157,13 @@ int ch_lock(const char *path, int *ret_fd, struct cc_err *err) {
     cc_fd_close(fd);
     return errno == EWOULDBLOCK ? cc_err_set(err, CC_EXISTS, "another process has locked %s", path)
                                 : cc_err_errno(err, errno, "lock %s", path);
+}
+
+int ch_await_lock(const char *path, int64_t wait_ms, int *ret_fd, struct cc_err *err) {
+    CC_DEADLINE_MS(wait_ms);
+    int rc = ch_lock(path, ret_fd, err);
+
+    while (rc == CC_EXISTS && cc_sleep_ms(LOCK_POLL_MS, NULL) == 0)
+        rc = ch_lock(path, ret_fd, err);
+    return rc;
 }

@@ -20,8 +20,10 @@ void guest_check_restore(const json_t *vm, const json_t *snapshot, const char *f
 /* Resumes a VM that has no process from a snapshot, which it does not need afterwards, and records it as running. */
 void guest_restore(json_t *vm, const char *files);
 /* Pauses the guest and writes its state into the directory, without syncing it. May add to the snapshot's record.
- * stays_paused: the guest ends once the snapshot is complete. */
-void guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused);
+ * stays_paused: the guest ends once the snapshot is complete. True if guest_rebase is to be called at that point. */
+bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused);
+/* Moves a guest that has not run since its capture onto the files of that snapshot. guest_resume follows. */
+void guest_rebase(json_t *vm, const char *files);
 /* Lets a paused guest run; false when it cannot. Also called at exit. */
 bool guest_resume(const json_t *vm);
 /* Ends the guest's process, if there is one, and takes it off the network. */

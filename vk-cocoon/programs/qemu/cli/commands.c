@@ -17,8 +17,6 @@
     &(const struct flag) {                                                                                             \
         "--format", "string", "json", "-o"                                                                             \
     }
-#define SNAPSHOT_FLAGS                                                                                                 \
-    OPTION("--description", "string", "text kept with the snapshot"), OPTION("--name", "string", "name of the snapshot")
 
 static const struct verb common_verbs[] = {
     {"image", "inspect", "IMAGE", "Print the record of an image", image_inspect, {0}},

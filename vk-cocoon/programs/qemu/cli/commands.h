@@ -32,10 +32,12 @@ struct verb {
     &(const struct flag) {                                                                                             \
         "--output", "string", "json prints the result", "-o"                                                           \
     }
+#define SNAPSHOT_FLAGS                                                                                                 \
+    OPTION("--description", "string", "text kept with the snapshot"), OPTION("--name", "string", "name of the snapshot")
 
 struct cli {
     const char *name, *summary;
-    const struct verb *verbs; /* in addition to those that every program has */
+    const struct verb *verbs; /* in addition to those that every program has, or in their place */
     size_t verb_count;
     /* Optional: hides a verb (flag is NULL) or one of its flags. */
     bool (*lacks)(const struct verb *verb, const char *flag);

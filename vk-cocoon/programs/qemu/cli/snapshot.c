@@ -145,6 +145,11 @@ static void resume_at_exit(void) {
         fprintf(stderr, "vm %s may still be paused; `vm start` resumes it\n", vm_name(paused_vm));
 }
 
+static void resume(const json_t *vm) {
+    if (!guest_resume(vm))
+        die("save: vm %s cannot be resumed: %s", vm_name(vm), monitor_error());
+}
+
 void snapshot_capture(json_t *vm, const char *name, const char *description, bool stays_paused) {
     char files[PATH_BYTES];
     if (!vm_is_running(vm))
@@ -157,12 +162,16 @@ void snapshot_capture(json_t *vm, const char *name, const char *description, boo
     signal(SIGHUP, SIG_IGN);
     atexit(resume_at_exit);
     paused_vm = vm;
-    guest_capture(vm, snapshot, files, stays_paused);
-    if (!stays_paused && !guest_resume(vm))
-        die("save: vm %s cannot be resumed: %s", vm_name(vm), monitor_error());
+    bool rebases = guest_capture(vm, snapshot, files, stays_paused);
+    if (!stays_paused && !rebases)
+        resume(vm);
     sync_files(files);
     add_snapshot_id(vm, snapshot);
     finish(snapshot);
+    if (rebases) {
+        guest_rebase(vm, files);
+        resume(vm);
+    }
     paused_vm = NULL;
 }
 
@@ -202,7 +211,7 @@ int snapshot_export(struct arguments *arguments) {
     json_t *config cc_cleanup(cc_json_decref_p) = json_copy(snapshot);
     json_object_del(config, "created_at");
     json_t *envelope cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:i,s:O,s:o}", "version", 1, "config", config, "files", list_files(path));
+        json_pack("{s:i,s:O,s:[]}", "version", 1, "config", config, "files");
     archive_export(STDOUT_FILENO, envelope, path);
     return 0;
 }

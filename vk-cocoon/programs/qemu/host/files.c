@@ -21,8 +21,7 @@
 #include "host/sync.h"
 #include "host/util.h"
 
-/* Aligned chunks of this size stay in the processor's cache, and let the file system allocate large folios. */
-#define CHUNK_BYTES 262144
+#define LINK_PROBE "link.new"
 #define HOLE_BYTES 65536
 #define WRITE_BEHIND_BYTES (8 << 20)
 
@@ -77,11 +76,58 @@ int open_file(const char *directory, const char *name, int flags) {
     return fd;
 }
 
-int64_t file_size(int fd) {
+bool has_file(const char *directory, const char *name) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/%s", directory, name);
+    if (lstat(path, &(struct stat){0}) == 0)
+        return true;
+    if (errno != ENOENT)
+        die("stat %s: %m", path);
+    return false;
+}
+
+void remove_file(const char *directory, const char *name) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/%s", directory, name);
+    if (has_file(directory, name) && unlink(path))
+        die("remove %s: %m", path);
+}
+
+void rename_file(const char *directory, const char *from, const char *to) {
+    char old_path[PATH_BYTES], new_path[PATH_BYTES];
+    path_of(old_path, "%s/%s", directory, from);
+    path_of(new_path, "%s/%s", directory, to);
+    if (rename(old_path, new_path))
+        die("write %s: %m", new_path);
+    remove_file(directory, from);
+}
+
+bool link_file(int fd, const char *directory, const char *name) {
+    char from[PATH_BYTES], to[PATH_BYTES];
+    path_of(from, "/proc/self/fd/%d", fd);
+    path_of(to, "%s/%s", directory, name);
+    return linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) == 0;
+}
+
+bool can_link(int fd, const char *directory) {
+    bool is_linked = link_file(fd, directory, LINK_PROBE);
+    remove_file(directory, LINK_PROBE);
+    return is_linked;
+}
+
+static struct stat status_of(int fd) {
     struct stat status;
     if (fstat(fd, &status))
         die("fstat: %m");
-    return status.st_size;
+    return status;
+}
+
+int64_t file_size(int fd) {
+    return status_of(fd).st_size;
+}
+
+int64_t allocated_bytes(int fd) {
+    return status_of(fd).st_blocks * 512;
 }
 
 bool lock_file(int fd, int operation) {
@@ -133,6 +179,18 @@ bool write_all(int fd, const void *bytes, size_t count) {
     return true;
 }
 
+bool read_all_at(int fd, void *into, size_t count, int64_t offset) {
+    for (size_t done = 0; done < count;) {
+        ssize_t got = TEMP_FAILURE_RETRY(pread(fd, (char *)into + done, count - done, offset + (int64_t)done));
+        if (got == 0)
+            errno = ENODATA;
+        if (got <= 0)
+            return false;
+        done += (size_t)got;
+    }
+    return true;
+}
+
 bool next_run(int fd, struct run *run) {
     off_t start = lseek(fd, run->offset + run->length, SEEK_DATA);
     if (start < 0 && errno == ENXIO)
@@ -158,13 +216,35 @@ static size_t data_before_hole(const char *bytes, size_t count) {
     return MIN(length, count);
 }
 
+bool write_sparse(int fd, int64_t offset, const char *bytes, size_t count) {
+    for (size_t done = 0, length; done < count; done += length + HOLE_BYTES) {
+        length = data_before_hole(bytes + done, count - done);
+        if (length > 0 && (lseek(fd, offset + (int64_t)done, SEEK_SET) < 0 || !write_all(fd, bytes + done, length)))
+            return false;
+    }
+    return true;
+}
+
+int64_t nonzero_bytes(int fd) {
+    static char chunk[HOLE_BYTES];
+    int64_t bytes = 0;
+    for (struct run run = {0}; next_run(fd, &run);) {
+        for (int64_t done = 0; done < run.length; done += HOLE_BYTES) {
+            size_t count = (size_t)MIN(run.length - done, HOLE_BYTES);
+            if (!read_all_at(fd, chunk, count, run.offset + done))
+                die("read a file: %m");
+            bytes += (int64_t)data_before_hole(chunk, count);
+        }
+    }
+    return bytes;
+}
+
 struct copy_options {
     bool skips_zeros, writes_behind;
     int64_t floor_bytes;
 };
 
-/* Does not wait for the disk. An error is left for the sync that follows. */
-static void write_behind(int fd, int64_t *begin, int64_t end) {
+void write_behind(int fd, int64_t *begin, int64_t end) {
     if (end - *begin < WRITE_BEHIND_BYTES)
         return;
     sync_file_range(fd, *begin, end - *begin, SYNC_FILE_RANGE_WRITE);

@@ -1,8 +1,10 @@
 #include "host/monitor.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -28,30 +30,57 @@ static bool fail(const char *operation, const char *cause) {
     return false;
 }
 
-static bool send_request(int monitor, char *text, int passed) {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof passed)] = {0};
-    struct msghdr message = {.msg_iov = &(struct iovec){text, strlen(text)}, .msg_iovlen = 1};
-    if (passed >= 0) {
-        message.msg_control = control;
-        message.msg_controllen = sizeof control;
-        struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-        *header =
-            (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof passed), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
-        memcpy(CMSG_DATA(header), &passed, sizeof passed);
-    }
-    return sendmsg(monitor, &message, MSG_NOSIGNAL) == (ssize_t)strlen(text);
+/* A copy of the devices' state between a file and a migration's socket. */
+struct transfer {
+    int from, to;
+    int64_t bytes;
+    bool has_ended;
+};
+
+static bool transfer_chunk(struct transfer *transfer) {
+    static char chunk[65536];
+    ssize_t got = TEMP_FAILURE_RETRY(read(transfer->from, chunk, sizeof chunk));
+    if (got < 0 || !write_all(transfer->to, chunk, (size_t)got))
+        return fail(DEVICES_FILE, strerror(errno));
+    transfer->bytes += got;
+    transfer->has_ended = got == 0;
+    return transfer->bytes <= DEVICES_BYTES_MAX || fail(DEVICES_FILE, "larger than 64 MiB");
 }
 
-/* A new reference to what the command returns, NULL when it failed. Events are skipped, and so is the response to a
- * caller that was killed. passed: a descriptor, or -1. */
-static json_t *call(int monitor, const char *command, json_t *take_arguments, int passed) {
+static bool transfer_rest(struct transfer *transfer) {
+    while (!transfer->has_ended)
+        if (!transfer_chunk(transfer))
+            return false;
+    return true;
+}
+
+/* A migration that has filled its socket can hold the lock that QEMU needs to respond. */
+static bool transfer_until_readable(struct transfer *transfer, int monitor) {
+    while (!transfer->has_ended) {
+        struct pollfd polled[] = {{.fd = monitor, .events = POLLIN}, {.fd = transfer->from, .events = POLLIN}};
+        if (TEMP_FAILURE_RETRY(poll(polled, 2, RESPONSE_S * 1000)) <= 0)
+            return fail("migrate", "QEMU does not respond");
+        if (polled[0].revents)
+            break;
+        if (!transfer_chunk(transfer))
+            return false;
+    }
+    return true;
+}
+
+/* Events are skipped, and so is the response to a caller that was killed. meanwhile: may be NULL. */
+static json_t *call(int monitor, const char *command, json_t *take_arguments, int passed, struct transfer *meanwhile) {
     char *id cc_cleanup(cc_free_p) = new_id();
     json_t *request cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s,s:s,s:o*}", "execute", command, "id", id, "arguments", take_arguments);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(request);
     char line[LINE_BYTES];
-    bool is_sent = send_request(monitor, text, passed);
-    for (int i = 0; is_sent && i < EVENTS_MAX && read_line(monitor, line, sizeof line); i++) {
+    bool is_sent = socket_send(monitor, text, strlen(text), &passed, passed >= 0);
+    for (int i = 0; is_sent && i < EVENTS_MAX; i++) {
+        if (meanwhile && !transfer_until_readable(meanwhile, monitor))
+            return NULL;
+        if (!read_line(monitor, line, sizeof line))
+            break;
         json_t *response cc_cleanup(cc_json_decref_p) = NULL;
         if (cc_json_parse(line, strlen(line), sizeof line, &response, NULL) ||
             !cc_text_equal(cc_json_text(response, "id"), id))
@@ -65,15 +94,19 @@ static json_t *call(int monitor, const char *command, json_t *take_arguments, in
     return NULL;
 }
 
+json_t *monitor_call(int monitor, const char *command, json_t *take_arguments, int passed) {
+    return call(monitor, command, take_arguments, passed, NULL);
+}
+
 bool monitor_do(int monitor, const char *command, json_t *take_arguments) {
-    json_t *returned cc_cleanup(cc_json_decref_p) = call(monitor, command, take_arguments, -1);
+    json_t *returned cc_cleanup(cc_json_decref_p) = monitor_call(monitor, command, take_arguments, -1);
     return returned != NULL;
 }
 
 /* Repeats the query while its status matches `busy`; true when it then matches `wanted`. */
 static bool await_status(int monitor, const char *query, const char *busy, const char *wanted) {
     for (int waited_ms = 0; waited_ms < RESPONSE_S * 1000; waited_ms += STEP_MS) {
-        json_t *returned cc_cleanup(cc_json_decref_p) = call(monitor, query, NULL, -1);
+        json_t *returned cc_cleanup(cc_json_decref_p) = monitor_call(monitor, query, NULL, -1);
         const char *status = cc_text_or(cc_json_text(returned, "status"), "none");
         if (!returned)
             return false;
@@ -89,11 +122,40 @@ static bool await_migration(int monitor, const char *wanted) {
            await_status(monitor, "query-status", "^(finish-migrate|inmigrate)$", ".");
 }
 
+void monitor_hold(const char *directory) {
+    rename_file(directory, MONITOR_SOCKET, MONITOR_HELD);
+}
+
+bool monitor_is_held(const char *directory) {
+    return !has_file(directory, MONITOR_SOCKET) && has_file(directory, MONITOR_HELD);
+}
+
+void monitor_release(const char *directory) {
+    rename_file(directory, MONITOR_HELD, MONITOR_SOCKET);
+}
+
+/* An exit handler resumes the guest, and QEMU would not serve it beside a connection that die() has left open. */
+static void end_previous_connection(int next) {
+    static int previous = -1;
+    static struct stat identity;
+    struct stat now;
+    if (previous >= 0 && fstat(previous, &now) == 0 && now.st_dev == identity.st_dev && now.st_ino == identity.st_ino)
+        shutdown(previous, SHUT_RDWR);
+    previous = fstat(next, &identity) == 0 ? next : -1;
+}
+
 int monitor_open(const char *directory) {
-    int fd = socket_connect(directory, MONITOR_SOCKET);
-    if (fd < 0)
+    /* `vm pause` takes no lock, so the socket may get its first name back meanwhile. */
+    static const char *const names[] = {MONITOR_SOCKET, MONITOR_HELD, MONITOR_SOCKET};
+    int fd = -1;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names) && fd < 0 && (i == 0 || errno == ENOENT); i++)
+        fd = socket_connect(directory, names[i]);
+    if (fd < 0) {
         fail("connect to QEMU", strerror(errno));
-    else if (!monitor_do(fd, "qmp_capabilities", NULL))
+        return -1;
+    }
+    end_previous_connection(fd);
+    if (!monitor_do(fd, "qmp_capabilities", NULL))
         cc_fd_close_p(&fd);
     return fd;
 }
@@ -109,42 +171,33 @@ bool monitor_pause(int monitor) {
 }
 
 /* Returns our end of the stream, or -1. A socket works in QEMU's sandbox, unlike `exec:`, and in every version. */
-static int start_migration(int monitor, const char *command) {
+static int prepare_migration(int monitor) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends))
         die("socketpair: %m");
     socket_set_timeout(ends[0], RESPONSE_S);
-    json_t *taken cc_cleanup(cc_json_decref_p) = call(monitor, "getfd", json_pack("{s:s}", "fdname", "state"), ends[1]);
+    json_t *taken cc_cleanup(cc_json_decref_p) =
+        monitor_call(monitor, "getfd", json_pack("{s:s}", "fdname", "state"), ends[1]);
     close(ends[1]);
     if (!taken ||
         !monitor_do(monitor, "migrate-set-capabilities",
-                    json_pack("{s:[{s:s,s:b}]}", "capabilities", "capability", "x-ignore-shared", "state", true)) ||
-        !monitor_do(monitor, command, json_pack("{s:s}", "uri", "fd:state")))
+                    json_pack("{s:[{s:s,s:b}]}", "capabilities", "capability", "x-ignore-shared", "state", true)))
         cc_fd_close_p(&ends[0]);
     return ends[0];
 }
 
-static bool transfer(int from, int to) {
-    static char chunk[65536];
-    for (int64_t total = 0; total <= DEVICES_BYTES_MAX;) {
-        ssize_t got = TEMP_FAILURE_RETRY(read(from, chunk, sizeof chunk));
-        if (got == 0)
-            return true;
-        if (got < 0 || !write_all(to, chunk, (size_t)got))
-            return fail(DEVICES_FILE, strerror(errno));
-        total += got;
-    }
-    return fail(DEVICES_FILE, "larger than 64 MiB");
-}
-
 bool monitor_save_devices(int monitor, int file) {
-    int stream cc_cleanup(cc_fd_close_p) = start_migration(monitor, "migrate");
-    return stream >= 0 && transfer(stream, file) && await_migration(monitor, "^completed$");
+    int stream cc_cleanup(cc_fd_close_p) = prepare_migration(monitor);
+    struct transfer transfer = {.from = stream, .to = file};
+    json_t *started cc_cleanup(cc_json_decref_p) =
+        stream < 0 ? NULL : call(monitor, "migrate", json_pack("{s:s}", "uri", "fd:state"), -1, &transfer);
+    return started && transfer_rest(&transfer) && await_migration(monitor, "^completed$");
 }
 
 bool monitor_load_devices(int monitor, int file) {
-    int stream = start_migration(monitor, "migrate-incoming");
-    bool is_sent = stream >= 0 && transfer(file, stream);
+    int stream = prepare_migration(monitor);
+    bool is_sent = stream >= 0 && monitor_do(monitor, "migrate-incoming", json_pack("{s:s}", "uri", "fd:state")) &&
+                   transfer_rest(&(struct transfer){.from = file, .to = stream});
     cc_fd_close(stream);
     return is_sent && await_status(monitor, "query-status", "^inmigrate$", "^(paused|io-error)$");
 }

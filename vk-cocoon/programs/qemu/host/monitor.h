@@ -8,12 +8,21 @@
 #include <stdint.h>
 
 #define MONITOR_SOCKET "monitor.sock"
+#define MONITOR_HELD "monitor.held"
 #define MEMORY_FILE "memory-ranges"
 #define DEVICES_FILE "device-state"
 #define DEVICES_BYTES_MAX (INT64_C(64) << 20)
 
-/* Connects to MONITOR_SOCKET; -1 on failure. */
+/* Renames the socket to MONITOR_HELD, and back. That marks a guest which must not run before a recovery, and keeps
+ * older releases, which know no such recovery, from reaching its QEMU. */
+void monitor_hold(const char *directory);
+bool monitor_is_held(const char *directory);
+void monitor_release(const char *directory);
+
+/* Connects to the socket, held or not; -1 on failure. */
 int monitor_open(const char *directory);
+/* A new reference to what the command returns, NULL when it failed. passed: a descriptor, or -1. */
+json_t *monitor_call(int monitor, const char *command, json_t *take_arguments, int passed);
 bool monitor_do(int monitor, const char *command, json_t *take_arguments);
 /* Stops the guest, also after a save that was killed. */
 bool monitor_pause(int monitor);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -43,6 +44,21 @@ void socket_set_timeout(int fd, int seconds) {
     struct timeval limit = {seconds, 0};
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+}
+
+bool socket_send(int fd, void *bytes, size_t count, const int *passed, size_t passed_count) {
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(SOCKET_PASSED_MAX * sizeof *passed)] = {0};
+    struct msghdr message = {.msg_iov = &(struct iovec){bytes, count}, .msg_iovlen = 1};
+    size_t passed_bytes = passed_count * sizeof *passed;
+    if (passed_count > 0) {
+        message.msg_control = control;
+        message.msg_controllen = CMSG_SPACE(passed_bytes);
+        struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+        *header =
+            (struct cmsghdr){.cmsg_len = CMSG_LEN(passed_bytes), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+        memcpy(CMSG_DATA(header), passed, passed_bytes);
+    }
+    return sendmsg(fd, &message, MSG_NOSIGNAL) == (ssize_t)count;
 }
 
 bool read_line(int fd, char *line, size_t bytes) {

@@ -16,6 +16,7 @@
 #include "host/util.h"
 
 #define CPU_IN_LIST "(^| )cpu( |$)"
+#define MEMORY_IN_LIST "(^| )memory( |$)"
 #define WEIGHT_DEFAULT 100
 #define WEIGHT_MAX 10000
 #define PERIOD_DEFAULT_US 100000
@@ -59,10 +60,14 @@ CC_PRINTF(3, 4) static bool set(const char *cgroup, const char *name, const char
 
 /* A cgroup with processes, such as a container's, cannot pass a controller on. The machine's root can; it has no type.
  */
-bool cgroup_is_available(void) {
+static bool offers(const char *pattern) {
     struct paths paths = paths_of("");
-    return access(paths.top, W_OK) == 0 && has(paths.top, "cgroup.controllers", CPU_IN_LIST) &&
+    return access(paths.top, W_OK) == 0 && has(paths.top, "cgroup.controllers", pattern) &&
            !(has(paths.top, "cgroup.type", ".") && has(paths.top, "cgroup.procs", "."));
+}
+
+bool cgroup_can_limit_cpu(void) {
+    return offers(CPU_IN_LIST);
 }
 
 static void set_if_given(json_t *config, const char *key, int64_t value) {
@@ -80,24 +85,48 @@ void cgroup_take_flags(json_t *config, struct arguments *arguments) {
 static bool create(const struct paths *paths) {
     for (int attempt = 0; attempt < CREATE_ATTEMPTS; attempt++)
         if ((mkdir(paths->parent, 0755) == 0 || errno == EEXIST) && (mkdir(paths->own, 0755) == 0 || errno == EEXIST))
-            return set(paths->top, "cgroup.subtree_control", "+cpu") &&
-                   set(paths->parent, "cgroup.subtree_control", "+cpu");
+            return true;
     return false;
 }
 
-void cgroup_enter(const json_t *vm, pid_t pid) {
-    const json_t *config = cc_json_member(vm, "config");
-    struct paths paths = paths_of(cc_json_text(vm, "id"));
+static bool enable(const struct paths *paths, const char *controller) {
+    return set(paths->top, "cgroup.subtree_control", "+%s", controller) &&
+           set(paths->parent, "cgroup.subtree_control", "+%s", controller);
+}
+
+static bool limit_cpu(const struct paths *paths, const json_t *config) {
     long long weight = cc_json_int(config, "cpu_weight", WEIGHT_DEFAULT),
               quota = cc_json_int(config, "cpu_quota_us", 0),
               period = cc_json_int(config, "cpu_period_us", PERIOD_DEFAULT_US);
-    if (!cgroup_is_available())
+    return enable(paths, "cpu") && set(paths->own, "cpu.weight", "%lld", weight) &&
+           (quota == 0 || set(paths->own, "cpu.max", "%lld %lld", quota, period));
+}
+
+/* cgroup_enter repeats these steps, and reports a failure. */
+void cgroup_charge_caller(const json_t *vm) {
+    struct paths paths = paths_of(cc_json_text(vm, "id"));
+    if (offers(MEMORY_IN_LIST) && create(&paths) && enable(&paths, "memory"))
+        set(paths.own, "cgroup.procs", "0");
+}
+
+static void warn(const json_t *vm, const struct paths *paths, const char *missing) {
+    fprintf(stderr, "warning: vm %s has no %s: set up %s: %m\n", vm_name(vm), missing, paths->own);
+}
+
+void cgroup_enter(const json_t *vm, pid_t pid) {
+    struct paths paths = paths_of(cc_json_text(vm, "id"));
+    bool has_cpu = offers(CPU_IN_LIST), has_memory = offers(MEMORY_IN_LIST);
+    if (!has_cpu && !has_memory)
         return;
-    if (create(&paths) && set(paths.own, "cgroup.procs", "%d", pid) && set(paths.own, "cpu.weight", "%lld", weight) &&
-        (quota == 0 || set(paths.own, "cpu.max", "%lld %lld", quota, period)))
+    if (!create(&paths) || !set(paths.own, "cgroup.procs", "%d", pid)) {
+        warn(vm, &paths, "CPU limit or memory accounting");
+        cgroup_remove(vm); /* vk-cocoon would read an empty one as an idle guest */
         return;
-    fprintf(stderr, "warning: vm %s has no CPU limit: set up %s: %m\n", vm_name(vm), paths.own);
-    cgroup_remove(vm); /* vk-cocoon would read an empty one as an idle guest */
+    }
+    if (has_cpu && !limit_cpu(&paths, cc_json_member(vm, "config")))
+        warn(vm, &paths, "CPU limit");
+    if (has_memory && !enable(&paths, "memory"))
+        warn(vm, &paths, "memory accounting");
 }
 
 void cgroup_remove(const json_t *vm) {

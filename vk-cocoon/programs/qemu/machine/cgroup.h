@@ -1,5 +1,5 @@
-/* The cgroup of a VM's QEMU, where the cocoon CLI has it: COCOON_CGROUP_PARENT/vm-ID.scope, in cgroup v2. Only the CPU
- * controller is enabled, since a memory limit could kill the guest. */
+/* The cgroup of a VM's QEMU, where the cocoon CLI has it: COCOON_CGROUP_PARENT/vm-ID.scope, in cgroup v2. It limits
+ * the CPU. Memory is only counted, since a limit could kill the guest. */
 #ifndef CQ_MACHINE_CGROUP_H
 #define CQ_MACHINE_CGROUP_H
 
@@ -10,9 +10,11 @@
 #include "cli/arguments.h"
 
 /* Changes nothing. */
-bool cgroup_is_available(void);
+bool cgroup_can_limit_cpu(void);
 /* Moves the --cpu-* flags into a VM's configuration. */
 void cgroup_take_flags(json_t *config, struct arguments *arguments);
+/* Charges the memory that the caller allocates from now on to the VM, if it can. It sets no CPU limit. */
+void cgroup_charge_caller(const json_t *vm);
 /* A failure is only a warning on stderr: it must not keep a guest from resuming. */
 void cgroup_enter(const json_t *vm, pid_t pid);
 /* For a VM whose process has ended. The parent goes with its last VM. */

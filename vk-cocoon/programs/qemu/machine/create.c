@@ -16,6 +16,7 @@
 #include "machine/layer.h"
 #include "machine/network.h"
 #include "machine/platform.h"
+#include "machine/sharing.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -77,6 +78,7 @@ int vm_clone(struct arguments *arguments) {
     const char *output = take_option(arguments, "--output");
     char files[PATH_BYTES], directory[PATH_BYTES];
     cgroup_take_flags(config, arguments);
+    sharing_take_flags(arguments, "copy");
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     int64_t nics = cc_json_int(snapshot, "nics", 0);
     settings_inherit(config, snapshot);
@@ -85,7 +87,7 @@ int vm_clone(struct arguments *arguments) {
     validate(config, nics);
     json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, cc_json_text(snapshot, "hypervisor"), nics);
     guest_dir(directory, vm);
-    disk_copy(files, directory);
+    disk_clone(files, directory, sharing_for(vm));
     launch(vm, files);
     unfinished = NULL;
     vm_print(vm, VIEW_INSPECT, output);

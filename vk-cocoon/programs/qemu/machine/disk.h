@@ -1,27 +1,46 @@
-/* The writable disk of a VM. Each call replaces DISK_FILE atomically and durably, and a killed one leaves no partial
- * copy. `directory` is the VM's and `files` a snapshot's.
+/* The writable disk of a VM: the flat DISK_FILE, or an overlay on a base (machine/overlay.h). Its *top* is the file
+ * that the guest writes. Each call replaces the disk atomically and durably, and a killed one leaves no partial copy.
+ * `directory` is the VM's and `files` a snapshot's.
  *
- * A VM that does not run may share its disk with a snapshot, as a hard link, so that neither a hibernate nor a restore
- * needs space for it. The guest must not run while a complete snapshot shares its disk (machine/pause.h). */
+ * A VM that does not run may share its top with a snapshot, as a hard link, so that neither a hibernate nor a restore
+ * needs space for it. The guest must not run while a complete snapshot shares its top (machine/pause.h). */
 #ifndef CQ_MACHINE_DISK_H
 #define CQ_MACHINE_DISK_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define DISK_FILE "cow.raw"
-/* A copy that would leave less free space fails, so that the host's servers can still write. */
-#define DISK_FLOOR_BYTES (INT64_C(128) << 20)
-#define DISK_NO_SPACE "No space left on device, apart from 128 MiB for the host; free some and try again"
+#include "machine/changes.h"
+#include "machine/sharing.h"
 
-/* An empty, sparse ext4. */
+#define DISK_FILE "cow.raw"
+#define DISK_HASHES "cow.hashes" /* of an overlay's base */
+#define DISK_DRAFT DISK_FILE ".new"
+
+struct disk {
+    int top;
+    int base; /* read-only; -1 if the disk is flat */
+};
+
+/* These four are for a VM without a process. An empty, sparse ext4. */
 void disk_create(const char *directory, int64_t bytes);
-/* Both arguments are directories. */
-void disk_copy(const char *from, const char *to);
-/* Likewise as a hard link; between two file systems it copies. */
-void disk_share(const char *from, const char *to);
-/* Gives a VM without a process its own copy of a shared disk. False if that would leave less than floor_bytes free. */
-bool disk_unshare(const char *directory, int64_t floor_bytes);
+/* The first disk of a new VM. It never changes the snapshot. */
+void disk_clone(const char *files, const char *directory, enum sharing sharing);
+/* Needs no space: if a copy would leave little, the top stays shared with the snapshot. */
+void disk_restore(const char *files, const char *directory, enum sharing sharing);
+/* Recovers from an interrupted replacement, and gives the VM its own copy of a shared top. */
+void disk_prepare_boot(const char *directory);
+
+/* access: O_RDONLY or O_RDWR. The caller calls disk_close. */
+struct disk disk_open(const char *directory, int access);
+void disk_close(struct disk *disk);
+/* Of an overlay that is not being written. Borrows the disk. */
+struct changes disk_changes(struct disk *disk);
+/* An empty file in the directory, which the caller closes. It has no name, so it goes with a process that is killed.
+ * On a file system without O_TMPFILE, it is DISK_DRAFT. */
+int disk_draft(const char *directory);
+
+bool disk_is_overlay(const char *directory);
 bool disk_is_shared(const char *directory);
 bool disk_is_shared_with(const char *directory, const char *files);
 

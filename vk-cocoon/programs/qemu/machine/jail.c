@@ -3,145 +3,125 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <linux/capability.h>
 #include <sched.h>
-#include <stdio.h>
+#include <string.h>
 #include <sys/mount.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/alloc.h"
 #include "base/text.h"
 #include "host/files.h"
 #include "host/util.h"
-#include "store/store.h"
 
-#define SYSTEM_PATH "/usr/sbin:/usr/bin:/sbin:/bin"
+/* Where the new root is assembled. It exists on every host, and covering it hides no file that the root needs. */
+#define STAGE "/proc"
+#define HOST_NAME "jail"
 
-/* Not die(): the parent's exit handlers must not run in a child. */
 static void require(bool is_done, const char *step) {
-    if (is_done)
-        return;
-    dprintf(STDERR_FILENO, "start an unprivileged process: %s: %m; cocoon-qemu must run as root\n", step);
-    _exit(126);
+    if (!is_done)
+        die("confine a process: %s: %m; " JAIL_REMEDY, step);
 }
 
+/* getpid() is 1, but the host's /proc shows the pid that the host knows. */
 static uid_t own_id(void) {
-    return JAIL_FIRST_ID + (uid_t)getpid();
+    char text[16] = "";
+    int32_t pid = 0;
+    require(readlink("/proc/self", text, sizeof text - 1) > 0 && cc_parse_int32(text, 1, INT32_MAX, &pid),
+            "read /proc/self");
+    return JAIL_FIRST_ID + (uid_t)pid;
 }
 
-static bool hide(const char *directory) {
-    return mount("none", directory, "tmpfs", MS_RDONLY, NULL) == 0 || errno == ENOENT;
-}
-
-void jail_enter(bool uses_kvm) {
-    struct stat kvm = {0};
+void jail_give(int fd) {
     uid_t id = own_id();
-    bool has_group = uses_kvm && stat("/dev/kvm", &kvm) == 0 && kvm.st_gid != 0;
+    require(fchown(fd, id, id) == 0 || errno == EINVAL, "change a file's owner");
+}
+
+static void bind_into_root(const char *source, const char *target) {
+    char path[PATH_BYTES];
+    struct stat status;
+    path_of(path, STAGE "%s", target);
+    for (char *slash = path + strlen(STAGE); (slash = strchr(slash + 1, '/')); *slash = '/') {
+        *slash = '\0';
+        require(mkdir(path, 0755) == 0 || errno == EEXIST, "create a directory");
+    }
+    if (stat(source, &status) || (S_ISDIR(status.st_mode) ? mkdir(path, 0755) : mknod(path, S_IFREG, 0)) ||
+        mount(source, path, NULL, MS_BIND, NULL))
+        die("confine a process: mount %s: %m", source);
+}
+
+/* A node of its own works whatever mode the host's has. A user namespace cannot create one; there, this returns the
+ * group that may open the host's. Otherwise it returns 0. */
+static gid_t add_kvm(void) {
+    struct stat device;
+    if (stat("/dev/kvm", &device))
+        die("open /dev/kvm: %m; load kvm_intel or kvm_amd");
+    if (mknod(STAGE "/dev/kvm", S_IFCHR | 0666, device.st_rdev) == 0)
+        return 0;
+    bind_into_root("/dev/kvm", "/dev/kvm");
+    return device.st_gid;
+}
+
+static void fill_root(const json_t *mounts) {
+    const char *target;
+    json_t *source;
+    json_object_foreach ((json_t *)mounts, target, source)
+        bind_into_root(json_string_value(source), target);
+    bind_into_root("/dev/null", "/dev/null");
+    bind_into_root("/dev/urandom", "/dev/urandom");
+    require(mkdir(STAGE "/proc", 0755) == 0 &&
+                mount("proc", STAGE "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, "subset=pid") == 0,
+            "mount /proc");
+}
+
+static void switch_root(void) {
+    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID};
+    require(mount_setattr(AT_FDCWD, STAGE, AT_RECURSIVE, &attributes, sizeof attributes) == 0,
+            "make the root read-only");
+    require(chdir(STAGE) == 0 && syscall(SYS_pivot_root, ".", ".") == 0 && umount2(".", MNT_DETACH) == 0 &&
+                chdir("/") == 0,
+            "pivot_root");
+}
+
+static void drop_privileges(uid_t id, gid_t kvm_group) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {0};
     if (setresgid(id, id, id) == 0) {
-        require(setgroups(has_group, &kvm.st_gid) == 0 && setresuid(id, id, id) == 0, "change the user");
+        require(setgroups(kvm_group != 0, &kvm_group) == 0 && setresuid(id, id, id) == 0, "change the user");
     } else {
-        /* We are root of a user namespace that lacks such ids. A nested one takes away the capabilities and the access
-         * to other processes, and the directories are hidden, since their owner stays the same. */
+        /* Our user namespace lacks such ids. In a nested one we are not root, and our processes are counted apart. */
         require(errno == EINVAL, "change the group");
-        require(unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
-                    hide(run_dir()) && hide(root_dir()),
-                "hide the root directory");
         require(unshare(CLONE_NEWUSER) == 0, "create a user namespace");
     }
-    require(chdir("/") == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-                setrlimit(RLIMIT_CORE, &(struct rlimit){0}) == 0,
-            "set limits");
+    require(syscall(SYS_capset, &header, none) == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0,
+            "drop capabilities");
 }
 
-static void arrange_files(const struct child *child) {
-    int copies[JAIL_FILES_MAX] = {0}, null = open("/dev/null", O_RDWR), count = MAX(child->file_count, 3);
-    for (int i = 0; i < count; i++)
-        copies[i] = fcntl(i < child->file_count && child->files[i] >= 0 ? child->files[i] : null, F_DUPFD, count);
-    for (int i = 0; i < count; i++) {
-        struct stat status;
-        require(dup2(copies[i], i) == i && fstat(i, &status) == 0, "pass a descriptor");
-        if (i > STDERR_FILENO && !child->keeps_privileges && S_ISREG(status.st_mode) &&
-            (fcntl(i, F_GETFL) & O_ACCMODE) != O_RDONLY)
-            require(fchown(i, own_id(), own_id()) == 0 || errno == EINVAL, "change a file's owner");
-    }
-    require(syscall(SYS_close_range, (unsigned)count, ~0U, 0U) == 0, "close descriptors");
+/* The kernel counts tasks by user, so this needs no cgroup. */
+static void set_limits(void) {
+    struct rlimit tasks;
+    require(getrlimit(RLIMIT_NPROC, &tasks) == 0, "read limits");
+    tasks.rlim_cur = tasks.rlim_max = MIN(tasks.rlim_max, JAIL_TASKS_MAX);
+    require(setrlimit(RLIMIT_NPROC, &tasks) == 0 && setrlimit(RLIMIT_CORE, &(struct rlimit){0}) == 0, "set limits");
 }
 
-CC_NORETURN static void become(const struct child *child) {
-    /* The caller's environment may hold credentials. */
-    char *environment[] = {cc_xasprintf("PATH=%s:" SYSTEM_PATH, env_or("PATH", "/usr/local/bin")),
-                           cc_xasprintf("COCOON_ROOT_DIR=%s", root_dir()), cc_xasprintf("COCOON_RUN_DIR=%s", run_dir()),
-                           NULL};
-    rlim_t bytes = (rlim_t)child->file_bytes_max;
-    environ = environment;
-    setsid();
-    arrange_files(child);
-    require(!bytes || setrlimit(RLIMIT_FSIZE, &(struct rlimit){bytes, bytes}) == 0, "limit the file size");
-    if (!child->keeps_privileges)
-        jail_enter(child->uses_kvm);
-    execvp(child->words[0], (char *const *)child->words);
-    dprintf(STDERR_FILENO, "run %s: %m; install qemu-system-x86, squashfs-tools-ng, e2fsprogs and iproute2\n",
-            child->words[0]);
-    _exit(127);
-}
-
-pid_t child_start(const struct child *child) {
-    int gate[2];
-    pid_t pid = pipe2(gate, O_CLOEXEC) ? -1 : fork();
-    if (pid < 0)
-        die("start %s: %m", child->words[0]);
-    if (pid == 0) {
-        close(gate[1]);
-        if (read(gate[0], &(char){0}, 1) != 1)
-            _exit(1);
-        become(child);
-    }
-    if (child->record)
-        child->record(child->ctx, pid);
-    if (!write_all(gate[1], "", 1))
-        die("start %s: %m", child->words[0]);
-    close(gate[0]);
-    close(gate[1]);
-    return pid;
-}
-
-int child_wait(pid_t pid) {
-    int status;
-    if (TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid)
-        die("wait for process %d: %m", pid);
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-}
-
-void messages_open(int ret_ends[2]) {
-    if (pipe2(ret_ends, O_CLOEXEC | O_NONBLOCK))
-        die("pipe: %m");
-}
-
-const char *messages_read(int fd) {
-    static char text[1024];
-    ssize_t got = read(fd, text, sizeof text - 1);
-    for (ssize_t i = 0; i < got; i++)
-        if (text[i] < ' ' || text[i] > '~')
-            text[i] = ' ';
-    while (got > 0 && text[got - 1] == ' ')
-        got--;
-    text[MAX(got, 0)] = '\0';
-    return cc_text_or(text, "no message");
-}
-
-const char *child_run(struct child child) {
-    int messages[2];
-    messages_open(messages);
-    while (child.file_count <= STDERR_FILENO)
-        child.files[child.file_count++] = -1;
-    child.files[STDERR_FILENO] = messages[1];
-    const char *failure = child_wait(child_start(&child)) ? messages_read(messages[0]) : NULL;
-    close(messages[0]);
-    close(messages[1]);
-    return failure;
+void jail_enter(const json_t *mounts, bool uses_kvm) {
+    uid_t id = own_id();
+    mode_t mask = umask(0);
+    require(unshare(CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS) == 0 &&
+                sethostname(HOST_NAME, strlen(HOST_NAME)) == 0,
+            "create namespaces");
+    require(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 && mount("jail", STAGE, "tmpfs", 0, "mode=755") == 0,
+            "mount a root");
+    if (mounts)
+        fill_root(mounts);
+    gid_t kvm_group = uses_kvm ? add_kvm() : 0;
+    switch_root();
+    umask(mask);
+    drop_privileges(id, kvm_group);
+    set_limits();
 }

@@ -1,45 +1,25 @@
-/* Child processes. Those that handle a guest's or an image's data are jailed: each has a user id of its own and no
- * capabilities, so it can neither trace another nor enter the private directories. It reaches its files as
- * /proc/self/fd/N, which needs no access to their directories. */
+/* Confines a process that handles a guest's or an image's data. It gets a user id of its own, no capabilities, empty
+ * namespaces, and a read-only root. That root is a tmpfs with bind mounts, so deleting files on the host cannot unmount
+ * anything in it. QEMU needs its /proc to save the guest. */
 #ifndef CQ_MACHINE_JAIL_H
 #define CQ_MACHINE_JAIL_H
 
+#include <jansson.h>
 #include <stdbool.h>
-#include <stdint.h>
-#include <sys/types.h>
 
-/* A jailed process has this user and group id plus its pid. Distributions leave the range unassigned. */
+/* A jailed process has this user and group id plus its pid on the host. Distributions leave the range unassigned. */
 #define JAIL_FIRST_ID 0x70000000U
-#define JAIL_FILES_MAX 16
+/* Of processes and threads. QEMU aborts if it cannot start a thread; it needs one for each vCPU, and 64 for disks. */
+#define JAIL_TASKS_MAX 1024
+#define JAIL_REMEDY "cocoon-qemu must run as root, with CAP_SYS_ADMIN and outside a chroot"
+/* How a jailed program names a file that it has as a descriptor. */
 #define JAIL_STRING(number) #number
 #define JAIL_PATH(number) "/proc/self/fd/" JAIL_STRING(number)
 
-struct child {
-    const char *const *words;
-    /* Become its descriptors from 0 up; -1 is /dev/null. It gets no others. A jailed child is made the owner of the
-     * regular files from 3 up that are open for writing. */
-    int files[JAIL_FILES_MAX];
-    int file_count;
-    bool keeps_privileges;
-    bool uses_kvm;          /* it joins the group of /dev/kvm */
-    int64_t file_bytes_max; /* 0: no limit */
-    /* Optional. The program starts only after this has returned, so never unrecorded if the caller is killed. */
-    void (*record)(void *ctx, pid_t pid);
-    void *ctx;
-};
-
-/* In a session of its own. A failure to start goes to the child's stderr. */
-pid_t child_start(const struct child *child);
-/* Its exit status, or 128 plus the signal. */
-int child_wait(pid_t pid);
-/* Jails the calling process. */
-void jail_enter(bool uses_kvm);
-
-/* A pipe for a child's messages, which drops what does not fit. */
-void messages_open(int ret_ends[2]);
-/* The start of what a non-blocking descriptor holds, as one printable line in static storage. */
-const char *messages_read(int fd);
-/* Runs it to its end, with stderr replaced. Returns NULL on success, else its messages. */
-const char *child_run(struct child child);
+/* Before jail_enter: makes the jail's user the owner of a file, so that it can open JAIL_PATH(fd) for writing. */
+void jail_give(int fd);
+/* Jails the caller, which is the first process of a PID namespace. mounts: maps absolute paths in the jail to files or
+ * directories of the host; /proc, /dev/null and /dev/urandom are added. With NULL, the root is empty. */
+void jail_enter(const json_t *mounts, bool uses_kvm);
 
 #endif

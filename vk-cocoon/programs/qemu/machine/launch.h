@@ -1,5 +1,4 @@
-/* Starts the QEMU of a VM. Its RAM is a file in memory: a full disk cannot fail a write to it, and a snapshot can copy
- * it flat. */
+/* Starts the QEMU of a VM. */
 #ifndef CQ_MACHINE_LAUNCH_H
 #define CQ_MACHINE_LAUNCH_H
 
@@ -8,7 +7,5 @@
 /* The VM is locked, has its disk and has no process. files: a checked snapshot to resume, or NULL for a cold boot.
  * Records the VM as running. If the caller is killed earlier, the record names the process and has another state. */
 void launch(json_t *vm, const char *files);
-/* The RAM of a running VM, read-only. */
-int launch_open_memory(const json_t *vm);
 
 #endif

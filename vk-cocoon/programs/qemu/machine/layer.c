@@ -19,8 +19,9 @@
 #include "host/files.h"
 #include "host/sync.h"
 #include "host/util.h"
-#include "machine/jail.h"
+#include "machine/child.h"
 #include "machine/platform.h"
+#include "machine/traits.h"
 #include "store/store.h"
 
 #define LAYERS "layers"
@@ -87,7 +88,9 @@ int disk_inspect(struct arguments *arguments) {
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     char *disk cc_cleanup(cc_free_p) = needed_disk(files), *image cc_cleanup(cc_free_p) = find_image(snapshot, disk);
     json_t *shown cc_cleanup(cc_json_decref_p) = json_object();
+    char *traits cc_cleanup(cc_free_p) = traits_of_snapshot(files);
     cc_json_set_text_nonempty(shown, "digest", disk);
+    cc_json_set_text_nonempty(shown, "platform", traits);
     if (image) {
         int fd cc_cleanup(cc_fd_close_p) = open_part(image, LAYER_DISK);
         store_dir(directory, LAYERS);

@@ -12,10 +12,10 @@
 #include "cli/vm_record.h"
 #include "host/tap.h"
 #include "host/util.h"
-#include "machine/jail.h"
+#include "machine/child.h"
 #include "store/store.h"
 
-#define TRY(...) child_run((struct child){.words = (const char *const[]){__VA_ARGS__, NULL}, .keeps_privileges = true})
+#define TRY(...) child_run((struct child){.words = (const char *const[]){__VA_ARGS__, NULL}, .confinement = UNCONFINED})
 
 /* Addresses are in host byte order. */
 struct subnet {

@@ -11,17 +11,34 @@
 #include "host/files.h"
 #include "host/monitor.h"
 #include "host/util.h"
+#include "machine/disk.h"
+#include "machine/drive.h"
+#include "machine/relay.h"
 #include "machine/removal.h"
 
-static bool resume(int monitor, const char *directory) {
+bool prepare_to_run(int monitor, const char *directory) {
+    bool is_held = monitor_is_held(directory);
+    /* The library may still be remapping for a call that was killed. */
+    if (is_held)
+        close(relay_hold(directory));
+    if (is_held && !drive_settle(monitor, directory))
+        return false;
     remove_snapshots_sharing(directory);
-    return monitor_resume(monitor);
+    if (is_held)
+        monitor_release(directory);
+    return true;
+}
+
+static bool resume(int monitor, const char *directory) {
+    return prepare_to_run(monitor, directory) && monitor_resume(monitor);
 }
 
 bool resume_unless_paused(int monitor, const char *directory) {
     char path[PATH_BYTES];
     path_of(path, "%s/" PAUSED_FILE, directory);
-    return access(path, F_OK) == 0 || resume(monitor, directory);
+    if (access(path, F_OK) != 0)
+        return resume(monitor, directory);
+    return disk_is_shared(directory) || prepare_to_run(monitor, directory);
 }
 
 void pause_forget(const char *directory) {

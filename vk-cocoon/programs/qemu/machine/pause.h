@@ -11,7 +11,10 @@
 #define PAUSED_FILE "paused"
 
 verb_fn vm_pause, vm_unpause;
-/* Lets the guest of a locked VM run, and first removes each snapshot that shares its disk. False: monitor_error(). */
+/* Must precede each `cont` of a locked VM. Completes or undoes an interrupted rebase, and removes each snapshot that
+ * shares the guest's disk. False: monitor_error(). */
+bool prepare_to_run(int monitor, const char *directory);
+/* Does that, and lets the guest run. A paused guest keeps the snapshots that share its disk. */
 bool resume_unless_paused(int monitor, const char *directory);
 void pause_forget(const char *directory);
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -16,62 +15,135 @@
 #include "host/process.h"
 #include "host/sockets.h"
 #include "host/util.h"
+#include "machine/child.h"
 #include "machine/disk.h"
-#include "machine/jail.h"
+#include "machine/kvm_probe.h"
 #include "machine/layer.h"
+#include "machine/program.h"
+#include "machine/saved_file.h"
 #include "store/store.h"
 
 /* The version of launch.c's list of devices. A new list needs a new version, and the old one must stay resumable. */
 #define DEVICES_VERSION 1
+/* Keys of PLATFORM_FILE, and of the private part of a VM's record. */
+#define MACHINE "machine"
+#define CPU_MODEL "cpu_model"
+#define HIDES_VIRTUALIZATION "hides_virtualization"
+/* The default, and the type of each guest whose record names none. */
+#define FIRST_MACHINE "pc-q35-7.2"
+/* A snapshot must not add options, or choose the devices of another board or an older type. */
+#define MACHINE_PATTERN "^pc-q35-(7\\.2|([89]|[1-9][0-9])\\.[0-9]{1,2})$"
+#define MACHINE_RULE FIRST_MACHINE " or a later version of it"
+#define PROBE_S 20
 #define FIRMWARE_BYTES 65536
 #define PROBE_STATUS 85 /* isa-debug-exit: 2 * 42 + 1 */
 #define KEPT "; the snapshot is kept"
-#define CPUINFO_LINE_BYTES 8192
-/* The flags of /proc/cpuinfo that running code depends on. The others describe the host's kernel, microcode or power
- * management, and an update that drops one of them must not strand a snapshot. */
-#define NEEDED_FEATURES                                                                                                \
-    "^(pni|sse.*|ssse3|avx.*|amx_.*|xsave.*|xgetbv1|fma4?|f16c|xop|tbm|bmi[12]|abm|adx|popcnt|movbe|movdir.*|cx16|"    \
-    "lahf_lm|v?aes|v?pclmulqdq|gfni|sha_ni|rdrand|rdseed|rdtscp|rdpid|clflushopt|clwb|clzero|serialize|waitpkg|rtm|"   \
-    "pku|fsgsbase|smep|smap|umip|pcid|invpcid|pdpe1gb|la57|nx)$"
+
+static const char *boot_machine(void) {
+    const char *machine = env_or("COCOON_QEMU_MACHINE", FIRST_MACHINE);
+    if (!matches(MACHINE_PATTERN, machine))
+        die("COCOON_QEMU_MACHINE=\"%s\": must be " MACHINE_RULE, machine);
+    return machine;
+}
+
+static const char *saved_machine(const json_t *saved) {
+    const char *machine = cc_text_or(cc_json_text(saved, MACHINE), "");
+    char quoted[128] = "";
+    if (matches(MACHINE_PATTERN, machine))
+        return machine;
+    json_dumpb(json_object_get(saved, MACHINE), quoted, sizeof quoted - 1, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+    die("resume: the snapshot's machine is %s, and must be " MACHINE_RULE KEPT, cc_text_or(quoted, "missing"));
+}
+
+static const char *saved_model(const json_t *saved) {
+    const char *model = cc_text_or(cc_json_text(saved, CPU_MODEL), "");
+    if (*model && !matches(CPU_MODEL_PATTERN, model))
+        die("resume: the snapshot's " CPU_MODEL " must be " CPU_MODEL_RULE KEPT);
+    return model;
+}
+
+/* What QEMU prints for an option, in static storage. value: may be NULL. may_fail: returns NULL instead of dying. */
+static char *ask_qemu(const char *option, const char *value, bool may_fail) {
+    static char text[32768];
+    int output cc_cleanup(cc_fd_close_p) = memfd_create("output", MFD_CLOEXEC);
+    const char *failure = child_run((struct child){
+        .words = (const char *const[]){QEMU_PROGRAM, option, value, NULL}, .files = {-1, output}, .file_count = 2});
+    ssize_t got = pread(output, text, sizeof text - 1, 0);
+    if ((failure || got <= 0) && may_fail)
+        return NULL;
+    if (failure || got <= 0)
+        die("run QEMU: %s", cc_text_or(failure, "no output"));
+    text[got] = '\0';
+    return text;
+}
+
+static bool has_machine(const char *machine) {
+    char *line cc_cleanup(cc_free_p) = cc_xasprintf("\n%s ", machine);
+    return strstr(ask_qemu("-machine", "help", false), line) != NULL;
+}
+
+json_t *platform_machines(void) {
+    char *rest = ask_qemu("-machine", "help", true);
+    json_t *machines = rest ? json_object() : NULL;
+    for (char *line; (line = strsep(&rest, "\n"));) {
+        line[strcspn(line, " ")] = '\0';
+        if (matches(MACHINE_PATTERN, line))
+            cc_json_set_bool(machines, line, true);
+    }
+    return machines;
+}
+
+const char *platform_test_qemu(void) {
+    static char version[256];
+    if (!has_machine(boot_machine()))
+        die("this host's QEMU lacks the machine type %s; set COCOON_QEMU_MACHINE to one that it has", boot_machine());
+    char *text = ask_qemu("-version", NULL, false);
+    text[strcspn(text, "\n")] = '\0';
+    snprintf(version, sizeof version, "%.255s", text + strcspn(text, "0123456789"));
+    return version;
+}
 
 /* /dev/kvm may exist and still run nothing, as under some nested hypervisors. Returns NULL, or QEMU's messages. */
 static const char *run_test_machine(void) {
     static const uint8_t reset_vector[16] = {0xB0, 42, 0xE6, 0xF4, 0xF4}; /* mov al, 42; out 0xF4, al; hlt */
-    const char *const words[] = {"timeout",     "--signal=KILL",
-                                 "20",          QEMU_PROGRAM,
-                                 "-nodefaults", "-no-user-config",
-                                 "-display",    "none",
-                                 "-machine",    QEMU_MACHINE,
-                                 "-accel",      "kvm",
-                                 "-cpu",        platform_cpu(true, true),
-                                 "-bios",       JAIL_PATH(3),
-                                 "-device",     "isa-debug-exit,iobase=0xf4",
+    const char *const words[] = {QEMU_PROGRAM,
+                                 "-nodefaults",
+                                 "-no-user-config",
+                                 "-display",
+                                 "none",
+                                 "-machine",
+                                 boot_machine(),
+                                 "-accel",
+                                 "kvm",
+                                 "-cpu",
+                                 platform_cpu(true, &(struct hardware){.hides_virtualization = true}),
+                                 "-bios",
+                                 JAIL_PATH(3),
+                                 "-device",
+                                 "isa-debug-exit,iobase=0xf4",
                                  NULL};
     int firmware cc_cleanup(cc_fd_close_p) = memfd_create("firmware", MFD_CLOEXEC);
     if (pwrite(firmware, reset_vector, sizeof reset_vector, FIRMWARE_BYTES - sizeof reset_vector) < 0)
         die("test KVM: %m");
     int messages[2];
     messages_open(messages);
-    int status = child_wait(child_start(
-        &(struct child){.words = words, .files = {-1, -1, messages[1], firmware}, .file_count = 4, .uses_kvm = true}));
-    const char *failure = status == PROBE_STATUS ? NULL : messages_read(messages[0]);
+    pid_t pid = child_start(&(struct child){.words = words,
+                                            .files = {-1, -1, messages[1], firmware},
+                                            .file_count = 4,
+                                            .uses_kvm = true,
+                                            .ends_with_caller = true});
+    const char *failure = child_wait_at_most(pid, PROBE_S) == PROBE_STATUS ? NULL : messages_read(messages[0]);
     close(messages[0]);
     close(messages[1]);
     return failure;
 }
 
 static const char *device_obstacle(void) {
-    const mode_t for_group = S_IRGRP | S_IWGRP, for_others = S_IROTH | S_IWOTH;
-    struct stat device;
-    if (stat("/dev/kvm", &device))
+    if (access("/dev/kvm", F_OK))
         return "/dev/kvm does not exist; enable virtualization in the firmware, or nested virtualization for this "
                "machine, and load kvm_intel or kvm_amd";
     if (geteuid() != 0)
         return "only root can test it; run cocoon-qemu as root";
-    mode_t needed = device.st_gid != 0 ? for_group : for_others;
-    if ((device.st_mode & needed) != needed)
-        return "only its owner can open /dev/kvm, and QEMU runs unprivileged; run `groupadd -rf kvm && chgrp kvm "
-               "/dev/kvm && chmod 660 /dev/kvm` as root";
     return NULL;
 }
 
@@ -90,6 +162,9 @@ static const char *test_obstacle(void) {
                  failure);
         return text;
     }
+    if (kvm_only_interprets())
+        return "/dev/kvm does not run a guest's kernel on the processor, as under PVM; use a machine with VT-x or "
+               "AMD-V";
     if (access(root_dir(), F_OK) == 0) /* `version` creates no installation */
         store_save("host", "kvm", now);
     return NULL;
@@ -114,10 +189,15 @@ bool platform_uses_kvm(const json_t *record) {
 }
 
 /* Emulation offers x86-64-v2. `max` would differ between versions of QEMU. */
-const char *platform_cpu(bool uses_kvm, bool hides_virtualization) {
+const char *platform_cpu(bool uses_kvm, const struct hardware *hardware) {
+    static char text[CPU_MODEL_BYTES + sizeof ",enforce,-vmx,-svm"];
     if (!uses_kvm)
         return "qemu64-v1,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand";
-    return hides_virtualization ? "host,-vmx,-svm" : "host";
+    if (!*hardware->cpu_model)
+        return hardware->hides_virtualization ? "host,-vmx,-svm" : "host";
+    /* Without `enforce`, QEMU leaves out what the host lacks. */
+    snprintf(text, sizeof text, "%s,enforce,-vmx,-svm", hardware->cpu_model);
+    return text;
 }
 
 static json_t *read_description(const char *files) {
@@ -126,35 +206,24 @@ static json_t *read_description(const char *files) {
     return read_json(path);
 }
 
-bool platform_hides_virtualization(const char *files) {
+struct hardware platform_hardware(const char *files) {
     json_t *saved cc_cleanup(cc_json_decref_p) = files ? read_description(files) : NULL;
-    return !files || cc_json_bool(saved, HIDES_VIRTUALIZATION);
+    struct hardware hardware = {.hides_virtualization = !files || cc_json_bool(saved, HIDES_VIRTUALIZATION)};
+    snprintf(hardware.machine, sizeof hardware.machine, "%s", files ? saved_machine(saved) : boot_machine());
+    snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", files ? saved_model(saved) : cpu_boot_model());
+    return hardware;
 }
 
-/* Vendor, family and model of the host's first CPU. */
-static json_t *host_cpu(void) {
-    int fd cc_cleanup(cc_fd_close_p) = open_file("/proc", "cpuinfo", O_RDONLY);
-    json_t *values = json_array();
-    for (char line[256]; read_line(fd, line, sizeof line) && *line;)
-        if (matches("^(vendor_id|cpu family|model)\t*: ", line))
-            json_array_append_new(values, json_string(strchr(line, ':') + 2));
-    return values;
-}
-
-/* An object with a key for each of the host's NEEDED_FEATURES. */
-static json_t *host_features(void) {
-    int fd cc_cleanup(cc_fd_close_p) = open_file("/proc", "cpuinfo", O_RDONLY);
-    json_t *features = json_object();
-    for (char line[CPUINFO_LINE_BYTES]; read_line(fd, line, sizeof line) && *line;)
-        for (char *rest = matches("^flags\t*: ", line) ? line : NULL, *word; (word = strsep(&rest, " "));)
-            if (matches(NEEDED_FEATURES, word))
-                cc_json_set_bool(features, word, true);
-    return features;
+void platform_record(json_t *vm, const struct hardware *hardware) {
+    cc_json_set_text(cc_json_member(vm, store_name()), MACHINE, hardware->machine);
+    if (platform_uses_kvm(vm))
+        cc_json_set_text_nonempty(cc_json_member(vm, store_name()), CPU_MODEL, hardware->cpu_model);
+    cc_json_set_bool(cc_json_member(vm, store_name()), HIDES_VIRTUALIZATION, hardware->hides_virtualization);
 }
 
 /* QEMU would resume such a guest, which then crashes at its next use of the feature. */
 static void check_features(const json_t *saved) {
-    json_t *own cc_cleanup(cc_json_decref_p) = host_features(), *value;
+    json_t *own cc_cleanup(cc_json_decref_p) = cpu_features(), *value;
     const char *name;
     json_object_foreach (json_object_get(saved, "cpu_features"), name, value)
         if (!json_object_get(own, name))
@@ -163,24 +232,31 @@ static void check_features(const json_t *saved) {
                 name);
 }
 
-/* What must be equal. Earlier releases compare these keys too, so their values must stay. */
-static json_t *describe(const json_t *config, bool uses_kvm, json_int_t nics) {
+/* What must be equal. Earlier releases compare these keys too, so their values must stay. They refuse a guest with a
+ * named model by its `cpu`. Of the host's CPU, such a guest sees only the vendor. */
+static json_t *describe(const json_t *config, bool uses_kvm, const char *model, json_int_t nics) {
+    json_t *host = uses_kvm ? cpu_identity() : NULL;
+    while (*model && json_array_size(host) > 1)
+        json_array_remove(host, 1);
     char *disk cc_cleanup(cc_free_p) = layer_digest(config);
-    return json_pack("{s:s,s:i,s:s,s:s,s:s,s:o*,s:I,s:I,s:I,s:s}", "runtime", "cocoon-qemu", "devices", DEVICES_VERSION,
-                     "accelerator", uses_kvm ? "kvm" : "tcg", "machine", QEMU_MACHINE, "cpu",
-                     platform_cpu(uses_kvm, false), "host_cpu", uses_kvm ? host_cpu() : NULL, "vcpus",
+    return json_pack("{s:s,s:i,s:s,s:s,s:o*,s:I,s:I,s:I,s:s}", "runtime", "cocoon-qemu", "devices", DEVICES_VERSION,
+                     "accelerator", uses_kvm ? "kvm" : "tcg", "cpu",
+                     cc_text_or(model, platform_cpu(uses_kvm, &(struct hardware){0})), "host_cpu", host, "vcpus",
                      (json_int_t)cc_json_int(config, "cpu", 0), "memory", (json_int_t)cc_json_int(config, "memory", 0),
                      "nics", nics, "disk_digest", disk);
 }
 
 void platform_save(const json_t *vm, const char *files) {
+    const json_t *process = cc_json_member(vm, store_name());
+    const char *model = cc_text_or(cc_json_text(process, CPU_MODEL), "");
     json_t *machine cc_cleanup(cc_json_decref_p) =
-        describe(cc_json_member(vm, "config"), platform_uses_kvm(vm),
+        describe(cc_json_member(vm, "config"), platform_uses_kvm(vm), model,
                  (json_int_t)json_array_size(cc_json_member(vm, "network_configs")));
-    if (platform_uses_kvm(vm)) {
-        cc_json_set_new(machine, "cpu_features", host_features());
-        cc_json_set_bool(machine, HIDES_VIRTUALIZATION,
-                         cc_json_bool(cc_json_member(vm, store_name()), HIDES_VIRTUALIZATION));
+    cc_json_set_text_nonempty(machine, CPU_MODEL, model);
+    cc_json_set_text(machine, MACHINE, cc_text_or(cc_json_text(process, MACHINE), FIRST_MACHINE));
+    if (platform_uses_kvm(vm) && !*model) {
+        cc_json_set_new(machine, "cpu_features", cpu_features());
+        cc_json_set_bool(machine, HIDES_VIRTUALIZATION, cc_json_bool(process, HIDES_VIRTUALIZATION));
     }
     char *text cc_cleanup(cc_free_p) = cc_json_dump(machine);
     int fd cc_cleanup(cc_fd_close_p) = open_file(files, PLATFORM_FILE, O_WRONLY | O_CREAT | O_EXCL);
@@ -189,10 +265,18 @@ void platform_save(const json_t *vm, const char *files) {
 }
 
 static void check_size(const char *files, const char *name, int64_t min, int64_t max) {
-    int fd cc_cleanup(cc_fd_close_p) = open_file(files, name, O_RDONLY);
-    long long size = file_size(fd);
+    struct cc_layered_file file cc_cleanup(cc_layered_close) = saved_open(files, name);
+    long long size = file.extents.file_bytes;
     if (size < min || size > max)
         die("resume: %s is damaged: it has %lld bytes" KEPT, name, size);
+}
+
+/* Asking takes a process, so the type that new guests boot with is assumed to exist. */
+static void check_machine(const char *machine) {
+    if (!cc_text_equal(machine, env_or("COCOON_QEMU_MACHINE", FIRST_MACHINE)) && !has_machine(machine))
+        die("resume: the snapshot's machine is \"%s\", which this host's QEMU lacks; use a host with a QEMU that has "
+            "it" KEPT,
+            machine);
 }
 
 void platform_check(const json_t *config, const json_t *snapshot, const char *files) {
@@ -206,7 +290,8 @@ void platform_check(const json_t *config, const json_t *snapshot, const char *fi
         die("resume: the snapshot needs KVM, and this host emulates: %s" KEPT, obstacle);
     check_size(files, PLATFORM_FILE, 1, JSON_FILE_BYTES_MAX);
     json_t *saved cc_cleanup(cc_json_decref_p) = read_description(files), *value;
-    json_t *own cc_cleanup(cc_json_decref_p) = describe(config, uses_kvm, cc_json_int(snapshot, "nics", 0));
+    json_t *own cc_cleanup(cc_json_decref_p) =
+        describe(config, uses_kvm, uses_kvm ? saved_model(saved) : "", cc_json_int(snapshot, "nics", 0));
     json_object_foreach (own, key, value) {
         if (json_equal(json_object_get(saved, key), value))
             continue;
@@ -217,6 +302,7 @@ void platform_check(const json_t *config, const json_t *snapshot, const char *fi
             cc_text_or(then, "missing"), now,
             cc_text_equal(key, "disk_digest") ? "versions of tar2sqfs and liblz4" : "CPU and release of cocoon-qemu");
     }
+    check_machine(saved_machine(saved));
     if (uses_kvm)
         check_features(saved);
     int64_t memory = cc_json_int(config, "memory", 0), storage = cc_json_int(config, "storage", 0);

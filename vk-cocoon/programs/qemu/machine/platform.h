@@ -5,29 +5,40 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#define QEMU_PROGRAM "qemu-system-x86_64"
-#define QEMU_MACHINE "pc-q35-7.2"
+#include "machine/cpu.h"
+
 #define HYPERVISOR_KVM "qemu-kvm"
 #define HYPERVISOR_TCG "qemu-tcg"
 #define PLATFORM_FILE "machine.json"
-/* A key of that file, and of the private part of a VM's record. */
-#define HIDES_VIRTUALIZATION "hides_virtualization"
 
+/* Chosen when a guest boots, and kept through all its snapshots. */
+struct hardware {
+    char machine[sizeof "pc-q35-99.99"]; /* QEMU's machine type */
+    char cpu_model[CPU_MODEL_BYTES];     /* with KVM; "" = the host's CPU */
+    bool hides_virtualization;           /* with KVM, the CPU lacks VMX and SVM */
+};
+
+/* Dies with the cause unless QEMU runs in its jail and has the machine type for new guests. Returns QEMU's version, in
+ * static storage. */
+const char *platform_test_qemu(void);
+/* A new object with a key for each machine type that a snapshot may have here. NULL if QEMU does not run. */
+json_t *platform_machines(void);
 /* For new guests: by COCOON_QEMU_ACCELERATOR, else KVM if a test machine runs with it. */
 const char *platform_hypervisor(void);
 /* Why that is not KVM, as "cause; remedy" in static storage; NULL if it is. */
 const char *platform_kvm_obstacle(void);
 /* record: of a VM or a snapshot. */
 bool platform_uses_kvm(const json_t *record);
-/* Whether a guest of KVM gets a CPU without VMX and SVM. One that has booted with them keeps them until its next boot.
- * files: the checked snapshot that it resumes, or NULL. */
-bool platform_hides_virtualization(const char *files);
-/* The value of -cpu. */
-const char *platform_cpu(bool uses_kvm, bool hides_virtualization);
+/* files: the checked snapshot that the guest resumes, or NULL for a boot. */
+struct hardware platform_hardware(const char *files);
+/* Adds it to the record of the VM's process, for platform_save. */
+void platform_record(json_t *vm, const struct hardware *hardware);
+/* The value of -cpu, in static storage. */
+const char *platform_cpu(bool uses_kvm, const struct hardware *hardware);
 /* Writes PLATFORM_FILE into a snapshot's directory. */
 void platform_save(const json_t *vm, const char *files);
-/* Dies with the cause unless a VM with this configuration can resume from the snapshot. The snapshot's description of
- * its machine is only compared; none of it reaches QEMU's command line. */
+/* Dies with the cause unless a VM with this configuration can resume from the snapshot. Of the snapshot's
+ * description, only a machine type and a CPU model that match fixed patterns reach QEMU's command line. */
 void platform_check(const json_t *config, const json_t *snapshot, const char *files);
 
 #endif

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
@@ -15,7 +16,7 @@
 #include "host/files.h"
 #include "host/sockets.h"
 #include "host/util.h"
-#include "machine/jail.h"
+#include "machine/child.h"
 #include "serial/mux.h"
 
 #define ALIVE_LOCK "relay.lock" /* held for the relay's life */
@@ -23,6 +24,7 @@
 #define PORT_LOCK "port.lock"
 #define ALIVE_FD 3
 #define STEP_MS 5
+#define START_CHECK_MS 500 /* for which relay_ensure may hold START_LOCK only to find that a relay runs */
 
 enum { SERIAL, MESSAGES, AGENT_LISTENER, CONSOLE_LISTENER, ATTACHED, OWN_FDS };
 
@@ -53,6 +55,18 @@ void relay_await_end(const char *directory) {
     close(take_lock(directory, ALIVE_LOCK));
 }
 
+/* A new relay cannot connect while the port is held, and its caller keeps START_LOCK until it has. */
+bool relay_is_connected(const char *directory) {
+    int starting cc_cleanup(cc_fd_close_p) = open_file(directory, START_LOCK, O_RDONLY | O_CREAT);
+    int alive cc_cleanup(cc_fd_close_p) = open_file(directory, ALIVE_LOCK, O_RDONLY | O_CREAT);
+    for (int waited_ms = 0; !lock_file(starting, LOCK_EX | LOCK_NB); waited_ms += STEP_MS) {
+        if (waited_ms > START_CHECK_MS)
+            return false;
+        pause_ms(STEP_MS);
+    }
+    return !lock_file(alive, LOCK_EX | LOCK_NB);
+}
+
 void relay_ensure(const char *directory) {
     int starting cc_cleanup(cc_fd_close_p) = open_file(directory, START_LOCK, O_RDONLY | O_CREAT);
     int alive cc_cleanup(cc_fd_close_p) = open_file(directory, ALIVE_LOCK, O_RDONLY | O_CREAT);
@@ -65,7 +79,8 @@ void relay_ensure(const char *directory) {
     child_start(&(struct child){.words = words,
                                 .files = {-1, -1, messages[1], [ALIVE_FD] = alive},
                                 .file_count = ALIVE_FD + 1,
-                                .keeps_privileges = true});
+                                .confinement = JAILS_ITSELF,
+                                .file_bytes_max = LOG_BYTES_MAX});
     close(messages[1]);
     /* It closes the pipe without a word when it listens. */
     struct pollfd outcome = {.fd = messages[0]};
@@ -180,7 +195,8 @@ int relay_main(const char *directory) {
     random_bytes(&epoch, sizeof epoch);
     if (!(relay.mux = cg_mux_new_host(port, epoch)))
         die("out of memory");
-    jail_enter(false);
+    signal(SIGTERM, _exit); /* the first process of a PID namespace gets only the signals that it handles */
+    jail_enter(NULL, false);
     dup2(STDOUT_FILENO, STDERR_FILENO);
     while (step(&relay))
         continue;

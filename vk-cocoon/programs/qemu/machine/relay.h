@@ -3,6 +3,8 @@
 #ifndef CQ_MACHINE_RELAY_H
 #define CQ_MACHINE_RELAY_H
 
+#include <stdbool.h>
+
 /* In the VM's directory. QEMU listens on these, and writes its messages to the FIFO. */
 #define PORT_SOCKET "port.sock"
 #define SERIAL_SOCKET "serial.sock"
@@ -21,6 +23,8 @@ void relay_ensure(const char *directory);
 void relay_await_end(const char *directory);
 /* The relay neither reads nor writes the port until the returned descriptor is closed. */
 int relay_hold(const char *directory);
+/* For the caller of relay_hold. False if the relay has ended, also if another waits to take its place. */
+bool relay_is_connected(const char *directory);
 /* `cocoon-qemu relay DIRECTORY`, for relay_ensure only. */
 int relay_main(const char *directory);
 

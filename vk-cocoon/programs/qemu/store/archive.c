@@ -14,10 +14,9 @@
 #include "base/text.h"
 #include "host/files.h"
 #include "host/util.h"
-#include "oci/page_format.h"
+#include "oci/layered_file.h"
 #include "oci/tar.h"
 
-#define CHUNK_BYTES (1 << 18)
 #define RUNS_MAX 16384 /* their map fits CC_TAR_PAX_BYTES_MAX */
 
 static char chunk[CHUNK_BYTES];
@@ -37,31 +36,17 @@ static void put_header(int out, const struct cc_tar_entry *entry) {
     put(out, header.data, header.len);
 }
 
-/* Holes of up to gap_bytes count as data. False when there are more than RUNS_MAX runs. */
-static bool data_runs(int fd, int64_t gap_bytes, struct run *runs, size_t *ret_count) {
-    size_t count = 0;
-    for (struct run run = {0}; next_run(fd, &run);) {
-        struct run *last = count ? &runs[count - 1] : NULL;
-        if (last && run.offset - last->offset - last->length <= gap_bytes)
-            last->length = run.offset + run.length - last->offset;
-        else if (count < RUNS_MAX)
-            runs[count++] = run;
-        else
-            return false;
-    }
-    *ret_count = count;
-    return true;
-}
-
-static void export_file(int out, const char *directory, const char *name) {
-    static struct run runs[RUNS_MAX];
-    int fd cc_cleanup(cc_fd_close_p) = open_file(directory, name, O_RDONLY);
-    struct cc_tar_entry entry = {.name = name, .is_regular = true, .mode = 0640, .sparse_size = file_size(fd)};
+static void export_file(int out, int folder, const char *directory, const char *name) {
+    struct cc_layered_file file cc_cleanup(cc_layered_close);
+    struct cc_segment *runs cc_cleanup(cc_free_p) = NULL;
     json_t *map cc_cleanup(cc_json_decref_p) = json_array();
-    size_t count;
+    struct cc_err err;
+    size_t count = 0;
     /* A guest decides how fragmented its files are, and must not be able to fail the export. */
-    for (int64_t gap_bytes = 0; !data_runs(fd, gap_bytes, runs, &count);)
-        gap_bytes = 2 * gap_bytes + 4096;
+    if (cc_layered_open(folder, name, &file, &err) || cc_layered_runs(&file, 0, RUNS_MAX, &runs, &count, &err))
+        die("export: %s/%s: %s", directory, name, err.msg);
+    struct cc_tar_entry entry = {
+        .name = name, .is_regular = true, .mode = 0640, .sparse_size = file.extents.file_bytes};
     for (size_t i = 0; i < count; i++) {
         entry.size += runs[i].length;
         cc_json_append_new(map,
@@ -72,26 +57,36 @@ static void export_file(int out, const char *directory, const char *name) {
     put_header(out, &entry);
     for (size_t i = 0; i < count; i++) {
         for (int64_t done = 0; done < runs[i].length;) {
-            ssize_t got = pread(fd, chunk, (size_t)MIN(runs[i].length - done, CHUNK_BYTES), runs[i].offset + done);
-            if (got <= 0)
-                die("export: read %s/%s: %m", directory, name);
-            put(out, chunk, (size_t)got);
-            done += got;
+            size_t part = (size_t)MIN(runs[i].length - done, CHUNK_BYTES);
+            if (cc_layered_read(&file, runs[i].offset + done, chunk, part, &err))
+                die("export: %s/%s: %s", directory, name, err.msg);
+            put(out, chunk, part);
+            done += (int64_t)part;
         }
     }
     put(out, zeros, cc_tar_padding(entry.size));
 }
 
 void archive_export(int out, json_t *envelope, const char *directory) {
-    json_t *files cc_cleanup(cc_json_decref_p) = list_files(directory);
+    int folder cc_cleanup(cc_fd_close_p) = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist names;
+    struct cc_err err;
+    if (folder < 0)
+        die("export: open %s: %m", directory);
+    if (cc_layered_list(folder, &arena, &names, &err))
+        die("export: %s: %s", directory, err.msg);
+    json_t *files = json_object_get(envelope, "files");
+    for (size_t i = 0; files && i < names.count; i++)
+        cc_json_append_new(files, json_string(names.items[i]));
     char *text cc_cleanup(cc_free_p) = json_dumps(envelope, JSON_INDENT(2));
     int64_t size = (int64_t)strlen(text) + 1;
     put_header(out, &(struct cc_tar_entry){.name = ENVELOPE_FILE, .is_regular = true, .mode = 0644, .size = size});
     put(out, text, strlen(text));
     put(out, "\n", 1);
     put(out, zeros, cc_tar_padding(size));
-    for (size_t i = 0; i < json_array_size(files); i++)
-        export_file(out, directory, json_string_value(json_array_get(files, i)));
+    for (size_t i = 0; i < names.count; i++)
+        export_file(out, folder, directory, names.items[i]);
     put(out, zeros, sizeof zeros);
 }
 
@@ -110,6 +105,15 @@ struct import {
     int64_t left_in_run;
 };
 
+/* Only a file that can become a base gets hashes. They are never imported: they describe one inode. */
+static int create_hashes(const struct import *import, const char *name, struct cc_err *err) {
+    char *entry cc_cleanup(cc_free_p) = cc_xasprintf("%s" CC_LAYERED_HASHES, name);
+    if (!cc_layered_owner(entry))
+        return 0;
+    int fd cc_cleanup(cc_fd_close_p) = openat(import->directory, entry, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    return fd < 0 ? cc_err_errno(err, errno, "create \"%s\"", entry) : 0;
+}
+
 static int begin_entry(struct import *import, const struct cc_tar_entry *entry, struct cc_err *err) {
     const char *slash = strrchr(entry->name, '/'), *name = slash ? slash + 1 : entry->name, *map = entry->sparse_map;
     int64_t size = map ? entry->sparse_size : entry->size;
@@ -121,7 +125,15 @@ static int begin_entry(struct import *import, const struct cc_tar_entry *entry, 
         return 0;
     if (!cc_utf8_is_valid(name, strlen(name)))
         return cc_err_set(err, CC_PROTOCOL, "an entry's name is not UTF-8");
+    const char *owner = cc_layered_owner(name);
+    if (owner && cc_text_equal(name + strlen(owner), CC_LAYERED_HASHES)) /* 0.5.0 exports every file of a folder */
+        return 0;
+    if (owner)
+        return cc_err_set(err, CC_PROTOCOL,
+                          "\"%s\" is part of a layered file; export the snapshot with the release that saved it", name);
     int rc = cc_file_layout_parse(map, size, entry->size, &import->arena, &import->layout, err);
+    if (rc == 0)
+        rc = create_hashes(import, name, err);
     if (rc)
         return rc;
     import->next_run = 0;

@@ -13,11 +13,12 @@
 #define ARCHIVE_ENVELOPE_BYTES_MAX ((size_t)2 << 20)
 #define ARCHIVE_BYTES_MAX (INT64_C(16) << 40) /* of all files, with their holes */
 
-/* Writes the envelope and the files of the directory as a tar. */
+/* Writes the envelope and the files of the directory as a tar. Layered files become flat. If the envelope has the
+ * array "files", their names are added to it. */
 void archive_export(int out, json_t *envelope, const char *directory);
 /* Reads a plain or gzip tar, which may be hostile, into an empty directory, and closes the input. Creates only regular
- * files, and syncs them. *ret_config: a new reference to the envelope's config. Errors: PROTOCOL, LIMIT, and those of
- * the file system; files may be left. */
+ * flat files, with empty hashes (oci/layered_file.h), and syncs them. *ret_config: a new reference to the envelope's
+ * config. Errors: PROTOCOL, LIMIT, and those of the file system; files may be left. */
 CC_MUST_USE int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err);
 
 #endif

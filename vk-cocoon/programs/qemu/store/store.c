@@ -16,6 +16,8 @@
 #include "host/sync.h"
 #include "host/util.h"
 
+#define HIDDEN ".layered"
+
 static const char *folder;
 static int lock_fd = -1;
 
@@ -56,8 +58,28 @@ void store_unlock(void) {
     lock_fd = -1;
 }
 
+static void path_with(char path[PATH_BYTES], const char *kind, const char *id, const char *suffix) {
+    path_of(path, "%s/%s/%s/%s%s", root_dir(), folder, kind, id, suffix);
+}
+
+bool store_is_hidden(const char *kind, const char *id) {
+    char path[PATH_BYTES];
+    path_with(path, kind, id, HIDDEN);
+    return access(path, F_OK) == 0;
+}
+
 static void record_path(char path[PATH_BYTES], const char *kind, const char *id) {
-    path_of(path, "%s/%s/%s/%s.json", root_dir(), folder, kind, id);
+    path_with(path, kind, id, store_is_hidden(kind, id) ? HIDDEN : ".json");
+}
+
+void store_hide(const char *kind, const char *id) {
+    char from[PATH_BYTES], to[PATH_BYTES];
+    record_path(from, kind, id);
+    path_with(to, kind, id, HIDDEN);
+    if (rename(from, to))
+        die("write %s: %m", to);
+    store_dir(to, kind);
+    sync_path(to);
 }
 
 json_t *store_load(const char *kind, const char *id) {
@@ -125,9 +147,10 @@ json_t *store_list(const char *kind) {
     json_t **records = NULL;
     size_t count = 0;
     for (struct dirent *entry; (entry = readdir(directory));) {
-        if (!cc_text_ends_with(entry->d_name, ".json"))
+        const char *suffix = strrchr(entry->d_name, '.');
+        if (!cc_text_equal(suffix, ".json") && !cc_text_equal(suffix, HIDDEN))
             continue;
-        char *id cc_cleanup(cc_free_p) = cc_xstrndup(entry->d_name, strlen(entry->d_name) - 5);
+        char *id cc_cleanup(cc_free_p) = cc_xstrndup(entry->d_name, (size_t)(suffix - entry->d_name));
         json_t *record = store_load(kind, id);
         if (!record) /* deleted meanwhile */
             continue;
@@ -156,7 +179,8 @@ json_t *store_resolve(const char *kind, const char *reference) {
         const char *id = cc_json_text(record, "id");
         if (cc_text_equal(id, reference))
             return json_incref(record);
-        if (cc_text_equal(name_of(kind, record), reference))
+        /* Of two with one name, an older release has saved the one that it can see, and that is the later one. */
+        if (cc_text_equal(name_of(kind, record), reference) && !(by_name && store_is_hidden(kind, id)))
             by_name = record;
         if (strlen(reference) >= 3 && cc_text_starts_with(id, reference)) {
             by_prefix = record;

@@ -1,0 +1,235 @@
+#include "machine/capture.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/alloc.h"
+#include "base/file.h"
+#include "base/json.h"
+#include "cli/backend.h"
+#include "cli/snapshot.h"
+#include "host/files.h"
+#include "host/monitor.h"
+#include "host/util.h"
+#include "machine/disk.h"
+#include "machine/drive.h"
+#include "machine/pause.h"
+#include "machine/platform.h"
+#include "machine/ram.h"
+#include "machine/ram_changes.h"
+#include "machine/relay.h"
+#include "machine/saved_file.h"
+#include "machine/sharing.h"
+#include "machine/space.h"
+#include "store/store.h"
+
+#define PORT_READ_BYTES 4096                 /* what QEMU reads in one round of its main loop */
+#define DELTA_BYTES_FREE (INT64_C(64) << 20) /* no new base is written for less */
+#define EXTENT_BYTES 24
+
+/* Held from before the devices are saved until the guest's memory may change again. */
+static int relay_lock = -1;
+
+void capture_release_relay(void) {
+    cc_fd_close_p(&relay_lock);
+}
+
+/* QEMU moves bytes between the port and the guest's memory even while the guest is paused. If it did so after the
+ * devices were saved, their queues would not match the memory, and the snapshot could not be resumed. The relay is
+ * held, and each command takes at least one round of the main loop, so after these nothing is left that can move. */
+static bool drain_port(int monitor) {
+    for (int i = 0; i < PORT_QUEUE_BYTES_MAX / PORT_READ_BYTES; i++)
+        if (!monitor_do(monitor, "query-status", NULL))
+            return false;
+    return true;
+}
+
+static bool pause_and_save_devices(int monitor, const char *files) {
+    int devices cc_cleanup(cc_fd_close_p) = open_file(files, DEVICES_FILE, O_WRONLY | O_CREAT | O_EXCL);
+    return monitor_pause(monitor) && drain_port(monitor) && monitor_save_devices(monitor, devices);
+}
+
+/* The end of the migration has also flushed the disk, so only then may an overlay be read. */
+static void stop(const json_t *vm, const json_t *snapshot, const char *directory, const char *files) {
+    int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
+    bool was_shared = disk_is_shared(directory);
+    /* The guest runs for a moment before it is saved. */
+    if (monitor < 0 || !prepare_to_run(monitor, directory))
+        die("save vm %s: %s", vm_name(vm), monitor_error());
+    if (was_shared) /* a removal has taken the place of this lock */
+        snapshot_lock(snapshot, LOCK_SH);
+    relay_lock = relay_hold(directory);
+    if (!pause_and_save_devices(monitor, files))
+        die("save vm %s: %s", vm_name(vm), monitor_error());
+}
+
+/* The memory or the disk, and how it is saved. */
+struct part {
+    const char *name, *hashes;
+    int own;                /* the file that the guest writes: a flat one, or its overlay. -1 for mapped memory */
+    bool links_own;         /* the guest ends, so the snapshot can have that very file */
+    struct changes changes; /* without a walk if the guest has no base */
+    struct tally tally;
+    bool is_layered;
+    int64_t bytes; /* that saving it takes */
+};
+
+static int64_t delta_limit(int64_t base_bytes) {
+    return MAX(base_bytes / 8, DELTA_BYTES_FREE);
+}
+
+/* A new base is optional, so it must leave the space for its own push, and for the saves of the other guests. */
+static bool has_space_for_base(const char *files, int64_t base_bytes, int64_t other_bytes) {
+    return space_missing(files, 2 * base_bytes + other_bytes, SPACE_SPARE_BYTES + space_for_shutdown(files)) == 0;
+}
+
+/* Concurrent saves would count on the same free space. The turn lasts until this process ends. */
+static bool take_turn_for_base(void) {
+    static int lock = -1;
+    char path[PATH_BYTES];
+    store_dir(path, ".");
+    if (lock < 0)
+        lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return lock >= 0 && lock_file(lock, LOCK_EX | LOCK_NB);
+}
+
+static void plan_smallest(struct part *part, const char *files) {
+    part->links_own = part->links_own && can_link(part->own, files);
+    part->bytes = part->own < 0 || part->links_own ? 0 : allocated_bytes(part->own);
+    if (!part->changes.walk)
+        return;
+    part->tally = changes_tally(&part->changes);
+    part->is_layered = part->tally.extents <= (int64_t)CC_LAYERED_EXTENTS_MAX && can_link(part->changes.base, files);
+    if (part->is_layered)
+        part->bytes += part->tally.extents * EXTENT_BYTES + (part->own < 0 ? part->tally.changed : 0);
+    else
+        part->bytes = part->tally.flat;
+}
+
+static void plan_new_base(struct part *part, const struct part *other, const char *files, int64_t bytes_max) {
+    const struct tally *tally = &part->tally;
+    bool is_due = tally->changed + tally->freed > delta_limit(tally->base) && tally->flat <= bytes_max;
+    if (part->is_layered && (is_due || test_asks_for("new-base")) &&
+        has_space_for_base(files, tally->flat, other->bytes) && take_turn_for_base()) {
+        part->is_layered = false;
+        part->bytes = tally->flat;
+    }
+}
+
+/* A hibernate may be the last chance to keep the memory, so it can use all free space. A shutdown has a time limit, so
+ * it copies no disk that is larger than the memory. */
+static void plan(struct part *memory, struct part *disk, const char *files, bool hibernates, int64_t ram_bytes) {
+    int64_t floor_bytes = hibernates ? 0 : SPACE_FLOOR_BYTES;
+    plan_smallest(memory, files);
+    plan_smallest(disk, files);
+    plan_new_base(memory, disk, files, INT64_MAX);
+    plan_new_base(disk, memory, files, hibernates ? ram_bytes : INT64_MAX);
+    /* Zeros are not written, but counting them takes a pass over the memory. */
+    if (!memory->changes.walk && space_missing(files, memory->bytes + disk->bytes, floor_bytes) > 0)
+        memory->bytes = nonzero_bytes(memory->own);
+    space_require(files, memory->bytes + disk->bytes, floor_bytes, "save a snapshot");
+}
+
+static int create_part(const char *files, const char *name, const char *suffix) {
+    char *entry cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", name, suffix);
+    return open_file(files, entry, O_WRONLY | O_CREAT | O_EXCL);
+}
+
+struct writing {
+    const char *directory, *files;
+    bool waits_for_disk; /* the guest stays paused until the snapshot is synced */
+};
+
+static void save_own(const struct part *part, const char *suffix, const struct writing *writing) {
+    char *entry cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", part->name, suffix);
+    /* An older release would let the guest run without first removing a snapshot that has its overlay. */
+    if (part->links_own && part->is_layered)
+        monitor_hold(writing->directory);
+    if (part->links_own && link_file(part->own, writing->files, entry))
+        return;
+    int to cc_cleanup(cc_fd_close_p) = create_part(writing->files, entry, "");
+    if (writing->waits_for_disk)
+        copy_data_to_disk(part->own, to, entry);
+    else if (!copy_data_leaving(part->own, to, SPACE_FLOOR_BYTES, entry))
+        die("save %s/%s: " SPACE_NONE, writing->files, entry);
+}
+
+static void save_layered(const struct part *part, const struct writing *writing) {
+    int delta cc_cleanup(cc_fd_close_p) =
+        part->own < 0 ? create_part(writing->files, part->name, CC_LAYERED_DELTA) : -1;
+    int list cc_cleanup(cc_fd_close_p) = create_part(writing->files, part->name, CC_LAYERED_EXTENTS);
+    if (!saved_link_base(part->changes.base, writing->directory, part->hashes, writing->files, part->name))
+        die("save: link the base of %s: %m", part->name);
+    if (part->own >= 0)
+        save_own(part, CC_LAYERED_DELTA, writing);
+    changes_store(&part->changes, list, delta);
+}
+
+static void save(const struct part *part, const struct writing *writing) {
+    if (part->is_layered) {
+        save_layered(part, writing);
+        return;
+    }
+    if (part->changes.walk) {
+        int flat cc_cleanup(cc_fd_close_p) = create_part(writing->files, part->name, "");
+        changes_flatten(&part->changes, flat, writing->waits_for_disk);
+    } else {
+        save_own(part, "", writing);
+    }
+    saved_add_hashes(writing->files, part->name);
+}
+
+static struct changes scan_memory(struct ram_changes *ram, const char *files) {
+    int64_t base_bytes = allocated_bytes(ram->base);
+    /* Once a new base is certain, it does not matter which pages have changed. */
+    bool has_space = has_space_for_base(files, ram->ram.bytes, 0);
+    return ram_changes_scan(ram, has_space ? delta_limit(base_bytes) : INT64_MAX);
+}
+
+/* They would push the parts of a layered file as a snapshot, and would not download one that they believe they have. */
+static void hide_from_older_releases(const json_t *snapshot) {
+    store_lock();
+    store_hide("snapshots", cc_json_text(snapshot, "id"));
+    store_unlock();
+}
+
+bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused) {
+    char directory[PATH_BYTES];
+    guest_dir(directory, vm);
+    platform_save(vm, files);
+    struct ram_changes ram cc_cleanup(ram_changes_close) = ram_changes_open(vm, directory);
+    stop(vm, snapshot, directory, files);
+    struct disk own_disk cc_cleanup(disk_close) = disk_open(directory, O_RDONLY);
+    struct part memory = {.name = MEMORY_FILE, .hashes = RAM_HASHES, .own = ram.base < 0 ? ram.file : -1};
+    struct part disk = {.name = DISK_FILE, .hashes = DISK_HASHES, .own = own_disk.top, .links_own = stays_paused};
+    if (ram.base >= 0)
+        memory.changes = scan_memory(&ram, files);
+    if (own_disk.base >= 0)
+        disk.changes = disk_changes(&own_disk);
+    plan(&memory, &disk, files, stays_paused, ram.ram.bytes);
+    if (memory.is_layered || disk.is_layered)
+        hide_from_older_releases(snapshot);
+    bool rebases =
+        !stays_paused && (!memory.is_layered || !disk.is_layered) && sharing_for(vm) == SHARE_ALL && ram_can_rebase(vm);
+    const struct writing writing = {directory, files, stays_paused || rebases};
+    save(&memory, &writing);
+    if (!rebases)
+        capture_release_relay();
+    save(&disk, &writing);
+    /* Another process may have had the guest's pid while its memory was read. */
+    if (ram.base >= 0 && !guest_is_alive(vm))
+        die("save: vm %s has ended", vm_name(vm));
+    return rebases;
+}
+
+void guest_rebase(json_t *vm, const char *files) {
+    char directory[PATH_BYTES];
+    guest_dir(directory, vm);
+    monitor_hold(directory);
+    if (has_file(files, DISK_FILE))
+        drive_rebase(vm, directory, files);
+    if (has_file(files, MEMORY_FILE) && disk_is_overlay(directory))
+        ram_rebase(vm, directory, files, relay_lock);
+}

@@ -1,0 +1,21 @@
+/* The host's CPU, and QEMU's named models of CPUs. Returned JSON values are new references. */
+#ifndef CQ_MACHINE_CPU_H
+#define CQ_MACHINE_CPU_H
+
+#include <jansson.h>
+
+/* A name without a version means different CPUs in different releases of QEMU. */
+#define CPU_MODEL_PATTERN "^[A-Za-z][A-Za-z0-9_-]{0,39}-v[1-9][0-9]?$"
+#define CPU_MODEL_RULE "a versioned CPU model of QEMU, such as Skylake-Server-v5"
+#define CPU_MODEL_BYTES 48
+
+/* An array of the vendor, family and model of the host's first CPU. */
+json_t *cpu_identity(void);
+/* An object with a key for each of the host's features that running code may depend on. */
+json_t *cpu_features(void);
+/* COCOON_QEMU_CPU_MODEL; "" = the host's CPU. Dies if it is malformed. */
+const char *cpu_boot_model(void);
+/* An object with a key for each model that KVM can provide here. Starts QEMU; NULL if that fails. */
+json_t *cpu_usable_models(void);
+
+#endif

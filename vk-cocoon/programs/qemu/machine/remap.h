@@ -1,0 +1,17 @@
+/* cocoon-qemu's end of remap/protocol.h. */
+#ifndef CQ_MACHINE_REMAP_H
+#define CQ_MACHINE_REMAP_H
+
+#include <stdbool.h>
+
+#include "remap/protocol.h"
+
+#define REMAP_SOCKET "remap.sock"
+
+/* The library as a sealed file in memory, which the caller closes. It is a part of this program, so no host has to
+ * install it. -1 if the host allows no such file. */
+int remap_open_library(void);
+/* Sends the request to the QEMU of that directory, and waits for the response. False with errno. */
+bool remap(const char *directory, struct remap_request request, const char *units, int base, int lock);
+
+#endif

@@ -38,7 +38,9 @@
 #include "pods/pod_list.h"
 #include "provider/provider.h"
 #include "runtime/cli_disks.h"
+#include "runtime/cli_platform.h"
 #include "runtime/cocoon_cli.h"
+#include "runtime/host_memory.h"
 #include "runtime/macos_cli.h"
 #include "snapshots/peers.h"
 #include "snapshots/prefetch.h"
@@ -65,6 +67,7 @@ struct app {
     struct vk_host_disk disk;
     bool has_disk_pressure;
     struct vk_cli_check cli_check;
+    struct vk_qemu_check qemu_check;
     struct vk_host_check host_check;
     struct cc_fiber *host_checker;
     struct vk_macos_cli *macos;
@@ -395,6 +398,12 @@ static const char *variable(const struct app *app, const char *name, const char 
 }
 
 static void start_host_check(struct app *app) {
+    app->qemu_check = (struct vk_qemu_check){
+        .cli_check = &app->cli_check,
+        .kube = &app->kube,
+        .node = cc_text_or(app->options.host_node_name, app->options.node_name),
+        .requires_kvm = app->options.requires_kvm,
+    };
     app->host_check = (struct vk_host_check){
         .root = host_path(app, "/"),
         .cli = app->options.cocoon_binary,
@@ -404,6 +413,7 @@ static void start_host_check(struct app *app) {
         .search_path = variable(app, "PATH", ""),
         .root_directory = app->options.root_directory,
         .cni_directory = variable(app, "COCOON_CNI_CONF_DIR", "/etc/cni/net.d"),
+        .qemu = &app->qemu_check,
         .namespaces = app->options.host_namespaces ? &app->namespaces : NULL,
     };
     vk_host_check_run(&app->host_check);
@@ -438,11 +448,10 @@ static void open_guest_network(struct app *app) {
 
 static void open_provider(struct app *app, bool is_list_whole) {
     const struct vk_options *options = &app->options;
-    app->provider_events = cc_event_recorder_new(app->loop, &app->kube, "vk-cocoon", options->node_name);
     char *component cc_cleanup(cc_free_p) = cc_xasprintf("%s/pod-controller", options->node_name);
     app->pod_events = cc_event_recorder_new(app->loop, &app->kube, component, "");
     open_guest_network(app);
-    app->disk = (struct vk_host_disk){app->cli, options->root_directory};
+    app->disk = (struct vk_host_disk){app->cli, options->root_directory, options->snapshot_directory};
     struct vk_provider_options provider = {
         .kube = &app->kube,
         .runtime = vk_cocoon_cli_port(app->cli),
@@ -471,6 +480,10 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .cached_snapshots_max = VK_CACHED_SNAPSHOTS_MAX,
         .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
         .check_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/" CC_CHECK_JOURNAL, options->root_directory)),
+        .capture_journal =
+            vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.captures", options->root_directory)),
+        .owner_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.owners", options->root_directory)),
+        .available_memory = vk_host_available_memory,
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
         .pre_copy_ms = options->pre_copy_s * 1000,
@@ -485,6 +498,11 @@ static int read_storage(void *ctx, int64_t *ret_bytes, int64_t *ret_available_by
     return vk_storage_read(app->options.root_directory, ret_bytes, ret_available_bytes, err);
 }
 
+static bool has_only_copy(void *ctx) {
+    struct app *app = ctx;
+    return app->provider && vk_provider_has_only_copy(app->provider);
+}
+
 static int64_t held_bytes(void *ctx) {
     struct app *app = ctx;
     return app->provider ? vk_provider_disk_bytes(app->provider) : 0;
@@ -496,6 +514,7 @@ static void node_lost(void *ctx, const struct cc_err *err) {
 
 static void open_node(struct app *app, const struct vk_capacity *capacity) {
     const struct vk_options *options = &app->options;
+    app->provider_events = cc_event_recorder_new(app->loop, &app->kube, "vk-cocoon", options->node_name);
     struct vk_node_controller_options node = {
         .kube = &app->kube,
         .identity = {.name = options->node_name,
@@ -509,13 +528,17 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .version = cc_version(),
                      .kubelet_port = options->kubelet_port,
                      .runtime = &app->cli_check.status,
+                     .platform = vk_cli_platform,
+                     .platform_ctx = app->cli,
                      .has_disk_pressure = &app->has_disk_pressure,
                      .firewall = &app->guest_network.condition,
                      .adds_credentials = &app->guest_network.adds_credentials,
                      .host = &app->host_check.condition},
         .capacity = *capacity,
+        .events = app->provider_events,
         .storage = read_storage,
         .held_bytes = held_bytes,
+        .has_only_copy = has_only_copy,
         .fatal = node_lost,
         .ctx = app,
     };
@@ -527,6 +550,7 @@ static void open_pods(struct app *app) {
         .kube = &app->kube,
         .provider = vk_pod_provider_of(app->provider),
         .node_name = app->options.node_name,
+        .autoscaled_host = app->options.is_autoscaled ? app->options.host_node_name : NULL,
         .events = app->pod_events,
         .metrics = app->metrics,
         .k8s_qps = app->options.k8s_qps,
@@ -554,6 +578,7 @@ static int reconcile_startup(struct app *app, struct cc_err *err) {
 static int await_cli(struct app *app, struct cc_err *err) {
     struct vk_cli_check *check = &app->cli_check;
     vk_cli_check_run(check);
+    start_host_check(app);
     if (vk_cli_check_has_passed(check))
         return CC_OK;
     check->status.is_starting = true;
@@ -581,7 +606,6 @@ static int start_parts(struct app *app, struct cc_err *err) {
     if (rc)
         return rc;
 
-    start_host_check(app);
     open_node(app, &capacity);
     /* Before any of its pods is touched: they would be another agent's (decision 69). */
     rc = vk_node_controller_check_name(app->node, err);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "meta/host_fitness.h"
 #include "obs/log.h"
 
 #define SAVE_CONSEQUENCE "hibernation uses `snapshot save`, so what a guest does while its snapshot is pushed is lost"
@@ -46,6 +47,12 @@ static void set_problem(struct vk_cli_check *check, const struct vk_cli_features
     snprintf(check->status.problem, sizeof check->status.problem, "%s", problem);
 }
 
+static const char *reason_for_missing(const struct vk_cli_features *features) {
+    if (!*features->hypervisor)
+        return "CocoonLacksFeatures";
+    return features->missing & VK_FEATURE_CPU_LIMITS ? CC_FEATURES_REASON_NO_CPU_CONTROLLER : CC_FEATURES_REASON_QEMU;
+}
+
 static void set_features(struct vk_cli_check *check, const struct vk_cli_features *features) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *missing = vk_cli_describe_missing(features, features->missing, &arena);
@@ -57,9 +64,9 @@ static void set_features(struct vk_cli_check *check, const struct vk_cli_feature
     if (*missing && !cc_text_equal(message, check->features_message))
         cc_log_warn("features are turned off", CC_KV("reason", message));
     snprintf(check->features_message, sizeof check->features_message, "%s", message);
-    check->status.features = *missing
-                                 ? (struct vk_node_condition){"False", "CocoonLacksFeatures", check->features_message}
-                                 : (struct vk_node_condition){"True", "CocoonHasFeatures", check->features_message};
+    check->status.features =
+        *missing ? (struct vk_node_condition){"False", reason_for_missing(features), check->features_message}
+                 : (struct vk_node_condition){"True", "CocoonHasFeatures", check->features_message};
 }
 
 void vk_cli_check_run(struct vk_cli_check *check) {
@@ -88,6 +95,7 @@ void vk_cli_check_run(struct vk_cli_check *check) {
     } else {
         check->status.hibernate = check->status.features = unsupported;
     }
+    check->features = features;
     check->has_result = true;
 }
 

@@ -37,8 +37,7 @@ static const char *find_program(const struct vk_host_check *check, const char *n
     return NULL;
 }
 
-/* Only the needs of cocoon itself, a Go program, are known. A wrapper may set another PATH, and cocoon-qemu emulates.
- */
+/* Only the needs of cocoon itself, a Go program, are known. A wrapper may set another PATH. */
 static bool is_cocoon(const struct vk_host_check *check, struct cc_arena *arena) {
     static const char build_id_note[] = {4, 0, 0, 0, 'G', 'o', 0, 0};
     const char *path = find_program(check, check->cli, arena);
@@ -107,11 +106,13 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_host_check *check, s
     const struct vk_node_condition ready = {"True", "HostReady", "nothing is known to keep guests from running"};
     const char *problem_file = cc_arena_printf(arena, "%s/" CC_NETWORK_PROBLEM_FILE, check->cni_directory);
     char *text = cc_arena_alloc(arena, VK_NODE_PROBLEM_BYTES);
+    struct vk_node_condition qemu =
+        check->qemu ? vk_qemu_check_run(check->qemu, check->root, arena) : (struct vk_node_condition){0};
 
     if (vk_host_read(check->root, problem_file, text, VK_NODE_PROBLEM_BYTES) > 0)
         return finding(true, "NetworkNotReady", text);
     if (!is_cocoon(check, arena))
-        return ready;
+        return qemu.status ? qemu : ready;
     int kvm cc_cleanup(cc_fd_close_p) = vk_host_open(check->root, "/dev/kvm", O_RDWR);
 
     if (kvm < 0)
@@ -134,7 +135,8 @@ void vk_host_check_run(struct vk_host_check *check) {
     struct vk_node_condition found = examine(check, &arena);
 
     if (!cc_text_equal(found.reason, "HostReady") && !cc_text_equal(found.message, check->message))
-        cc_log_warn("the host is not ready for guests", CC_KV("reason", found.reason), CC_KV("error", found.message));
+        cc_log_warn(cc_text_equal(found.status, "False") ? "the host is not ready for guests" : "the host is degraded",
+                    CC_KV("reason", found.reason), CC_KV("error", found.message));
     snprintf(check->message, sizeof check->message, "%s", found.message);
     check->condition = (struct vk_node_condition){found.status, found.reason, check->message};
 }

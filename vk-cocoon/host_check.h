@@ -6,6 +6,7 @@
 #define VK_HOST_CHECK_H
 
 #include "node/node_object.h"
+#include "qemu_check.h"
 #include "runtime/host_namespaces.h"
 
 #define VK_HOST_CHECK_MS 10000
@@ -15,6 +16,7 @@ struct vk_host_check {
     const char *root;                                       /* the host's "/" for this process */
     const char *cli, *macos_cli, *hypervisor, *firecracker; /* each a path, or a name to find in search_path */
     const char *search_path, *root_directory, *cni_directory;
+    struct vk_qemu_check *qemu;                          /* NULL = not checked */
     const struct vk_host_namespaces_options *namespaces; /* NULL = this process is in them */
 
     struct vk_node_condition condition;

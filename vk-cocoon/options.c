@@ -154,6 +154,10 @@ static int read_identity(const struct reader *reader, struct cc_err *err) {
                           "VK_HOST_NODE_NAME=\"%s\": must be the name of the Node of this host's own kubelet, which "
                           "differs from VK_NODE_NAME; leave it unset on a host without a kubelet",
                           host);
+    options->is_autoscaled = read_bool(reader, "VK_AUTOSCALING", false);
+    if (options->is_autoscaled && !*host)
+        return cc_err_set(err, CC_INVALID,
+                          "VK_AUTOSCALING needs VK_HOST_NODE_NAME, the Node that the autoscaler manages");
     options->node_pool = text_of(reader, "VK_NODE_POOL", "default");
     /* Upstream finds out at registration, which ends the process as well. */
     if (!cc_name_is_label_value(options->node_pool))
@@ -339,6 +343,7 @@ static void read_paths(const struct reader *reader) {
     options->hibernates_on_shutdown =
         options->hibernates_on_any_stop || read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
     options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);
+    options->requires_kvm = read_bool(reader, "VK_REQUIRE_KVM", false);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }
 

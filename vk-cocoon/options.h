@@ -48,6 +48,7 @@ struct vk_options {
     const char *snapshot_cpu_class;
     const char *node_name, *node_pool, *provider_id;
     const char *host_node_name; /* VK_HOST_NODE_NAME */
+    bool is_autoscaled;         /* VK_AUTOSCALING */
     const char *node_ip;        /* "" = detect */
     const char *kubelet_host;   /* VK_KUBELET_BIND_ADDRESS; "" = all addresses */
     int kubelet_port;           /* VK_KUBELET_PORT; anything malformed silently means 10250 */
@@ -89,6 +90,7 @@ struct vk_options {
     bool hibernates_on_any_stop; /* its value `always` */
     enum cc_encryption_mode encryption;
     const char *key_namespace;
+    bool requires_kvm;          /* VK_REQUIRE_KVM */
     bool peer_allows_plaintext; /* VK_PEER_ALLOW_PLAINTEXT */
     bool serving_request;       /* VK_SERVING_CSR: ask the cluster for the serving certificate */
 };

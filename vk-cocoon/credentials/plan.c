@@ -1,8 +1,10 @@
 #include "credentials/plan.h"
 
 #include <inttypes.h>
+#include <limits.h>
 
 #include "base/alloc.h"
+#include "base/buf.h"
 #include "base/codec.h"
 #include "base/text.h"
 #include "firewall/script.h"
@@ -37,12 +39,30 @@ static void add_routes(struct vk_proxy_plan *plan, const struct vk_plan_guest *g
     }
 }
 
+/* PATHS of plan.h, or NULL if the Secret does not list the name. */
+static const char *format_paths(struct vk_proxy_plan *plan, const struct cc_credential *credential, const char *name) {
+    if (cc_strlist_has(&credential->domains, name))
+        return "*";
+    struct cc_arena scratch cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist paths = cc_credential_paths_of(credential, name, &scratch);
+    struct cc_buf text cc_cleanup(cc_buf_done) = {0};
+
+    cc_buf_init(&text, INT_MAX);
+    for (size_t i = 0; i < paths.count; i++) {
+        const char *path = paths.items[i];
+        int length = (int)strcspn(path, "*");
+
+        cc_buf_printf(&text, "%.*s%s|", length, path, path[length] ? "" : "?");
+    }
+    return paths.count > 0 ? cc_arena_strdup(&plan->arena, text.data) : NULL;
+}
+
 /* The reason is NULL if the Secret may be sent to the name. */
-static struct vk_credentials_report find_problem(const struct vk_secret_state *secret, const char *name,
+static struct vk_credentials_report find_problem(const struct vk_secret_state *secret, bool lists_name,
                                                  const struct cc_strlist *headers) {
     if (!secret->credential.value)
         return (struct vk_credentials_report){secret->reason, secret->cause};
-    if (!cc_strlist_has(&secret->credential.domains, name))
+    if (!lists_name)
         return (struct vk_credentials_report){CC_CREDENTIALS_INVALID_SECRET,
                                               "its key domains does not list this name; ask its owner to add it"};
     if (!cc_strlist_has(headers, secret->credential.header))
@@ -65,7 +85,8 @@ struct vk_credentials_report vk_proxy_plan_add(struct vk_proxy_plan *plan, const
         if (!domain->secret_name)
             continue;
         const struct vk_secret_state *secret = *next++;
-        struct vk_credentials_report problem = find_problem(secret, domain->name, headers);
+        const char *paths = format_paths(plan, &secret->credential, domain->name);
+        struct vk_credentials_report problem = find_problem(secret, paths != NULL, headers);
 
         put(plan, VK_PROXY_CERTIFICATES, domain->name, certificate_version);
         if (problem.reason && !first.reason)
@@ -78,7 +99,7 @@ struct vk_credentials_report vk_proxy_plan_add(struct vk_proxy_plan *plan, const
             cc_base64_encode(secret->credential.value, strlen(secret->credential.value));
 
         put(plan, VK_PROXY_CREDENTIALS, FORMAT(plan, "%s/%s", ticket, domain->name),
-            FORMAT(plan, "%s:%s", secret->credential.header, value));
+            FORMAT(plan, "%s:%s:%s", secret->credential.header, value, paths));
     }
     return first.reason ? first : (struct vk_credentials_report){CC_CREDENTIALS_READY, ""};
 }

@@ -7,10 +7,12 @@
 #include "network/credentials.h"
 #include "policy/addresses.h"
 
-/* Keys and values have no character that HAProxy's admin socket interprets. TICKET is NUMBER:NAMESPACE:POD_UID. */
+/* Keys and values have no character that HAProxy's admin socket interprets. TICKET is NUMBER:NAMESPACE:POD_UID.
+ * PATHS is "*" for every request, or prefixes that each end with "|". They are compared with the request's path
+ * followed by "?", so a prefix that ends with "?" stands for one exact path. */
 enum vk_proxy_table {
     VK_PROXY_CERTIFICATES, /* NAME -> a version, whose change has it reissued */
-    VK_PROXY_CREDENTIALS,  /* TICKET/NAME -> HEADER:BASE64, in one entry so that both change together */
+    VK_PROXY_CREDENTIALS,  /* TICKET/NAME -> HEADER:BASE64:PATHS, in one entry so that all change together */
     VK_PROXY_NAMES,        /* TICKET/NAME -> terminate or relay */
     VK_PROXY_SUFFIXES,     /* .SUFFIX/TICKET -> relay */
     VK_PROXY_TICKETS,      /* ADDRESS -> TICKET */

@@ -38,10 +38,15 @@ extern const char vk_proxy_configuration[];
 #define RESPONSE_BYTES 4096
 
 /* What the child inherits, after one empty file for each table. */
-enum { CONFIGURATION = VK_PROXY_TABLES, ROOTS, LISTENER, ADMIN, INNER_CLIENT, INNER_SERVER, INHERITED };
-static const char *const variables[INHERITED] = {"CERTIFICATES", "CREDENTIALS",   "NAMES",       "SUFFIXES",
-                                                 "TICKETS",      "CONFIGURATION", "ROOTS",       "LISTENER",
-                                                 "ADMIN",        "INNER_CLIENT",  "INNER_SERVER"};
+enum { CONFIGURATION = VK_PROXY_TABLES, ROOTS, BAD_REQUEST, LISTENER, ADMIN, INNER_CLIENT, INNER_SERVER, INHERITED };
+static const char *const variables[INHERITED] = {"CERTIFICATES", "CREDENTIALS",   "NAMES",        "SUFFIXES",
+                                                 "TICKETS",      "CONFIGURATION", "ROOTS",        "BAD_REQUEST",
+                                                 "LISTENER",     "ADMIN",         "INNER_CLIENT", "INNER_SERVER"};
+
+static const char bad_request[] =
+    "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
+    "The credential proxy on this guest's host cannot accept this request. Percent-encode spaces and non-ASCII "
+    "characters in the URL, send only its path and query, and send one Host header and at most 19 KB of headers.\n";
 
 /* The limits in haproxy.cfg, in sixteenths of all connections. */
 static const struct {
@@ -98,20 +103,42 @@ static int open_roots(void *ret, struct cc_err *err) {
     return rc != 0 ? rc : open_file(trust.file ? file.data : trust.pem, ret, err);
 }
 
+static void put_replaced(struct cc_buf *text, const char *line, const char *placeholder, const char *value) {
+    for (const char *at; (at = strstr(line, placeholder)); line = at + strlen(placeholder))
+        cc_buf_printf(text, "%.*s%s", (int)(at - line), line, value);
+    cc_buf_printf(text, "%s\n", line);
+}
+
+/* HAProxy has no loops, so a line with a placeholder is repeated for each of its values. */
+static void expand_configuration(const struct cc_strlist *headers, struct cc_buf *text) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    for (char *rest = cc_arena_strdup(&arena, vk_proxy_configuration); rest;) {
+        const char *line = strsep(&rest, "\n");
+
+        if (strstr(line, "@HEADER@")) {
+            for (size_t i = 0; i < headers->count; i++)
+                put_replaced(text, line, "@HEADER@", headers->items[i]);
+        } else if (strstr(line, "@INDEX@")) {
+            for (int i = 1; i <= CC_CREDENTIAL_PATHS_MAX; i++)
+                put_replaced(text, line, "@INDEX@", cc_arena_printf(&arena, "%d", i));
+        } else {
+            cc_buf_printf(text, "%s\n", line);
+        }
+    }
+}
+
 static int open_files(const struct cc_strlist *headers, int *fds, struct cc_err *err) {
     struct cc_buf text cc_cleanup(cc_buf_done) = {0};
 
     cc_buf_init(&text, INT_MAX);
-    cc_buf_puts(&text, vk_proxy_configuration);
-    for (size_t i = 0; i < headers->count; i++)
-        cc_buf_printf(&text,
-                      "    http-request set-header %s %%[var(txn.credential),field(2,:),b64dec]"
-                      " if { var(txn.credential) -m beg -- %s: }\n",
-                      headers->items[i], headers->items[i]);
+    expand_configuration(headers, &text);
     for (int i = 0; i <= CONFIGURATION; i++) {
         if (open_file(i == CONFIGURATION ? text.data : "", &fds[i], err) != 0)
             return err->code;
     }
+    if (open_file(bad_request, &fds[BAD_REQUEST], err) != 0)
+        return err->code;
     return cc_work(open_roots, &fds[ROOTS], err);
 }
 

@@ -79,6 +79,7 @@ static struct vk_secret_state read_state(struct vk_secret *secret, struct cc_are
         return (struct vk_secret_state){.reason = CC_CREDENTIALS_INVALID_SECRET,
                                         .cause = cc_arena_strdup(arena, err.msg)};
     cc_strlist_copy(&state.credential.domains, arena, &credential.domains);
+    cc_strlist_copy(&state.credential.paths, arena, &credential.paths);
     state.credential.header = cc_arena_strdup(arena, credential.header);
     state.credential.value = cc_arena_strdup(arena, credential.value);
     return state;
@@ -87,7 +88,8 @@ static struct vk_secret_state read_state(struct vk_secret *secret, struct cc_are
 static bool is_same(const struct vk_secret_state *a, const struct vk_secret_state *b) {
     return cc_text_equal(a->cause, b->cause) && cc_text_equal(a->credential.header, b->credential.header) &&
            cc_text_equal(a->credential.value, b->credential.value) &&
-           cc_strlist_equal(&a->credential.domains, &b->credential.domains);
+           cc_strlist_equal(&a->credential.domains, &b->credential.domains) &&
+           cc_strlist_equal(&a->credential.paths, &b->credential.paths);
 }
 
 /* True if it has read a credential. */

@@ -205,6 +205,8 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .await_address = await_address,
         .await_rules = await_rules,
         .enforcement = enforcement,
+        .disconnect = vk_launches_disconnect,
+        .begin_disconnected = vk_launches_begin_disconnected,
     };
 
     return (struct vk_isolation){&ops, firewall};

@@ -17,7 +17,8 @@
 static void set_pod(struct vk_firewall *firewall, struct vk_firewall_guest *guest, const struct cc_pod *pod) {
     const struct cc_pod *before = guest->pod;
 
-    guest->has_new_pod |= vk_refresh_is_needed(before, pod);
+    guest->has_new_pod |= guest->disconnected_from || vk_refresh_is_needed(before, pod);
+    free(cc_take(guest->disconnected_from));
     if (before && !cc_text_equal(before->base.meta.uid, pod->base.meta.uid)) {
         vk_report_forget(firewall, before);
         guest->serial = ++firewall->model.clock;
@@ -32,7 +33,7 @@ static struct vk_firewall_guest *claim(struct vk_firewall *firewall, const char 
     struct vk_firewall_guest *guest = vk_model_add(&firewall->model, name);
 
     if ((guest->attached_vm || guest->launch == VK_LAUNCH_RUNNING) &&
-        !cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid))
+        (!guest->pod || !cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid)))
         return NULL;
     set_pod(firewall, guest, pod);
     return guest;
@@ -83,6 +84,10 @@ void vk_launches_expect(void *ctx, const char *name, const struct cc_pod *pod) {
 static int check_enforceable(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest,
                              struct cc_err *err) {
     const struct vk_firewall_problem *problem = vk_problem_of(firewall, guest);
+
+    /* That takes only the bridge table. */
+    if (guest->disconnected_from)
+        return problem == &firewall->table_problem ? cc_err_set(err, CC_UNAVAILABLE, "%s", problem->message) : 0;
     const char *network = cc_text_or(cc_pod_annotation(guest->pod, CC_KEY_NETWORK), firewall->options.default_network);
 
     if (!vk_model_is_sealed(&firewall->model, guest))
@@ -95,23 +100,9 @@ static int check_enforceable(const struct vk_firewall *firewall, const struct vk
     return 0;
 }
 
-int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
-                      struct cc_err *err) {
-    struct vk_firewall *firewall = ctx;
-
-    if (!firewall->source)
-        return cc_strmap_get(&pod->base.meta.annotations, CC_KEY_EGRESS)
-                   ? cc_err_set(err, CC_UNAVAILABLE, "%s", vk_problem_off.message)
-                   : 0;
-    struct vk_firewall_guest *guest = claim(firewall, name, pod);
-
-    if (!guest)
-        return cc_err_set(err, CC_CONFLICT, "vm %s belongs to another pod", name);
+CC_YIELDS static int close_gate(struct vk_firewall *firewall, struct vk_firewall_guest *guest, struct cc_err *err) {
     enum vk_launch before = guest->launch;
-    char *os cc_cleanup(cc_free_p) = cc_text_trim(cc_pod_annotation(pod, CC_KEY_OS));
 
-    if (vm)
-        vk_model_set_vm(guest, vm);
     if (before == VK_LAUNCH_NONE) {
         if (vk_ports_have_changed(firewall))
             vk_firewall_touch(firewall);
@@ -120,7 +111,6 @@ int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, con
     }
     guest->launch = VK_LAUNCH_RUNNING; /* which also keeps the guest from being freed */
     guest->launch_id = ++firewall->model.clock;
-    guest->is_macos = cc_text_equal_fold(os, "macos");
     /* This also waits for an update that may be opening the gate. Any later one sees the launch. */
     int rc = vk_update_verify(firewall, err);
 
@@ -135,6 +125,51 @@ int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, con
         linger(firewall, guest);
     }
     return rc;
+}
+
+int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
+                      struct cc_err *err) {
+    struct vk_firewall *firewall = ctx;
+
+    if (!firewall->source)
+        return cc_strmap_get(&pod->base.meta.annotations, CC_KEY_EGRESS)
+                   ? cc_err_set(err, CC_UNAVAILABLE, "%s", vk_problem_off.message)
+                   : 0;
+    struct vk_firewall_guest *guest = claim(firewall, name, pod);
+
+    if (!guest)
+        return cc_err_set(err, CC_CONFLICT, "vm %s belongs to another pod", name);
+    char *os cc_cleanup(cc_free_p) = cc_text_trim(cc_pod_annotation(pod, CC_KEY_OS));
+
+    if (vm)
+        vk_model_set_vm(guest, vm);
+    guest->is_macos = cc_text_equal_fold(os, "macos");
+    return close_gate(firewall, guest, err);
+}
+
+void vk_launches_disconnect(void *ctx, const struct vk_vm *vm, const char *network) {
+    struct vk_firewall *firewall = ctx;
+
+    if (!firewall->source)
+        return;
+    struct vk_firewall_guest *guest = vk_model_add(&firewall->model, vm->name);
+
+    free(guest->disconnected_from);
+    guest->disconnected_from = cc_xstrdup(network);
+    vk_model_set_vm(guest, vm);
+    vk_firewall_touch(firewall);
+}
+
+int vk_launches_begin_disconnected(void *ctx, const struct vk_vm *vm, const char *network, struct cc_err *err) {
+    struct vk_firewall *firewall = ctx;
+
+    if (!firewall->source)
+        return cc_err_set(err, CC_UNSUPPORTED, "%s", vk_problem_off.message);
+    if (vk_conflist_check(firewall->options.cni_directory, cc_text_or(network, firewall->options.default_network),
+                          err) != 0)
+        return err->code;
+    vk_launches_disconnect(firewall, vm, network);
+    return close_gate(firewall, vk_model_find(&firewall->model, vm->name), err);
 }
 
 const char *vk_launches_network_of_clone(void *ctx, const char *name, struct cc_arena *arena) {

@@ -58,6 +58,7 @@ void vk_model_remove(struct vk_model *model, struct vk_firewall_guest *guest) {
     vk_script_group_done(&guest->chains.group);
     vk_domains_done(&guest->domains);
     vk_ticket_done(&guest->ticket);
+    free(guest->disconnected_from);
     free(guest->name);
     free(guest);
 }

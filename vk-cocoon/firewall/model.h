@@ -63,6 +63,7 @@ struct vk_firewall_guest {
     const struct cc_pod *pod;        /* a reference; NULL = the VM had none when this process started */
     const struct vk_vm *vm;          /* a reference; may be NULL */
     const struct vk_vm *attached_vm; /* a reference; NULL = the pod has no VM */
+    char *disconnected_from;         /* a network, "" for the default one; NULL = it is connected */
     bool has_new_vm, has_new_pod;
     bool is_macos; /* by the pod of its last launch */
     enum vk_launch launch;

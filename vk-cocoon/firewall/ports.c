@@ -32,7 +32,7 @@ int vk_ports_list(struct vk_firewall *firewall, struct cc_err *err) {
 
 /* A VM without a pod may be the administrator's own, and is left alone unless it had rules or was waiting for them. */
 static bool may_bind(const struct vk_firewall_guest *guest, const struct vk_port *port) {
-    return !port->is_bound && (guest->pod || port->was_bound || !port->is_admitted);
+    return !port->is_bound && (guest->pod || guest->disconnected_from || port->was_bound || !port->is_admitted);
 }
 
 /* The tap itself, or the veth whose peer has the NIC's MAC. That also finds the port of a stopped VM. */
@@ -126,7 +126,7 @@ static uint32_t assigned_address(const struct vk_firewall *firewall, const struc
     const char *ip = "";
 
     /* Its rules went with its pod, so it gets no address until a pod adopts it. */
-    if (!guest->pod && (!port || port->was_closed || vk_model_enforces(&firewall->model)))
+    if (guest->disconnected_from || (!guest->pod && (!port || port->was_closed || vk_model_enforces(&firewall->model))))
         return 0;
     if (binding->fixed != 0 || !network->has_leases)
         return binding->fixed;
@@ -146,6 +146,8 @@ static void find_gated_bridges(struct vk_firewall *firewall) {
     VK_EACH_GUEST (guest, &firewall->model) {
         if (guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_NETWORK))
             cc_strlist_add_unique(&networks, &arena, cc_pod_annotation(guest->pod, CC_KEY_NETWORK));
+        if (!cc_text_is_empty(guest->disconnected_from))
+            cc_strlist_add_unique(&networks, &arena, guest->disconnected_from);
     }
     vk_conflist_find_bridges(firewall->options.cni_directory, &networks, &firewall->model.gated);
 }

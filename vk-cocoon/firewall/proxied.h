@@ -10,7 +10,9 @@
 #include "policy/addresses.h"
 
 #define VK_PROXY_PORT 843 /* privileged, so that no user of the host can take it while the proxy is down */
-#define VK_PROXY_UID 65043
+/* A process with this id can signal the proxy and read its memory. Neither Debian nor systemd allocates it, whereas
+ * DynamicUser takes ids from 61184 to 65519. */
+#define VK_PROXY_UID 65523
 
 struct vk_firewall;
 

@@ -112,10 +112,15 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     const struct vk_port *port = vk_model_port(render->model, binding->port);
     const char *index = cc_arena_printf(&render->arena, "%d", binding->port);
     const char *name = cc_arena_printf(&render->arena, "port_%d", binding->port);
-    const char *address = binding->address ? vk_render_range(render, binding->address, binding->address) : NULL;
-    bool is_sealed = vk_model_is_sealed(render->model, guest) || (!guest->pod && port && port->was_closed);
+    const char *address = binding->address && !guest->disconnected_from
+                              ? vk_render_range(render, binding->address, binding->address)
+                              : NULL;
+    bool is_sealed = guest->disconnected_from || vk_model_is_sealed(render->model, guest) ||
+                     (!guest->pod && port && port->was_closed);
 
     VK_STAMP(render, "", VK_STAMP_FROM_PORT);
+    if (guest->disconnected_from)
+        VK_RULE(render, "drop");
     /* All guests share the forwarder's socket. */
     if (guest->domains.list || render->model->settings->cluster_dns.count > 0)
         VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");

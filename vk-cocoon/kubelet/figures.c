@@ -9,7 +9,9 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "meta/runtime.h"
 #include "provider/provider.h"
+#include "runtime/disk_space.h"
 
 #define FILE_BYTES_MAX ((size_t)1024 * 1024)
 
@@ -75,21 +77,6 @@ static void read_node(const struct vk_figures *figures, struct vk_node_figures *
     }
 }
 
-/* Allocated blocks: an overlay is as long as the guest's disk from its first day (decision 81). */
-static int64_t overlay_bytes(const char *root, const char *id) {
-    static const char *const names[] = {"cloudhypervisor/%s/overlay.qcow2", "cloudhypervisor/%s/cow.raw",
-                                        "firecracker/%s/cow.raw", "qemu/%s/cow.raw"};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
-        struct stat status;
-        size_t stem = strcspn(names[i], "%");
-        char *path cc_cleanup(cc_free_p) =
-            cc_xasprintf("%s/run/%.*s%s%s", root, (int)stem, names[i], id, names[i] + stem + 2);
-        if (stat(path, &status) == 0)
-            return (int64_t)status.st_blocks * 512;
-    }
-    return 0;
-}
-
 /* An older cocoon makes no cgroup for a VM, which then has the time of its process. False when neither is there. */
 static bool read_cpu(const struct vk_figures_options *options, const struct vk_vm *vm, const char *stat_text,
                      struct vk_vm_figures *ret) {
@@ -100,6 +87,13 @@ static bool read_cpu(const struct vk_figures_options *options, const struct vk_v
     else
         ret->cpu_seconds = vk_figures_process_seconds(stat_text);
     return *cpu || *stat_text;
+}
+
+/* The taps of cocoon-qemu are in our network namespace, and those of the cocoon CLI in the hypervisor's. */
+static char *read_interfaces(const struct vk_figures_options *options, const struct vk_vm *vm) {
+    if (cc_hypervisor_is_cocoon_qemu(vm->hypervisor))
+        return read_text(cc_xasprintf("%s/self/net/dev", options->proc));
+    return read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
 }
 
 /* A macOS guest has no slice and no overlay of cocoon's (contract/06 11.1). */
@@ -113,12 +107,12 @@ static void read_macos(const struct vk_vm *vm, const char *stat_text, struct vk_
 static void read_vm(const struct vk_figures *figures, const struct vk_vm *vm, struct vk_vm_figures *ret) {
     const struct vk_figures_options *options = &figures->options;
     char *stat_text cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/stat", options->proc, (long long)vm->pid));
-    char *net cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
+    char *net cc_cleanup(cc_free_p) = read_interfaces(options, vm);
     if (vk_vm_is_macos(vm)) {
         read_macos(vm, stat_text, ret);
     } else {
         read_cpu(options, vm, stat_text, ret);
-        ret->disk_bytes = overlay_bytes(options->root_directory, vm->id);
+        ret->disk_bytes = vk_vm_disk_bytes(options->root_directory, vm->id);
     }
     ret->memory_bytes = vk_figures_rss(stat_text, sysconf(_SC_PAGESIZE));
     vk_figures_interface(net, vm->nic_count > 0 ? vm->nics[0].tap : "", &ret->rx_bytes, &ret->tx_bytes);
@@ -129,7 +123,7 @@ bool vk_figures_read_usage(void *ctx, const struct vk_vm *vm, struct vk_usage *r
     const struct vk_figures_options *options = ctx;
     struct vk_vm_figures figures = {0};
     char *stat_text cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/stat", options->proc, (long long)vm->pid));
-    char *net cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
+    char *net cc_cleanup(cc_free_p) = read_interfaces(options, vm);
     bool is_known = read_cpu(options, vm, stat_text, &figures);
     *ret = (struct vk_usage){.cpu_us = (int64_t)(figures.cpu_seconds * 1e6)};
     for (size_t i = 0; i < vm->nic_count; i++) {

@@ -49,6 +49,12 @@ struct vk_isolation_ops {
     CC_YIELDS int (*await_rules)(void *ctx, const char *name, struct cc_err *err);
 
     CC_NO_YIELD struct vk_enforcement (*enforcement)(void *ctx, const char *name, const struct cc_pod *pod);
+
+    /* Drops all packets of a VM without a pod, as far as the node has rules, until a pod gets its name. It may precede
+     * `start`. network: the one that its pod named, or "". */
+    CC_NO_YIELD void (*disconnect)(void *ctx, const struct vk_vm *vm, const char *network);
+    /* `disconnect` and `begin` in one. UNSUPPORTED: this node or network never has rules. */
+    CC_YIELDS int (*begin_disconnected)(void *ctx, const struct vk_vm *vm, const char *network, struct cc_err *err);
 };
 struct vk_isolation {
     const struct vk_isolation_ops *ops; /* NULL = guests have no rules */

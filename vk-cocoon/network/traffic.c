@@ -16,6 +16,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "meta/runtime.h"
 #include "network/frames.h"
 #include "obs/log.h"
 
@@ -69,8 +70,15 @@ static void *open_in_namespace(void *argument) {
     return NULL;
 }
 
+/* The taps of cocoon-qemu are in our network namespace, and those of the cocoon CLI in the hypervisor's. */
+static char *tap_namespace(const struct vk_vm *vm) {
+    if (cc_hypervisor_is_cocoon_qemu(vm->hypervisor))
+        return cc_xstrdup("/proc/self/ns/net");
+    return cc_xasprintf("/proc/%lld/ns/net", (long long)vm->pid);
+}
+
 static bool open_tap(struct tap *tap, const struct vk_vm *vm, const struct vk_nic *nic) {
-    char *path cc_cleanup(cc_free_p) = cc_xasprintf("/proc/%lld/ns/net", (long long)vm->pid);
+    char *path cc_cleanup(cc_free_p) = tap_namespace(vm);
     struct opening opening = {.namespace_path = path, .interface = nic->tap, .fd = -1};
     pthread_t thread;
     int error = ether_aton_r(nic->mac, &tap->mac) ? pthread_create(&thread, NULL, open_in_namespace, &opening) : EINVAL;

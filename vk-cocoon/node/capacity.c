@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/statfs.h>
 
+#include "api/pod_requests.h"
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/file.h"
@@ -191,7 +192,7 @@ static int add_storage(struct vk_capacity *capacity, const struct vk_host_facts 
 
 int vk_capacity_compute(const struct vk_host_facts *facts, const struct vk_capacity_overrides *overrides,
                         int64_t held_bytes, struct cc_arena *arena, struct vk_capacity *ret, struct cc_err *err) {
-    struct vk_capacity capacity = {.reserve_percent = overrides->reserve_percent};
+    struct vk_capacity capacity = {.reserve_percent = overrides->reserve_percent, .host = *facts};
     int rc = CC_OK;
     if (*overrides->cpu)
         rc = add_override(&capacity, "cpu", overrides->cpu, false, arena, err);
@@ -236,4 +237,39 @@ bool vk_capacity_set_storage(struct vk_capacity *capacity, struct cc_arena *aren
         return true;
     }
     return false;
+}
+
+const char *vk_amount_format(const char *resource, int64_t amount, struct cc_arena *arena) {
+    if (!cc_text_equal(resource, "cpu"))
+        return cc_quantity_format_bytes(amount, arena);
+    return amount % 1000 ? cc_arena_printf(arena, "%lldm", (long long)amount)
+                         : cc_arena_printf(arena, "%lld", (long long)(amount / 1000));
+}
+
+/* What guests and other pods may request together. An override above the host's size overcommits it on purpose, and
+ * one below it leaves the difference to other pods. */
+static int64_t shared_amount(const struct vk_host_facts *host, const struct vk_resource *item) {
+    bool is_memory = cc_text_equal(item->name, "memory");
+    int64_t stated = cc_amount_of(item->name, item->capacity), actual = host->memory_bytes;
+    if (cc_text_equal(item->name, "cpu"))
+        actual = host->cpus * 1000;
+    else if (!is_memory && __builtin_mul_overflow(host->hugepages_total, host->hugepage_bytes, &actual))
+        actual = 0;
+    return reserved(stated > actual ? stated : actual, is_memory ? VK_SYSTEM_MEMORY_PERCENT : 0);
+}
+
+int64_t vk_capacity_share(struct vk_capacity *capacity, const char *resource, int64_t requested,
+                          struct cc_arena *arena) {
+    for (struct vk_resource *item = capacity->items; item < capacity->items + capacity->count; item++) {
+        if (!cc_text_equal(item->name, resource))
+            continue;
+        int64_t allocatable = cc_amount_of(resource, item->allocatable), shared = shared_amount(&capacity->host, item);
+        int64_t left = (shared > allocatable ? shared : allocatable) - requested;
+        if (left >= allocatable)
+            break;
+        left = left > 0 ? left : 0;
+        item->allocatable = vk_amount_format(resource, left, arena);
+        return left;
+    }
+    return INT64_MAX;
 }

@@ -52,6 +52,7 @@ struct vk_capacity {
     int64_t storage_capacity_bytes;
     bool storage_pinned; /* VK_NODE_STORAGE: allocatable is never refreshed */
     int reserve_percent;
+    struct vk_host_facts host; /* whatever the overrides say */
 };
 /* held_bytes: allocated by the disks of tracked VMs (2.4.3). Texts live in the arena. INVALID names the variable that
  * would help when a fact is missing. */
@@ -65,5 +66,15 @@ int64_t vk_storage_allocatable(int64_t available_bytes, int64_t held_bytes, int 
 /* Replaces the allocatable text of ephemeral-storage, in the arena; false when it already had that value. A pinned
  * capacity never changes. */
 bool vk_capacity_set_storage(struct vk_capacity *capacity, struct cc_arena *arena, int64_t allocatable_bytes);
+
+/* Of the host's memory: the part of the reserve that stays with the system and the hypervisors. */
+#define VK_SYSTEM_MEMORY_PERCENT 5
+/* Accounts for what the host's other pods request of a resource. They first use what is not allocatable anyway, and
+ * only the rest lowers allocatable, whose new string lives in the arena. Returns the lowered amount, or INT64_MAX if
+ * nothing changed. Amounts are those of api/pod_requests.h. */
+int64_t vk_capacity_share(struct vk_capacity *capacity, const char *resource, int64_t requested,
+                          struct cc_arena *arena);
+/* Such an amount as a quantity, in the arena. */
+const char *vk_amount_format(const char *resource, int64_t amount, struct cc_arena *arena);
 
 #endif

@@ -6,14 +6,17 @@
 #include "base/arena.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/only_copy.h"
+#include "node/host_pods.h"
 #include "node/lease.h"
 #include "obs/log.h"
 
 struct vk_node_controller {
     struct cc_loop *loop;
     struct vk_node_controller_options options;
-    struct cc_arena arena; /* text of the refreshed storage figure */
-    struct vk_capacity capacity;
+    struct cc_arena arena;          /* text of the refreshed storage figure */
+    struct vk_capacity capacity;    /* before the host's pods are subtracted */
+    struct vk_host_pods *host_pods; /* NULL before registration, or if the host has no Node of its own */
     struct vk_lease *lease;
     char *uid; /* of the Node that we last saw as ours, "" before registration */
     struct cc_fiber *status_fiber, *lease_fiber;
@@ -37,6 +40,7 @@ void vk_node_controller_free(struct vk_node_controller *controller) {
     cc_fiber_cancel(controller->lease_fiber);
     cc_fiber_join(controller->status_fiber);
     cc_fiber_join(controller->lease_fiber);
+    vk_host_pods_free(controller->host_pods);
     vk_lease_free(controller->lease);
     free(controller->uid);
     cc_arena_done(&controller->arena);
@@ -77,17 +81,43 @@ static int check_owner(const struct vk_node_controller *controller, const json_t
                       name);
 }
 
+/* Valid until the next yield. */
+static struct vk_capacity offered(const struct vk_node_controller *controller, struct cc_arena *arena) {
+    struct vk_capacity capacity = controller->capacity;
+    if (controller->host_pods)
+        vk_host_pods_subtract(controller->host_pods, &capacity, arena);
+    return capacity;
+}
+
+/* The annotation stays as it is until the agent knows its VMs. */
+static int announce_only_copy(const struct vk_node_controller *controller, const json_t *node, struct cc_err *err) {
+    const struct vk_node_controller_options *options = &controller->options;
+    const json_t *metadata = cc_json_member(node, "metadata");
+    if (options->identity.runtime && options->identity.runtime->is_starting)
+        return CC_OK;
+    bool is_wanted = options->has_only_copy && options->has_only_copy(options->ctx);
+    if (is_wanted == (cc_json_path(metadata, "annotations", CC_KEY_ONLY_COPY, NULL) != NULL))
+        return CC_OK;
+    struct cc_kube_ref ref = ref_of(controller, NULL);
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s*, s:{s:s?}}}", "metadata", "resourceVersion", cc_json_text(metadata, "resourceVersion"),
+                  "annotations", CC_KEY_ONLY_COPY, is_wanted ? "true" : NULL);
+    return cc_kube_patch(options->kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+}
+
 static int create(struct vk_node_controller *controller, struct cc_err *err) {
     struct cc_kube_ref ref = ref_of(controller, NULL);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_capacity capacity = offered(controller, &arena);
     json_t *wanted cc_cleanup(cc_json_decref_p) =
-        vk_node_build(&controller->options.identity, &controller->capacity, cc_now_wall());
+        vk_node_build(&controller->options.identity, &capacity, cc_now_wall());
     json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     int rc = cc_kube_create(controller->options.kube, &ref, wanted, &answer, err);
     if (rc)
         return rc;
     remember(controller, answer);
     cc_log_info("node registered", CC_KV("node", ref.name), CC_KV("uid", controller->uid));
-    return CC_OK;
+    return announce_only_copy(controller, answer, err);
 }
 
 /* Brings a Node of ours to what is wanted. Two writes at most: the labels by a write of their own, so that they do not
@@ -100,8 +130,10 @@ static int adjust(struct vk_node_controller *controller, const json_t *node, boo
         rc = cc_kube_patch(controller->options.kube, &ref, CC_PATCH_MERGE, labels, NULL, err);
     if (rc)
         return rc;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_capacity capacity = offered(controller, &arena);
     json_t *status cc_cleanup(cc_json_decref_p) =
-        vk_node_status_patch(&controller->options.identity, &controller->capacity, node, heartbeat, cc_now_wall());
+        vk_node_status_patch(&controller->options.identity, &capacity, node, heartbeat, cc_now_wall());
     if (!status)
         return CC_OK;
     ref = ref_of(controller, "status");
@@ -123,6 +155,8 @@ static int compare_once(struct vk_node_controller *controller, bool heartbeat, s
     }
     if (!rc)
         rc = check_owner(controller, node, err);
+    if (!rc)
+        rc = announce_only_copy(controller, node, err);
     if (rc)
         return rc;
     rc = adjust(controller, node, heartbeat, err);
@@ -188,15 +222,29 @@ int vk_node_controller_check_name(struct vk_node_controller *controller, struct 
 }
 
 int vk_node_controller_register(struct vk_node_controller *controller, struct cc_err *err) {
+    const char *host = controller->options.identity.host_node;
+    if (!controller->host_pods && !cc_text_is_empty(host))
+        controller->host_pods = vk_host_pods_open(controller->loop, controller->options.kube, host);
     refresh_storage(controller);
     int rc = compare(controller, true, err);
     return rc ? cc_err_wrap(err, "register node %s", controller->options.identity.name) : CC_OK;
 }
 
+static void report_overcommit(const struct vk_node_controller *controller) {
+    CC_DEADLINE_MS(VK_NODE_CHECK_MS);
+    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(controller->uid);
+    struct cc_event_object node = {
+        .resource = &cc_node_resource, .name = controller->options.identity.name, .uid = uid};
+    vk_host_pods_report(controller->host_pods, controller->options.events, &node);
+}
+
 int vk_node_controller_check(struct vk_node_controller *controller, bool heartbeat, struct cc_err *err) {
     if (heartbeat)
         refresh_storage(controller);
-    return compare(controller, heartbeat, err);
+    int rc = compare(controller, heartbeat, err);
+    if (!rc && controller->host_pods)
+        report_overcommit(controller);
+    return rc;
 }
 
 static void run_status(void *arg) {

@@ -12,6 +12,7 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "kube/client.h"
+#include "kube/event_recorder.h"
 #include "node/capacity.h"
 #include "node/node_object.h"
 
@@ -25,9 +26,12 @@ struct vk_node_controller_options {
     const struct cc_kube *kube;       /* borrowed */
     struct vk_node_identity identity; /* texts borrowed */
     struct vk_capacity capacity;      /* copied; texts borrowed */
+    struct cc_event_recorder *events; /* borrowed; may be NULL */
     /* Storage for the refresh of 2.4.4; storage NULL = never refreshed. */
     int (*storage)(void *ctx, int64_t *ret_bytes, int64_t *ret_available_bytes, struct cc_err *err);
     CC_YIELDS int64_t (*held_bytes)(void *ctx); /* allocated by tracked VMs; NULL = 0 */
+    /* Whether the Node needs CC_KEY_ONLY_COPY. Not called while the runtime is starting. Must not yield. NULL = no. */
+    bool (*has_only_copy)(void *ctx);
     /* The Node's name was taken by another agent after registration: the process must exit 1. Must not yield. */
     void (*fatal)(void *ctx, const struct cc_err *err);
     void *ctx;

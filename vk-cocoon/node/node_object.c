@@ -8,9 +8,11 @@
 #include "base/text.h"
 #include "meta/credentials.h"
 #include "meta/disk_pressure.h"
+#include "meta/local_capture.h"
 #include "meta/guest_network.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
+#include "meta/platform.h"
 #include "meta/runtime.h"
 
 #define KEY_TYPE "type"
@@ -45,7 +47,12 @@ static const struct condition fixed_conditions[] = {
 
 /* --- wanted parts ------------------------------------------------------------------------------------------------- */
 
+static const char *platform_of(const struct vk_node_identity *identity) {
+    return identity->platform ? identity->platform(identity->platform_ctx) : NULL;
+}
+
 static json_t *build_labels(const struct vk_node_identity *identity) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     json_t *labels = json_object();
     cc_json_set_text(labels, KEY_TYPE, TYPE_VIRTUAL_KUBELET);
     cc_json_set_text(labels, KEY_ROLE, ROLE_AGENT);
@@ -54,6 +61,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text_nonempty(labels, CC_KEY_SNAPSHOT_CPU_CLASS, identity->cpu_class);
     cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
     cc_json_set_text(labels, CC_KEY_PLAIN_IMAGES, "true");
+    cc_json_set_text(labels, CC_KEY_LOCAL_CAPTURES, cc_local_capture_label(identity->version, &arena));
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))
@@ -62,6 +70,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
         cc_json_set_text(labels, CC_KEY_EGRESS_CREDENTIALS, "true");
     if (identity->encryption != CC_ENCRYPTION_OFF)
         cc_json_set_text(labels, CC_KEY_SNAPSHOT_ENCRYPTION, "true");
+    cc_platform_add_labels(platform_of(identity), labels);
     return labels;
 }
 
@@ -258,6 +267,9 @@ static json_t *difference_of_labels(const struct vk_node_identity *identity, con
     json_object_foreach (wanted, key, value)
         if (!cc_text_equal(json_string_value(value), cc_json_text(have, key)) || !cc_json_text(have, key))
             cc_json_set_text(patch, key, json_string_value(value));
+    json_object_foreach ((json_t *)have, key, value)
+        if (cc_text_starts_with(key, CC_TRAIT_LABEL_PREFIX) && !json_object_get(wanted, key) && platform_of(identity))
+            cc_json_set_text(patch, key, NULL);
     if (!*identity->cpu_class && cc_json_member(have, CC_KEY_SNAPSHOT_CPU_CLASS))
         cc_json_set_text(patch, CC_KEY_SNAPSHOT_CPU_CLASS, NULL);
     if (!cc_json_member(wanted, CC_KEY_GUEST_FIREWALL) && cc_json_member(have, CC_KEY_GUEST_FIREWALL))

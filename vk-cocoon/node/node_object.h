@@ -45,6 +45,9 @@ struct vk_node_identity {
     const struct vk_node_condition *host; /* condition VMHostReady, likewise */
     const bool *has_disk_pressure;        /* condition VMDiskPressure, likewise */
     const bool *adds_credentials;         /* a label, while the firewall has its own; NULL = false */
+    /* As in vk_runtime_ops, for the labels of traits. They are left alone while it is unknown. */
+    const char *(*platform)(void *ctx);
+    void *platform_ctx;
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

@@ -14,10 +14,13 @@
 #include "kube/work_queue.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "pods/host_protection.h"
 #include "pods/pod_status.h"
 #include "pods/rate_limit.h"
 
 #define DRAIN_POLL_MS 50
+#define HOST_POLL_MIN_MS 50
+#define HOST_POLL_MAX_MS 6400
 #define EVICTION_POLL_MS 30000 /* nothing announces that the set of a held pod has gone */
 
 /* What is remembered of one pod name. Freed only at the end of a pass on its key, since a pass holds it across yields.
@@ -29,6 +32,7 @@ struct pod_state {
     char *gone_uid; /* the provider confirmed that this incarnation holds nothing any more, "" = none */
     struct cc_mono final_due;
     bool final_sent;
+    int64_t host_poll_ms;           /* while the pod waits for the protection of its host; else 0 */
     const struct cc_pod **departed; /* vanished from the API and not yet torn down; references */
     size_t departed_count;
     UT_hash_handle hh;
@@ -395,6 +399,34 @@ static bool refuse_ephemeral_containers(const struct vk_pod_controller *controll
     return write_status(controller, pod, vk_pod_ephemeral_patch(pod, cc_now_wall()));
 }
 
+/* A pod that has had a VM never waits: that VM may have to be recovered or saved. */
+static bool waits_for_host(const struct vk_pod_controller *controller, struct pod_state *state,
+                           const struct cc_pod *pod) {
+    const char *host = controller->options.autoscaled_host;
+    struct cc_err cause = {0};
+    if (!host || !*cc_pod_annotation(pod, CC_KEY_VM_NAME) || *cc_pod_annotation(pod, CC_KEY_VM_ID) ||
+        vk_host_protection_check(controller->options.kube, host, &cause) == 0) {
+        state->host_poll_ms = 0;
+        return false;
+    }
+    if (state->host_poll_ms < HOST_POLL_MAX_MS)
+        state->host_poll_ms = state->host_poll_ms ? 2 * state->host_poll_ms : HOST_POLL_MIN_MS;
+    else if (is_failure(&cause))
+        record(controller, pod, CC_EVENT_WARNING, "ProviderCreateFailed", cause.msg);
+    return true;
+}
+
+/* The pod may change during the read of its host, and the provider must get the current one. */
+static int create(struct vk_pod_controller *controller, struct pod_state *state, const struct cc_pod *pod,
+                  struct cc_reconcile_result *ret, struct cc_err *err) {
+    bool waits = waits_for_host(controller, state, pod);
+    const struct cc_pod *now cc_cleanup(unref_p) = cached(controller, state->key);
+    if (!waits && (now == pod || !controller->options.autoscaled_host))
+        return apply(controller, state, pod, true, err);
+    ret->requeue_after_ms = waits ? state->host_poll_ms : HOST_POLL_MIN_MS;
+    return CC_OK;
+}
+
 static int sync_present(struct vk_pod_controller *controller, struct pod_state *state, const struct cc_pod *pod,
                         struct cc_reconcile_result *ret, struct cc_err *err) {
     if (cc_object_is_deleting(&pod->base.meta))
@@ -404,7 +436,7 @@ static int sync_present(struct vk_pod_controller *controller, struct pod_state *
     ret->requeue = !refuse_ephemeral_containers(controller, pod);
     const struct cc_pod *known cc_cleanup(unref_p) = tracked(controller, state->key);
     if (!known)
-        return apply(controller, state, pod, true, err);
+        return create(controller, state, pod, ret, err);
     if (!is_update_due(state, pod, known))
         return CC_OK;
     return apply(controller, state, pod, false, err);

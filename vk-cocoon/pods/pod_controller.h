@@ -31,6 +31,7 @@ struct vk_pod_controller_options {
     const struct cc_kube *kube; /* borrowed */
     struct vk_pod_provider provider;
     const char *node_name;            /* borrowed */
+    const char *autoscaled_host;      /* borrowed; new guests wait for it (host_protection.h). NULL = none */
     struct cc_event_recorder *events; /* component "<node name>/pod-controller"; NULL = silent */
     struct cc_metrics *metrics;       /* NULL = none */
     double k8s_qps;                   /* bucket of watch-driven adds (rate_limit.h) */

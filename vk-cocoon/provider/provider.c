@@ -7,8 +7,11 @@
 #include "base/text.h"
 #include "meta/claim.h"
 #include "provider/host/address.h"
+#include "provider/host/fork_captures.h"
 #include "provider/host/latest_guard.h"
+#include "provider/host/local_snapshots.h"
 #include "provider/host/pending_checks.h"
+#include "provider/host/set_aside.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
@@ -26,7 +29,10 @@
 #include "provider/publish/status_write.h"
 #include "provider/recovery/cache_expiry.h"
 #include "provider/recovery/deferred_check.h"
+#include "provider/recovery/fork_capture_review.h"
 #include "provider/recovery/image_gc.h"
+#include "provider/recovery/lost_removal.h"
+#include "provider/recovery/lost_review.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
 #include "provider/state/binding.h"
@@ -65,6 +71,10 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     vk_base_writes_load(provider);
     vk_tag_writes_load(provider);
     vk_checks_load(provider);
+    vk_owners_load(provider);
+    vk_fork_captures_load(provider);
+    if (own->snapshots)
+        vk_snapshots_set_keeper(own->snapshots, vk_snapshot_keeper, provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_gate_init(&provider->late_launches, VK_LATE_LAUNCHES_AT_ONCE);
     vk_metrics_declare(options->metrics, &provider->metrics);
@@ -81,6 +91,8 @@ void vk_provider_free(struct vk_provider *provider) {
         provider->options.isolation.ops->stop(provider->options.isolation.ctx);
     vk_tasks_stop(provider);
     cc_flights_free(provider->flights);
+    if (provider->options.snapshots)
+        vk_snapshots_set_keeper(provider->options.snapshots, NULL, NULL);
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
         vk_push_slot_release(entry);
     vk_entries_free(provider);
@@ -90,6 +102,8 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->base_writes);
     json_decref(provider->tag_writes);
     vk_checks_free(provider);
+    vk_owners_free(provider);
+    vk_fork_captures_free(provider);
     vk_cache_free(provider);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
@@ -122,10 +136,17 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "image gc", vk_image_gc_loop, provider, NULL);
     vk_base_writes_start(provider);
     vk_latest_guards_resume(provider);
+    if (provider->options.owner_journal.store) {
+        vk_task_start(provider, "vm owners", vk_owners_loop, provider, NULL);
+        vk_task_start(provider, "lost vm review", vk_lost_review_loop, provider, NULL);
+        vk_task_start(provider, "lost vm removal", vk_lost_removal_loop, provider, NULL);
+    }
     if (vk_registry(provider) && provider->options.check_journal.store)
         vk_task_start(provider, "deferred checks", vk_deferred_check_loop, provider, NULL);
     if (vk_registry(provider) && provider->options.cached_snapshots_max > 0)
         vk_task_start(provider, "cache expiry", vk_cache_expiry_loop, provider, NULL);
+    if (vk_registry(provider) && provider->options.capture_journal.store)
+        vk_task_start(provider, "fork captures", vk_fork_capture_review_loop, provider, NULL);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }
@@ -150,6 +171,10 @@ void vk_provider_on_long_wait(struct vk_provider *provider, CC_NO_YIELD void (*f
                               void *ctx) {
     provider->on_long_wait = fn;
     provider->long_wait_ctx = ctx;
+}
+
+bool vk_provider_has_only_copy(struct vk_provider *provider) {
+    return vk_set_aside_has_only_copy(provider) || vk_fork_captures_have_only_copy(provider);
 }
 
 size_t vk_provider_busy(const struct vk_provider *provider) {
@@ -460,7 +485,8 @@ void vk_provider_list(const struct vk_provider *provider, struct cc_object_list 
 }
 
 struct disks {
-    struct cc_strlist paths;
+    const char *root;
+    struct cc_strlist vm_ids, paths; /* the latter of macOS guests */
     int64_t bytes;
 };
 
@@ -468,6 +494,8 @@ static int sum_blocks(void *argument, struct cc_err *err) {
     struct disks *disks = argument;
 
     cc_ignore(err, "a disk that is not there holds nothing");
+    for (size_t i = 0; i < disks->vm_ids.count; i++)
+        disks->bytes += vk_vm_disk_bytes(disks->root, disks->vm_ids.items[i]);
     for (size_t i = 0; i < disks->paths.count; i++) {
         struct stat file;
 
@@ -480,25 +508,16 @@ static int sum_blocks(void *argument, struct cc_err *err) {
 
 int64_t vk_provider_disk_bytes(struct vk_provider *provider) {
     struct cc_arena arena = {0};
-    struct disks disks = {0};
+    struct disks disks = {.root = provider->options.root_directory};
     struct vk_entry *entry, *next;
 
     HASH_ITER (hh, provider->entries, entry, next) {
-        const char *root = provider->options.root_directory;
-
         if (!entry->vm || !cc_pod_is_managed(entry->pod))
             continue;
-        if (vk_vm_is_macos(entry->vm)) {
+        if (vk_vm_is_macos(entry->vm))
             cc_strlist_add(&disks.paths, &arena, entry->vm->disk);
-            continue;
-        }
-        const char *id = entry->vm->id;
-
-        cc_strlist_add(&disks.paths, &arena,
-                       cc_arena_printf(&arena, "%s/run/cloudhypervisor/%s/overlay.qcow2", root, id));
-        cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/cloudhypervisor/%s/cow.raw", root, id));
-        cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/firecracker/%s/cow.raw", root, id));
-        cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/qemu/%s/cow.raw", root, id));
+        else
+            cc_strlist_add(&disks.vm_ids, &arena, entry->vm->id);
     }
     cc_ignore(cc_work(sum_blocks, &disks, NULL), "sum_blocks cannot fail");
     cc_arena_done(&arena);

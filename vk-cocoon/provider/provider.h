@@ -92,5 +92,7 @@ CC_YIELDS size_t vk_provider_hibernate_for_shutdown(struct vk_provider *provider
 /* Operations that run now and are better finished than resumed (create, hibernate, wake, delete), for a graceful stop.
  * What only waits is taken up by the next process. */
 size_t vk_provider_busy(const struct vk_provider *provider);
+/* A VM without a pod may have files that the registry lacks. Does not yield. */
+bool vk_provider_has_only_copy(struct vk_provider *provider);
 
 #endif

@@ -35,6 +35,11 @@ static bool has(const struct vk_arguments *arguments, enum vk_feature feature) {
     return !(arguments->missing & feature);
 }
 
+static void put_share(struct vk_arguments *arguments) {
+    if (arguments->shares)
+        put(arguments, "--share");
+}
+
 static void put_cpu(struct vk_arguments *arguments, const struct vk_cpu_policy *cpu) {
     if (!has(arguments, VK_FEATURE_CPU_LIMITS))
         return;
@@ -94,6 +99,7 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
         put(ret, "--pull");
     if (has(ret, VK_FEATURE_RESTORE_MODE))
         put_text(ret, "--restore-mode", vk_restore_mode_for(options->backend, options->os, restore_mode));
+    put_share(ret);
     if (!is_firecracker(options->backend) && options->nics >= 0)
         put_number(ret, "--nics", options->nics);
     put_cpu(ret, &options->cpu);
@@ -219,6 +225,7 @@ static int put_capture(struct vk_arguments *arguments, const char *snapshot, con
 int vk_arguments_snapshot_save(struct vk_arguments *ret, const char *snapshot, const char *vm_id,
                                const char *description, struct cc_err *err) {
     put2(ret, "snapshot", "save");
+    put_share(ret);
     return put_capture(ret, snapshot, vm_id, description, err);
 }
 
@@ -232,6 +239,7 @@ int vk_arguments_restore(struct vk_arguments *ret, const char *vm_id, const char
                          struct cc_err *err) {
     put2(ret, "vm", "restore");
     put_text(ret, "--restore-mode", mode);
+    put_share(ret);
     int rc = put_positional(ret, "VM id", vm_id, err);
     return rc == 0 ? put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err) : rc;
 }

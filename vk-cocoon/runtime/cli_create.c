@@ -64,6 +64,7 @@ CC_YIELDS static int clone_in_mode(struct vk_cocoon_cli *cli, const struct vk_cl
 
         vk_cli_call_init(&call, "vm clone", options->name);
         call.arguments.missing = cli->features.missing;
+        call.arguments.shares = options->may_share && cli->features.can_share;
         int rc = vk_arguments_clone(&call.arguments, options, mode, err);
         if (rc == 0)
             rc = create(cli, &call, ret, err);
@@ -120,7 +121,8 @@ int vk_cli_vm_run(void *ctx, const struct vk_run_options *options, const struct 
     char *password cc_cleanup(cc_free_p) = cli->random_passwords ? new_password() : NULL;
     struct vk_run_options run = *options;
     const struct vk_vm *printed = NULL;
-    int rc = vk_run_sizes_check(options, err);
+    int rc =
+        cli->boot_refusal ? cc_err_set(err, CC_UNAVAILABLE, "%s", cli->boot_refusal) : vk_run_sizes_check(options, err);
 
     if (!run.password)
         run.password = password;

@@ -175,11 +175,16 @@ CC_YIELDS static int list(void *ctx, const char *snapshot, const char *directory
 
     *ret = (struct vk_disks){0};
     vk_cli_check_if_unknown(disks->cli);
-    if (cc_hypervisor_is_cocoon_qemu(vk_cli_hypervisor(disks->cli)))
+    const char *hypervisor = vk_cli_hypervisor(disks->cli);
+
+    /* If the runtime cannot be probed, the snapshot names it. A guess could push a snapshot without its disk. */
+    if (!hypervisor && read_record(disks->cli, snapshot, directory, &record, err) != 0)
+        return err->code;
+    if (cc_hypervisor_is_cocoon_qemu(hypervisor ? hypervisor : cc_json_text(record, "hypervisor")))
         return list_of_qemu(disks->cli, snapshot, directory, arena, ret, err);
     if (access(blobs, F_OK) != 0)
         return 0;
-    int rc = read_record(disks->cli, snapshot, directory, &record, err);
+    int rc = record ? 0 : read_record(disks->cli, snapshot, directory, &record, err);
     json_t *layers = cc_json_member(record, "image_blob_ids"), *value;
 
     /* The blocks of a cloud image are those of its source, whatever tool converts it. */

@@ -2,6 +2,7 @@
 #include "base/text.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
+#include "runtime/cli_platform.h"
 
 /* The commands and flags of cli_arguments.c that differ between releases. The rows of one command are adjacent. */
 static const struct requirement {
@@ -95,6 +96,8 @@ static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *featu
         return rc;
     vk_version_parse(vk_cli_call_text(&call), features->version);
     vk_hypervisor_parse(vk_cli_call_text(&call), features->hypervisor);
+    vk_kvm_obstacle_parse(vk_cli_call_text(&call), features->kvm_obstacle);
+    vk_cli_platform_update(cli, vk_cli_call_text(&call));
     return 0;
 }
 
@@ -113,6 +116,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
 
         if (i == 0 || !is_same_command(row, row - 1))
             rc = read_help(cli, row->group, row->verb, &arena, &help, err);
+        if (row->feature == VK_FEATURE_RESTORE_MODE)
+            features.can_share = vk_help_has_flag(help, "--share");
         if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
             continue;
         features.missing |= row->feature;

@@ -12,6 +12,9 @@
 
 struct vk_cocoon_cli {
     char *binary, *restore_mode, *default_network, *save_lock_path;
+    char *boot_refusal;                       /* NULL = VMs may boot */
+    char *platform, *platform_with_emulation; /* NULL before the first check */
+    bool allows_emulation;
     bool saves_only, random_passwords;
     bool has_features;
     bool restores_by_copy; /* restore_mode was refused, and copy then worked */
@@ -111,6 +114,8 @@ CC_YIELDS CC_MUST_USE int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool 
 const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os);
 
 /* cli_save.c */
+CC_YIELDS int vk_cli_snapshot_save_for_forks(void *ctx, const char *snapshot, const char *vm_id,
+                                             const char *description, struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                                    struct cc_err *err);
 CC_YIELDS int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description,

@@ -7,7 +7,7 @@
 struct save {
     struct vk_cocoon_cli *cli;
     const struct vk_cli_claim *claim;
-    bool stops_vm;
+    bool stops_vm, shares;
     const char *description;
 };
 
@@ -17,6 +17,7 @@ static int save_once(void *ctx, const char *snapshot, const char *vm_id, struct 
 
     vk_cli_call_init(&call, save->stops_vm ? "vm hibernate" : "snapshot save", snapshot);
     call.claim = save->claim;
+    call.arguments.shares = save->shares;
     int rc = save->stops_vm ? vk_arguments_hibernate(&call.arguments, snapshot, vm_id, save->description, err)
                             : vk_arguments_snapshot_save(&call.arguments, snapshot, vm_id, save->description, err);
     if (rc == 0)
@@ -65,13 +66,25 @@ static int run_save(struct save save, const char *snapshot, const char *vm_id, s
     return rc == 0 ? vk_save_procedure(&steps, snapshot, vm_id, err) : rc;
 }
 
+static int save_running(struct save save, const char *snapshot, const char *vm_id, struct cc_err *err) {
+    if (!cc_text_is_empty(save.description))
+        vk_cli_check_if_unknown(save.cli);
+    if (vk_cli_require(save.cli, VK_FEATURE_DESCRIPTION, NULL) != 0)
+        save.description = "";
+    return run_save(save, snapshot, vm_id, err);
+}
+
 int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                          struct cc_err *err) {
-    if (!cc_text_is_empty(description))
-        vk_cli_check_if_unknown(ctx);
-    if (vk_cli_require(ctx, VK_FEATURE_DESCRIPTION, NULL) != 0)
-        description = "";
-    return run_save((struct save){.cli = ctx, .description = description}, snapshot, vm_id, err);
+    return save_running((struct save){.cli = ctx, .description = description}, snapshot, vm_id, err);
+}
+
+int vk_cli_snapshot_save_for_forks(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                   struct cc_err *err) {
+    struct vk_cocoon_cli *cli = ctx;
+    bool shares = cli->features.can_share && !cc_text_equal(vk_cli_restore_mode(cli, "", ""), "copy");
+
+    return save_running((struct save){.cli = cli, .shares = shares, .description = description}, snapshot, vm_id, err);
 }
 
 int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description, struct cc_err *err) {
@@ -114,6 +127,7 @@ int vk_cli_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc
 
         vk_cli_call_init(&call, "vm restore", vm_id);
         call.claim = &claim;
+        call.arguments.shares = cli->features.can_share;
         rc = vk_arguments_restore(&call.arguments, vm_id, snapshot, mode, err);
         if (rc == 0)
             rc = vk_cli_run_combined(cli, &call, err);

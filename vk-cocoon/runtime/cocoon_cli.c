@@ -8,6 +8,7 @@
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
+#include "runtime/cli_platform.h"
 #include "runtime/cli_records.h"
 #include "runtime/save_lock.h"
 
@@ -34,11 +35,19 @@ struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *opti
     return cli;
 }
 
+void vk_cocoon_cli_refuse_boots(struct vk_cocoon_cli *cli, const char *reason) {
+    free(cli->boot_refusal);
+    cli->boot_refusal = reason ? cc_xstrdup(reason) : NULL;
+}
+
 void vk_cocoon_cli_free(struct vk_cocoon_cli *cli) {
     if (!cli)
         return;
     vk_host_namespaces_close(cli->host);
     free(cli->binary);
+    free(cli->boot_refusal);
+    free(cli->platform);
+    free(cli->platform_with_emulation);
     free(cli->restore_mode);
     free(cli->default_network);
     free(cli->save_lock_path);
@@ -228,6 +237,8 @@ int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines,
 static const struct vk_runtime_ops cli_ops = {
     .require = vk_cli_require,
     .hypervisor = vk_cli_hypervisor,
+    .platform = vk_cli_platform,
+    .snapshot_platform = vk_cli_snapshot_platform,
     .list = vm_list,
     .inspect = vk_cli_vm_inspect,
     .clone = vk_cli_vm_clone,
@@ -238,6 +249,7 @@ static const struct vk_runtime_ops cli_ops = {
     .exec = vm_exec,
     .reclaim_stale_create = vm_reclaim,
     .snapshot_save = vk_cli_snapshot_save,
+    .snapshot_save_for_forks = vk_cli_snapshot_save_for_forks,
     .hibernate = vk_cli_hibernate,
     .restore = vk_cli_restore,
     .await_save = vk_cli_await_save,

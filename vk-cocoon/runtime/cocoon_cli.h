@@ -26,11 +26,14 @@ struct vk_cocoon_cli_options {
 struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *options);
 void vk_cocoon_cli_free(struct vk_cocoon_cli *cli);
 struct vk_runtime vk_cocoon_cli_port(struct vk_cocoon_cli *cli);
+/* The port's `run` fails with UNAVAILABLE and a copy of this reason, until a call with NULL. */
+void vk_cocoon_cli_refuse_boots(struct vk_cocoon_cli *cli, const char *reason);
 
 #define VK_CLI_INSTALL "install cocoon v0.6.2 or later"
 struct vk_cli_features {
-    char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES];
+    char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES], kvm_obstacle[VK_CLI_OBSTACLE_BYTES];
     unsigned missing;                                 /* mask of enum vk_feature */
+    bool can_share;                                   /* `--share`, which only cocoon-qemu has */
     uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };
 /* "`vm logs` (kubectl logs fails), ..." for the missing features in the mask `wanted` that users notice, or "". */

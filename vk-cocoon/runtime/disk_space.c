@@ -2,14 +2,22 @@
 
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "base/text.h"
 #include "meta/runtime.h"
 #include "runtime/cli_internal.h"
+
+#define FLAT_DISK "cow.raw"
+#define OVERLAY "cow.qcow2"
+#define DISK_BASE "cow.base"
+#define MEMORY_BASE "memory.base"
+#define STATUS_BYTES_MAX 65536
 
 static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
     const struct vk_host_disk *disk = ctx;
@@ -22,23 +30,111 @@ static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
     return true;
 }
 
-/* cocoon-qemu keeps both files beside the console, and the RAM as QEMU's descriptor 3. Reading them takes no process,
- * so it can be done often. */
+/* Zeroed if the file is absent. */
+static struct stat status_of(const char *directory, const char *name) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", directory, name);
+    struct stat status;
+
+    return stat(path, &status) == 0 ? status : (struct stat){0};
+}
+
+static bool has_file(const char *directory, const char *name) {
+    return status_of(directory, name).st_nlink > 0;
+}
+
+static int64_t bytes_of(const char *directory, const char *name) {
+    return (int64_t)status_of(directory, name).st_blocks * S_BLKSIZE;
+}
+
+static int64_t status_line_bytes(const char *status, const char *label) {
+    const char *line = strstr(status, label);
+    int64_t kib = 0;
+
+    if (!line)
+        return 0;
+    line += strlen(label);
+    line += strspn(line, " \t");
+    char *digits cc_cleanup(cc_free_p) = cc_xstrndup(line, strspn(line, "0123456789"));
+
+    return cc_parse_int64(digits, 0, VK_FILE_BYTES_MAX / 1024, &kib) ? kib * 1024 : 0;
+}
+
+/* The RAM is QEMU's descriptor 3. Where a base is mapped over it, the changed pages are anonymous memory, which
+ * includes QEMU's own. */
+static int64_t memory_of(const struct vk_vm *vm, bool is_mapped) {
+    char *process cc_cleanup(cc_free_p) = cc_xasprintf("/proc/%lld", (long long)vm->pid);
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/status", process);
+    struct cc_buf status cc_cleanup(cc_buf_done);
+    int64_t bytes = bytes_of(process, "fd/3");
+
+    cc_buf_init(&status, STATUS_BYTES_MAX);
+    if (is_mapped && cc_file_read(path, &status, NULL) == 0 && status.len > 0)
+        bytes += status_line_bytes(status.data, "\nRssAnon:") + status_line_bytes(status.data, "\nVmSwap:");
+    return bytes;
+}
+
+/* A base is never written, so its time tells it from an earlier file with the same inode. */
+static void add_base(struct vk_guest_disk *disk, struct stat base) {
+    disk->base_bytes += (int64_t)base.st_blocks * S_BLKSIZE;
+    disk->bases = disk->bases * 31 + base.st_ino + (uint64_t)base.st_mtim.tv_sec + (uint64_t)base.st_mtim.tv_nsec;
+}
+
+/* cocoon-qemu keeps these files beside the console. Reading them takes no process, so it can be done often. A flat disk
+ * can become the base of its next guest, while an overlay has to be copied. */
 static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
     const char *slash = strrchr(vm->console, '/');
-    struct stat status, ram;
 
     if (!slash || !cc_hypervisor_is_cocoon_qemu(vm->hypervisor))
         return false;
-    char *disk cc_cleanup(cc_free_p) = cc_xasprintf("%.*s/cow.raw", (int)(slash - vm->console), vm->console);
-    char *mark cc_cleanup(cc_free_p) = cc_xasprintf("%.*s/paused", (int)(slash - vm->console), vm->console);
-    char *memory cc_cleanup(cc_free_p) = cc_xasprintf("/proc/%lld/fd/3", (long long)vm->pid);
+    char *directory cc_cleanup(cc_free_p) = cc_xstrndup(vm->console, (size_t)(slash - vm->console));
+    struct stat flat = status_of(directory, FLAT_DISK), disk = flat.st_nlink > 0 ? flat : status_of(directory, OVERLAY);
+    int64_t bytes = (int64_t)disk.st_blocks * S_BLKSIZE;
 
-    if (stat(disk, &status) != 0)
+    if (disk.st_nlink == 0)
         return false;
-    *ret = (struct vk_guest_disk){(int64_t)status.st_blocks * 512,
-                                  stat(memory, &ram) == 0 ? (int64_t)ram.st_blocks * 512 : 0, access(mark, F_OK) == 0};
+    *ret = (struct vk_guest_disk){.bytes = bytes,
+                                  .memory_bytes = memory_of(vm, has_file(directory, MEMORY_BASE)),
+                                  .is_paused = has_file(directory, "paused"),
+                                  .resume_bytes = flat.st_nlink > 0 ? 0 : bytes,
+                                  .file = disk.st_ino};
+    add_base(ret, status_of(directory, DISK_BASE));
+    add_base(ret, status_of(directory, MEMORY_BASE));
     return true;
+}
+
+static struct vk_clone_cost free_clone(const struct vk_host_disk *disk, const char *hypervisor) {
+    return (struct vk_clone_cost){.prefers_copy = cc_text_equal(disk->cli->restore_mode, "copy") ||
+                                                  cc_text_equal(hypervisor, "qemu-kvm"),
+                                  .can_be_paused = cc_hypervisor_is_cocoon_qemu(hypervisor)};
+}
+
+static struct vk_clone_cost clone_cost(void *ctx, const struct vk_snapshot_record *snapshot, const char *directory) {
+    const struct vk_host_disk *disk = ctx;
+    struct vk_clone_cost cost = free_clone(disk, snapshot->hypervisor);
+    char *files cc_cleanup(cc_free_p) =
+        *directory ? cc_xstrdup(directory) : cc_xasprintf("%s/%s", disk->snapshot_directory, snapshot->id);
+
+    if (!cc_hypervisor_is_cocoon_qemu(snapshot->hypervisor))
+        return cost;
+    cost.sharing_bytes = bytes_of(files, FLAT_DISK ".delta");
+    cost.copying_bytes = cost.sharing_bytes + bytes_of(files, FLAT_DISK) + bytes_of(files, FLAT_DISK ".base");
+    return cost;
+}
+
+/* The cocoon CLI may export all of a guest's memory, and zeros are not written. So only its disk is counted. */
+static struct vk_clone_cost download_cost(void *ctx, const char *hypervisor, const struct cc_snapshot_file *files,
+                                          size_t count) {
+    struct vk_clone_cost cost = free_clone(ctx, hypervisor);
+    bool is_exact = cc_hypervisor_is_cocoon_qemu(hypervisor);
+
+    for (const struct cc_snapshot_file *file = files; file < files + count; file++) {
+        bool is_disk = cc_text_equal(file->name, FLAT_DISK) || cc_text_equal(file->name, "overlay.qcow2");
+        int64_t bytes = is_exact || is_disk ? MAX(0, MIN(file->size, VK_FILE_BYTES_MAX)) : 0;
+
+        cost.sharing_bytes += bytes;
+        cost.copying_bytes += is_exact && is_disk ? 2 * bytes : bytes;
+    }
+    return cost;
 }
 
 static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_err *err) {
@@ -64,7 +160,23 @@ static void set_ballast(void *ctx, int64_t bytes) {
 }
 
 struct vk_disk_space vk_host_disk_port(struct vk_host_disk *disk) {
-    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast};
+    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast, clone_cost, download_cost};
 
     return (struct vk_disk_space){&ops, disk};
+}
+
+/* Allocated blocks: a sparse disk is as long as the guest's from its first day (decision 81). */
+int64_t vk_vm_disk_bytes(const char *root_directory, const char *vm_id) {
+    static const char *const backends[] = {"cloudhypervisor", "firecracker", "qemu"};
+    int64_t bytes = 0;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(backends) && bytes == 0; i++) {
+        char *directory cc_cleanup(cc_free_p) = cc_xasprintf("%s/run/%s/%s", root_directory, backends[i], vm_id);
+        struct stat base = status_of(directory, DISK_BASE);
+
+        bytes = bytes_of(directory, "overlay.qcow2") + bytes_of(directory, FLAT_DISK) + bytes_of(directory, OVERLAY);
+        if (base.st_nlink > 0)
+            bytes += (int64_t)base.st_blocks * S_BLKSIZE / (int64_t)base.st_nlink;
+    }
+    return bytes;
 }

@@ -1,6 +1,7 @@
 #include "runtime/resources.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/quantity.h"
 #include "base/text.h"
@@ -34,14 +35,39 @@ static int64_t read_millis(const struct cc_resource_list *list) {
     return millis > MILLIS_MAX ? MILLIS_MAX : millis;
 }
 
-void vk_cpu_policy_of(const struct cc_pod *pod, struct vk_cpu_policy *ret) {
+static bool states(const struct cc_resources *resources, const char *name) {
+    struct cc_quantity quantity;
+
+    return read_quantity(&resources->requests, name, &quantity) || read_quantity(&resources->limits, name, &quantity);
+}
+
+/* NULL for a pod without containers. The spec.resources of a counted pod are the operator's report of the guest's size
+ * to the scheduler, and must not limit that guest. */
+static const struct cc_resources *resources_for(const struct cc_pod *pod, const char *name) {
     const struct cc_container *container = cc_pod_agent_container(pod);
 
-    *ret = (struct vk_cpu_policy){0};
     if (!container)
+        return NULL;
+    if (states(&pod->resources, name) && !states(&container->resources, name) && !cc_guest_size_of_pod(pod).is_counted)
+        return &pod->resources;
+    return &container->resources;
+}
+
+/* Release 0.5.0 booted pods whose spec.resources are below cocoon's minimum, so those are not refused. */
+static int64_t pod_level_memory(const struct cc_resources *resources) {
+    int64_t request = cc_resource_units(cc_resource_get(&resources->requests, "memory"));
+
+    return request >= MEMORY_MIN_BYTES ? request : MAX(cc_stated_memory(resources), MEMORY_MIN_BYTES);
+}
+
+void vk_cpu_policy_of(const struct cc_pod *pod, struct vk_cpu_policy *ret) {
+    const struct cc_resources *resources = resources_for(pod, "cpu");
+
+    *ret = (struct vk_cpu_policy){0};
+    if (!resources)
         return;
-    int64_t limit = read_millis(&container->resources.limits);
-    int64_t request = read_millis(&container->resources.requests);
+    int64_t limit = read_millis(&resources->limits);
+    int64_t request = read_millis(&resources->requests);
     if (limit > 0) {
         int64_t quota = limit * (CPU_PERIOD_US / 1000);
 
@@ -58,30 +84,39 @@ void vk_cpu_policy_of(const struct cc_pod *pod, struct vk_cpu_policy *ret) {
 }
 
 int64_t vk_cpus_of(const struct cc_pod *pod) {
-    const struct cc_container *container = cc_pod_agent_container(pod);
+    const struct cc_resources *resources = resources_for(pod, "cpu");
 
-    if (!container)
+    if (!resources)
         return 0;
-    int64_t millis = read_millis(&container->resources.limits);
+    int64_t millis = read_millis(&resources->limits);
     if (millis == 0)
-        millis = read_millis(&container->resources.requests);
+        millis = read_millis(&resources->requests);
     return (millis + 999) / 1000;
 }
 
 const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena) {
-    const struct cc_container *container = cc_pod_agent_container(pod);
+    const struct cc_resources *resources = resources_for(pod, "memory");
     struct cc_quantity quantity;
 
-    if (!container)
+    if (!resources)
         return "";
+    if (resources == &pod->resources)
+        return cc_arena_printf(arena, "%lld", (long long)pod_level_memory(resources));
     /* Decision 34: the request first. */
-    if (read_quantity(&container->resources.requests, "memory", &quantity))
-        return vk_size_flag(cc_resource_get(&container->resources.requests, "memory"), arena);
-    if (read_quantity(&container->resources.limits, "memory", &quantity))
-        return vk_size_flag(cc_resource_get(&container->resources.limits, "memory"), arena);
+    if (read_quantity(&resources->requests, "memory", &quantity))
+        return vk_size_flag(cc_resource_get(&resources->requests, "memory"), arena);
+    if (read_quantity(&resources->limits, "memory", &quantity))
+        return vk_size_flag(cc_resource_get(&resources->limits, "memory"), arena);
     int64_t counted = cc_guest_size_of_pod(pod).memory_bytes;
 
     return counted > 0 ? cc_arena_printf(arena, "%lld", (long long)counted) : "";
+}
+
+int64_t vk_spool_bytes_of(const struct cc_pod *pod, const struct vk_vm *vm) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    int64_t stated = cc_resource_units(vk_memory_flag_of(pod, &arena));
+
+    return vm && vm->memory_bytes > 0 ? MIN(stated, vm->memory_bytes) : stated;
 }
 
 int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source, struct cc_err *err) {

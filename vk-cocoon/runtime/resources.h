@@ -1,4 +1,5 @@
-/* Pod resources to CLI values: contract/06 2.8, contract/07 chapter 6, decisions 34, 43. Pure. */
+/* Pod resources to CLI values: contract/06 2.8, contract/07 chapter 6, decisions 34, 43. CPU and memory each come
+ * from the VM's container or, if that does not state them, from spec.resources. Pure. */
 #ifndef VK_RUNTIME_RESOURCES_H
 #define VK_RUNTIME_RESOURCES_H
 
@@ -9,6 +10,9 @@
 void vk_cpu_policy_of(const struct cc_pod *pod, struct vk_cpu_policy *ret);
 int64_t vk_cpus_of(const struct cc_pod *pod);                                    /* 0 = flag absent */
 const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena); /* "" = absent */
+/* The free space that a push requires: the pod's memory, or that of its VM if that is less. 0 if the pod states none.
+ * vm may be NULL. */
+int64_t vk_spool_bytes_of(const struct cc_pod *pod, const struct vk_vm *vm);
 /* INVALID, with the remedy, if cc_pod_is_too_small for a new clone of `source`, which may be NULL. */
 CC_MUST_USE int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source,
                                     struct cc_err *err);

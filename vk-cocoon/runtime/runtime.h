@@ -93,6 +93,9 @@ struct vk_clone_options {
     const char *snapshot;       /* local snapshot name; or */
     const char *from_dir;       /* absolute directory; "" = none */
     bool no_direct_io, pull;
+    /* The guest may run on the snapshot's files. Guests that do can time each other's reads, so the snapshot must be
+     * used by only one namespace, and its files must never change. */
+    bool may_share;
     int nics; /* -1 = no override */
     struct vk_cpu_policy cpu;
 };
@@ -136,6 +139,12 @@ struct vk_runtime_ops {
     /* The only hypervisor of this host, valid until the next yield; "" = that of each pod's backend. A NULL result or
      * function: unknown. */
     const char *(*hypervisor)(void *ctx);
+    /* What this host offers (meta/platform.h), likewise; "" = the runtime does not say. */
+    const char *(*platform)(void *ctx);
+    /* What a local snapshot needs, or the exported one in `directory` unless that is "". In the arena; "" = the runtime
+     * does not say. Set if `platform` is. */
+    CC_YIELDS int (*snapshot_platform)(void *ctx, const char *snapshot, const char *directory, struct cc_arena *arena,
+                                       const char **ret, struct cc_err *err);
     CC_YIELDS int (*list)(void *ctx, struct vk_vm_list *ret, struct cc_err *err);
     CC_YIELDS int (*inspect)(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err);
     CC_YIELDS int (*clone)(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret,
@@ -156,6 +165,10 @@ struct vk_runtime_ops {
      * TIMEOUT it may still be running, see await_save. */
     CC_YIELDS int (*snapshot_save)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                                    struct cc_err *err);
+    /* Likewise, but the guest may continue on the snapshot's files, so that its next fork costs only what has changed.
+     */
+    CC_YIELDS int (*snapshot_save_for_forks)(void *ctx, const char *snapshot, const char *vm_id,
+                                             const char *description, struct cc_err *err);
     /* `vm hibernate`: like snapshot_save, but the VM stops at the instant of the snapshot and its record stays.
      * CC_UNSUPPORTED, without effect, when the CLI or the VM's backend lacks the verb or a setting turns it off. After
      * any other error the VM may be running or stopped. */

@@ -18,6 +18,27 @@ put_block() {
     return 1
 }
 
+# Adds a line for each variable that a file does not mention, and succeeds if the file has changed.
+# Arguments: the file, its mode if it is new, a function that sets `line`, and a file whose values this one would override.
+add_lines() {
+    [ -f "$1" ] || [ ! -e "$1" ] || return
+    mentioned=$(cat "$1" ${4:+"$4"} 2>/dev/null) lines=
+    for name in SSL_CERT_FILE REQUESTS_CA_BUNDLE GIT_SSL_CAINFO NODE_EXTRA_CA_CERTS; do
+        case $mentioned in *"$name"*) ;; *) "$3" && lines="$lines$line\\n" ;; esac
+    done
+    [ -n "$lines" ] && mkdir -p "${1%/*}" && file=$(readlink -f "$1") || return
+    { [ ! -e "$file" ] || cp -p "$file" "$file.$$"; } && printf '\n# Cocoon egress CA\n%b' "$lines" >>"$file.$$" &&
+        { [ -e "$file" ] || chmod "$2" "$file.$$"; } && mv -f "$file.$$" "$file" && return
+    rm -f "$file.$$"
+    return 1
+}
+
+# With a value, sudo keeps only that value. Otherwise its caller could choose the roots of root's programs.
+sudo_line() { line="Defaults env_keep += \"$name=$LINK\""; }
+pam_line() { line="$name=$LINK"; }
+shell_line() { line="export $name=\"\${$name-$LINK}\""; }
+systemd_line() { line="[Manager]\\nDefaultEnvironment=$name=$LINK"; }
+
 umask 022
 block=$(cat)
 case $block in "$BEGIN"*"$END") ;; *) exit $INCOMPLETE ;; esac
@@ -37,5 +58,15 @@ for bundle in $DEFAULT /etc/pki/tls/certs/ca-bundle.crt /etc/pki/ca-trust/extrac
 done
 [ -n "$first" ] || put_block $DEFAULT || exit $NOT_WRITTEN
 first=${first:-$DEFAULT}
-[ "$(readlink $LINK)" != "$first" ] || exit 0
-mkdir -p "${LINK%/*}" && ln -sf "$first" $LINK.$$ && mv -f $LINK.$$ $LINK || exit $NOT_WRITTEN
+if [ "$(readlink $LINK)" != "$first" ]; then
+    mkdir -p "${LINK%/*}" && ln -sf "$first" $LINK.$$ && mv -f $LINK.$$ $LINK || exit $NOT_WRITTEN
+fi
+
+add_lines /etc/sudoers.d/00-cocoon-ca 440 sudo_line
+add_lines /etc/environment 644 pam_line /etc/security/pam_env.conf
+add_lines /etc/profile.d/00-cocoon-ca.sh 644 shell_line
+if add_lines /etc/systemd/system.conf.d/00-cocoon-ca.conf 644 systemd_line /etc/systemd/system.conf &&
+    [ -d /run/systemd/system ]; then
+    # The node waits 10 s for this script, so a slow reload continues in the background.
+    (systemctl daemon-reload 2>&1 &) | timeout 5 cat || true
+fi

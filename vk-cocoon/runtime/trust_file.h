@@ -3,7 +3,9 @@
  * the block among the files from which the distribution's tools rebuild those bundles.
  *
  * VK_TRUST_BUNDLE is a link to the system's bundle, so it includes roots that are installed later. While it exists,
- * commands get four variables that name it. The exit codes are those of env_file.h. Pure. */
+ * commands get four variables that name it. For programs that others start, the variables are added to the files of
+ * sudo, PAM, login shells and systemd, as docs/reference/guest-trust.md describes. A failure there is only printed,
+ * since the guest's commands work without those files. The exit codes are those of env_file.h. Pure. */
 #ifndef VK_RUNTIME_TRUST_FILE_H
 #define VK_RUNTIME_TRUST_FILE_H
 
@@ -18,7 +20,8 @@
 
 /* Sets the input of *into, in the arena. roots: PEM that ends with a line break. */
 void vk_trust_input(const char *roots, struct cc_arena *arena, struct vk_exec_options *into);
-/* Sets argv and argc of *into. The script needs cat, ln, mkdir, mv, readlink, rm and sed. */
+/* Sets argv and argc of *into. The script needs cat, ln, mkdir, mv, readlink, rm and sed, and uses chmod, cp and
+ * timeout. */
 void vk_trust_command(struct cc_arena *arena, struct vk_exec_options *into);
 
 #endif

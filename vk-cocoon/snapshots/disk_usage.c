@@ -1,6 +1,7 @@
 #include "snapshots/disk_usage.h"
 
 #include <fts.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -22,7 +23,8 @@ static int measure(void *argument, struct cc_err *err CC_UNUSED) {
         return 0;
     for (const FTSENT *item = fts_read(walk); item; item = fts_read(walk)) {
         if (item->fts_info == FTS_F)
-            work->usage.bytes += (int64_t)item->fts_statp->st_blocks * S_BLKSIZE;
+            work->usage.bytes +=
+                (int64_t)item->fts_statp->st_blocks * S_BLKSIZE / (int64_t)MAX(item->fts_statp->st_nlink, 1);
     }
     fts_close(walk);
     return 0;

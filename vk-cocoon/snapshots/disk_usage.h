@@ -7,7 +7,9 @@
 #include "base/attributes.h"
 
 struct vk_disk_usage {
-    int64_t bytes; /* allocated by the files below the directory */
+    /* Allocated by the files below the directory. The hard links of a file divide its size, so that a shared base
+     * counts once in a sum. Removing the directory frees only the files that have no other link. */
+    int64_t bytes;
     int64_t file_system_bytes;
 };
 /* What cannot be read counts as 0. */

@@ -26,13 +26,12 @@ struct cc_writer vk_import_sink(struct vk_import *import) {
 }
 
 static void remove_leftover(const struct vk_import *import) {
-    const struct vk_runtime *runtime = import->runtime;
     struct cc_err err;
 
     /* Also for a cancelled caller: a cut import can look whole to an older cocoon, and the next bring-up would use it
      * (contract/05 chapter 9, hazard). */
     CC_SHIELD_MS(VK_CLEANUP_MS);
-    if (runtime->ops->snapshot_remove(runtime->ctx, import->name, &err) != 0)
+    if (vk_failed_import_remove(import->runtime, import->name, &err) != 0)
         cc_log_warn("removal of a failed import failed", CC_KV("snapshot", import->name), CC_KV("error", err.msg));
 }
 

@@ -11,6 +11,8 @@
 #include "oci/reference.h"
 #include "snapshots/snapshots_internal.h"
 
+#define SMALL_PACK_MIB 16
+
 bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots) {
     return snapshots->writes_v3 && snapshots->has_registry;
 }
@@ -112,19 +114,20 @@ struct push {
     struct cc_snapshot_key key;  /* without a name: not encrypted */
 };
 
-static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
-                     struct cc_snapshot_push_result *ret, struct cc_err *err) {
+static int push_pages(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
+                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     struct push *push = ctx;
     const char *activity = push->as_base ? "uploading a shared base" : "comparing and uploading";
     struct vk_export export = {.snapshot = push->content.snapshot,
                                .meter = vk_meter_begin(snapshots, push->content.vm_name, activity, true)};
-    const struct cc_pages_push_options options = {.snapshot = *snapshot,
-                                                  .cache = snapshots->cache,
-                                                  .as_base = push->as_base,
-                                                  .key = *push->key.name ? &push->key : NULL,
-                                                  .store_directory =
-                                                      export.snapshot ? snapshots->store_directory : NULL,
-                                                  .store_progress = &export.meter.counts};
+    const struct cc_pages_push_options options = {
+        .snapshot = *snapshot,
+        .cache = snapshots->cache,
+        .as_base = push->as_base,
+        .key = *push->key.name ? &push->key : NULL,
+        .store_directory = export.snapshot ? snapshots->store_directory : NULL,
+        .store_progress = &export.meter.counts,
+        .blob_bytes_max = (snapshots->needs_small_packs ? SMALL_PACK_MIB : snapshots->knobs.chunk_mib) << 20};
     const struct cc_archive_source archive = {vk_export_open, vk_export_close, &export};
     const struct cc_snapshot_pull_options source = {.repository = snapshot->repository,
                                                     .tag = push->content.digest,
@@ -138,6 +141,20 @@ static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_pu
     vk_meter_count(snapshots->moved_bytes, "reused", ret->bytes - ret->uploaded_bytes);
     vk_meter_count(snapshots->repacks, NULL, ret->repacked);
     return rc;
+}
+
+/* No registry states the size of the largest upload that it takes. */
+static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
+                     struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    bool had_small_packs = snapshots->needs_small_packs;
+    int rc = push_pages(snapshots, snapshot, ctx, ret, err);
+
+    if (rc == 0 || had_small_packs || !err || err->status != CC_REGISTRY_TOO_LARGE)
+        return rc;
+    cc_log_warn("the registry refuses large packs, pushing again with small ones",
+                CC_KV("repository", snapshot->repository), CC_KV("error", err->msg));
+    snapshots->needs_small_packs = true;
+    return push_pages(snapshots, snapshot, ctx, ret, err);
 }
 
 /* A snapshot is durable only together with its key, which may have been deleted during the upload. */

@@ -1,13 +1,11 @@
 #include "snapshots/peer_plan.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -15,6 +13,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "oci/go_json.h"
+#include "oci/layered_file.h"
 #include "oci/snapshot_config.h"
 
 /* --- slices --------------------------------------------------------------------------------------------------------
@@ -59,104 +58,47 @@ size_t vk_slices_of_stream(size_t count) {
 /* --- reading a directory -------------------------------------------------------------------------------------------
  */
 
-struct runs {
-    struct vk_slice *items;
-    size_t count, capacity;
-};
+static int read_file(int directory, const char *name, struct cc_arena *arena, struct vk_peer_file *ret,
+                     struct cc_err *err) {
+    struct cc_layered_file file cc_cleanup(cc_layered_close);
+    struct cc_segment *found cc_cleanup(cc_free_p) = NULL;
+    size_t count = 0;
+    int rc = cc_layered_open(directory, name, &file, err);
 
-static void add_run(struct runs *runs, int64_t offset, int64_t length) {
-    if (length <= 0)
-        return;
-    if (runs->count == runs->capacity) {
-        runs->capacity = runs->capacity > 0 ? runs->capacity * 2 : 64;
-        runs->items = cc_xrealloc(runs->items, runs->capacity * sizeof *runs->items);
-    }
-    runs->items[runs->count++] = (struct vk_slice){offset, length};
-    /* Joined as they come: what is kept is bounded by the size of the file, not by its fragments. */
-    if (runs->count >= 2)
-        runs->count = runs->count - 2 + vk_slices_join(&runs->items[runs->count - 2], 2, VK_PEER_HOLE_BYTES);
-}
-
-static int find_runs(int fd, int64_t size, struct runs *runs, const char *name, struct cc_err *err) {
-    for (int64_t at = 0; at < size;) {
-        int64_t data = lseek(fd, at, SEEK_DATA);
-
-        if (data < 0 && errno == ENXIO)
-            return 0; /* a hole to the end */
-        if (data < 0 && (errno == EINVAL || errno == EOPNOTSUPP)) {
-            /* A file system that knows no holes. */
-            add_run(runs, at, size - at);
-            return 0;
-        }
-        int64_t hole = data < 0 ? -1 : lseek(fd, data, SEEK_HOLE);
-        if (hole < 0)
-            return cc_err_errno(err, errno, "find the holes of %s", name);
-        hole = hole < size ? hole : size;
-        add_run(runs, data, hole - data);
-        at = hole;
-    }
+    if (rc == 0)
+        rc = cc_layered_runs(&file, 0, VK_PEER_SLICES_MAX, &found, &count, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "file %s", name), rc;
+    struct vk_slice *runs = CC_ARENA_ARRAY(arena, struct vk_slice, count + 1);
+    for (size_t i = 0; i < count; i++)
+        runs[i] = (struct vk_slice){found[i].offset, found[i].length};
+    count = vk_slices_join(runs, count, VK_PEER_HOLE_BYTES);
+    *ret = (struct vk_peer_file){.name = name, .size = file.extents.file_bytes};
+    ret->slice_count = vk_slices_cut(runs, count, VK_PEER_SLICE_BYTES, arena, &ret->slices);
     return 0;
 }
 
-static int read_file(int directory, const char *name, struct cc_arena *arena, bool *ret_is_regular,
-                     struct vk_peer_file *ret, struct cc_err *err) {
-    int fd cc_cleanup(cc_fd_close_p) = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    struct runs runs = {0};
-    struct stat status;
+static int read_files(int directory, struct cc_arena *arena, struct vk_peer_plan *plan, struct cc_err *err) {
+    struct cc_strlist names;
+    int rc = cc_layered_list(directory, arena, &names, err);
 
-    *ret_is_regular = false;
-    if (fd < 0 && (errno == ELOOP || errno == ENXIO))
-        return 0; /* a link, or a socket */
-    if (fd < 0 || fstat(fd, &status) != 0)
-        return cc_err_errno(err, errno, "open %s", name);
-    if (!S_ISREG(status.st_mode))
-        return 0;
-    *ret_is_regular = true;
-    *ret = (struct vk_peer_file){.name = cc_arena_strdup(arena, name), .size = status.st_size};
-    int rc = find_runs(fd, status.st_size, &runs, name, err);
-    if (rc == 0)
-        ret->slice_count = vk_slices_cut(runs.items, runs.count, VK_PEER_SLICE_BYTES, arena, &ret->slices);
-    free(runs.items);
-    return rc;
-}
-
-static int is_entry(const struct dirent *entry) {
-    return cc_snapshot_name_is_plain(entry->d_name);
-}
-
-static int by_name(const struct dirent **a, const struct dirent **b) {
-    return strcmp((*a)->d_name, (*b)->d_name);
-}
-
-static int read_entries(int directory, struct dirent **entries, size_t count, struct cc_arena *arena,
-                        struct vk_peer_plan *plan, struct cc_err *err) {
-    if (count > CC_SNAPSHOT_FILES_MAX)
-        return cc_err_set(err, CC_LIMIT, "more than %d files", CC_SNAPSHOT_FILES_MAX);
-    plan->files = CC_ARENA_ARRAY(arena, struct vk_peer_file, count + 1);
-    for (size_t i = 0; i < count; i++) {
-        bool is_regular;
-        int rc = read_file(directory, entries[i]->d_name, arena, &is_regular, &plan->files[plan->file_count], err);
-
-        if (rc != 0)
-            return rc;
-        plan->file_count += is_regular;
-    }
-    return plan->file_count > 0 ? 0 : cc_err_set(err, CC_NOT_FOUND, "no file");
+    if (rc != 0)
+        return rc;
+    plan->files = CC_ARENA_ARRAY(arena, struct vk_peer_file, names.count + 1);
+    for (size_t i = 0; rc == 0 && i < names.count; i++)
+        if (cc_snapshot_name_is_plain(names.items[i]))
+            rc = read_file(directory, names.items[i], arena, &plan->files[plan->file_count++], err);
+    return rc != 0 || plan->file_count > 0 ? rc : cc_err_set(err, CC_NOT_FOUND, "no file");
 }
 
 int vk_peer_plan_read(const char *directory, const char *snapshot_id, struct cc_arena *arena, struct vk_peer_plan *ret,
                       struct cc_err *err) {
     struct vk_peer_plan plan = {.snapshot_id = cc_arena_strdup(arena, snapshot_id)};
-    struct dirent **entries = NULL;
     int fd cc_cleanup(cc_fd_close_p) = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
-    int count = fd < 0 ? -1 : scandirat(fd, ".", &entries, is_entry, by_name);
 
-    if (count < 0)
+    if (fd < 0)
         return cc_err_errno(err, errno, "read %s", directory);
-    int rc = read_entries(fd, entries, (size_t)count, arena, &plan, err);
-    for (int i = 0; i < count; i++)
-        free(entries[i]);
-    free(entries);
+    int rc = read_files(fd, arena, &plan, err);
     if (rc != 0)
         return cc_err_wrap(err, "snapshot directory %s", directory), rc;
     *ret = plan;

@@ -40,7 +40,8 @@ size_t vk_slices_cut(const struct vk_slice *runs, size_t count, int64_t slice_by
 /* Consecutive slices that one stream fetches, of a file with so many. Pure. */
 size_t vk_slices_of_stream(size_t count);
 
-/* Reads the regular files of directory; blocks, for the worker pool. NOT_FOUND: no such directory, or no file in it. */
+/* Reads the regular files of directory, layered ones as flat; blocks, for the worker pool. NOT_FOUND: no such
+ * directory, or no file in it. */
 CC_MUST_USE int vk_peer_plan_read(const char *directory, const char *snapshot_id, struct cc_arena *arena,
                                   struct vk_peer_plan *ret, struct cc_err *err);
 /* Compact JSON. */

@@ -1,11 +1,10 @@
 #include "snapshots/peer_server.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "aio/io.h"
@@ -14,6 +13,7 @@
 #include "base/text.h"
 #include "http/server.h"
 #include "obs/log.h"
+#include "oci/layered_file.h"
 #include "oci/snapshot_config.h"
 #include "snapshots/crc32c.h"
 #include "snapshots/peer_plan.h"
@@ -109,24 +109,38 @@ static void serve_plan(void *ctx, const struct cc_http_server_request *request,
  */
 
 struct slice_job {
-    int fd;
+    const char *directory, *name;
+    struct cc_layered_file file;
     int64_t offset;
     char *bytes;
     size_t wanted, count;
     uint32_t crc;
 };
 
+static void slice_job_done(struct slice_job *job) {
+    cc_layered_close(&job->file);
+    free(job->bytes);
+}
+
+static int open_slice(void *arg, struct cc_err *err) {
+    struct slice_job *job = arg;
+    int folder cc_cleanup(cc_fd_close_p) = open(job->directory, O_PATH | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
+
+    if (folder < 0 || cc_layered_owner(job->name))
+        return cc_err_set(err, CC_NOT_FOUND, "no such file");
+    return cc_layered_open(folder, job->name, &job->file, err);
+}
+
 static int read_slice(void *arg, struct cc_err *err) {
     struct slice_job *job = arg;
-    ssize_t count;
+    int64_t left = job->file.extents.file_bytes - job->offset;
+    size_t count = left > 0 ? MIN(job->wanted, (size_t)left) : job->wanted;
+    int rc = cc_layered_read(&job->file, job->offset, job->bytes, count, err);
 
-    do
-        count = pread(job->fd, job->bytes, job->wanted, job->offset);
-    while (count < 0 && errno == EINTR);
-    if (count <= 0)
-        return cc_err_errno(err, count < 0 ? errno : ENODATA, "read a snapshot file");
-    job->count = (size_t)count;
-    job->offset += count;
+    if (rc != 0)
+        return rc;
+    job->count = count;
+    job->offset += (int64_t)count;
     job->crc = vk_crc32c(job->crc, job->bytes, job->count);
     return 0;
 }
@@ -159,20 +173,6 @@ static char *query(const struct cc_http_server_request *request, const char *key
     return cc_arena_strdup(arena, cc_text_or(value, ""));
 }
 
-static int open_file(const struct vk_peer_server *server, const char *id, const char *file) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *directory = cc_arena_printf(&arena, "%s/%s", server->store_directory, id);
-    int folder cc_cleanup(cc_fd_close_p) = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
-    int fd = folder < 0 ? -1 : openat(folder, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    struct stat status;
-
-    if (fd >= 0 && (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode))) {
-        cc_fd_close(fd);
-        fd = -1;
-    }
-    return fd;
-}
-
 static void serve_slice(void *ctx, const struct cc_http_server_request *request,
                         struct cc_http_server_response *response) {
     struct vk_peer_server *server = ctx;
@@ -190,13 +190,17 @@ static void serve_slice(void *ctx, const struct cc_http_server_request *request,
     if (server->streams >= VK_PEER_SERVED_AT_ONCE)
         return answer(response, 503, "too many slices are being served");
 
-    int fd cc_cleanup(cc_fd_close_p) = open_file(server, id, file);
-    if (fd < 0)
-        return answer(response, 404, "no such file");
-    char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(PIECE_BYTES);
-    struct slice_job job = {.fd = fd, .offset = offset, .bytes = bytes};
+    struct slice_job job cc_cleanup(slice_job_done) = {
+        .directory = cc_arena_printf(&arena, "%s/%s", server->store_directory, id),
+        .name = file,
+        .file = {.base = -1, .delta = -1},
+        .offset = offset,
+        .bytes = cc_xmalloc(PIECE_BYTES)};
     server->streams++;
-    stream_slice(&job, strcmp(request->method, "HEAD") == 0 ? 0 : length, response);
+    if (cc_work(open_slice, &job, &(struct cc_err){0}) == 0)
+        stream_slice(&job, strcmp(request->method, "HEAD") == 0 ? 0 : length, response);
+    else
+        answer(response, 404, "no such file");
     server->streams--;
 }
 

@@ -3,6 +3,7 @@
 #define VK_SNAPSHOTS_SNAPSHOTS_INTERNAL_H
 
 #include "snapshots/images.h"
+#include "snapshots/local_store.h"
 #include "snapshots/snapshots.h"
 #include "snapshots/staging.h"
 #include "snapshots/gate.h"
@@ -31,6 +32,7 @@ struct vk_snapshots {
     int64_t spare_push_bytes;
     struct vk_push_progress progress;
     bool writes_v3;
+    bool needs_small_packs; /* the registry or its proxy has refused an upload as too large */
     enum cc_base_check base_check;
     struct cc_checked_packs *checked_packs; /* NULL unless base_check is DEFERRED */
     char *cache_directory;
@@ -45,6 +47,9 @@ struct vk_snapshots {
     struct cc_strmap boot_names; /* key of the flight -> name to boot from */
     struct cc_arena boot_arena;
     struct vk_image_preparer preparer; /* zeroed = none */
+    struct vk_snapshot_lease *leases;  /* local_store.c */
+    vk_snapshot_keeper_fn keeper;
+    void *keeper_ctx;
 };
 
 /* meter.c: counts one transfer, for the node's progress and the report on its pod. */
@@ -85,6 +90,10 @@ CC_YIELDS CC_MUST_USE int vk_spool_prepare(const char *directory, struct cc_err 
 
 /* Makes the directories that lead to path, 0755; path is restored. Blocks. */
 CC_MUST_USE int vk_make_parents(char *path, struct cc_err *err);
+
+/* local_store.c: no lease keeps what a failed import has left, since a clone could take it for a whole snapshot. */
+CC_YIELDS CC_MUST_USE int vk_failed_import_remove(const struct vk_runtime *runtime, const char *name,
+                                                  struct cc_err *err);
 
 /* import.c: a sink that starts its importer at the first byte, so that nothing local is touched before the source has
  * proved usable. */

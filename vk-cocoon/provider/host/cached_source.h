@@ -8,6 +8,7 @@ struct vk_cached_source {
     struct vk_cached *entry;           /* for vk_cache_release */
     struct vk_snapshot_record *record; /* the caller's */
     bool is_hit;                       /* it was not imported for this pod */
+    bool is_fork;                      /* the manifest was copied for a new guest; also set without an entry */
 };
 /* The caller has checked that vm_name:reference is its pod's. 0 with ret->entry NULL: the cache is of no use for that
  * manifest, so the caller pulls it. An error is that of the registry, the key or the pod's own import. */

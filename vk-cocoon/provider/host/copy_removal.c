@@ -42,7 +42,6 @@ static int write_note(void *argument, struct cc_err *err) {
 /* The id is compared because an older release, which ignores the note, may have saved the guest again. */
 static int remove_pending(void *argument, struct cc_err *err) {
     struct vk_provider *provider = argument;
-    const struct vk_runtime *runtime = &provider->options.runtime;
     struct vk_snapshot_record *copy cc_cleanup(vk_snapshot_record_free_p) = NULL;
     char *path cc_cleanup(cc_free_p) = note_path(provider);
     char *name cc_cleanup(cc_free_p) = pending_name(provider);
@@ -51,8 +50,7 @@ static int remove_pending(void *argument, struct cc_err *err) {
         return err->code;
     bool is_there = copy && cc_text_equal(copy->id, provider->copies.removing + strlen(name) + 1);
 
-    if (is_there &&
-        (vk_baseline_remove(provider, name, err) != 0 || runtime->ops->snapshot_remove(runtime->ctx, name, err) != 0))
+    if (is_there && (vk_baseline_remove(provider, name, err) != 0 || vk_snapshot_remove(provider, name, err) != 0))
         return cc_err_wrap(err, "remove local copy %s", name);
     cc_ignore(unlink(path), "a note that stays names a snapshot that is gone");
     free(cc_take(provider->copies.removing));

@@ -3,9 +3,17 @@
 #include "base/alloc.h"
 #include "meta/keys.h"
 #include "obs/log.h"
+#include "provider/host/pending_checks.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/state/tasks.h"
 
 #define LOCAL_REMOVE_MS 10000
+
+const char *vk_snapshot_keeper(void *provider, const char *name) {
+    if (vk_check_retains(provider, name))
+        return "a pending read-back";
+    return vk_cache_awaits_forks(provider, name) ? "the forks that have yet to clone it" : NULL;
+}
 
 struct removal {
     struct vk_provider *provider;
@@ -15,21 +23,19 @@ struct removal {
 
 static int remove_local(void *argument, struct cc_err *err) {
     struct removal *removal = argument;
-    const struct vk_runtime *runtime = &removal->provider->options.runtime;
     struct cc_err failure = {0};
     CC_SHIELD_MS(LOCAL_REMOVE_MS);
 
     cc_ignore(err, "whoever cannot live with a leftover looks at is_gone");
-    removal->is_gone = runtime->ops->snapshot_remove(runtime->ctx, removal->name, &failure) == 0;
+    removal->is_gone = vk_snapshot_remove(removal->provider, removal->name, &failure) == 0;
     if (!removal->is_gone)
         cc_log_warn("local snapshot not removed", CC_KV("snapshot", removal->name), CC_KV("error", failure.msg));
     return 0;
 }
 
 int vk_baseline_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
     char *baseline cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", CC_FORK_PREFIX, vm_name);
-    int rc = runtime->ops->snapshot_remove(runtime->ctx, baseline, err);
+    int rc = vk_snapshot_remove(provider, baseline, err);
 
     return rc == 0 ? 0 : cc_err_wrap(err, "drop fork baseline %s of an earlier vm", baseline);
 }

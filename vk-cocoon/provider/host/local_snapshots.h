@@ -6,6 +6,9 @@
 
 #include "provider/state/context.h"
 
+/* The vk_snapshot_keeper_fn of snapshots/local_store.h. */
+const char *vk_snapshot_keeper(void *provider, const char *name);
+
 CC_YIELDS CC_MUST_USE int vk_baseline_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err);
 /* Only when there is no copy beside it. The snapshot GC finds baselines by their copies, so it would miss this one. */
 CC_YIELDS CC_MUST_USE int vk_lone_baseline_remove(struct vk_provider *provider, const char *vm_name,

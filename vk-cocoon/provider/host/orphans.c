@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/vm_owners.h"
 #include "provider/host/vms.h"
 #include "provider/state/backoff.h"
 #include "provider/state/entry.h"
@@ -61,7 +62,7 @@ static void orphan_free(void *argument) {
 static bool is_taken(const struct orphan *orphan) {
     const struct vk_vm *vm = orphan->vm, *known = vk_named_get(orphan->provider, vm->name);
 
-    if (vk_entry_of_vm(orphan->provider, vm->id, NULL))
+    if (vk_entry_of_vm(orphan->provider, vm->id, NULL) || vk_set_aside_id(orphan->provider, vm->name))
         return true;
     return known ? !cc_text_equal(known->id, vm->id) : orphan->is_indexed;
 }
@@ -131,7 +132,7 @@ static void destroy(struct vk_provider *provider, const struct vk_vm *vm) {
 }
 
 void vk_orphan_handle(struct vk_provider *provider, const struct vk_vm *vm) {
-    switch (provider->options.orphan_policy) {
+    switch (vk_set_aside_id(provider, vm->name) ? VK_ORPHAN_KEEP : provider->options.orphan_policy) {
     case VK_ORPHAN_DESTROY:
         destroy(provider, vm);
         return;

@@ -41,7 +41,7 @@ void vk_check_pushed(struct vk_provider *provider, struct vk_check *check, bool 
 /* Ends the checks of that local snapshot, whose manifests no guest needs any more. */
 void vk_check_cancel(struct vk_provider *provider, const char *snapshot);
 bool vk_check_is_pending(const struct vk_provider *provider, const char *snapshot);
-/* Ask right before a local snapshot is removed. True: it must stay for now, and its check has become due. */
+/* True: the local snapshot must stay for now, and its check has become due. Every removal asks this. */
 bool vk_check_retains(struct vk_provider *provider, const char *snapshot);
 /* Before a resume reads the guest's tag: waits while the manifest of a repair may still arrive. That takes the next
  * epoch, so the pod has to see it, or its own next save would get the same one. Fails only when it is interrupted. */

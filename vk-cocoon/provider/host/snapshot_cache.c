@@ -38,6 +38,20 @@ bool vk_cache_has_name(const struct vk_provider *provider, const char *snapshot)
     return find_name(provider, snapshot) != NULL;
 }
 
+static bool is_kept(const struct vk_cached *entry) {
+    return cc_mono_is_before(cc_now_mono(), entry->kept_until);
+}
+
+bool vk_cache_is_held(const struct vk_cached *entry) {
+    return entry->users > 0 || is_kept(entry);
+}
+
+bool vk_cache_awaits_forks(const struct vk_provider *provider, const char *snapshot) {
+    const struct vk_cached *entry = find_name(provider, snapshot);
+
+    return entry && is_kept(entry);
+}
+
 static void unlink_entry(struct vk_cache *cache, const struct vk_cached *entry) {
     struct vk_cached **link = &cache->first;
 
@@ -90,8 +104,7 @@ struct vk_cached *vk_cache_reserve(struct vk_provider *provider, const char *pur
     snprintf(name, sizeof name, VK_PULLED_PREFIX "%.*s", VK_PULLED_DIGITS, strchr(digest, ':') + 1);
     struct vk_cached *entry = find_name(provider, name);
 
-    if (provider->options.cached_snapshots_max == 0 || provider->cache.is_short_of_space ||
-        (entry && (entry->users > 0 || entry->is_being_removed)))
+    if (provider->options.cached_snapshots_max == 0 || (entry && (vk_cache_is_held(entry) || entry->is_being_removed)))
         return NULL;
     if (!entry)
         entry = CC_NEW(struct vk_cached);
@@ -120,7 +133,17 @@ void vk_cache_describe(struct vk_cached *entry, const char *content, const char 
     replace_text(&entry->key_name, key_name);
 }
 
+void vk_cache_keep_for_forks(struct vk_cached *entry, int64_t ms) {
+    entry->kept_until = cc_mono_add_ms(cc_now_mono(), ms);
+}
+
+void vk_cache_note_clone(struct vk_cached *entry) {
+    if (is_kept(entry))
+        vk_cache_keep_for_forks(entry, VK_CACHE_NEXT_FORK_MS);
+}
+
 void vk_cache_invalidate(struct vk_provider *provider, struct vk_cached *entry) {
+    entry->kept_until = (struct cc_mono){0};
     entry->content[0] = '\0';
     cc_event_set(&provider->cache.is_due);
 }
@@ -141,13 +164,12 @@ void vk_cache_note_space(struct vk_provider *provider, bool is_short) {
 static struct vk_cached *first_removable(struct vk_provider *provider) {
     for (struct vk_cached *entry = provider->cache.first; entry; entry = entry->next)
         if (!*entry->content && entry->users == 0 && !entry->is_being_removed &&
-            !vk_check_retains(provider, entry->name))
+            !vk_snapshot_is_needed(provider, entry->name))
             return entry;
     return NULL;
 }
 
 bool vk_cache_remove_invalid(struct vk_provider *provider) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
     bool has_removed = false;
 
     for (struct vk_cached *entry; !cc_fiber_is_canceled() && (entry = first_removable(provider));) {
@@ -155,7 +177,7 @@ bool vk_cache_remove_invalid(struct vk_provider *provider) {
         CC_DEADLINE_MS(REMOVE_MS);
 
         entry->is_being_removed = has_removed = true;
-        if (runtime->ops->snapshot_remove(runtime->ctx, entry->name, &err) != 0 && err.code != CC_CANCELED)
+        if (vk_snapshot_remove(provider, entry->name, &err) != 0 && err.code != CC_CANCELED)
             cc_log_warn("cached snapshot not removed, it is left to the snapshot GC", CC_KV("snapshot", entry->name),
                         CC_KV("error", err.msg));
         free_entry(&provider->cache, entry);
@@ -165,7 +187,7 @@ bool vk_cache_remove_invalid(struct vk_provider *provider) {
 
 bool vk_cache_clear(struct vk_provider *provider) {
     for (struct vk_cached *entry = provider->cache.first; entry; entry = entry->next)
-        if (entry->users == 0)
+        if (!vk_cache_is_held(entry))
             entry->content[0] = '\0';
     return vk_cache_remove_invalid(provider);
 }

@@ -9,6 +9,7 @@
 #include "provider/host/cached_source.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/copy_removal.h"
+#include "provider/host/space.h"
 
 enum local_verdict { LOCAL_USE, LOCAL_AHEAD, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
@@ -142,11 +143,13 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
 
 static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
                  struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     struct vk_cached_source cached;
     bool is_incremental = false;
 
     if (vk_cached_source_find(provider, namespace, vm_name, reference, &cached, err) != 0)
         return err->code;
+    ret->is_fork = cached.is_fork;
     if (cached.entry) {
         ret->cached = cached.entry;
         ret->is_cache_hit = cached.is_hit;
@@ -155,6 +158,9 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
         ret->label = cached.is_hit ? "the node's snapshot cache" : "registry";
         return 0;
     }
+    if (vk_space_admit_download(provider, vm_name, reference, ret->is_fork ? VK_SPACE_FORK : VK_SPACE_RESUME, &claim,
+                                err) != 0)
+        return cc_err_wrap(err, "pull hibernation snapshot %s", vm_name);
     if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
@@ -165,7 +171,7 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
         return rc;
     cc_log_warn("snapshot not pulled, the node that pushed it is asked", CC_KV("vm", vm_name),
                 CC_KV("error", err->msg));
-    *ret = (struct vk_wake_source){.snapshot = "", .directory = ""};
+    *ret = (struct vk_wake_source){.snapshot = "", .directory = "", .is_fork = cached.is_fork};
     return fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret) ? 0 : rc;
 }
 

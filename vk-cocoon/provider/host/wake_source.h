@@ -12,6 +12,7 @@ struct vk_wake_source {
     struct vk_snapshot_record *record;
     struct vk_cached *cached; /* held until the release; NULL = the snapshot is not in the cache */
     bool is_cache_hit;        /* it was not imported for this pod */
+    bool is_fork;             /* as in host/cached_source.h */
     bool is_ahead;            /* the local copy, which is newer than the manifest */
     bool release;             /* an import or a directory: removed after the clone */
 };

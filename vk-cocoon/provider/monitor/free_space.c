@@ -1,19 +1,18 @@
 #include "provider/monitor/free_space.h"
 
-#include <inttypes.h>
 #include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
 #include "provider/host/snapshot_cache.h"
+#include "provider/host/space.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
 
 #define MIB (INT64_C(1) << 20)
-#define SERVER_BYTES (1024 * MIB) /* at most a quarter of the file system */
 #define EXHAUSTED_BYTES (16 * MIB)
 /* Below the reserve a guest may still write this much, and at most a share of what is free. */
 #define ALLOWANCE_BYTES (64 * MIB)
@@ -33,16 +32,6 @@ struct watcher {
     int64_t largest_paused;        /* the bytes of that guest's disk; 0 = none is paused */
     bool has_guests, has_pressure;
 };
-
-static int64_t server_bytes(int64_t size) {
-    return MIN(SERVER_BYTES, size / 4);
-}
-
-static bool inspect(const struct vk_entry *entry, struct vk_guest_disk *ret) {
-    const struct vk_disk_space *port = &entry->provider->options.disk_space;
-
-    return port->ops && entry->vm && cc_pod_is_managed(entry->pod) && port->ops->describe(port->ctx, entry->vm, ret);
-}
 
 /* --- one guest ---------------------------------------------------------------------------------------------------- */
 
@@ -101,8 +90,9 @@ static void watch_guest(const struct watcher *watcher, struct vk_entry *entry, s
     /* The guest that has caused the pressure may stay for long, so smaller ones may use the rest of the reserve. */
     bool is_spared = disk.bytes < watcher->largest_paused && watcher->free > watcher->needed_now;
 
-    if (!watcher->has_pressure || is_spared || space->vm != vm)
+    if (!watcher->has_pressure || is_spared || space->vm != vm || space->file != disk.file)
         space->baseline_bytes = disk.bytes;
+    space->file = disk.file;
     /* QEMU stops a guest whose write has found no space, perhaps between two polls. Only its silence shows that. */
     if (is_exhausted)
         space->unpause_due = (struct cc_mono){0};
@@ -122,29 +112,29 @@ static void watch_guest(const struct watcher *watcher, struct vk_entry *entry, s
 
 static bool measure(struct watcher *watcher) {
     const struct vk_disk_space *port = &watcher->provider->options.disk_space;
-    int64_t size, memory = 0, all_memory = 0;
+    int64_t size, all_memory = 0;
 
     if (!port->ops->measure(port->ctx, &size, &watcher->free))
         return false;
     watcher->has_guests = false;
-    watcher->needed_now = server_bytes(size);
+    watcher->needed_now = vk_space_server_bytes(size);
     watcher->largest_paused = 0;
     for (const struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
         struct vk_guest_disk disk;
 
         all_memory += entry->vm ? MIN(entry->vm->memory_bytes, size / 2 - all_memory) : 0;
-        if (inspect(entry, &disk)) {
+        if (vk_space_inspect(entry, &disk)) {
             watcher->needed_now += disk.memory_bytes;
             watcher->largest_paused = MAX(watcher->largest_paused, disk.is_paused ? disk.bytes : 0);
-            memory += MIN(entry->vm->memory_bytes, size / 2 - memory);
             watcher->has_guests = true;
         }
     }
-    watcher->reserve = server_bytes(size) + memory;
-    watcher->margin = server_bytes(size) / 4;
+    watcher->reserve = vk_space_reserve(watcher->provider, size);
+    watcher->margin = vk_space_server_bytes(size) / 4;
     watcher->has_pressure = watcher->free < watcher->reserve + (watcher->has_pressure ? watcher->margin : 0);
     /* The cache gives way before any guest is paused. It also leaves space to save the guests that cannot be paused. */
-    vk_cache_note_space(watcher->provider, watcher->free < server_bytes(size) + all_memory + 2 * watcher->margin);
+    vk_cache_note_space(watcher->provider,
+                        watcher->free < vk_space_server_bytes(size) + all_memory + 2 * watcher->margin);
     return true;
 }
 
@@ -158,7 +148,7 @@ static void poll_once(struct watcher *watcher) {
     for (struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
         struct vk_guest_disk disk;
 
-        if (inspect(entry, &disk))
+        if (vk_space_inspect(entry, &disk))
             watch_guest(watcher, entry, disk);
         else
             entry->space.is_stopped = entry->space.needs_clock = false;
@@ -185,34 +175,4 @@ void vk_free_space_loop(void *provider) {
         if (measure(&watcher))
             poll_once(&watcher);
     } while (cc_sleep_ms(interval_ms(&watcher), NULL) == 0);
-}
-
-static int check_copies(const struct vk_entry *entry, int copies, struct cc_err *err) {
-    const struct vk_disk_space *port = &entry->provider->options.disk_space;
-    struct vk_guest_disk disk;
-    int64_t size, available;
-
-    if (!inspect(entry, &disk) || !port->ops->measure(port->ctx, &size, &available))
-        return 0;
-    int64_t needed = copies * disk.bytes + 2 * disk.memory_bytes + server_bytes(size);
-
-    if (needed <= available)
-        return 0;
-    return cc_err_set(err, CC_LIMIT,
-                      "no space left on the host: saving the guest needs %" PRId64 " MiB; free some, or to delete the "
-                      "guest unsaved, set snapshotPolicy: never",
-                      needed / MIB);
-}
-
-int vk_free_space_check_copies(const struct vk_entry *entry, int copies, struct cc_err *err) {
-    int rc = check_copies(entry, copies, err);
-
-    return rc != 0 && vk_cache_clear(entry->provider) ? check_copies(entry, copies, err) : rc;
-}
-
-int vk_free_space_check_spool(struct vk_provider *provider, int64_t bytes, struct cc_err *err) {
-    const struct vk_snapshots *snapshots = provider->options.snapshots;
-    int rc = vk_snapshots_check_space(snapshots, bytes, err);
-
-    return rc == CC_LIMIT && vk_cache_clear(provider) ? vk_snapshots_check_space(snapshots, bytes, err) : rc;
 }

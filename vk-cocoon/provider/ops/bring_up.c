@@ -15,12 +15,16 @@
 #include "provider/host/pending_checks.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/stale_creates.h"
+#include "provider/host/vm_owners.h"
 #include "provider/host/vms.h"
 #include "provider/host/wake_source.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/clone_source.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/fork_capture.h"
+#include "provider/ops/platform.h"
+#include "provider/ops/push_base.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -35,7 +39,6 @@
 #include "provider/ops/commit.h"
 #include "provider/publish/loss.h"
 #include "meta/state_loss.h"
-#include "runtime/resumable.h"
 #include "snapshots/disks.h"
 
 #define MIB (INT64_C(1) << 20)
@@ -119,8 +122,15 @@ static bool lacks_nic(const struct vk_op *op, const struct vk_bring_up *work) {
     return work->is_restore && op->type->drop_nic && !work->is_of_capture;
 }
 
-static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snapshot, const char *dir, bool pull,
-                    struct cc_err *err) {
+static enum vk_space_clone kind_of_clone(const struct vk_bring_up *work) {
+    if (work->is_fork || work->path == VK_PATH_FORK)
+        return VK_SPACE_FORK;
+    return work->path == VK_PATH_RESTORE ? VK_SPACE_RESUME : VK_SPACE_IMAGE;
+}
+
+/* record: of the snapshot; NULL = unknown. */
+static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_snapshot_record *record,
+                    const char *snapshot, const char *dir, bool pull, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const struct cc_vm_spec *spec = &op->spec;
     const struct vk_isolation *isolation = &op->provider->options.isolation;
@@ -132,10 +142,16 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
                                        .from_dir = dir,
                                        .no_direct_io = spec->no_direct_io,
                                        .pull = pull,
+                                       .may_share = work->path == VK_PATH_RESTORE || work->path == VK_PATH_FORK,
                                        .nics = lacks_nic(op, work) ? 1 : -1};
     struct cc_wall began = cc_now_wall();
+    struct vk_snapshot_lease lease cc_cleanup(vk_snapshot_lease_release) = {0};
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     int rc;
 
+    vk_snapshot_lease_take(op->provider->options.snapshots, snapshot, &lease);
+    if (vk_space_admit_clone(op->provider, record, dir, kind_of_clone(work), &claim, err) != 0)
+        return cc_err_wrap(err, "clone vm %s", spec->vm_name);
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
         return err->code;
@@ -212,9 +228,11 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, const char 
 
 static int clone_source(struct vk_op *op, struct vk_bring_up *work, const struct vk_wake_source *source, bool pulls,
                         struct cc_err *err) {
-    int rc = clone_vm(op, work, source->snapshot, source->directory, pulls, err);
+    int rc = clone_vm(op, work, source->record, source->snapshot, source->directory, pulls, err);
 
-    if (rc == 0 || !source->cached || cc_fiber_is_canceled())
+    if (rc == 0 && source->cached)
+        vk_cache_note_clone(source->cached);
+    if (rc == 0 || !source->cached || cc_fiber_is_canceled() || vk_space_is_refusal(err))
         return rc;
     vk_cache_invalidate(op->provider, source->cached);
     work->has_cache_failed = source->is_cache_hit;
@@ -232,10 +250,11 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         return rc;
     }
     work->label = source.label;
+    work->is_fork = source.is_fork;
     work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
     vk_environment_inherit(op, source.record->description);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
-    rc = vk_snapshot_check_runtime(&op->provider->options.runtime, source.record, op->spec.vm_name, err);
+    rc = vk_platform_admit_resume(op, &source, reference, err);
     if (rc == 0)
         rc = ensure_base_image(op, work,
                                &(struct vk_clone_base){source.record, source.snapshot, source.directory,
@@ -245,12 +264,32 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = remove_leftover(op, work, err);
     if (rc == 0)
         rc = clone_source(op, work, &source, pulls, err);
+    if (rc == 0 && !work->is_fork && !work->is_of_capture && vk_push_is_incremental(op))
+        vk_space_note_pushed_bases(op->entry, work->vm);
     vk_wake_source_release(op->provider, &source);
     return rc;
 }
 
+static int clone_capture(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    bool pulls = false;
+    int rc = vk_fork_capture_open(op, &record, err);
+
+    if (rc != 0)
+        return rc;
+    work->label = "a local capture";
+    work->is_of_capture = work->is_fork = true;
+    work->source_image = cc_arena_strdup(&op->arena, record->image);
+    vk_environment_inherit(op, record->description);
+    rc = ensure_base_image(op, work, &(struct vk_clone_base){record, record->name, "", op->spec.vm_name, NULL, false},
+                           &pulls, err);
+    if (rc == 0)
+        rc = remove_leftover(op, work, err);
+    return rc != 0 ? rc : clone_vm(op, work, record, record->name, "", pulls, err);
+}
+
 static int clone_from_dir(struct vk_op *op, struct vk_bring_up *work, const char *dir, struct cc_err *err) {
-    int rc = clone_vm(op, work, "", dir, true, err);
+    int rc = clone_vm(op, work, NULL, "", dir, true, err);
 
     vk_count1(op->provider->metrics.clone_from_dir, rc == 0 ? "ok" : "failed");
     return rc;
@@ -276,6 +315,8 @@ static int find_fork_source(struct vk_provider *provider, const char *source, co
     const struct vk_runtime *runtime = &provider->options.runtime;
     const struct vk_entry *entry = vk_name_holder(provider, source);
 
+    if (vk_set_aside_id(provider, source))
+        return cc_err_set(err, CC_NOT_FOUND, "fork source vm %s is no longer the guest of its pod", source);
     *ret = vk_named_get(provider, source);
     if (*ret) {
         vk_vm_ref(*ret);
@@ -285,6 +326,16 @@ static int find_fork_source(struct vk_provider *provider, const char *source, co
         return 0;
     int rc = runtime->ops->inspect(runtime->ctx, source, ret, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "inspect fork source vm %s", source);
+}
+
+static int save_if_admitted(const struct fork_flight *flight, const struct vk_vm *vm, const char *description,
+                            struct cc_err *err) {
+    const struct vk_runtime *runtime = &flight->provider->options.runtime;
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
+    int rc = vk_space_admit_save(flight->provider, vm, VK_SPACE_BASELINE, &claim, err);
+
+    return rc != 0 ? rc
+                   : runtime->ops->snapshot_save_for_forks(runtime->ctx, flight->snapshot, vm->id, description, err);
 }
 
 /* contract/07 5.5 C: one baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
@@ -301,8 +352,7 @@ static int save_baseline(void *argument, struct cc_err *err) {
     const char *mark = vk_environment_mark(vk_name_holder(flight->provider, flight->source));
 
     if (runtime->ops->snapshot_inspect(runtime->ctx, flight->snapshot, &record, NULL) != 0)
-        rc = vm ? runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, mark, err)
-                : cc_err_set(err, CC_NOT_FOUND, "it is hibernated");
+        rc = vm ? save_if_admitted(flight, vm, mark, err) : cc_err_set(err, CC_NOT_FOUND, "it is hibernated");
     struct vk_entry *source = vk_name_holder(flight->provider, flight->source);
 
     if (vm && !record)
@@ -315,16 +365,19 @@ static int save_baseline(void *argument, struct cc_err *err) {
 }
 
 /* The reason tells the operator that a suspend need not wait for this pod. */
-static int check_baseline_size(struct vk_op *op, const char *snapshot, struct cc_err *err) {
-    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
-    int rc = cc_guest_size_of_pod(op->pod).is_counted ? vk_snapshot_inspect(op->provider, snapshot, &record, err) : 0;
+static int check_baseline_size(struct vk_op *op, const char *snapshot, struct vk_snapshot_record **ret,
+                               struct cc_err *err) {
+    bool is_counted = cc_guest_size_of_pod(op->pod).is_counted;
+    int rc =
+        is_counted || op->provider->options.disk_space.ops ? vk_snapshot_inspect(op->provider, snapshot, ret, err) : 0;
 
-    if (rc == 0 && vk_clone_size_check(op->pod, record, err) != 0)
+    if (rc == 0 && is_counted && vk_clone_size_check(op->pod, *ret, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     return rc;
 }
 
 static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
     struct fork_flight *flight = CC_NEW(struct fork_flight);
     const char *snapshot = cc_arena_printf(&op->arena, "%s%s", CC_FORK_PREFIX, op->spec.fork_from);
     int rc;
@@ -338,8 +391,8 @@ static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err 
     if (rc == 0 && source && source->baseline_has_env)
         vk_environment_inherit(op, VK_DESCRIPTION_HAS_ENV);
     if (rc == 0)
-        rc = check_baseline_size(op, snapshot, err);
-    return rc != 0 ? rc : clone_vm(op, work, snapshot, "", false, err);
+        rc = check_baseline_size(op, snapshot, &record, err);
+    return rc != 0 ? rc : clone_vm(op, work, record, snapshot, "", false, err);
 }
 
 static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
@@ -350,7 +403,7 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
 
     if (rc != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
-    if (vk_snapshot_check_runtime(&op->provider->options.runtime, record, spec->image, err) != 0)
+    if (vk_platform_admit_image(op, record, local, err) != 0)
         return err->code;
     if (record && !cc_text_is_empty(record->hypervisor) && !cc_text_is_empty(spec->backend) &&
         !cc_text_equal(cc_backend_of_hypervisor(record->hypervisor), spec->backend))
@@ -366,7 +419,7 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
         return rc;
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
     vk_environment_inherit(op, record ? record->description : NULL);
-    rc = clone_vm(op, work, local, "", pulls, err);
+    rc = clone_vm(op, work, record, local, "", pulls, err);
     return rc != 0 && rc != CC_CANCELED && !record ? vk_clone_source_suggest_run(err) : rc;
 }
 
@@ -423,7 +476,7 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         return rc;
     switch (work->path) {
     case VK_PATH_RESTORE:
-        return restore(op, work, err);
+        return work->is_from_capture ? clone_capture(op, work, err) : restore(op, work, err);
     case VK_PATH_FROM_DIR:
         return clone_from_dir(op, work, dir, err);
     case VK_PATH_FORK:
@@ -496,6 +549,8 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
                     CC_KV("error", err->msg));
         rc = try_once(op, work, err);
     }
+    if (rc != 0 && op->pod_reason == CC_POD_REASON_NONE && vk_space_is_refusal(err))
+        op->pod_reason = CC_POD_REASON_DISK_FULL;
     if (rc != 0)
         return rc;
     cc_metric_observe(op->provider->metrics.vm_boot_seconds,

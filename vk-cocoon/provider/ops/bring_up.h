@@ -6,14 +6,16 @@
 #include "provider/ops/image_wait.h"
 #include "provider/ops/op.h"
 
-/* The caller sets is_restore and zeroes the rest. Strings are in the operation's arena. */
+/* The caller sets is_restore and is_from_capture, and zeroes the rest. Strings are in the operation's arena. */
 struct vk_bring_up {
     bool is_restore;
-    const char *label; /* where a restored guest came from */
-    bool pull_failed;  /* its snapshot could not be had */
+    bool is_from_capture; /* with is_restore: the local capture that the pod names takes the place of its tag */
+    const char *label;    /* where a restored guest came from */
+    bool pull_failed;     /* its snapshot could not be had */
 
     enum vk_path path;
     struct vk_image_wait wait;
+    bool is_fork;                 /* a restore that makes a new guest from a CocoonSnapshot */
     bool is_of_capture;           /* the snapshot was taken of a guest that kept running, and its NIC */
     const char *source_image;     /* of the snapshot, "" = unknown */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */

@@ -4,18 +4,22 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
-#include "base/quantity.h"
 #include "base/text.h"
 #include "kube/patch.h"
+#include "meta/deferred_check.h"
+#include "meta/disk_pressure.h"
+#include "meta/local_capture.h"
 #include "meta/snapshot_owner.h"
 #include "obs/log.h"
 #include "oci/late_write.h"
 #include "oci/reference.h"
+#include "provider/host/fork_captures.h"
 #include "provider/host/snapshot_cache.h"
+#include "provider/host/space.h"
 #include "provider/host/vms.h"
-#include "provider/monitor/free_space.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/fork_capture.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/push_image.h"
@@ -42,13 +46,32 @@ static bool is_checkpoint(const char *tag) {
     return cc_text_starts_with(tag, CC_TAG_CHECKPOINT_PREFIX);
 }
 
+/* A request for a local capture goes by its own name here, which is the tag after a prefix. */
+static bool is_local(const char *tag) {
+    return cc_text_starts_with(tag, CC_LOCAL_REQUEST_PREFIX CC_TAG_SNAPSHOT_PREFIX);
+}
+
+static const char *registry_tag(const char *tag) {
+    return is_local(tag) ? tag + strlen(CC_LOCAL_REQUEST_PREFIX) : tag;
+}
+
+/* The name of the CocoonSnapshot; NULL unless that value of a local request is for the pod's present VM. */
+static const char *object_of(const struct vk_entry *entry, const char *value) {
+    size_t length = strlen(entry->vm->id);
+
+    return cc_text_starts_with(value, entry->vm->id) && value[length] == ' ' ? value + length + 1 : NULL;
+}
+
 /* NULL unless the annotation is a request for the pod's present VM. */
 static const char *tag_of(const struct vk_entry *entry, const struct cc_pair *annotation) {
-    if (!entry->vm || !cc_text_starts_with(annotation->key, CC_KEY_CAPTURE_PREFIX) ||
-        !cc_text_equal(annotation->value, entry->vm->id))
+    if (!entry->vm || !cc_text_starts_with(annotation->key, CC_KEY_CAPTURE_PREFIX))
         return NULL;
     const char *tag = annotation->key + strlen(CC_KEY_CAPTURE_PREFIX);
 
+    if (is_local(tag))
+        return cc_tag_is_valid(tag) && object_of(entry, annotation->value) ? tag : NULL;
+    if (!cc_text_equal(annotation->value, entry->vm->id))
+        return NULL;
     return cc_tag_is_valid(tag) && (is_checkpoint(tag) || cc_text_starts_with(tag, CC_TAG_SNAPSHOT_PREFIX)) ? tag
                                                                                                             : NULL;
 }
@@ -77,7 +100,8 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
         entry->capture.pause = VK_PAUSE_UNKNOWN;
     /* Also for a pod that is hibernating: that can be cancelled. */
     for (size_t i = 0; event == VK_ON_ADOPT && entry->pod && i < entry->pod->base.meta.annotations.count; i++)
-        if (cc_text_starts_with(entry->pod->base.meta.annotations.items[i].key, CC_KEY_CAPTURE_PREFIX))
+        if (cc_text_starts_with(entry->pod->base.meta.annotations.items[i].key, CC_KEY_CAPTURE_PREFIX) &&
+            !cc_text_starts_with(entry->pod->base.meta.annotations.items[i].key, CC_KEY_LOCAL_CAPTURE_PREFIX))
             entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), entry->provider->options.late_write_ms);
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
@@ -223,15 +247,19 @@ static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
     return cc_fiber_is_canceled() ? cc_err_set(err, CC_CANCELED, "the capture was interrupted") : 0;
 }
 
+static bool is_for_fork(struct vk_op *op, const char *tag) {
+    return cc_flag_is_set(&vk_entry_newest(op->entry, op->pod)->base.meta.annotations,
+                          cc_arena_printf(&op->arena, CC_KEY_FORK_CAPTURE_PREFIX "%s", tag));
+}
+
 /* A push that is bound to fail is no reason to pause the guest. */
 int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
-    struct cc_quantity memory = {0};
-
-    cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
-    int rc = vk_free_space_check_spool(op->provider, cc_quantity_units(&memory), err);
+    const char *tag = op->entry->capture.tag;
+    enum vk_space_save kind = tag && is_for_fork(op, tag) ? VK_SPACE_FORK_CAPTURE : VK_SPACE_CAPTURE;
+    int rc = vk_space_check_spool(op->provider, vk_spool_bytes_of(op->pod, op->entry->vm), err);
 
     if (rc == 0)
-        rc = vk_free_space_check_copies(op->entry, 2, err);
+        rc = vk_space_admit_save(op->provider, op->entry->vm, kind, &op->space, err);
     if (rc == 0)
         rc = vk_push_check_key(op, err);
     if (rc != 0)
@@ -250,12 +278,13 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     /* A save that reports success and did nothing would let the leftover of an earlier one be pushed. */
     int rc = vk_snapshot_inspect(op->provider, name, &record, err);
     struct cc_mono start = cc_now_mono();
+    const char *description = cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry));
 
     op->saved = cc_now_wall();
-    if (rc == 0)
-        rc = runtime->ops->snapshot_save(
-            runtime->ctx, name, op->vm_id,
-            cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry)), err);
+    if (rc == 0 && (op->cached || op->fork_capture))
+        rc = runtime->ops->snapshot_save_for_forks(runtime->ctx, name, op->vm_id, description, err);
+    else if (rc == 0)
+        rc = runtime->ops->snapshot_save(runtime->ctx, name, op->vm_id, description, err);
     if (rc != 0)
         return cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name);
     vk_observe_since(op->provider->metrics.capture_pause_seconds, start, NULL);
@@ -269,6 +298,8 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
 }
 
 const char *vk_capture_name(struct vk_op *op) {
+    if (op->fork_capture)
+        return op->fork_capture->name;
     return op->cached ? op->cached->name : cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
 }
 
@@ -279,24 +310,31 @@ int vk_capture_save(struct vk_op *op, struct cc_err *err) {
     op->entry->activity.skips_cpu = true;
     int rc = save(op, vk_capture_name(op), err);
 
+    vk_space_note_saved(&op->space);
     op->entry->capture.pause = before;
     vk_guest_clock_correct(op->entry);
     return rc;
 }
 
+/* For its manifest, after the save. */
+static void describe(struct vk_op *op, const char *name, const char *tag, struct cc_strmap *annotations) {
+    struct cc_snapshot_owner owner;
+
+    cc_snapshot_owner_of_pod(op->pod, &owner);
+    cc_snapshot_owner_apply(&owner, annotations, &op->arena);
+    vk_guest_facts_export(op->entry, annotations, &op->arena);
+    cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
+    cc_position_apply(&op->position, annotations, &op->arena);
+    vk_save_time_annotate(op, name, annotations);
+}
+
 static int push(struct vk_op *op, const char *name, const char *tag, struct cc_err *err) {
     struct cc_strmap annotations = {0};
-    struct cc_snapshot_owner owner;
     const struct cc_push_fence fence = {before_manifest, op};
     const struct vk_push_target target = {name,       op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
                                           op->pushed, op->entry->namespace, NULL};
 
-    cc_snapshot_owner_of_pod(op->pod, &owner);
-    cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
-    vk_guest_facts_export(op->entry, &annotations, &op->arena);
-    cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
-    cc_position_apply(&op->position, &annotations, &op->arena);
-    vk_save_time_annotate(op, name, &annotations);
+    describe(op, name, tag, &annotations);
     if (vk_push_confirm_image(op, name, &annotations, err) != 0)
         return err->code;
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
@@ -305,11 +343,10 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
 
 void vk_capture_remove(struct vk_op *op) {
     const char *name = vk_capture_name(op);
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct cc_err err = {0};
     CC_SHIELD_MS(REMOVE_MS);
 
-    if (runtime->ops->snapshot_remove(runtime->ctx, name, &err) != 0)
+    if (vk_snapshot_remove(op->provider, name, &err) != 0)
         cc_log_warn("local snapshot not removed", CC_KV("snapshot", name), CC_KV("error", err.msg));
 }
 
@@ -338,6 +375,8 @@ static void keep_for_forks(struct vk_op *op, const char *tag) {
         return;
     vk_cache_describe(op->cached, content, op->spec.vm_name, tag, cc_manifest_key(pushed.manifest));
     op->cached->is_complete = true;
+    if (is_for_fork(op, tag))
+        vk_cache_keep_for_forks(op->cached, VK_CACHE_FIRST_FORK_MS);
 }
 
 /* *ret_is_new false: the tag was complete already. */
@@ -372,6 +411,27 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     return rc;
 }
 
+/* *ret_is_new false: the node had it already, or its CocoonSnapshot needs none. */
+static int capture_locally(struct vk_op *op, const char *tag, bool *ret_is_new, struct cc_err *err) {
+    const char *request = cc_pod_annotation(op->pod, cc_arena_printf(&op->arena, CC_KEY_CAPTURE_PREFIX "%s", tag));
+    const char *object = object_of(op->entry, request);
+    struct cc_strmap annotations = {0};
+    int rc = allow_interrupts(op, err);
+
+    if (rc == 0)
+        rc = vk_fork_capture_prepare(op, object, registry_tag(tag), err);
+    *ret_is_new = op->fork_capture != NULL;
+    if (!op->fork_capture)
+        return rc;
+    if (rc == 0)
+        rc = confirm_request(op, err);
+    if (rc == 0)
+        rc = vk_capture_save(op, err);
+    if (rc == 0)
+        describe(op, vk_capture_name(op), registry_tag(tag), &annotations);
+    return vk_fork_capture_finish(op, rc, &annotations, err);
+}
+
 /* --- its result --------------------------------------------------------------------------------------------------- */
 
 static int write_result(struct vk_entry *entry, const void *text, struct cc_err *err) {
@@ -400,7 +460,8 @@ static int64_t conclude(struct vk_op *op, const char *tag, const struct cc_err *
     }
     cc_log_warn("capture failed", CC_KV("pod", op->entry->key), CC_KV("tag", tag), CC_KV("error", failure->msg));
     vk_event_warn(op->provider, op->pod, "CaptureFailed", "%s: %s", tag, failure->msg);
-    publish(op->entry, cc_arena_printf(&op->arena, "%s %s", tag, failure->msg));
+    publish(op->entry, cc_arena_printf(&op->arena, "%s %s%s", tag,
+                                       vk_space_is_refusal(failure) ? CC_CAPTURE_LACKS_SPACE : "", failure->msg));
     state->delay_ms = vk_backoff_ms(state->delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
     return state->delay_ms;
 }
@@ -411,7 +472,7 @@ static void run(struct vk_op *op, const char *tag) {
     bool is_new = false;
 
     state->tag = tag;
-    failure.code = capture(op, tag, &is_new, &failure);
+    failure.code = is_local(tag) ? capture_locally(op, tag, &is_new, &failure) : capture(op, tag, &is_new, &failure);
     bool is_cut_short = failure.code != 0 && (cc_fiber_is_canceled() || failure.code == CC_CONFLICT);
     const char *result = is_cut_short ? "interrupted" : failure.code != 0 ? "failed" : "ok";
 
@@ -425,7 +486,7 @@ static void run(struct vk_op *op, const char *tag) {
 
     if (next)
         vk_inbox_post(next, VK_ON_CAPTURE);
-    int64_t delay_ms = is_cut_short ? TURN_RECHECK_MS : conclude(op, tag, &failure);
+    int64_t delay_ms = is_cut_short ? TURN_RECHECK_MS : conclude(op, registry_tag(tag), &failure);
 
     /* That manifest would replace the one of the next attempt, whose digest the CocoonSnapshot records. */
     if (failure.code != 0 && op->may_be_published && cc_write_may_arrive_late(&failure))
@@ -443,7 +504,7 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
     }
     if (state->pause == VK_PAUSE_UNKNOWN)
         cc_ignore(vk_capture_end_pause(op, &(struct cc_err){0}), "the next capture tries again");
-    if (cc_mono_is_before(cc_now_mono(), state->not_before)) {
+    if (!is_local(tag) && cc_mono_is_before(cc_now_mono(), state->not_before)) {
         vk_timer_set(op->entry, VK_ON_CAPTURE, cc_mono_diff_ms(state->not_before, cc_now_mono()) + 1);
         return 0;
     }

@@ -1,7 +1,7 @@
 /* A snapshot of a guest that keeps running, for a CocoonSnapshot. The operator requests it with an annotation
  * (CC_KEY_CAPTURE_PREFIX), and finds the result in the registry. It has a local name and a tag of its own, so neither a
  * failure nor a crash touches what a hibernate has stored. A complete tag is never written again. The local
- * snapshot of a named one stays in the snapshot cache.
+ * snapshot of a named one stays in the snapshot cache. A local capture is only saved (ops/fork_capture.h).
  *
  * A node runs one named snapshot and one checkpoint at a time. Any request for the pod interrupts both; a checkpoint
  * also gives way to the hibernate or delete of any other pod. */

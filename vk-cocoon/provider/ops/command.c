@@ -98,6 +98,23 @@ static void request_variables(struct vk_entry *entry, struct cc_env_report repor
     vk_timer_set(entry, VK_ON_ENVIRONMENT, wait_ms);
 }
 
+CC_YIELDS static struct result ensure(struct vk_op *op, struct vk_command_request request,
+                                      struct cc_env_report report) {
+    struct result result = ask_guest(op, &request);
+
+    request.installs_script = result.exit_code == VK_COMMAND_NO_SCRIPT;
+    if (request.installs_script)
+        result = ask_guest(op, &request);
+    if (result.exit_code == VK_COMMAND_NO_VARIABLES && request.needs_variables)
+        request_variables(op->entry, report);
+    return result;
+}
+
+CC_YIELDS static struct result stop(struct vk_op *op, struct vk_command_request request, struct cc_env_report report) {
+    request.command = (struct cc_command){.working_dir = request.command.working_dir};
+    return ensure(op, request, report);
+}
+
 CC_YIELDS static struct result check(struct vk_op *op) {
     struct cc_env_report report = vk_program_variables(op->entry, &op->arena);
     struct vk_command_request request = {.claim = cc_starts_on_claim(&op->pod->base.meta) ? report.claim : "",
@@ -117,15 +134,15 @@ CC_YIELDS static struct result check(struct vk_op *op) {
         return pending(cc_arena_printf(&op->arena, "the command waits for its variables: %s", report.message));
     /* The program of the pool's template is stopped now, so that the claim need not wait for that. */
     if (vk_program_awaits_claim(op->entry))
-        request.command = (struct cc_command){.working_dir = request.command.working_dir};
-    struct result result = ask_guest(op, &request);
+        return stop(op, request, report);
+    if (vk_program_awaits_restart(op->entry)) {
+        struct result stopped = stop(op, request, report);
 
-    request.installs_script = result.exit_code == VK_COMMAND_NO_SCRIPT;
-    if (request.installs_script)
-        result = ask_guest(op, &request);
-    if (result.exit_code == VK_COMMAND_NO_VARIABLES && request.needs_variables)
-        request_variables(op->entry, report);
-    return result;
+        if (stopped.problem)
+            return stopped;
+        op->entry->command.has_stopped_inherited = true;
+    }
+    return ensure(op, request, report);
 }
 
 static void conclude(struct vk_op *op, struct result result) {

@@ -10,10 +10,12 @@
 #include "provider/host/evidence.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
+#include "provider/host/vm_owners.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/bring_up.h"
 #include "provider/ops/commit.h"
+#include "provider/ops/fork_capture.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
@@ -122,7 +124,7 @@ static void report_missing_snapshot(struct vk_op *op) {
 }
 
 /* May this pod boot, and from what? When that is unknown, it may not (contract/07 5.3). */
-static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_hibernated, struct cc_err *err) {
+static int decide_restore(struct vk_op *op, struct vk_bring_up *work, bool *ret_is_hibernated, struct cc_err *err) {
     struct vk_provider *provider = op->provider;
     const struct cc_vm_spec *spec = &op->spec;
     struct vk_evidence evidence;
@@ -130,7 +132,7 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
     bool is_marked = cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_RESTORE);
     const char *name;
 
-    *ret_is_restore = *ret_is_hibernated = false;
+    *ret_is_hibernated = false;
     vk_commit_find_evidence(op, &evidence);
     if (evidence.error.code == CC_CANCELED) {
         *err = evidence.error;
@@ -146,6 +148,9 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
     *ret_is_hibernated = is_hibernated(op, &evidence);
     if (*ret_is_hibernated)
         return 0;
+    /* A user can remove the mark, and the pod must still not boot. */
+    work->is_from_capture = evidence.kind == VK_EVIDENCE_NONE && vk_pod_starts_from_capture(op->pod);
+    is_marked |= work->is_from_capture;
     if (!is_marked && evidence.kind == VK_EVIDENCE_NONE && is_wake_of_untagged(op, &is_marked, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SNAPSHOT_UNKNOWN, err->code);
     verdict = vk_evidence_judge(is_marked, evidence.kind, vk_pod_has_source(op->pod) && !vk_pod_has_run(op->pod),
@@ -162,10 +167,10 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
                       "restoring vm %s from its hibernate snapshot instead of fresh-booting", spec->vm_name);
         /* In memory only: a restart finds the same evidence again. */
         vk_entry_annotate(op->entry, CC_KEY_RESTORE, "true");
-        *ret_is_restore = true;
+        work->is_restore = true;
         return 0;
     case VK_VERDICT_RESTORE_MARKED:
-        *ret_is_restore = true;
+        work->is_restore = true;
         return 0;
     case VK_VERDICT_UNAVAILABLE:
         vk_event_warn(provider, op->pod, "HibernateEvidenceUnavailable", "%s", evidence.error.msg);
@@ -241,7 +246,7 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
     bool is_hibernated = false;
 
     /* A marked restore that is refused is a failed wake (decision 30). */
-    if (account_for_vanished(op, err) != 0 || decide_restore(op, &work.is_restore, &is_hibernated, err) != 0)
+    if (account_for_vanished(op, err) != 0 || decide_restore(op, &work, &is_hibernated, err) != 0)
         return fail(op, "HibernateEvidenceFailed", cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_RESTORE),
                     err);
     if (is_hibernated)
@@ -256,8 +261,10 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
 
 /* Reported by the error alone, which becomes the pod's status and an event: host/strays.h says why. */
 static int check_stray(struct vk_op *op, struct cc_err *err) {
-    if (op->type->control != VK_CONTROL_FULL || cc_text_equal(op->entry->intent.uid, op->pod->base.meta.uid) ||
-        !vk_named_find(op->provider, op->spec.vm_name, false))
+    bool may_have_stray = !cc_text_equal(op->entry->intent.uid, op->pod->base.meta.uid) &&
+                          vk_named_find(op->provider, op->spec.vm_name, false);
+
+    if (op->type->control != VK_CONTROL_FULL || !(may_have_stray || vk_set_aside_id(op->provider, op->spec.vm_name)))
         return 0;
     int rc = vk_stray_check(op->provider, op->pod, err);
 
@@ -352,6 +359,8 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     if (!had_vm && check_stray(op, err) != 0)
         return err->code;
     vk_entry_track(entry, op->pod);
+    if (op->type->control == VK_CONTROL_FULL)
+        vk_owners_note(entry);
     entry->published.may_be_overwritten |= *cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_STATE) != '\0';
     if (had_vm)
         return succeed(op, true);
@@ -365,7 +374,8 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     else if (written == VK_WRITE_FAILED && vk_pod_phase(op->pod) == VK_PHASE_HIBERNATED)
         rc = vk_wake_unreported(entry, err); /* it was asked for while no vk-cocoon ran */
     /* The operator may replace a pod that shows no attempt, and the next process would take its VM for a stray. */
-    else if (written == VK_WRITE_FAILED && (vk_pod_is_untouched(op->pod) || !cc_pod_may_hold_guest(op->pod)))
+    else if (written == VK_WRITE_FAILED &&
+             (vk_pod_is_untouched(op->pod) || !cc_pod_may_hold_guest(op->pod) || vk_pod_starts_from_capture(op->pod)))
         rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is not started before its pod's lifecycle state is written",
                         op->spec.vm_name);
     else

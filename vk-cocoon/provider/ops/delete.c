@@ -6,15 +6,17 @@
 #include "provider/host/base_writes.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/pending_checks.h"
+#include "provider/host/set_aside.h"
+#include "provider/host/space.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/host/tag_writes.h"
 #include "provider/host/vms.h"
-#include "provider/monitor/free_space.h"
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/eviction.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/left_behind.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/push_base.h"
@@ -149,8 +151,8 @@ static bool is_save_waived(struct vk_op *op) {
     struct cc_object *object = NULL;
     struct cc_err err = {0};
 
-    if (vk_free_space_check_copies(op->entry, 1, &err) == 0 || cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) ||
-        vk_set_read(op, &object, &err) != 0)
+    if (vk_space_fits_save(op->provider, op->entry->vm, VK_SPACE_LEAVE) ||
+        cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || vk_set_read(op, &object, &err) != 0)
         return false;
     bool is_waived = object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");
 
@@ -280,9 +282,17 @@ static void forget(struct vk_op *op) {
         vk_entry_forget(op->entry);
 }
 
+static int delete_beside_earlier_vm(struct vk_op *op) {
+    vk_count_lifecycle(op->provider, "delete", "skipped", "no_vm");
+    forget(op);
+    return 0;
+}
+
 static int delete_without_vm(struct vk_op *op, struct cc_err *err) {
     bool keeps = keeps_snapshot(op), is_rest = op->entry->state.deletion == VK_DELETION_SNAPSHOTS;
 
+    if (vk_has_vm_of_earlier_pod(op->provider, op->pod))
+        return delete_beside_earlier_vm(op);
     if (!keeps && remove_local_snapshots(op, !is_rest && is_only_copy(op, false), err) != 0)
         return err->code;
     vk_count_lifecycle(op->provider, "delete", is_rest ? "ok" : "skipped",
@@ -372,7 +382,7 @@ static int wait_for_late_base(struct vk_op *op, struct cc_err *err) {
 
 int vk_op_delete(struct vk_op *op, struct cc_err *err) {
     const struct vk_vm *vm = NULL;
-    bool is_evicted = false;
+    bool is_evicted = false, is_left = false;
 
     if (op->entry->pod && !vk_entry_is(op->entry, op->pod->base.meta.uid))
         return 0;
@@ -384,6 +394,10 @@ int vk_op_delete(struct vk_op *op, struct cc_err *err) {
         return err->code;
     if (is_evicted)
         return delete_evicted(op, err);
+    if (vk_leave_vm_if_lost(op, &is_left, err) != 0)
+        return err->code;
+    if (is_left)
+        return 0;
     /* It could replace this pod's save, or its successor's on any node. */
     if (vk_tag_writes_check(op->provider, op->spec.vm_name, err) != 0)
         return err->code;

@@ -1,12 +1,11 @@
 #include "provider/ops/hibernate.h"
 
-#include "base/quantity.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
 #include "obs/log.h"
+#include "provider/host/space.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/activity.h"
-#include "provider/monitor/free_space.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pre_copy.h"
@@ -237,13 +236,9 @@ static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
 /* A push that is bound to fail is no reason to stop the guest. The biggest entry that is spooled is the guest's memory
  * (decision 70). */
 static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
-    struct cc_quantity memory = {0};
-
     if (!vk_registry(op->provider))
         return 0;
-    bool is_known = cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL) == 0;
-
-    if (vk_free_space_check_spool(op->provider, is_known ? cc_quantity_units(&memory) : 0, err) != 0)
+    if (vk_space_check_spool(op->provider, vk_spool_bytes_of(op->pod, op->entry->vm), err) != 0)
         return cc_err_wrap(err, "no space left to push vm %s", op->spec.vm_name);
     int rc = vk_tag_check_owner(op, err);
 

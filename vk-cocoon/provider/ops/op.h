@@ -5,6 +5,7 @@
 
 #include "meta/position.h"
 #include "provider/guest/type.h"
+#include "provider/host/space.h"
 #include "provider/state/inbox.h"
 
 #define VK_IP_WAIT_MS 45000 /* for the lease of a new VM */
@@ -17,17 +18,19 @@ struct vk_op {
     const struct cc_pod *pod;         /* of that request, else the tracked one as the operation began; a reference */
     struct cc_vm_spec spec;           /* strings of pod */
     const struct vk_guest_type *type;
-    const char *vm_id;     /* of the VM that was bound as the operation began; "" = none */
-    struct cc_arena arena; /* freed after the operation */
+    const char *vm_id;           /* of the VM that was bound as the operation began; "" = none */
+    struct cc_arena arena;       /* freed after the operation */
+    struct vk_space_claim space; /* of its save and push; released after the operation */
     bool is_nic_dropped;
-    bool owns_tag;                /* the :hibernate tag was found to be absent or the pod's own */
-    bool may_be_published;        /* the manifest of the VM's last save may have reached the registry */
-    const char *saved_id;         /* of the local snapshot that it has saved; NULL = none */
-    char pushed[CC_DIGEST_BYTES]; /* the manifest of its last push */
-    struct cc_wall saved;         /* when this operation began to save the guest; not set if it has not */
-    struct cc_memory_id memory;   /* of its push to :hibernate; ops/commit.h */
-    struct cc_position position;  /* of its capture */
-    struct vk_cached *cached;     /* the cache entry into which it captures; NULL = none */
+    bool owns_tag;                        /* the :hibernate tag was found to be absent or the pod's own */
+    bool may_be_published;                /* the manifest of the VM's last save may have reached the registry */
+    const char *saved_id;                 /* of the local snapshot that it has saved; NULL = none */
+    char pushed[CC_DIGEST_BYTES];         /* the manifest of its last push */
+    struct cc_wall saved;                 /* when this operation began to save the guest; not set if it has not */
+    struct cc_memory_id memory;           /* of its push to :hibernate; ops/commit.h */
+    struct cc_position position;          /* of its capture */
+    struct vk_cached *cached;             /* the cache entry into which it captures; NULL = none */
+    struct vk_fork_capture *fork_capture; /* likewise the local capture */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool has_skipped_packs;     /* some of that base were not read back */

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/local_capture.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
 #include "meta/vm_name_hash.h"
@@ -200,6 +201,26 @@ static struct cc_page_table *open_baseline(struct vk_op *op) {
     return is_own(op, &base) ? open_for(op, &base, op->spec.vm_name) : NULL;
 }
 
+/* A fork of a local capture has no base of its own before its first push. That of its source serves, if the namespace
+ * owns it: sharing with another does not extend to a base. */
+static struct cc_page_table *open_source(struct vk_op *op) {
+    const char *source = cc_capture_ref_parse(cc_pod_annotation(op->pod, CC_KEY_FROM_CAPTURE), &op->arena).vm_name;
+    struct cc_snapshot_owner user = user_of(op), owner;
+    struct vk_base base cc_cleanup(vk_base_done) = {0};
+    bool is_own_name = false;
+
+    if (!cc_repository_is_valid(source) || vk_name_is_own(op->provider, op->pod, source, &is_own_name, NULL) != 0 ||
+        !is_own_name)
+        return NULL;
+    vk_base_read(snapshots_of(op), source, CC_TAG_BASE, &base);
+    if (base.found.kind != CC_BASE_TAG_BASE)
+        return NULL;
+    cc_snapshot_owner_parse(&base.found.manifest->annotations, &owner);
+    return cc_text_equal(owner.namespace, user.namespace) && cc_text_equal(owner.cluster, user.cluster)
+               ? open_for(op, &base, op->spec.vm_name)
+               : NULL;
+}
+
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
 
 void vk_push_base_prepare(struct vk_op *op) {
@@ -209,6 +230,8 @@ void vk_push_base_prepare(struct vk_op *op) {
     op->base = open_own(op, op->spec.vm_name, op->spec.vm_name);
     if (!op->base)
         op->base = open_baseline(op);
+    if (!op->base)
+        op->base = open_source(op);
     if (!op->base)
         op->base = open_template(op, op->spec.vm_name);
 }

@@ -1,5 +1,6 @@
 /* Which base a hibernate in format v3 refers to: the VM's own last one, else the one that its main shares with its
- * forks, else that of its template. The shared ones are pushed by the first VM that needs them. */
+ * forks, else that of the source of its local capture, else that of its template. The shared ones are pushed by the
+ * first VM that needs them. */
 #ifndef VK_PROVIDER_OPS_PUSH_BASE_H
 #define VK_PROVIDER_OPS_PUSH_BASE_H
 

@@ -9,4 +9,14 @@
 CC_YIELDS CC_MUST_USE int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations,
                                                 struct cc_err *err);
 
+struct vk_pushed_image {
+    const char *namespace, *snapshot;
+    const char *name;   /* as the VM's record has it; "" = ask the snapshot */
+    const char *source; /* the container image that it was prepared from; "" = unknown */
+};
+/* The same for a VM without a pod. */
+CC_YIELDS CC_MUST_USE int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed_image *of,
+                                                  struct cc_strmap *annotations, struct cc_arena *arena,
+                                                  struct cc_err *err);
+
 #endif

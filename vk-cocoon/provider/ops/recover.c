@@ -4,6 +4,7 @@
 #include "obs/log.h"
 #include "provider/guest/guest.h"
 #include "provider/host/address.h"
+#include "provider/host/vm_owners.h"
 #include "provider/ops/check_vm.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/pre_copy.h"
@@ -44,6 +45,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
         return 0;
     vk_guest_note_found(entry, op->pod);
     vk_entry_bind(entry, vm, vk_setup_of_found(op->pod, vm));
+    vk_owners_note(entry);
     vk_program_inherit(entry);
     entry->vnc_port = op->request->vnc_port;
     if (cc_text_is_empty(vm->ip) && cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_VM_ID), vm->id))

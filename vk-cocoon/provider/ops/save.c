@@ -4,10 +4,12 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/move.h"
 #include "obs/log.h"
 #include "provider/host/launch.h"
+#include "provider/host/pending_checks.h"
+#include "provider/host/space.h"
 #include "provider/host/vms.h"
-#include "provider/monitor/free_space.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/trim.h"
@@ -44,6 +46,17 @@ static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err)
     return rc;
 }
 
+/* Without a registry, an evicted guest resumes here too. */
+static enum vk_space_save kind_of_save(const struct vk_op *op) {
+    const struct cc_pod *pod = vk_entry_newest(op->entry, op->pod);
+    bool moves =
+        vk_registry(op->provider) && (op->entry->is_evicted || cc_pod_is_drained(pod) || cc_pod_move_target(pod));
+
+    if (op->event == VK_ON_SHUTDOWN)
+        return VK_SPACE_SHUTDOWN;
+    return op->event == VK_ON_DELETE || moves ? VK_SPACE_LEAVE : VK_SPACE_SUSPEND;
+}
+
 /* The name may still carry the snapshot that the guest was resumed from. A save that reports success and did nothing
  * would let that old copy be pushed and the VM be removed, so the snapshot's id must have changed. */
 static int take(struct vk_op *op, struct cc_err *err) {
@@ -57,11 +70,12 @@ static int take(struct vk_op *op, struct cc_err *err) {
         return rc;
     if (!guest.is_running)
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not running", op->vm_id);
-    if (op->event != VK_ON_SHUTDOWN && vk_registry(op->provider) && vk_free_space_check_copies(op->entry, 1, err) != 0)
+    if (vk_space_admit_save(op->provider, guest.vm, kind_of_save(op), &op->space, err) != 0)
         return err->code;
     rc = vk_snapshot_inspect(op->provider, name, &before, err);
     if (rc == 0)
         rc = capture(op, guest.vm, err);
+    vk_space_note_saved(&op->space);
     if (rc == 0)
         rc = vk_snapshot_inspect(op->provider, name, &after, err);
     if (rc != 0)
@@ -142,8 +156,10 @@ void vk_save_discard(struct vk_op *op) {
 
     if (rc == 0 && save != VK_SAVE_NONE)
         rc = vk_guest_inspect(op->provider, name, op->vm_id, &guest, &err);
-    if (rc == 0 && guest.is_running)
-        rc = runtime->ops->snapshot_remove(runtime->ctx, name, &err);
+    if (rc == 0 && guest.is_running) {
+        vk_check_cancel(op->provider, name); /* the guest is the running VM, so no manifest of this save is needed */
+        rc = vk_snapshot_remove(op->provider, name, &err);
+    }
     if (rc != 0)
         cc_log_warn("snapshot of a cancelled hibernate not removed", CC_KV("vm", name), CC_KV("error", err.msg));
 }

@@ -36,15 +36,14 @@ CC_YIELDS static bool is_source_gone(struct vk_provider *provider, const struct 
 
 /* The entry that is held stays in the list. If a pod moves it to the front meanwhile, some are inspected twice. */
 CC_YIELDS static void inspect_entries(struct vk_provider *provider) {
-    for (struct vk_cached *entry = provider->cache.first;
-         entry && !cc_fiber_is_canceled() && !provider->cache.is_short_of_space; entry = entry->next) {
-        if (!*entry->content || !entry->is_complete)
+    for (struct vk_cached *entry = provider->cache.first; entry && !cc_fiber_is_canceled(); entry = entry->next) {
+        if (!*entry->content || !entry->is_complete || (provider->cache.is_short_of_space && !vk_cache_is_held(entry)))
             continue;
         vk_cache_hold(entry);
         if (!entry->is_counted)
             measure(provider, entry);
         if (is_source_gone(provider, entry))
-            entry->content[0] = '\0';
+            vk_cache_invalidate(provider, entry);
         entry->users--;
     }
 }
@@ -66,8 +65,8 @@ static void evict(struct vk_provider *provider) {
             continue;
         bool fits = count < provider->options.cached_snapshots_max && (count == 0 || entry->bytes <= limit - bytes);
 
-        if (entry->users == 0 && (!fits || provider->cache.is_short_of_space ||
-                                  cc_mono_diff_ms(cc_now_mono(), entry->used) >= VK_CACHE_UNUSED_MS)) {
+        if (!vk_cache_is_held(entry) && (!fits || provider->cache.is_short_of_space ||
+                                         cc_mono_diff_ms(cc_now_mono(), entry->used) >= VK_CACHE_UNUSED_MS)) {
             entry->content[0] = '\0';
             continue;
         }

@@ -7,7 +7,6 @@
 #include "obs/log.h"
 #include "provider/host/copy_removal.h"
 #include "provider/host/evidence.h"
-#include "provider/host/pending_checks.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/access.h"
 #include "provider/state/pods.h"
@@ -128,7 +127,7 @@ static int trim(struct pass *pass, const struct vk_snapshot_list *list, struct c
     for (struct leftover *item = pass->leftovers; item < pass->leftovers + pass->count; item++) {
         /* A pod may have come while the registry was asked. */
         if (bytes_of(pass, item->namespace) <= pass->limit_bytes || !is_saved(pass, item) ||
-            vk_snapshot_is_used(pass->provider, item->vm_name) || vk_check_retains(pass->provider, item->vm_name))
+            vk_snapshot_is_used(pass->provider, item->vm_name) || vk_snapshot_is_needed(pass->provider, item->vm_name))
             continue;
         if (vk_copy_remove(pass->provider, item->vm_name, item->copy_id, err) != 0)
             return err->code;

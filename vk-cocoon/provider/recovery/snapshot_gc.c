@@ -9,7 +9,6 @@
 #include "oci/reference.h"
 #include "provider/host/copy_age.h"
 #include "provider/host/local_snapshots.h"
-#include "provider/host/pending_checks.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
@@ -61,12 +60,11 @@ bool vk_snapshot_is_used(struct vk_provider *provider, const char *base) {
 }
 
 static void remove_one(struct vk_provider *provider, const char *name) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
     struct cc_err err = {0};
 
-    if (vk_check_retains(provider, name))
+    if (vk_snapshot_is_needed(provider, name))
         return;
-    if (runtime->ops->snapshot_remove(runtime->ctx, name, &err) != 0)
+    if (vk_snapshot_remove(provider, name, &err) != 0)
         cc_log_warn("unused local snapshot not removed", CC_KV("snapshot", name), CC_KV("error", err.msg));
     else
         cc_log_info("unused local snapshot removed", CC_KV("snapshot", name));
@@ -192,7 +190,7 @@ static bool is_superfluous(struct vk_provider *provider, const char *base, const
 static void remove_stale(struct vk_provider *provider, const char *base) {
     struct cc_err err = {0};
 
-    if (vk_check_retains(provider, base))
+    if (vk_snapshot_is_needed(provider, base))
         return;
     if (vk_stale_copy_remove(provider, base, &err) != 0)
         cc_log_warn("local snapshot not removed, the next pass tries again", CC_KV("snapshot", base),

@@ -7,6 +7,7 @@
 #include "obs/log.h"
 #include "provider/guest/guest.h"
 #include "provider/host/orphans.h"
+#include "provider/host/set_aside.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/monitor/probe.h"
@@ -99,6 +100,10 @@ static bool may_be_stray(struct startup *startup, const struct cc_pod *pod) {
 
     /* Its delete finds the VM by its name, and does not take it for this pod's guest. */
     if (cc_object_is_deleting(&pod->base.meta) && vk_pod_is_untouched(pod))
+        return true;
+    /* Its create decides, once the VM is in the index of names. */
+    if (vk_pod_is_untouched(pod) &&
+        json_object_get(startup->provider->owners->by_name, cc_pod_annotation(pod, CC_KEY_VM_NAME)))
         return true;
     if (vk_stray_check(startup->provider, pod, &why) == 0)
         return false;
@@ -228,6 +233,10 @@ static int recover_all(struct startup *startup, struct cc_err *err) {
     }
     if (rc == 0)
         rc = in_parallel(startup, count, adopt_other_pod, err);
+    for (size_t i = 0; rc == 0 && i < startup->vm_count; i++) {
+        if (startup->vms[i])
+            vk_set_aside_inherit(startup->provider, startup->vms[i]);
+    }
     if (rc == 0 && options->isolation.ops)
         options->isolation.ops->start(options->isolation.ctx, &(struct vk_vm_list){startup->vms, startup->vm_count},
                                       refresh_pod, startup->provider);

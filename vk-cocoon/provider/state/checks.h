@@ -23,6 +23,7 @@ struct vk_command_state {
     unsigned unanswered;
     int64_t delay_ms;
     struct cc_mono next_delivery; /* the guest cannot ask for its variables earlier */
+    bool has_stopped_inherited;   /* the command that came with the snapshot; see vk_program_awaits_restart */
 };
 struct vk_probe_state {
     uint64_t subject;

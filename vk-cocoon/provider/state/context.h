@@ -7,6 +7,7 @@
 #include "provider/state/metrics.h"
 #include "provider/state/options.h"
 #include "snapshots/gate.h"
+#include "snapshots/local_store.h"
 
 #define VK_PARALLEL 8 /* pods that one pass over all of them handles at once */
 
@@ -35,6 +36,14 @@ struct vk_cache {
     bool is_short_of_space;
 };
 
+/* host/fork_captures.h */
+struct vk_fork_captures {
+    struct vk_fork_capture *first;
+    struct cc_event review_is_due;
+    struct cc_mutex journal_lock, node_lock, upload_lock;
+    bool is_unlisted; /* the Node may differ from the list */
+};
+
 struct vk_provider {
     struct cc_loop *loop;
     struct vk_provider_options options; /* strings in the arena */
@@ -42,6 +51,7 @@ struct vk_provider {
     struct vk_provider_metrics metrics;
     struct vk_entry *entries;
     struct vk_named *named;
+    struct vk_owners *owners; /* host/vm_owners.h */
     struct vk_task *tasks;
     struct cc_flights *flights;
     CC_YIELDS void (*run_worker)(void *entry); /* a pointer, because the layers that post events lie below it */
@@ -63,6 +73,8 @@ struct vk_provider {
     struct vk_copies copies;
     struct vk_checks checks;
     struct vk_cache cache;
+    struct vk_fork_captures fork_captures;
+    struct vk_space_claim *space_claims; /* host/space.c */
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */
@@ -77,6 +89,16 @@ struct vk_provider {
 /* NULL when the node has no registry. */
 static inline const struct cc_registry *vk_registry(const struct vk_provider *provider) {
     return vk_snapshots_registry(provider->options.snapshots);
+}
+
+/* As in snapshots/local_store.h. */
+static inline bool vk_snapshot_is_needed(const struct vk_provider *provider, const char *name) {
+    return vk_local_snapshot_is_needed(provider->options.snapshots, name);
+}
+
+CC_YIELDS CC_MUST_USE static inline int vk_snapshot_remove(const struct vk_provider *provider, const char *name,
+                                                           struct cc_err *err) {
+    return vk_local_snapshot_remove(provider->options.snapshots, name, err);
 }
 
 static inline void vk_count_lifecycle(struct vk_provider *provider, const char *op, const char *result,

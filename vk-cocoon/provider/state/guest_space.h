@@ -17,6 +17,8 @@ struct vk_guest_space {
     bool needs_clock;        /* it has continued since; the worker clears this */
     uint64_t vm;             /* a hash of the id of the VM that was last measured */
     int64_t baseline_bytes;  /* of its disk, before the pressure */
+    uint64_t file;           /* that baseline_bytes is of, as in struct vk_guest_disk */
+    uint64_t pushed_bases;   /* as in struct vk_guest_disk, if a push can leave them out; host/space.h owns this */
     enum vk_space_call call; /* in flight */
     struct cc_mono next_call[VK_SPACE_CALL_COUNT];
     struct cc_mono unpause_due; /* if it stays silent; 0 = in any case, once there is space */

@@ -21,7 +21,15 @@ int vk_entry_await_rules(const struct vk_entry *entry, struct cc_err *err) {
     struct cc_err cause = {0};
 
     vk_entry_attach_rules(entry);
-    if (!isolation || isolation->ops->await_rules(isolation->ctx, name, &cause) == 0)
+    if (!isolation)
         return 0;
+    if (isolation->ops->await_rules(isolation->ctx, name, &cause) == 0) {
+        /* A node in the mode Off has no rules to wait for, and cannot enforce a domain list. */
+        struct vk_enforcement now = isolation->ops->enforcement(isolation->ctx, name, entry->pod);
+
+        if (now.state != VK_ENFORCEMENT_FAILED)
+            return 0;
+        cc_err_set(&cause, CC_UNAVAILABLE, "%s", now.message);
+    }
     return cc_err_set(err, CC_UNAVAILABLE, "install the network rules of vm %s: %s", name, cause.msg);
 }

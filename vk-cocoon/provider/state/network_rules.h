@@ -8,8 +8,8 @@
 const struct vk_isolation *vk_entry_isolation(const struct vk_entry *entry);
 /* After a change of the pod or of its VM. */
 void vk_entry_attach_rules(const struct vk_entry *entry);
-/* For an entry with a VM: waits until the rules for the pod's present labels are installed. Every error is UNAVAILABLE.
- */
+/* For an entry with a VM: waits until the rules for the pod's present labels and domain list are installed. Every
+ * error is UNAVAILABLE. */
 CC_YIELDS CC_MUST_USE int vk_entry_await_rules(const struct vk_entry *entry, struct cc_err *err);
 
 #endif

@@ -63,10 +63,13 @@ struct vk_provider_options {
     int64_t late_write_ms;          /* for how long after its failure such a write may take effect */
     int64_t pre_copy_ms;            /* by which a pre-copy may delay a hibernate; 0 = there are none */
     struct vk_grants grants;
-    struct vk_journal check_journal; /* zeroed: no read-back is deferred (host/pending_checks.h) */
-    int64_t check_delay_ms;          /* from a push until its deferred read-back */
-    size_t cached_snapshots_max;     /* 0: there is no cache (host/snapshot_cache.h) */
+    struct vk_journal check_journal;   /* zeroed: no read-back is deferred (host/pending_checks.h) */
+    int64_t check_delay_ms;            /* from a push until its deferred read-back */
+    size_t cached_snapshots_max;       /* 0: there is no cache (host/snapshot_cache.h) */
+    struct vk_journal capture_journal; /* zeroed: no fork starts from a local capture (host/fork_captures.h) */
     enum vk_orphan_policy orphan_policy;
+    struct vk_journal owner_journal;               /* zeroed: no VM is set aside (host/vm_owners.h) */
+    CC_NO_YIELD int64_t (*available_memory)(void); /* of the host, in bytes; NULL = enough */
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };
 

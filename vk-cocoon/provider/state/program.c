@@ -33,6 +33,11 @@ bool vk_program_awaits_claim(const struct vk_entry *entry) {
     return cc_starts_on_claim(&entry->pod->base.meta) && !*vk_program_variables(entry, &arena).claim;
 }
 
+bool vk_program_awaits_restart(const struct vk_entry *entry) {
+    return cc_text_equal(vk_entry_annotation(entry, CC_KEY_POOLED), CC_POOLED_RESTART) &&
+           !*vk_entry_annotation(entry, CC_KEY_CLAIM_RECORD) && !entry->command.has_stopped_inherited;
+}
+
 /* The address and the VM id of an unmanaged pod are whatever its author wrote. */
 static bool has(const struct vk_entry *entry, const char *key) {
     return entry->vm && *vk_entry_annotation(entry, key) && cc_pod_is_managed(entry->pod);
@@ -94,6 +99,7 @@ void vk_program_inherit(struct vk_entry *entry) {
     if (!cc_pod_program_is_ready(entry->pod))
         return;
     entry->command.subject = vk_command_subject(entry);
+    entry->command.has_stopped_inherited = true;
     entry->readiness_probe.subject = vk_readiness_probe_subject(entry);
     entry->readiness_probe.passes = true;
 }

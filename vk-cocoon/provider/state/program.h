@@ -12,6 +12,9 @@ bool vk_program_may_run(const struct vk_entry *entry);
 struct cc_env_report vk_program_variables(const struct vk_entry *entry, struct cc_arena *arena);
 /* The pod's pool starts the command at the claim, and none has been applied yet. */
 bool vk_program_awaits_claim(const struct vk_entry *entry);
+/* The guest may still run the command of its pool's boot snapshot, with outdated variables. Never true of a claimed
+ * pod, so a restart that a new process of the agent repeats takes nothing from a user. */
+bool vk_program_awaits_restart(const struct vk_entry *entry);
 
 /* 0 without a command or a VM. */
 uint64_t vk_command_subject(const struct vk_entry *entry);

@@ -82,15 +82,20 @@ static void clear_retry(struct vk_entry *entry) {
 static void report_failure(const struct vk_op *op, const struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool is_stop = err->code == CC_CANCELED;
+    bool is_refused = op->pod_reason == CC_POD_REASON_OTHER_PLATFORM || op->pod_reason == CC_POD_REASON_DISK_FULL;
 
     if (!is_stop) {
         cc_log_warn("update failed", CC_KV("pod", entry->key), CC_KV("reason", op->reason), CC_KV("error", err->msg));
         vk_count_lifecycle(op->provider, "update", "failed", "");
         vk_event_warn(op->provider, entry->pod, op->reason, "%s: %s", op->origin, err->msg);
     }
-    vk_entry_set_phase(entry, VK_PHASE_FAILED_OPERATION, err->msg);
+    vk_entry_set_phase_for(entry, VK_PHASE_FAILED_OPERATION, is_refused ? op->pod_reason : CC_POD_REASON_ERROR,
+                           err->msg);
     if (!op->is_final) {
-        entry->retry_delay_ms = vk_backoff_ms(entry->retry_delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
+        /* A resume that was refused for space costs little, and follows soon after the user has freed some. */
+        int64_t longest_ms = op->pod_reason == CC_POD_REASON_DISK_FULL ? VK_RETRY_FIRST_MS : VK_RETRY_LONGEST_MS;
+
+        entry->retry_delay_ms = vk_backoff_ms(entry->retry_delay_ms, VK_RETRY_FIRST_MS, longest_ms);
         vk_timer_set(entry, VK_ON_RETRY, entry->retry_delay_ms);
     }
     /* When the daemon stops, the next process resumes the operation, and `failed` would only mislead the operator. */
@@ -123,6 +128,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
         vk_endpoint_end_deferral(entry);
     int rc = actions[action].run(&op, err);
 
+    vk_space_release(&op.space);
     /* The push queue points to the entry, so a place in it must not outlast the hibernate that waits there. */
     if ((rc != 0 && !op.is_held) || !entry->vm || !vk_entry_wants_hibernate(entry) || !vk_push_slot_is_awaited(entry))
         vk_push_slot_release(entry);

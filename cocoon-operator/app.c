@@ -23,6 +23,7 @@
 #include "cocoonset/controller.h"
 #include "hibernation/controller.h"
 #include "fleet/fleet.h"
+#include "fleet/lost_hosts.h"
 #include "hosts/controller.h"
 #include "http/server.h"
 #include "http/url.h"
@@ -78,6 +79,7 @@ struct app {
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
     struct op_fleet *fleet;
+    struct op_lost_hosts *lost_hosts;
     struct op_service *service;
     struct op_snapshot *snapshot;
     struct op_pool *pool;
@@ -114,6 +116,18 @@ static struct op_fleet *new_fleet(struct app *app) {
         .api_address = getenv("KUBERNETES_SERVICE_HOST"),
     };
     return op_fleet_new(app->loop, &fleet);
+}
+
+static struct op_lost_hosts *new_lost_hosts(struct app *app) {
+    struct op_lost_hosts_options options = {
+        .kube = &app->kube,
+        .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
+        .hosts = op_hosts_nodes(app->hosts),
+        .events = app->events,
+        .has_registry = app->has_registry,
+        .fails_over_deleted_hosts = app->options->fails_over_deleted_hosts,
+    };
+    return op_lost_hosts_new(app->loop, &options);
 }
 
 static int set_up_kube(struct app *app, struct cc_err *err) {
@@ -262,9 +276,20 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
     app->pods = new_cache(app, &cc_pod_resource, keep_pod);
     app->sets = new_cache(app, &cc_cocoonset_resource, NULL);
     op_vm_locks_init(&app->vm_locks);
+    struct op_hosts_options hosts = {
+        .kube = &app->kube,
+        .pods = app->pods,
+        .events = app->events,
+        .metrics = app->metrics,
+        .guard_namespace = app->options->guard_namespace,
+        .is_autoscaled = app->options->is_autoscaled,
+        .has_registry = app->has_registry,
+    };
+    app->hosts = op_hosts_new(app->loop, &hosts);
     struct op_cocoonset_options options = {
         .late_write_ms = op_options_late_write_ms(app->options),
         .snapshots = app->snapshots,
+        .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
         .discard_retention_s = op_options_discard_retention_s(app->options),
         .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
         .requires_encryption = app->options->requires_encryption,
@@ -301,16 +326,8 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .cluster_id = app->cluster_id,
     };
     app->hibernation = op_hibernation_new(app->loop, &hibernation);
-    struct op_hosts_options hosts = {
-        .kube = &app->kube,
-        .pods = app->pods,
-        .events = app->events,
-        .metrics = app->metrics,
-        .guard_namespace = app->options->guard_namespace,
-        .has_registry = app->has_registry,
-    };
-    app->hosts = op_hosts_new(app->loop, &hosts);
     app->fleet = new_fleet(app);
+    app->lost_hosts = new_lost_hosts(app);
     struct op_service_options service = {
         .kube = &app->kube,
         .sets = app->sets,
@@ -332,6 +349,8 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .cluster_id = app->cluster_id,
         .late_write_ms = options.late_write_ms,
         .requires_encryption = options.requires_encryption,
+        .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
+        .discard_retention_s = options.discard_retention_s,
     };
     app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
 }
@@ -509,6 +528,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "hosts", run_hosts, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "fleet", run_fleet, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "lost hosts", op_lost_hosts_run, app->lost_hosts, NULL),
+              "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     if (app->snapshot)
         cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
@@ -578,6 +599,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->claims);
     op_hosts_free(app->hosts);
     op_fleet_free(app->fleet);
+    op_lost_hosts_free(app->lost_hosts);
     op_pool_free(app->pool);
     op_snapshot_free(app->snapshot);
     op_service_free(app->service);

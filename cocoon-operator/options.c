@@ -30,12 +30,14 @@ static const struct flag flags[] = {
     {"hibernation-concurrency", "HIBERNATION_CONCURRENCY", FLAG_COUNT, FIELD(hibernation_concurrency)},
     {"cluster-id", "CLUSTER_ID", FLAG_TEXT, FIELD(cluster_id)},
     {"guard-namespace", "GUARD_NAMESPACE", FLAG_NAMESPACE, FIELD(guard_namespace)},
+    {"autoscaling", "AUTOSCALING", FLAG_BOOL, FIELD(is_autoscaled)},
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_NAMESPACE, FIELD(activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_DURATION, FIELD(discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
     {"late-write-wait", "LATE_WRITE_WAIT", FLAG_DURATION, FIELD(late_write_wait)},
     {"require-guest-firewall", "REQUIRE_GUEST_FIREWALL", FLAG_BOOL, FIELD(requires_firewall)},
     {"require-encryption", "REQUIRE_ENCRYPTION", FLAG_BOOL, FIELD(requires_encryption)},
+    {"fail-over-deleted-hosts", "FAIL_OVER_DELETED_HOSTS", FLAG_BOOL, FIELD(fails_over_deleted_hosts)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
     {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
@@ -62,6 +64,7 @@ const char *op_options_usage(void) {
            "  --cluster-id ID                      owner recorded in snapshots (CLUSTER_ID, default kube-system's "
            "UID)\n"
            "  --guard-namespace NAME               of the pods that make a drain wait for VMs (GUARD_NAMESPACE)\n"
+           "  --autoscaling[=BOOL]                 waiting guests request hosts from an autoscaler (AUTOSCALING)\n"
            "  --activator-namespace NAME           of the pods that hold connections (ACTIVATOR_NAMESPACE)\n"
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
@@ -69,6 +72,7 @@ const char *op_options_usage(void) {
            "  --late-write-wait DURATION           for a request that timed out (LATE_WRITE_WAIT, default 60s)\n"
            "  --require-guest-firewall[=BOOL]      new pods need a node with nftables (REQUIRE_GUEST_FIREWALL)\n"
            "  --require-encryption[=BOOL]          new pods need a node with snapshot keys (REQUIRE_ENCRYPTION)\n"
+           "  --fail-over-deleted-hosts[=BOOL]     if they had stopped responding (FAIL_OVER_DELETED_HOSTS)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
            "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"
@@ -260,6 +264,8 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = check_text(options, &flags[i], err);
     if (rc == 0 && op_options_latest_retention_s(options) > 0 && cc_text_is_empty(options->retention_namespace))
         rc = cc_err_set(err, CC_INVALID, "--latest-retention needs --retention-namespace (RETENTION_NAMESPACE)");
+    if (rc == 0 && options->is_autoscaled && cc_text_is_empty(options->guard_namespace))
+        rc = cc_err_set(err, CC_INVALID, "--autoscaling needs --guard-namespace (GUARD_NAMESPACE)");
     return rc != 0 ? rc : check_fleet(options, err);
 }
 

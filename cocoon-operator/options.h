@@ -18,12 +18,14 @@ struct op_options {
     bool leader_elect;
     bool requires_firewall;
     bool requires_encryption;
+    bool fails_over_deleted_hosts;
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;
     int64_t namespace_cache_mib;     /* 0 = no limit */
     const char *cluster_id;          /* NULL or "" = the UID of namespace kube-system */
     const char *guard_namespace;     /* NULL or "" = drains of hosts are not guarded */
+    bool is_autoscaled;              /* waiting guests request hosts */
     const char *activator_namespace; /* NULL or "" = no activator holds connections */
     const char *discard_retention;   /* NULL or "" = the default */
     const char *endpoints_delay;     /* likewise */

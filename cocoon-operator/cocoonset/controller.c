@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cocoonset/batching.h"
 #include "cocoonset/memory/late_writes.h"
+#include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/reconcile.h"
@@ -151,6 +152,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->marked_hibernations = cc_cache_add_index(options->hibernations, op_index_marked_by_namespace);
     op_ownership_add_indexes(controller);
     op_snapshots_watch(controller);
+    op_lost_pods_watch(controller);
     op_notes_watch(&controller->notes, options->sets, options->pods);
     op_progress_watch(&controller->progress, options->pods);
     cc_cache_add_handler(options->sets, on_set, controller);

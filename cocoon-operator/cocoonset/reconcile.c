@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/act/converge.h"
+#include "cocoonset/act/placement.h"
 #include "cocoonset/act/pod_sync.h"
 #include "cocoonset/act/stranded.h"
 #include "cocoonset/conclude.h"
@@ -21,6 +22,7 @@
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
 #include "cocoonset/requests/deletion.h"
+#include "cocoonset/requests/expiry_policy.h"
 #include "cocoonset/requests/idle.h"
 #include "cocoonset/requests/restore.h"
 #include "cocoonset/requests/suspend.h"
@@ -54,7 +56,9 @@ CC_YIELDS static int read_objects(struct op_pass *pass, bool *ret_starts_again, 
         op_late_create_note_new_set(pass);
         return op_pass_patch_set(pass, NULL, patch, err) == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
     }
-    int rc = op_skip_inherited_restore(pass, err);
+    int rc = op_expiry_restart_if_restored(pass, err);
+    if (rc == 0)
+        rc = op_skip_inherited_restore(pass, err);
     if (rc == 0)
         rc = op_adopt_orphans(pass, ret_starts_again, err);
     op_pass_list_pods(pass, false);
@@ -91,6 +95,8 @@ CC_YIELDS static int follow_pods(struct op_pass *pass, struct cc_err *err) {
         rc = op_step_stranded(pass, err);
     if (rc == 0)
         rc = op_converge_urgent(pass, err);
+    if (rc == 0 && !pass->written.has_deleted_pod)
+        rc = op_step_refusals(pass, err);
     return rc != 0 || pass->written.has_deleted_pod ? rc : op_take_care_of_leaving(pass, err);
 }
 

@@ -17,6 +17,7 @@ struct op_tag {
     struct cc_position position;
     struct cc_guest_size size;
     const char *image;
+    const char *platform;    /* meta/platform.h, unchecked; may be NULL */
     const char *evicted_pod; /* the UID of the pod whose eviction made the snapshot */
     const char *state_loss;  /* that pod's state-loss annotation */
     const char *refusal;     /* why `user` may not use it (cc_snapshot_owner_refusal); NULL = it may */

@@ -2,11 +2,11 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/host_protection.h"
 
-#define KEY_SCALE_DOWN_DISABLED "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 #define KEY_AZURE_MANAGED "kubernetes.azure.com/managed"
 
-static const char *const protections[] = {KEY_SCALE_DOWN_DISABLED, "karpenter.sh/do-not-disrupt"};
+static const char *const protections[] = {CC_KEY_SCALE_DOWN_DISABLED, "karpenter.sh/do-not-disrupt"};
 
 /* Without a registry, a host may hold the only copy of a snapshot that no pod on it refers to. */
 static bool needs_protection(const struct op_host *host) {
@@ -45,7 +45,8 @@ int op_cloud_mark_host(struct op_host *host, struct cc_err *err) {
     return op_node_patch(host->options->kube, &host->node, patch, err);
 }
 
-/* Karpenter and Cluster API treat two Nodes with one providerID as an error, and the field cannot be changed later. */
+/* Karpenter and Cluster API treat two Nodes with one providerID as an error, and the field cannot be changed later.
+ * cluster-autoscaler would count both in the node group, and may take the virtual one as the model of a new host. */
 static bool may_share_provider_id(const struct cc_node *node) {
     return cc_text_starts_with(node->provider_id, "gce://") &&
            !cc_strmap_has(&node->base.meta.labels, "karpenter.sh/nodepool") &&
@@ -53,14 +54,14 @@ static bool may_share_provider_id(const struct cc_node *node) {
 }
 
 /* A cloud controller deletes a Node that is not Ready and has no instance. */
-static json_t *patch_for(const struct cc_node *host, const struct cc_node *virtual_node) {
+static json_t *patch_for(const struct cc_node *host, const struct cc_node *virtual_node, bool is_autoscaled) {
     json_t *patch = json_object();
-    if (cc_text_is_empty(virtual_node->provider_id) && may_share_provider_id(host)) {
+    if (cc_text_is_empty(virtual_node->provider_id) && !is_autoscaled && may_share_provider_id(host)) {
         json_t *spec = json_object();
         cc_json_set_text(spec, "providerID", host->provider_id);
         cc_json_set_new(patch, "spec", spec);
         /* Removing this Node would now remove the host's instance. */
-        op_node_patch_key(patch, "annotations", KEY_SCALE_DOWN_DISABLED, "true");
+        op_node_patch_key(patch, "annotations", CC_KEY_SCALE_DOWN_DISABLED, "true");
     }
     if (cc_text_starts_with(host->provider_id, "azure://") &&
         !cc_strmap_has(&virtual_node->base.meta.labels, KEY_AZURE_MANAGED))
@@ -68,13 +69,19 @@ static json_t *patch_for(const struct cc_node *host, const struct cc_node *virtu
     return patch;
 }
 
+/* With autoscaling, no providerID keeps the virtual Node through a reboot or a partition of its host. */
+static bool may_be_alive(const struct op_host *host) {
+    return host->options->is_autoscaled ? !host->node->is_out_of_service : op_node_is_up(host->node);
+}
+
 int op_cloud_mark_virtual_nodes(struct op_host *host, struct cc_err *err) {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < host->virtual_nodes.count; i++) {
         const struct cc_node *node = cc_node_of(host->virtual_nodes.items[i]);
         bool has_host = host->node && op_host_owns(host, node);
-        const char *kept_for = has_host && op_host_is_in_use(host) && op_node_is_up(host->node) ? host->name : NULL;
-        json_t *patch cc_cleanup(cc_json_decref_p) = has_host ? patch_for(host->node, node) : json_object();
+        const char *kept_for = has_host && op_host_is_in_use(host) && may_be_alive(host) ? host->name : NULL;
+        json_t *patch cc_cleanup(cc_json_decref_p) =
+            has_host ? patch_for(host->node, node, host->options->is_autoscaled) : json_object();
         if (!cc_text_equal(cc_strmap_text(&node->base.meta.annotations, OP_KEY_KEPT_FOR), kept_for))
             op_node_patch_key(patch, "annotations", OP_KEY_KEPT_FOR, kept_for);
         rc = op_host_patch_virtual_node(host, i, patch, err);

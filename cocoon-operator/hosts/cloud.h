@@ -6,8 +6,9 @@
 
 /* An annotation of the host's Node: the autoscalers' annotations that the operator added, and will remove again. */
 #define OP_KEY_ADDED_ANNOTATIONS "cocoonstack.io/added-annotations"
-/* An annotation of a virtual Node: its host, while that is Ready and has guests. The chart's admission policy then
- * refuses to delete the virtual Node during an outage of its agent. A finalizer would outlast an uninstall. */
+/* An annotation of a virtual Node: its host, while that has guests and is Ready or autoscaled. The chart's admission
+ * policy then refuses to delete the virtual Node during an outage of its agent. A finalizer would outlast an uninstall.
+ */
 #define OP_KEY_KEPT_FOR "cocoonstack.io/kept-for-host"
 
 /* Writes the host's annotations, and OP_KEY_WATCHED_HOST while it has a virtual Node. */

@@ -3,12 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "hosts/cloud.h"
 #include "hosts/cordon.h"
 #include "hosts/guard.h"
 #include "hosts/guard_objects.h"
+#include "hosts/placeholder.h"
 #include "kube/work_queue.h"
 
 #define WORKERS 4
@@ -21,7 +23,8 @@ struct op_hosts {
     struct op_hosts_options options;
     struct cc_work_queue *queue;
     struct cc_cache *virtual_nodes, *nodes;
-    struct cc_cache *guards; /* NULL without a guard namespace */
+    struct cc_cache *guards;              /* NULL without a guard namespace */
+    struct op_placeholders *placeholders; /* NULL without autoscaling */
     size_t virtual_nodes_by_host, guests_by_node;
 };
 
@@ -54,6 +57,7 @@ static bool node_has_changed(const struct cc_object *before, const struct cc_obj
     return !before || !after || cc_node_of(before)->unschedulable != cc_node_of(after)->unschedulable ||
            cc_node_of(before)->is_disrupted != cc_node_of(after)->is_disrupted ||
            cc_object_is_deleting(&before->meta) != cc_object_is_deleting(&after->meta) ||
+           cc_node_of(before)->is_out_of_service != cc_node_of(after)->is_out_of_service ||
            op_node_is_up(cc_node_of(before)) != op_node_is_up(cc_node_of(after)) ||
            !cc_text_equal(cc_node_of(before)->provider_id, cc_node_of(after)->provider_id) ||
            !cc_text_equal(cc_node_host(cc_node_of(before)), cc_node_host(cc_node_of(after))) ||
@@ -181,6 +185,8 @@ struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_option
         hosts->guards = new_cache(hosts, &cc_pod_resource, options->guard_namespace, OP_KEY_GUARD);
         cc_cache_add_handler(hosts->guards, on_guard, hosts);
     }
+    if (options->is_autoscaled)
+        hosts->placeholders = op_placeholders_new(loop, &hosts->options, hosts->virtual_nodes);
     hosts->guests_by_node = cc_cache_add_index(options->pods, index_guest);
     cc_cache_add_handler(options->pods, on_pod, hosts);
     return hosts;
@@ -188,6 +194,10 @@ struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_option
 
 struct cc_cache *op_hosts_virtual_nodes(const struct op_hosts *hosts) {
     return hosts->virtual_nodes;
+}
+
+struct cc_cache *op_hosts_nodes(const struct op_hosts *hosts) {
+    return hosts->nodes;
 }
 
 int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
@@ -206,12 +216,18 @@ int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
                                             .reconcile = reconcile,
                                             .ctx = hosts,
                                             .metrics = hosts->options.metrics};
-    return cc_controller_run(hosts->loop, &options, err);
+    struct cc_fiber *placeholders =
+        hosts->placeholders ? cc_fiber_start(hosts->loop, "placeholders", op_placeholders_run, hosts->placeholders)
+                            : NULL;
+    int rc = cc_controller_run(hosts->loop, &options, err);
+    cc_fiber_join_p(&placeholders);
+    return rc;
 }
 
 void op_hosts_free(struct op_hosts *hosts) {
     if (!hosts)
         return;
+    op_placeholders_free(hosts->placeholders);
     cc_cache_free(hosts->guards);
     cc_cache_free(hosts->nodes);
     cc_cache_free(hosts->virtual_nodes);

@@ -10,6 +10,8 @@ struct op_hosts;
 struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_options *options);
 /* Borrowed. Others may add handlers before op_hosts_run starts it. */
 struct cc_cache *op_hosts_virtual_nodes(const struct op_hosts *hosts);
+/* The same for the hosts' own Nodes. */
+struct cc_cache *op_hosts_nodes(const struct op_hosts *hosts);
 /* Starts its own caches and reconciles until the calling fiber is cancelled. Without the permission to list Nodes it
  * logs warnings and waits. Call it once. */
 CC_YIELDS int op_hosts_run(struct op_hosts *hosts, struct cc_err *err);

@@ -6,6 +6,8 @@
 #include "hosts/evict.h"
 #include "hosts/guard_objects.h"
 #include "meta/deferred_check.h"
+#include "meta/host_loss.h"
+#include "meta/only_copy.h"
 
 #define RECHECK_MS 1000
 #define NO_TEMPLATE_MS 60000
@@ -64,11 +66,12 @@ static int find_guest(void *ctx, const json_t *item, struct cc_err *err) {
 }
 
 /* An agent announces a check before the guest's pod can go, so the Node is read after its pods. */
-CC_YIELDS static int find_pending_check(const struct op_host *host, const char *name, bool *ret, struct cc_err *err) {
+CC_YIELDS static int find_local_state(const struct op_host *host, const char *name, bool *ret, struct cc_err *err) {
     struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = name};
     json_t *node cc_cleanup(cc_json_decref_p) = NULL;
     int rc = cc_kube_get(host->options->kube, &ref, &node, err);
-    *ret |= cc_json_path(node, "metadata", "annotations", CC_KEY_PENDING_CHECKS, NULL) != NULL;
+    const json_t *annotations = cc_json_path(node, "metadata", "annotations", NULL);
+    *ret |= cc_json_member(annotations, CC_KEY_PENDING_CHECKS) || cc_json_member(annotations, CC_KEY_ONLY_COPY);
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
@@ -85,7 +88,7 @@ CC_YIELDS static int has_guests_live(struct op_host *host, bool *ret, struct cc_
             continue;
         rc = cc_kube_list(host->options->kube, &selection, find_guest, NULL, ret, NULL, err);
         if (rc == 0)
-            rc = find_pending_check(host, node->meta.name, ret, err);
+            rc = find_local_state(host, node->meta.name, ret, err);
     }
     return rc;
 }
@@ -229,7 +232,16 @@ CC_YIELDS static int hold(struct op_host *host, struct cc_err *err) {
         return rc;
     if (has_sensor || !is_recorded || !op_node_is_cordoned(host->node))
         return create_sensor(host, template, template_uid, has_sensor, err);
-    if (host->guests.count == 0)
+    if (host->guests.count == 0 && op_host_announces(host, CC_KEY_ONLY_COPY))
+        op_host_warn(
+            host, OP_EVENT_DRAIN_BLOCKED,
+            "it has the only copy of a VM's files; see the events of its virtual Node. If the agent is gone or "
+            "was rolled back, remove the annotation " CC_KEY_ONLY_COPY " from that Node");
+    else if (host->guests.count == 0 && op_host_announces(host, CC_KEY_HOST_LOST))
+        op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
+                     "it was out of service, and may have the only copy of a VM's files; remove that taint. If no "
+                     "agent will start there, also remove the annotation " CC_KEY_HOST_LOST " from the virtual Node");
+    else if (host->guests.count == 0)
         op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
                      "its agent has not yet read back all snapshots that it pushed; if the agent is gone or was rolled "
                      "back, remove the annotation " CC_KEY_PENDING_CHECKS " from the virtual Node");

@@ -9,10 +9,11 @@
 #define OP_HOSTS_GUARD_H
 
 #include "hosts/host.h"
+#include "meta/host_protection.h"
 
 /* An annotation of the host's Node: the UID of the PodTemplate. It is written after the sensor is created and removed
  * before the operator deletes it, so with it a missing sensor was removed by someone else. */
-#define OP_KEY_GUARDED "cocoonstack.io/guarded-by"
+#define OP_KEY_GUARDED CC_KEY_GUARDED
 
 #define OP_GUARD_REPLACE_MS 30000 /* the age before which a guard or sensor that has ended is not replaced */
 #define OP_GUARD_START_MS 120000  /* the age from which one that is still Pending is reported */

@@ -27,25 +27,34 @@ static json_t *new_object(const json_t *template, const char *api_version, const
                           json_t *take_spec) {
     const json_t *from = cc_json_path(template, "template", "metadata", NULL);
     const char *uid = cc_text_or(cc_json_text(cc_json_member(template, "metadata"), "uid"), "");
+    const char *owner = cc_text_or(cc_json_text(cc_json_member(template, "metadata"), "name"), "");
     json_t *labels = copy_of(cc_json_member(from, "labels"));
-    cc_json_set_text(labels, OP_KEY_GUARD, name);
     return json_pack("{s:s,s:s,s:{s:s,s:o,s:o,s:[{s:s,s:s,s:s,s:s,s:b}]},s:o}", "apiVersion", api_version, "kind", kind,
                      "metadata", "name", name, "labels", labels, "annotations",
                      copy_of(cc_json_member(from, "annotations")), "ownerReferences", "apiVersion", "v1", "kind",
-                     "PodTemplate", "name", OP_GUARD_TEMPLATE, "uid", uid, "controller", 1, "spec", take_spec);
+                     "PodTemplate", "name", owner, "uid", uid, "controller", 1, "spec", take_spec);
+}
+
+static json_t *with_guard_label(json_t *object, const char *name) {
+    cc_json_set_text(cc_json_path(object, "metadata", "labels", NULL), OP_KEY_GUARD, name);
+    return object;
+}
+
+json_t *op_template_pod(const json_t *template, const char *name) {
+    return new_object(template, "v1", "Pod", name, copy_of(cc_json_path(template, "template", "spec", NULL)));
 }
 
 json_t *op_guard_pod(const json_t *template, const char *name, const char *host) {
-    json_t *spec = copy_of(cc_json_path(template, "template", "spec", NULL));
+    json_t *pod = with_guard_label(op_template_pod(template, name), name);
+    json_t *spec = cc_json_member(pod, "spec");
     cc_json_set_text(spec, "nodeName", host);
     /* Also under the template of 0.2.0, or the revision would be untrue. */
     cc_json_set_new(spec, "tolerations", json_pack("[{s:s,s:s}]", "operator", "Exists", "effect", "NoExecute"));
-    json_t *pod = new_object(template, "v1", "Pod", name, spec);
     cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), OP_KEY_GUARD_REVISION, "2");
     return pod;
 }
 
 json_t *op_guard_budget(const json_t *template, const char *name) {
     json_t *spec = json_pack("{s:i,s:{s:{s:s}}}", "minAvailable", 1, "selector", "matchLabels", OP_KEY_GUARD, name);
-    return new_object(template, "policy/v1", "PodDisruptionBudget", name, spec);
+    return with_guard_label(new_object(template, "policy/v1", "PodDisruptionBudget", name, spec), name);
 }

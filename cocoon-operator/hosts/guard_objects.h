@@ -1,4 +1,4 @@
-/* The pods and the PodDisruptionBudget of hosts/guard.h as JSON. Pure. */
+/* The pods and the PodDisruptionBudget of hosts/guard.h, and the pod of hosts/placeholder.h, as JSON. Pure. */
 #ifndef OP_HOSTS_GUARD_OBJECTS_H
 #define OP_HOSTS_GUARD_OBJECTS_H
 
@@ -18,5 +18,7 @@ const char *op_guard_name(enum op_guard_role role, const char *host, struct cc_a
 /* New references. The template owns all three objects, so they go when the chart is uninstalled or rolled back. */
 json_t *op_guard_pod(const json_t *template, const char *name, const char *host);
 json_t *op_guard_budget(const json_t *template, const char *name);
+/* A new reference: the template's pod as it is, owned by the template. */
+json_t *op_template_pod(const json_t *template, const char *name);
 
 #endif

@@ -3,7 +3,9 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/deferred_check.h"
+#include "meta/host_loss.h"
 #include "meta/keys.h"
+#include "meta/only_copy.h"
 
 void op_host_done(struct op_host *host) {
     cc_object_unref((const struct cc_object *)host->node);
@@ -25,13 +27,21 @@ bool op_host_has_virtual_node(const struct op_host *host) {
     return false;
 }
 
-bool op_host_is_in_use(const struct op_host *host) {
+bool op_host_announces(const struct op_host *host, const char *key) {
     for (size_t i = 0; i < host->virtual_nodes.count; i++) {
         const struct cc_object *node = host->virtual_nodes.items[i];
-        if (op_host_owns(host, cc_node_of(node)) && cc_strmap_has(&node->meta.annotations, CC_KEY_PENDING_CHECKS))
+        if (op_host_owns(host, cc_node_of(node)) && cc_strmap_has(&node->meta.annotations, key))
             return true;
     }
-    return host->guests.count > 0;
+    return false;
+}
+
+bool op_host_is_in_use(const struct op_host *host) {
+    /* Only its agent can tell what its disk holds, and the out-of-service taint keeps that away. */
+    bool has_returned = cc_node_is_ready(host->node) && op_host_announces(host, CC_KEY_HOST_LOST);
+
+    return host->guests.count > 0 || op_host_announces(host, CC_KEY_PENDING_CHECKS) ||
+           op_host_announces(host, CC_KEY_ONLY_COPY) || has_returned;
 }
 
 bool op_node_is_cordoned(const struct cc_node *node) {

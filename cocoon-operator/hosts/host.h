@@ -25,6 +25,7 @@ struct op_hosts_options {
     struct cc_metrics *metrics;
     const char *guard_namespace; /* of the guard pods and their PodTemplate; NULL or "" = no guards */
     bool has_registry;
+    bool is_autoscaled; /* hosts/placeholder.h; needs guard_namespace */
 };
 
 /* The objects are references, released by op_host_done. */
@@ -42,7 +43,9 @@ void op_host_done(struct op_host *host);
 
 bool op_host_owns(const struct op_host *host, const struct cc_node *virtual_node);
 bool op_host_has_virtual_node(const struct op_host *host);
-/* It has guests, or a local snapshot that may be needed to repair the registry's copy. */
+/* One of its virtual Nodes has the annotation. */
+bool op_host_announces(const struct op_host *host, const char *key);
+/* It has guests, the only copy of a VM's files, or a local snapshot that may be needed to repair the registry's. */
 bool op_host_is_in_use(const struct op_host *host);
 /* Cordoned, tainted by an autoscaler, or being deleted. */
 bool op_node_is_cordoned(const struct cc_node *node);

@@ -5,6 +5,8 @@
 #include "meta/credentials.h"
 #include "guest/state.h"
 #include "meta/disk_pressure.h"
+#include "meta/platform.h"
+#include "meta/pod_reason.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 
@@ -72,6 +74,9 @@ static bool is_unacknowledged(const struct cc_cocoonset *set, const struct cc_po
     if (!cc_pod_is_managed(pod) || cc_text_is_empty(pod->node_name) || cc_pod_is_failed(pod) ||
         cc_text_equal(lifecycle.state, CC_STATE_CREATING) || cc_text_equal(lifecycle.state, CC_STATE_HIBERNATING))
         return false;
+    /* A node that refuses a pod responds with the status alone, and writes no lifecycle state. */
+    if (cc_text_is_empty(lifecycle.state) && op_pod_failure(pod))
+        return false;
     return (cc_cocoonset_is_suspended(set) || cc_pod_is_hibernating(pod) || !cc_pod_is_ready(pod)) &&
            lifecycle.observed_generation < cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION);
 }
@@ -121,7 +126,7 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
     if (is_marked_by_node_controller(pod) || patience_left_ms(set, pod, now) == 0)
         return OP_WAIT_NODE;
     if (op_pod_failure(pod))
-        return OP_WAIT_FAILED;
+        return cc_pod_reason(pod) == CC_POD_REASON_DISK_FULL ? OP_WAIT_DISK_FULL : OP_WAIT_FAILED;
     if (op_pod_lacks_space(pod))
         return OP_WAIT_DISK_FULL;
     if (cc_pod_unschedulable(pod))
@@ -151,6 +156,13 @@ static const char *describe_not_ready(const struct cc_pod *pod, struct cc_arena 
     return problem ? cc_arena_printf(arena, "is not Ready: %s", quote(problem->message, arena)) : "is not Ready";
 }
 
+static const char *describe_platform(const struct cc_pod *pod, struct cc_arena *arena) {
+    const char *platform = cc_pod_annotation(pod, CC_KEY_PLATFORM);
+    return *platform
+               ? cc_arena_printf(arena, " Its snapshot needs %s.", quote(cc_platform_describe(platform, arena), arena))
+               : "";
+}
+
 /* What follows "pod NAME ". */
 static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, struct cc_arena *arena) {
     const char *node = pod->node_name;
@@ -163,15 +175,17 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
     case OP_WAIT_FAILED:
         return cc_arena_printf(arena, "has failed: %s", quote(op_pod_failure(pod), arena));
     case OP_WAIT_DISK_FULL:
-        return cc_arena_printf(arena, "on node %s: %s", node, quote(condition_of(pod, "Ready")->message, arena));
+        return cc_arena_printf(
+            arena, "on node %s: %s", node,
+            quote(op_pod_failure(pod) ? op_pod_failure(pod) : condition_of(pod, "Ready")->message, arena));
     case OP_WAIT_UNSCHEDULABLE:
         return cc_arena_printf(
-            arena, "cannot be scheduled%s%s: %s",
+            arena, "cannot be scheduled%s%s: %s%s",
             cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS)
                 ? " on a Node with the label " CC_KEY_EGRESS_CREDENTIALS ", which its credentials need"
                 : "",
             cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE) ? ", and its guest waits in the registry" : "",
-            quote(cc_pod_unschedulable(pod), arena));
+            quote(cc_pod_unschedulable(pod), arena), describe_platform(pod, arena));
     case OP_WAIT_HIBERNATING:
         return cc_arena_printf(arena, "is being hibernated on node %s", node);
     case OP_WAIT_HIBERNATED:

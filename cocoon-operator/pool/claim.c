@@ -65,7 +65,7 @@ CC_YIELDS static int pass_to_pod(struct op_claim_reconcile *reconcile, struct cc
         cc_claim_pod_metadata(&reconcile->set->meta, &pod->meta, metadata);
     if (!pod || json_object_size(metadata) == 0)
         return 0;
-    /* In the same write, so that the node's confirmation of the claim covers its credentials. */
+    /* In the same write, so that the node's confirmation of the claim covers its restrictions and credentials. */
     cc_pod_network_metadata(cc_cocoonset_of(reconcile->set), NULL, &pod->meta, metadata);
     const struct cc_kube_ref ref = op_ref_of(&cc_pod_resource, pod);
     cc_json_set_text(metadata, "uid", pod->meta.uid);
@@ -238,8 +238,11 @@ CC_YIELDS static int serve(struct op_claim_reconcile *reconcile, struct cc_err *
 }
 
 CC_YIELDS static int run(struct op_claim_reconcile *reconcile, struct cc_err *err) {
-    bool has_ended;
-    int rc = op_claim_expire(reconcile, &has_ended, err);
+    bool is_outdated, has_ended;
+    int rc = op_claim_restart_limit(reconcile, &is_outdated, err);
+    if (is_outdated)
+        return rc;
+    rc = op_claim_expire(reconcile, &has_ended, err);
     if (has_ended || *reconcile->claim->status.set_name)
         op_claim_leave_line(reconcile->controller, reconcile->notes);
     if (rc == 0 && !has_ended)
@@ -259,6 +262,7 @@ int op_claim_reconcile(void *ctx, const char *key, struct cc_reconcile_result *r
     if (claim) {
         reconcile.claim = cc_cocoonclaim_of(claim);
         reconcile.status = reconcile.claim->status;
+        reconcile.status.is_restricted = op_claim_restricts(reconcile.claim);
         rc = run(&reconcile, err);
     }
     rc = op_finish_reconcile(rc, ret, err);

@@ -1,6 +1,9 @@
 #include "pool/claim_end.h"
 
 #include "api/summary.h"
+#include "api/time_limit.h"
+#include "base/json.h"
+#include "kube/cached_patch.h"
 #include "pods/live.h"
 
 #define RECHECK_LONGEST_MS 3600000 /* the clock may be set meanwhile */
@@ -12,6 +15,22 @@ static struct cc_wall expiry_of(const struct cc_cocoonclaim *claim) {
 
 static bool has_expired(const struct cc_cocoonclaim *claim) {
     return cc_wall_is_set(expiry_of(claim)) && expiry_of(claim).ns <= cc_now_wall().ns;
+}
+
+int op_claim_restart_limit(struct op_claim_reconcile *reconcile, bool *ret_is_outdated, struct cc_err *err) {
+    const struct op_pool_options *options = &reconcile->controller->options;
+    const struct cc_cocoonclaim *claim = reconcile->claim;
+    const struct cc_object_meta *meta = &claim->base.meta;
+    const struct cc_time_limit limit = {claim->shutdown_time, claim->shutdown_duration_s};
+    const struct cc_kube_ref ref = {&cc_cocoonclaim_resource, meta->namespace, meta->name, "status"};
+    bool is_restored = *claim->recorded_set && !*claim->status.set_name;
+    json_t *fields = is_restored ? cc_time_limits_restart(&limit, 1, meta->creation) : NULL;
+    *ret_is_outdated = fields != NULL;
+    if (!fields)
+        return 0;
+    json_t *patch cc_cleanup(cc_json_decref_p) = op_status_change(&claim->base, json_object(), fields);
+    reconcile->result->requeue = true;
+    return cc_kube_patch_cached(options->kube, options->claims, &ref, patch, NULL, err);
 }
 
 int op_claim_expire(struct op_claim_reconcile *reconcile, bool *ret_has_ended, struct cc_err *err) {

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "kube/cached_patch.h"
 #include "kube/uuid.h"
+#include "meta/guest_network.h"
 #include "pods/live.h"
 
 /* A conflict has shown the set's new version, so the next attempt is likely to succeed. */
@@ -114,6 +115,15 @@ static void wait_for_pool(struct op_claim_reconcile *reconcile, const struct cc_
         op_claim_not_ready(reconcile, is_stuck ? ready->reason : CC_CLAIM_POOL_EMPTY, message);
 }
 
+/* Whether the node's confirmation of the claim would cover its domain list. A new set selects such a node. */
+static bool can_confirm_list(const struct op_pool *controller, const struct cc_object *set) {
+    const struct cc_cache *nodes = controller->options.nodes;
+    const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(controller, set);
+    const struct cc_object *node cc_cleanup(op_object_unref_p) =
+        pod && nodes ? cc_cache_get(nodes, "", cc_pod_of(pod)->node_name) : NULL;
+    return node && cc_strmap_has(&node->meta.labels, CC_KEY_GUEST_FIREWALL);
+}
+
 CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struct cc_cocoonpool *pool,
                                const char *record, struct cc_err *err) {
     struct op_pool *controller = reconcile->controller;
@@ -121,10 +131,13 @@ CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struc
     struct op_template template = op_pool_template(controller, pool, &reconcile->arena);
     if (op_stock_set_waiting(&controller->stock, reconcile->claim, true))
         op_pool_touch(controller, meta->namespace, meta->name);
-    const char *name = op_claim_needs_new_set(reconcile->claim, pool)
-                           ? NULL
-                           : op_stock_choose(&controller->stock, &template, reconcile->claim);
+    const char *name = op_stock_choose(&controller->stock, &template, reconcile->claim);
     const struct cc_object *set = name ? cc_cache_get(controller->options.sets, meta->namespace, name) : NULL;
+    /* Also in a pool that makes claims wait: this claim's turn has come, and it would hold up all behind it. */
+    bool needs_new_set = set && (op_claim_needs_new_set(reconcile->claim, pool) ||
+                                 (*reconcile->claim->egress && !can_confirm_list(controller, set)));
+    if (needs_new_set)
+        op_object_unref_p(&set);
     if (set) {
         reconcile->notes->candidate = set;
         op_stock_reserve(&controller->stock, set);
@@ -133,7 +146,7 @@ CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struc
     }
     if (template.reason)
         op_claim_not_ready(reconcile, template.reason, template.message);
-    else if (pool->waits_when_empty)
+    else if (pool->waits_when_empty && !needs_new_set)
         wait_for_pool(reconcile, pool);
     else
         return create_for_claim(reconcile, &template, record, err);

@@ -5,6 +5,7 @@
 #include "meta/claim.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
+#include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
 #include "plan/network.h"
@@ -43,6 +44,9 @@ static struct op_health why_not_running(const struct cc_cocoonset *set, const st
     if (cc_text_equal(set->origin_status.phase, CC_RESTORE_FAILED) ||
         cc_text_equal(set->origin_status.phase, CC_RESTORE_PENDING))
         return failed(set->origin_status.message);
+    /* The set replaces that pod. A new set could go to the same host again. */
+    if (pod && op_pod_failure(pod) && cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM)
+        return blocked(op_pod_failure(pod));
     if (pod && op_pod_failure(pod))
         return failed(op_pod_failure(pod));
     if (stalled)
@@ -133,6 +137,19 @@ static struct op_health judge_credentials(const struct cc_cocoonset *set, const 
     return cc_text_equal(found->status, "True") ? READY : lacking_credentials(found->message);
 }
 
+/* The node retries until the registry responds. The set's status shows that failure for a moment longer than the pod.
+ */
+static bool recovers_by_itself(const struct cc_cocoonset *set, const struct cc_pod *pod) {
+    const struct cc_condition *stalled = condition_of(set, OP_CONDITION_STALLED);
+    const struct cc_condition *shown = stalled ? stalled : condition_of(set, OP_CONDITION_RECONCILING);
+    if (set->base.meta.generation != 1) /* it may be resuming, and then clients wait in any case */
+        return false;
+    if (op_pod_failure(pod))
+        return !cc_pod_is_failed(pod) && cc_pod_reason(pod) == CC_POD_REASON_SNAPSHOT_UNKNOWN;
+    return shown && op_wait_kind_of(shown->reason) == OP_WAIT_FAILED && set->agent.replicas == 0 &&
+           set->toolbox_count == 0;
+}
+
 struct op_health op_claimed_health(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     if (cc_cocoonset_is_suspended(set))
         return with_name(set, (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_SUSPENDED, "it is suspended"}, arena);
@@ -140,6 +157,8 @@ struct op_health op_claimed_health(const struct cc_cocoonset *set, const struct 
         return with_name(set, why_not_running(set, NULL), arena);
     struct cc_claim_verdict verdict = cc_claim_judge(&set->base.meta, pod, arena);
     struct op_health health = combine(set, pod, verdict, arena);
+    if (cc_text_equal(health.reason, CC_CLAIM_GUEST_FAILED) && recovers_by_itself(set, pod))
+        health = blocked(health.message);
     if (health.state == OP_HEALTH_READY && cc_egress_has_credentials(set->egress))
         health = judge_credentials(set, pod, arena);
     if (cc_text_equal(op_network_credentials_of(set, pod, arena).reason, CC_CREDENTIALS_SECRET_NOT_FOUND) &&

@@ -8,6 +8,7 @@
 #include "meta/claim.h"
 #include "meta/credential_replace.h"
 #include "meta/env_report.h"
+#include "pool/narrowing.h"
 
 #define SUFFIX_LENGTH 10
 
@@ -50,7 +51,7 @@ struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct
     bool exists = snapshot && !cc_object_is_deleting(&snapshot->base.meta);
     if (!*pool->from_snapshot)
         return template;
-    /* Its guests equal booted ones, so it is no part of the revision. */
+    /* It only saves the boot, so it is no part of the revision. */
     if (pool->is_snapshot_optional) {
         if (exists && cc_cocoonsnapshot_is_ready(snapshot))
             template.boot_snapshot = pool->from_snapshot;
@@ -83,25 +84,40 @@ static json_t *parse(const char *spec) {
     return cc_json_parse(spec, strlen(spec), SIZE_MAX, &json, NULL) == 0 ? json : json_object();
 }
 
-bool op_claim_needs_new_set(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool) {
-    json_t *spec cc_cleanup(cc_json_decref_p) = claim->credentials.count > 0 ? parse(pool->warm_spec) : NULL;
-    return cc_json_int(cc_json_member(spec, "agent"), "replicas", 0) > 0 ||
-           json_array_size(cc_json_member(spec, "toolboxes")) > 0;
+bool op_claim_restricts(const struct cc_cocoonclaim *claim) {
+    return *claim->egress || claim->denies_ingress;
 }
 
-static int admit_credentials(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, struct cc_err *err) {
+bool op_claim_edits_egress(const struct cc_cocoonclaim *claim) {
+    return *claim->egress || claim->credentials.count > 0;
+}
+
+static bool has_sub_agents(const json_t *spec) {
+    return cc_json_int(cc_json_member(spec, "agent"), "replicas", 0) > 0;
+}
+
+bool op_claim_needs_new_set(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool) {
+    json_t *spec cc_cleanup(cc_json_decref_p) = op_claim_edits_egress(claim) ? parse(pool->warm_spec) : NULL;
+    return has_sub_agents(spec) || json_array_size(cc_json_member(spec, "toolboxes")) > 0;
+}
+
+/* *ret: spec.egress of the claim's set. The caller releases it, also after an error. */
+static int egress_for(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, json_t **ret,
+                      struct cc_err *err) {
     json_t *spec cc_cleanup(cc_json_decref_p) = parse(pool->warm_spec);
-    const char *unknown = cc_credentials_replace(cc_json_member(spec, "egress"), &claim->credentials);
+    json_t *wanted cc_cleanup(cc_json_decref_p) = *claim->egress ? parse(claim->egress) : NULL;
+    struct cc_err cause = {0};
+    if (!wanted)
+        *ret = json_incref(cc_json_member(spec, "egress"));
+    else if (op_narrow_egress(cc_json_member(spec, "egress"), wanted, ret, &cause) != 0)
+        return cc_err_set(err, CC_INVALID, "narrow the domain list of pool %s: %s; claim fewer names, or edit the pool",
+                          pool->base.meta.name, cause.msg);
+    const char *unknown = cc_credentials_replace(*ret, &claim->credentials);
     if (unknown)
         return cc_err_set(
             err, CC_INVALID,
-            "pool %s has no credential for %s that a claim could replace; add one to egress.domains of its template",
-            pool->base.meta.name, unknown);
-    if (pool->waits_when_empty && op_claim_needs_new_set(claim, pool))
-        return cc_err_set(err, CC_INVALID,
-                          "pool %s has sub-agents or toolboxes, so a claim with credentials needs a new set; remove "
-                          "the pool's whenEmpty: Wait",
-                          pool->base.meta.name);
+            "pool %s has no credential for %s that a claim could replace; add one to egress.domains of its template%s",
+            pool->base.meta.name, unknown, wanted ? ", and keep that name in the claim's list" : "");
     return 0;
 }
 
@@ -109,12 +125,16 @@ int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpoo
                    const char **ret, struct cc_err *err) {
     const struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels,
                                            claim->credentials.count > 0};
-    if (record.replaces_credentials && admit_credentials(claim, pool, err) != 0)
+    json_t *egress cc_cleanup(cc_json_decref_p) = NULL;
+    if (op_claim_edits_egress(claim) && egress_for(claim, pool, &egress, err) != 0)
         return CC_INVALID;
-    for (size_t i = 0; i < claim->pod_labels.count; i++)
-        if (!cc_strlist_has(&pool->claim_labels, claim->pod_labels.items[i].key))
+    for (size_t i = 0; i < claim->pod_labels.count; i++) {
+        const char *key = claim->pod_labels.items[i].key;
+        bool is_required = op_claim_restricts(claim) && cc_text_equal(key, CC_LABEL_RESTRICTED_CLAIM);
+        if (!is_required && !cc_strlist_has(&pool->claim_labels, key))
             return cc_err_set(err, CC_INVALID, "pool %s does not allow the label %s; add it to the pool's claimLabels",
-                              pool->base.meta.name, claim->pod_labels.items[i].key);
+                              pool->base.meta.name, key);
+    }
     return cc_claim_record_encode(&record, arena, ret, err);
 }
 
@@ -123,28 +143,46 @@ static json_t *owners(const struct cc_kube_resource *kind, const struct cc_objec
                      owner->name, "uid", owner->uid, "controller", true, "blockOwnerDeletion", true);
 }
 
-json_t *op_warm_set(const struct op_template *template, const char *name) {
+/* Of Secrets or ConfigMaps. Both are lists, or NULL. */
+static bool names_sources(const json_t *env, const json_t *env_from) {
+    for (size_t i = 0; i < json_array_size(env); i++) {
+        const json_t *from = cc_json_member(json_array_get(env, i), "valueFrom");
+        if (cc_json_member(from, "secretKeyRef") || cc_json_member(from, "configMapKeyRef"))
+            return true;
+    }
+    return json_array_size(env_from) > 0;
+}
+
+/* Adds the boot snapshot to the spec, and returns the set's CC_KEY_POOLED. The snapshot's command has the values that
+ * its sources had then, so it is restarted. Nodes do that only in a main agent, so a set with sub-agents boots. */
+static const char *choose_start(const struct op_template *template, bool is_claimed, json_t *spec) {
+    const json_t *agent = cc_json_member(spec, "agent");
+    bool is_outdated =
+        template->boot_snapshot && names_sources(cc_json_member(agent, "env"), cc_json_member(agent, "envFrom"));
+    bool skips_boot = template->boot_snapshot && !(is_outdated && has_sub_agents(spec));
+    if (skips_boot)
+        cc_json_set_text(spec, "fromSnapshot", template->boot_snapshot);
+    if (template->pool->starts_on_claim || (skips_boot && is_outdated && is_claimed))
+        return CC_POOLED_ON_CLAIM;
+    return skips_boot && is_outdated ? CC_POOLED_RESTART : CC_POOLED_AHEAD;
+}
+
+static json_t *new_set(const struct op_template *template, const char *name, bool is_claimed) {
     const struct cc_cocoonpool *pool = template->pool;
     json_t *metadata = json_pack("{s:s, s:s}", "name", name, "namespace", pool->base.meta.namespace);
     cc_json_set_new(metadata, "ownerReferences", owners(&cc_cocoonpool_resource, &pool->base.meta));
     cc_json_set_new(
         metadata, "labels",
         json_pack("{s:s, s:s}", CC_KEY_POOL_NAME, pool->base.meta.name, CC_KEY_POOL_REVISION, template->revision));
-    cc_json_set_new(metadata, "annotations",
-                    json_pack("{s:s}", CC_KEY_POOLED, pool->starts_on_claim ? CC_POOLED_ON_CLAIM : CC_POOLED_AHEAD));
     json_t *spec = parse(pool->warm_spec);
-    if (template->boot_snapshot)
-        cc_json_set_text(spec, "fromSnapshot", template->boot_snapshot);
+    cc_json_set_new(metadata, "annotations",
+                    json_pack("{s:s}", CC_KEY_POOLED, choose_start(template, is_claimed, spec)));
     return json_pack("{s:s, s:s, s:o, s:o}", "apiVersion", cc_cocoonset_resource.api_version, "kind",
                      cc_cocoonset_resource.kind, "metadata", metadata, "spec", spec);
 }
 
-/* New reference. */
-static json_t *egress_for(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool) {
-    json_t *spec cc_cleanup(cc_json_decref_p) = parse(pool->warm_spec);
-    json_t *egress = cc_json_member(spec, "egress");
-    cc_ignore(cc_credentials_replace(egress, &claim->credentials), "op_claim_admit has checked the domains");
-    return json_incref(egress);
+json_t *op_warm_set(const struct op_template *template, const char *name) {
+    return new_set(template, name, false);
 }
 
 /* Returns `set`, which is a manifest or a patch. */
@@ -163,14 +201,19 @@ static json_t *add_claim(json_t *set, const struct cc_cocoonpool *pool, const ch
     json_t *added cc_cleanup(cc_json_decref_p) =
         json_pack("{s:o, s:o}", "metadata", metadata, "spec", parse(pool->claimed_spec));
     json_object_update_recursive(set, added);
-    if (claim->credentials.count > 0)
-        cc_json_set_new(json_object_get(set, "spec"), "egress", egress_for(claim, pool));
+    if (op_claim_edits_egress(claim)) {
+        json_t *egress = NULL;
+        cc_ignore(egress_for(claim, pool, &egress, &(struct cc_err){0}), "op_claim_admit has checked the domains");
+        cc_json_set_new(json_object_get(set, "spec"), "egress", egress);
+    }
+    if (claim->denies_ingress)
+        cc_json_set_bool(json_object_get(set, "spec"), "denyIngress", true);
     return set;
 }
 
 json_t *op_claimed_set(const struct op_template *template, const char *name, const struct cc_cocoonclaim *claim,
                        const char *record) {
-    return add_claim(op_warm_set(template, name), template->pool, "", claim, record);
+    return add_claim(new_set(template, name, true), template->pool, "", claim, record);
 }
 
 json_t *op_owner_patch(const struct cc_object *set, const struct cc_cocoonclaim *claim) {
@@ -180,12 +223,8 @@ json_t *op_owner_patch(const struct cc_object *set, const struct cc_cocoonclaim 
 
 static bool reads_sources(const struct cc_agent_spec *agent) {
     json_t *env cc_cleanup(cc_json_decref_p) = parse(cc_text_or(agent->env, "[]"));
-    for (size_t i = 0; i < json_array_size(env); i++) {
-        const json_t *from = cc_json_member(json_array_get(env, i), "valueFrom");
-        if (cc_json_member(from, "secretKeyRef") || cc_json_member(from, "configMapKeyRef"))
-            return true;
-    }
-    return cc_env_is_declared(agent->env_from, NULL);
+    json_t *env_from cc_cleanup(cc_json_decref_p) = parse(cc_text_or(agent->env_from, "[]"));
+    return names_sources(env, env_from);
 }
 
 /* A Secret may have changed since the guest started. Nodes read all sources again for a claim that has any, so one

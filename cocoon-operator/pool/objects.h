@@ -34,8 +34,12 @@ struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct
 
 /* The pool's name and 50 bits of the seed's hash, in the arena. */
 const char *op_pool_set_name(const char *pool_name, const char *seed, struct cc_arena *arena);
-/* Nodes confirm a claim only for the main pod. The other guests of a running set could so still have the pool's
- * credentials when a claim that replaces them becomes Ready. */
+/* The claim has egress or denyIngress. */
+bool op_claim_restricts(const struct cc_cocoonclaim *claim);
+/* The claim narrows the pool's domain list, or replaces credentials in it. */
+bool op_claim_edits_egress(const struct cc_cocoonclaim *claim);
+/* Nodes confirm a claim only for the main pod. The other guests of a running set could so still have the pool's domain
+ * list and credentials when a claim that edits them becomes Ready. */
 bool op_claim_needs_new_set(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool);
 /* *ret: the set's CC_KEY_CLAIM_RECORD, in the arena. INVALID or LIMIT for a claim that the pool cannot serve. */
 CC_MUST_USE int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool,

@@ -7,6 +7,7 @@
 #include "meta/credentials.h"
 #include "meta/egress.h"
 #include "meta/guest_size.h"
+#include "meta/platform.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 
@@ -112,6 +113,20 @@ static bool fits(const struct host *host, const struct demand *need) {
     return true;
 }
 
+/* That of the set's pods that cannot be scheduled; NULL if they differ. Borrowed. */
+static const char *platform_of(const struct cc_object *set, const struct cc_object_list *pods) {
+    const char *platform = NULL;
+    for (size_t i = 0; i < pods->count; i++) {
+        const struct cc_pod *pod = cc_pod_of(pods->items[i]);
+        if (!is_owned_by(&pod->base, set) || !cc_pod_unschedulable(pod))
+            continue;
+        if (platform && !cc_text_equal(platform, cc_pod_annotation(pod, CC_KEY_PLATFORM)))
+            return NULL;
+        platform = cc_pod_annotation(pod, CC_KEY_PLATFORM);
+    }
+    return platform;
+}
+
 struct cc_strlist op_hosts_without_room(const struct op_pool *controller, const struct cc_object *set,
                                         struct cc_arena *arena) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
@@ -140,9 +155,10 @@ struct cc_strlist op_hosts_without_room(const struct op_pool *controller, const 
     }
     HASH_CLEAR(hh, by_name);
     struct demand need = need_of(set, &pods);
+    const char *platform = platform_of(set, &pods);
     bool has_credentials = cc_egress_has_credentials(cc_cocoonset_of(set)->egress);
     for (size_t i = 0; i < nodes.count; i++)
-        if (!fits(&hosts[i], &need) ||
+        if (!fits(&hosts[i], &need) || cc_platform_excludes(platform, &nodes.items[i]->meta.labels) ||
             (has_credentials && !cc_strmap_has(&nodes.items[i]->meta.labels, CC_KEY_EGRESS_CREDENTIALS)))
             cc_strlist_add(&names, arena, cc_arena_strdup(arena, nodes.items[i]->meta.name));
     return names;

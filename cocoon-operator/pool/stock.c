@@ -130,8 +130,8 @@ const char *op_stock_choose(const struct op_stock *stock, const struct op_templa
         return NULL;
     json_t *revisions = revisions_of(stock, template);
     const char *current = find_unreserved(stock, revisions, template->revision);
-    /* A set of an earlier template may lack the credentials that the claim replaces. */
-    return current || !template->pool->is_rolling || claim->credentials.count > 0
+    /* A set of an earlier template may lack the credentials that the claim replaces or keeps. */
+    return current || !template->pool->is_rolling || op_claim_edits_egress(claim)
                ? current
                : find_unreserved(stock, revisions, "");
 }

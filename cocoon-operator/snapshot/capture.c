@@ -4,12 +4,14 @@
 
 #include "base/text.h"
 #include "guest/record.h"
+#include "meta/disk_pressure.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
 #include "pods/failures.h"
 #include "pods/live.h"
+#include "snapshot/local_capture.h"
 #include "snapshot/members.h"
 #include "snapshot/read_back.h"
 #include "store/copies.h"
@@ -267,10 +269,13 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
     member->state = CC_MEMBER_REQUESTED;
     member->pod_uid = cc_arena_strdup(&reconcile->arena, step->pod->base.meta.uid);
     member->vm_id = cc_arena_strdup(&reconcile->arena, vm_id_of(step));
+    bool lacks_space = error && cc_text_starts_with(error, CC_CAPTURE_LACKS_SPACE);
+    error = lacks_space ? error + strlen(CC_CAPTURE_LACKS_SPACE) : error;
     if (error)
-        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURE_FAILED,
-                             "node %s retries the capture of pod %s: %s", step->pod->node_name, member->pod_name,
-                             error);
+        op_snapshot_conclude(
+            reconcile, CC_SNAPSHOT_PENDING,
+            lacks_space && op_snapshot_is_for_fork(reconcile) ? CC_REASON_DISK_FULL : REASON_CAPTURE_FAILED,
+            "node %s retries the capture of pod %s: %s", step->pod->node_name, member->pod_name, error);
     else
         op_snapshot_conclude(
             reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "waiting for node %s to capture pod %s%s",
@@ -281,6 +286,13 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
         rc = op_snapshot_confirm(reconcile, err);
     return rc != 0 || is_there ? rc
                                : op_snapshot_request(reconcile, member, step->pod->base.meta.resource_version, err);
+}
+
+/* After an error of a local capture, such as the node's limit on their number, the ordinary request follows. */
+CC_YIELDS static int request_either(struct step *step, struct cc_err *err) {
+    bool is_local = false;
+    int rc = node_error(step) ? 0 : op_local_capture_request(step->reconcile, step->pod, &is_local, err);
+    return rc != 0 || is_local ? rc : request(step, err);
 }
 
 static void give_up(struct step *step) {
@@ -333,7 +345,7 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
                      : !is_same_pod(step) && (*member->pod_uid || !is_still_wanted(step)))
         give_up(step);
     else if (step->is_first && can_be_captured(step))
-        return outwaits(step) ? 0 : request(step, err);
+        return outwaits(step) ? 0 : request_either(step, err);
     else if (step->is_first)
         op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_PENDING, OP_REASON_SOURCE_NOT_READY,
                              "the guest of pod %s is neither ready nor hibernated; it is captured once it is",
@@ -358,6 +370,20 @@ CC_YIELDS static int capture_manifest(struct step *step, struct cc_err *err) {
     return 0;
 }
 
+CC_YIELDS static int follow_local_capture(struct step *step, struct cc_err *err) {
+    const struct cc_local_capture *local = &step->reconcile->status.local;
+    enum op_local_state state = OP_LOCAL_KEPT;
+    const char *why = NULL;
+    int rc = op_local_capture_follow(step->reconcile, &state, &why, err);
+    if (rc == 0 && state != OP_LOCAL_KEPT && local->is_upload_requested)
+        rc = look_at_tag(step, err);
+    if (rc == 0 && state == OP_LOCAL_LOST && !is_settled(step))
+        op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_FAILED, "CaptureLost",
+                             "the capture on node %s was lost before it was uploaded: %s; fork the source again",
+                             local->node_name, why);
+    return rc;
+}
+
 int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
     bool is_complete = true;
@@ -365,9 +391,10 @@ int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *e
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "the capture has begun");
     for (size_t i = 0; i < status->member_count; i++) {
         struct step step = {.reconcile = reconcile, .member = &status->members[i], .is_first = is_complete};
-        int rc = is_settled(&step)             ? 0
-                 : *step.member->source_digest ? capture_manifest(&step, err)
-                                               : capture_guest(&step, err);
+        int rc = is_settled(&step)                       ? 0
+                 : cc_snapshot_has_local_capture(status) ? follow_local_capture(&step, err)
+                 : *step.member->source_digest           ? capture_manifest(&step, err)
+                                                         : capture_guest(&step, err);
         cc_pod_unref(step.pod);
         if (rc != 0)
             return rc;

@@ -9,6 +9,7 @@
 #include "pods/failures.h"
 #include "snapshot/capture.h"
 #include "snapshot/deletion.h"
+#include "snapshot/lost_vms.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
 #include "store/slots.h"
@@ -23,6 +24,7 @@ struct op_snapshot {
     struct op_slots read_backs;
     struct op_failures *failures;
     json_t *quiet_times;        /* by key, as in op_snapshot_reconcile, in nanoseconds */
+    json_t *absences;           /* likewise, its absent_since */
     struct cc_metric *finished; /* kind, result */
     size_t by_awaited_pod, checkpoints_by_vm, sets_by_snapshot;
 };
@@ -87,9 +89,39 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
     cc_object_list_done(&waiting);
 }
 
+/* The set needs its snapshot in the registry. A new one that is still Pending has yet to find that out. */
+static bool awaits_upload(const struct cc_cocoonset *set) {
+    const struct cc_restore_status *origin = &set->origin_status;
+    if (cc_object_is_deleting(&set->base.meta) || cc_text_is_empty(op_awaited_snapshot(set)))
+        return false;
+    return cc_text_equal(origin->phase, CC_RESTORE_REPLACING) ? cc_text_equal(origin->reason, OP_REASON_UPLOADING)
+                                                              : !cc_text_equal(origin->phase, CC_RESTORE_PENDING);
+}
+
+CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
+    struct op_snapshot *controller = ctx;
+    if (initial || !after || !awaits_upload(cc_cocoonset_of(after)) ||
+        (before && awaits_upload(cc_cocoonset_of(before))))
+        return;
+    const struct cc_object *snapshot =
+        cc_cache_get(controller->options.snapshots, after->meta.namespace, op_awaited_snapshot(cc_cocoonset_of(after)));
+    if (snapshot && cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(snapshot)->status))
+        enqueue(controller, snapshot, false);
+    cc_object_unref(snapshot);
+}
+
 /* --- reconcile ---------------------------------------------------------------------------------------------------- */
 
-/* A set is copying its tags. */
+static bool is_awaited_in_registry(const struct op_snapshot *controller, const char *key) {
+    struct cc_object_list sets cc_cleanup(cc_object_list_done) = {0};
+    cc_cache_by_index(controller->options.sets, controller->sets_by_snapshot, key, &sets);
+    for (size_t i = 0; i < sets.count; i++)
+        if (awaits_upload(cc_cocoonset_of(sets.items[i])))
+            return true;
+    return false;
+}
+
+/* A set is copying its tags, or starting from its local capture. */
 static bool is_in_use(const struct op_snapshot *controller, const char *key) {
     struct cc_object_list sets;
     bool is_found = false;
@@ -145,19 +177,24 @@ CC_YIELDS static int take(const struct op_snapshot *controller, struct op_snapsh
         rc = op_capture_members(reconcile, err);
     if (rc == 0)
         rc = op_snapshot_write(reconcile, err);
-    if (rc == 0 && cc_cocoonsnapshot_is_finished(reconcile->snapshot))
+    if (rc == 0 && cc_cocoonsnapshot_is_finished(reconcile->snapshot)) {
         announce(controller, reconcile);
-    else if (rc == 0 && controller->options.registry)
+        return 0;
+    }
+    if (rc == 0 && controller->options.registry && reconcile->requeue_after_ms == 0)
         reconcile->requeue_after_ms = OP_SNAPSHOT_POLL_MS;
-    return rc;
+    return rc != 0 || cc_object_is_deleting(&reconcile->first->base.meta) ? rc : op_snapshot_expire(reconcile, err);
 }
 
 CC_YIELDS static int run_steps(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile,
                                const char *key, struct cc_err *err) {
     const struct cc_object_meta *meta = &reconcile->first->base.meta;
+    bool is_local =
+        cc_snapshot_has_local_capture(&reconcile->status) && !cc_cocoonsnapshot_is_finished(reconcile->first);
+    reconcile->is_awaited_in_registry = is_local && is_awaited_in_registry(controller, key);
     if (cc_object_is_deleting(meta) && is_in_use(controller, key)) {
         reconcile->requeue_after_ms = IN_USE_RECHECK_MS;
-        return 0;
+        return is_local ? take(controller, reconcile, err) : 0;
     }
     if (cc_object_is_deleting(meta))
         return op_snapshot_delete(reconcile, err);
@@ -189,6 +226,7 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
     const struct cc_object *snapshot = cc_cache_get(controller->options.snapshots, namespace, name);
     if (!snapshot) {
         json_object_del(controller->quiet_times, key);
+        json_object_del(controller->absences, key);
         op_failures_clear(controller->failures, key);
         return 0;
     }
@@ -199,7 +237,12 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
     /* The previous leader's clock is not this one's, so its wait begins again. */
     if (reconcile.quiet_at.ns == 0 && cc_wall_is_set(reconcile.status.withdrawn))
         reconcile.quiet_at = cc_mono_add_ms(cc_now_mono(), op_open_write_ms(&reconcile));
+    reconcile.absent_since.ns = cc_json_int(controller->absences, key, 0);
     int rc = run_steps(controller, &reconcile, key, err);
+    if (reconcile.absent_since.ns != 0)
+        cc_json_set_int(controller->absences, key, reconcile.absent_since.ns);
+    else
+        json_object_del(controller->absences, key);
     if (reconcile.quiet_at.ns != 0)
         cc_json_set_int(controller->quiet_times, key, reconcile.quiet_at.ns);
     /* The object has changed or gone, and the cache is about to show that. */
@@ -223,6 +266,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->failures = op_failures_new();
     op_slots_init(&controller->read_backs, WORKERS, WORKERS / 2);
     controller->quiet_times = json_object();
+    controller->absences = json_object();
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
     cc_work_queue_prune_by(controller->queue, options->snapshots);
@@ -234,6 +278,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->sets_by_snapshot = cc_cache_add_index(options->sets, op_index_by_awaited_snapshot);
     cc_cache_add_handler(options->snapshots, on_snapshot, controller);
     cc_cache_add_handler(options->pods, on_pod, controller);
+    cc_cache_add_handler(options->sets, on_set, controller);
     return controller;
 }
 
@@ -245,7 +290,13 @@ int op_snapshot_run(struct op_snapshot *controller, struct cc_err *err) {
                                             .reconcile = reconcile_key,
                                             .ctx = controller,
                                             .metrics = controller->options.metrics};
-    return cc_controller_run(controller->loop, &options, err);
+    struct cc_fiber *lost_vms =
+        controller->options.registry && controller->options.virtual_nodes
+            ? cc_fiber_start(controller->loop, "lost vms", op_lost_vms_loop, &controller->options)
+            : NULL;
+    int rc = cc_controller_run(controller->loop, &options, err);
+    cc_fiber_join_p(&lost_vms);
+    return rc;
 }
 
 void op_snapshot_free(struct op_snapshot *controller) {
@@ -254,5 +305,6 @@ void op_snapshot_free(struct op_snapshot *controller) {
     cc_work_queue_free(controller->queue);
     op_failures_free(controller->failures);
     json_decref(controller->quiet_times);
+    json_decref(controller->absences);
     free(controller);
 }

@@ -11,13 +11,16 @@ static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
 
 int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
-    if (snapshot->ttl_seconds < 0 || !cc_wall_is_set(snapshot->status.finished))
+    struct cc_wall since =
+        cc_wall_is_set(snapshot->status.finished) ? snapshot->status.finished : snapshot->status.local.time;
+    if (snapshot->ttl_seconds < 0 || !cc_wall_is_set(since))
         return 0;
-    reconcile->requeue_after_ms = left_ms(snapshot->status.finished, snapshot->ttl_seconds * 1000);
-    if (reconcile->requeue_after_ms > 0)
-        return 0;
-    reconcile->requeue_after_ms = 0;
-    return op_snapshot_discard(reconcile, err);
+    int64_t wait_ms = left_ms(since, snapshot->ttl_seconds * 1000);
+    if (wait_ms <= 0)
+        return op_snapshot_discard(reconcile, err);
+    if (reconcile->requeue_after_ms == 0 || wait_ms < reconcile->requeue_after_ms)
+        reconcile->requeue_after_ms = wait_ms;
+    return 0;
 }
 
 bool op_snapshot_is_stray_checkpoint(const struct op_snapshot_reconcile *reconcile) {

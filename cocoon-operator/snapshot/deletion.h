@@ -4,7 +4,8 @@
 
 #include "snapshot/reconcile.h"
 
-/* For a finished snapshot: deletes the object when its time is up, or asks for a reconcile then. */
+/* For a snapshot that is finished or has a local capture: deletes the object when its time is up, or asks for a
+ * reconcile by then. */
 CC_YIELDS CC_MUST_USE int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
 /* A checkpoint that has not begun, of a set that is gone or terminating. Its create may have arrived after that set has
  * deleted the others. It holds nothing, so the cache is enough. */

@@ -3,8 +3,10 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/checkpoint.h"
 #include "meta/claim.h"
 #include "meta/fork.h"
+#include "meta/lost_vms.h"
 #include "meta/pod_metadata.h"
 #include "meta/reclaim_index.h"
 #include "meta/records.h"
@@ -81,8 +83,11 @@ CC_YIELDS static int derive_fork(struct op_snapshot_reconcile *reconcile, const 
                                     .snapshot_name = reconcile->first->base.meta.name,
                                     .spec = reconcile->set_spec,
                                     .set = &set->meta,
-                                    .claim = claim};
+                                    .claim = claim,
+                                    .deadline = cc_cocoonset_of(set)->fork.deadline};
     reconcile->fork_template = cc_fork_template(&source, cc_now_wall());
+    if (!op_snapshot_is_for_fork(reconcile))
+        cc_fork_template_drop_deadline(reconcile->fork_template);
     if (json_dumpb(reconcile->fork_template, NULL, 0, JSON_COMPACT) > FORK_TEMPLATE_BYTES_MAX)
         cc_json_decref_p(&reconcile->fork_template);
     return 0;
@@ -190,6 +195,23 @@ static void resolve_planned(struct op_snapshot_reconcile *reconcile) {
     reconcile->status.set_name = set_name;
 }
 
+/* A later set of that name may be another user's, whose command must not run in a fork of this guest. Both times are
+ * the API server's. */
+CC_YIELDS static int resolve_lost(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->first;
+    struct cc_object *set = NULL;
+    resolve_planned(reconcile);
+    int rc = cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind)
+                 ? read_set(reconcile, snapshot->source_name, &set, err)
+                 : 0;
+    if (set && set->meta.creation.ns >= snapshot->base.meta.creation.ns)
+        cc_json_decref_p(&reconcile->set_spec);
+    if (rc == 0)
+        rc = derive_fork(reconcile, set, err);
+    cc_object_unref(set);
+    return rc;
+}
+
 static bool is_own_manifest(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member) {
     const char *namespace = op_snapshot_namespace(reconcile);
     return cc_name_is_dns1123_subdomain(member->pod_name) && cc_digest_is_valid(member->digest) &&
@@ -242,7 +264,9 @@ int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     bool is_checkpoint =
         cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_CHECKPOINT);
     int rc = 0;
-    if (snapshot->planned_count > 0)
+    if (op_snapshot_is_kind(snapshot, CC_KIND_LOST))
+        rc = resolve_lost(reconcile, err);
+    else if (snapshot->planned_count > 0)
         resolve_planned(reconcile);
     else if (snapshot->captured.is_present)
         rc = resolve_restored(reconcile, err);

@@ -18,6 +18,8 @@ struct op_snapshot_options {
     const char *cluster_id; /* NULL = unknown */
     int64_t late_write_ms;  /* for which a request that has timed out may still take effect */
     bool requires_encryption;
+    const struct cc_cache *virtual_nodes; /* NULL: lost VMs get no CocoonSnapshot */
+    int64_t discard_retention_s;
 };
 
 #endif

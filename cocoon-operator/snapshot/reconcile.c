@@ -10,6 +10,7 @@
 #include "kube/patch.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"
+#include "meta/local_capture.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
 #include "store/vm_names.h"
@@ -124,6 +125,25 @@ bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile) {
            cc_flag_is_set(&reconcile->first->base.meta.annotations, CC_KEY_FOR_FORK);
 }
 
+static const char *local_request_key(struct op_snapshot_reconcile *reconcile) {
+    return cc_arena_printf(&reconcile->arena, CC_KEY_LOCAL_CAPTURE_PREFIX "%s", reconcile->status.tag);
+}
+
+int op_snapshot_request_local(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
+                              const struct cc_pod *pod, struct cc_err *err) {
+    struct cc_kube_ref ref = {&cc_pod_resource, op_snapshot_namespace(reconcile), member->pod_name, NULL};
+    const char *value = cc_arena_printf(&reconcile->arena, "%s %s", member->vm_id, reconcile->first->base.meta.name);
+    if (cc_text_equal(cc_pod_annotation(pod, local_request_key(reconcile)), value))
+        return 0;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(member->pod_uid);
+    cc_patch_annotation(patch, local_request_key(reconcile), value);
+    cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", pod->base.meta.resource_version);
+    int rc = op_snapshot_confirm(reconcile, err);
+    if (rc == 0)
+        rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->pods, &ref, patch, NULL, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "request the capture of pod %s", member->pod_name);
+}
+
 int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                         const char *pod_version, struct cc_err *err) {
     bool is_wanted = pod_version != NULL;
@@ -134,6 +154,8 @@ int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc
     cc_patch_annotation(patch,
                         cc_arena_printf(&reconcile->arena, CC_KEY_FORK_CAPTURE_PREFIX "%s", reconcile->status.tag),
                         is_wanted && op_snapshot_is_for_fork(reconcile) ? "true" : NULL);
+    if (reconcile->first->allows_local_capture)
+        cc_patch_annotation(patch, local_request_key(reconcile), NULL);
     if (is_wanted)
         cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", pod_version);
     int rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->pods, &ref, patch, NULL, err);
@@ -171,8 +193,23 @@ CC_YIELDS static int find_late_request(struct op_snapshot_reconcile *reconcile, 
     return rc;
 }
 
+/* A request for a local capture writes no tag, so nothing waits after it. */
+CC_YIELDS static int withdraw_local(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    if (status->member_count != 1)
+        return 0;
+    if (!cc_snapshot_has_local_capture(status))
+        return reconcile->first->allows_local_capture && *status->members[0].vm_id
+                   ? op_snapshot_request(reconcile, &status->members[0], NULL, err)
+                   : 0;
+    if (!status->local.is_upload_requested || cc_text_equal(status->members[0].state, CC_SNAPSHOT_READY))
+        return 0;
+    status->local.is_upload_requested = false;
+    return op_snapshot_abandon(reconcile, &status->members[0], op_open_write_ms(reconcile), err);
+}
+
 int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
-    int rc = 0;
+    int rc = withdraw_local(reconcile, err);
     for (size_t i = 0; i < reconcile->status.member_count && rc == 0; i++) {
         struct cc_snapshot_member *member = &reconcile->status.members[i];
         bool is_pending = cc_text_equal(member->state, CC_SNAPSHOT_PENDING);

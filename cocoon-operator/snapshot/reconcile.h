@@ -23,7 +23,9 @@ struct op_snapshot_reconcile {
     struct op_slots *read_backs;
     int64_t requeue_after_ms;
     struct cc_mono began;
-    struct cc_mono quiet_at; /* until then an abandoned write may still reach a tag; 0 = there was none */
+    struct cc_mono quiet_at;     /* until then an abandoned write may still reach a tag; 0 = there was none */
+    struct cc_mono absent_since; /* its Node has not listed the local capture since then; 0 = it does */
+    bool is_awaited_in_registry; /* by a set that cannot use a local capture */
 };
 
 /* The wait for a write that may only just have begun. A node reads its pod right before it writes a manifest. */
@@ -59,13 +61,17 @@ CC_YIELDS CC_MUST_USE int op_snapshot_patch(struct op_snapshot_reconcile *reconc
 CC_YIELDS CC_MUST_USE int op_snapshot_request(struct op_snapshot_reconcile *reconcile,
                                               const struct cc_snapshot_member *member, const char *pod_version,
                                               struct cc_err *err);
+/* The same for a local capture, unless `pod` has that request. op_snapshot_request removes it. */
+CC_YIELDS CC_MUST_USE int op_snapshot_request_local(struct op_snapshot_reconcile *reconcile,
+                                                    const struct cc_snapshot_member *member, const struct cc_pod *pod,
+                                                    struct cc_err *err);
 /* Gives up the member's open request or copy, which may still write its tag within late_ms. The member is Pending again
  * and status.withdrawalTime is set, in memory; that tells the next leader to wait too. */
 CC_YIELDS CC_MUST_USE int op_snapshot_abandon(struct op_snapshot_reconcile *reconcile,
                                               struct cc_snapshot_member *member, int64_t late_ms, struct cc_err *err);
 /* Every abandoned write had ended when this reconcile began, so what it has read of the tags holds. */
 bool op_snapshot_is_quiet(const struct op_snapshot_reconcile *reconcile);
-/* Abandons every open request and copy. */
+/* Abandons every open request, copy and upload. */
 CC_YIELDS CC_MUST_USE int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
 void op_snapshot_event(struct op_snapshot_reconcile *reconcile, enum cc_event_type type, const char *reason,
                        const char *message);

@@ -28,8 +28,7 @@ const char *op_stored_refusal(const struct op_stored *stored, const struct cc_sn
     return cc_snapshot_owner_refusal(&owner, user, arena);
 }
 
-int op_stored_copy(const struct cc_registry *registry, const char *from_vm, struct op_stored *stored, const char *to_vm,
-                   const char *tag, struct cc_pair mark, struct cc_err *err) {
+void op_stored_mark_copy(struct op_stored *stored, struct cc_pair mark) {
     /* With the first, a node would take its later local copy for the guest and not resume from the tag. */
     static const char *const dropped[] = {CC_ANNOTATION_FROM_NODE, CC_ANNOTATION_EVICTED_POD, CC_ANNOTATION_STATE_LOSS,
                                           CC_ANNOTATION_KEPT_AS, CC_ANNOTATION_COPIED_FROM};
@@ -38,7 +37,12 @@ int op_stored_copy(const struct cc_registry *registry, const char *from_vm, stru
         cc_strmap_remove(&manifest->annotations, dropped[i]);
     cc_strmap_set(&manifest->annotations, &manifest->arena, mark.key, mark.value);
     cc_strmap_set(&manifest->annotations, &manifest->arena, CC_ANNOTATION_UPLOADED_BYTES, "0");
-    return cc_snapshot_copy(registry, from_vm, manifest, to_vm, tag, stored->digest, err);
+}
+
+int op_stored_copy(const struct cc_registry *registry, const char *from_vm, struct op_stored *stored, const char *to_vm,
+                   const char *tag, struct cc_pair mark, struct cc_err *err) {
+    op_stored_mark_copy(stored, mark);
+    return cc_snapshot_copy(registry, from_vm, stored->manifest, to_vm, tag, stored->digest, err);
 }
 
 void op_managed_slots(const struct cc_cocoonset *set, struct cc_arena *arena, struct cc_strlist *ret) {

@@ -20,8 +20,9 @@ const char *op_stored_annotation(const struct op_stored *stored, const char *key
 /* cc_snapshot_owner_refusal; NULL also for an absent one. */
 const char *op_stored_refusal(const struct op_stored *stored, const struct cc_snapshot_owner *user,
                               struct cc_arena *arena);
-/* Copies it without the annotations that say which node has it and why it was made, and with `mark`. *stored then
- * describes the copy. */
+/* Removes the annotations that say which node has it and why it was made, and adds `mark`. */
+void op_stored_mark_copy(struct op_stored *stored, struct cc_pair mark);
+/* op_stored_mark_copy, then cc_snapshot_copy. *stored then describes the copy. */
 CC_YIELDS CC_MUST_USE int op_stored_copy(const struct cc_registry *registry, const char *from_vm,
                                          struct op_stored *stored, const char *to_vm, const char *tag,
                                          struct cc_pair mark, struct cc_err *err);
@@ -32,6 +33,11 @@ void op_managed_slots(const struct cc_cocoonset *set, struct cc_arena *arena, st
 struct cc_snapshot_member op_member_of_slot(const struct cc_cocoonset *set, const char *pod_name, const char *vm_name);
 /* The same by the pod itself, bound to that pod. */
 struct cc_snapshot_member op_member_of_pod(const struct cc_pod *pod);
+
+/* Reasons of status.fromSnapshot while it is Replacing from a local capture: the set's pod clones it, or the set waits
+ * for its upload. */
+#define OP_REASON_CLONING "Cloning"
+#define OP_REASON_UPLOADING "Uploading"
 
 /* The CocoonSnapshot that the set is to start from or roll back to, and has not yet; "" = none. */
 const char *op_awaited_snapshot(const struct cc_cocoonset *set);

@@ -111,12 +111,15 @@ CC_YIELDS static int stat_blob(void *ctx, const char *repository, const char *di
     return rc != 0 ? rc : fence->registry->ops->stat_blob(fence->registry->ctx, repository, digest, ret_bytes, err);
 }
 
+static int check_mount(const struct op_fence *fence, const char *repository, const char *from, struct cc_err *err) {
+    int rc = check_write(fence, repository, err);
+    return rc != 0 ? rc : check_read(fence, from, err);
+}
+
 CC_YIELDS static int mount_blob(void *ctx, const char *repository, const char *digest, const char *from,
                                 bool *ret_mounted, struct cc_err *err) {
     const struct op_fence *fence = ctx;
-    int rc = check_write(fence, repository, err);
-    if (rc == 0)
-        rc = check_read(fence, from, err);
+    int rc = check_mount(fence, repository, from, err);
     return rc != 0 ? rc
                    : fence->registry->ops->mount_blob(fence->registry->ctx, repository, digest, from, ret_mounted, err);
 }
@@ -125,6 +128,22 @@ CC_NO_YIELD static uint32_t layer_limit(void *ctx) {
     const struct op_fence *fence = ctx;
 
     return fence->registry->ops->layer_limit(fence->registry->ctx);
+}
+
+CC_YIELDS static int mount_blob_unchecked(void *ctx, const char *repository, const char *digest, const char *from,
+                                          bool *ret_mounted, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_mount(fence, repository, from, err);
+    return rc != 0 ? rc : cc_registry_mount(fence->registry, repository, digest, from, ret_mounted, err);
+}
+
+CC_YIELDS static int get_blob_unchecked(void *ctx, const char *repository, const char *digest, int64_t size,
+                                        const struct cc_writer *sink, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0
+               ? rc
+               : fence->registry->ops->get_blob_unchecked(fence->registry->ctx, repository, digest, size, sink, err);
 }
 
 void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, struct op_tenant tenant,
@@ -144,5 +163,7 @@ void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, s
         registry->ops->stat_blob ? stat_blob : NULL,
         registry->ops->mount_blob ? mount_blob : NULL,
         registry->ops->layer_limit ? layer_limit : NULL,
+        mount_blob_unchecked,
+        registry->ops->get_blob_unchecked ? get_blob_unchecked : NULL,
     };
 }

@@ -11,8 +11,8 @@ bool op_stored_is_unread(const struct op_stored *stored) {
     return *op_stored_annotation(stored, CC_ANNOTATION_DEFERRED_CHECK) != '\0';
 }
 
-int op_stored_read_blobs(const struct cc_registry *registry, const char *vm_name, struct op_stored *stored,
-                         struct cc_err *err) {
+CC_YIELDS static int read_blobs(const struct cc_registry *registry, const char *vm_name, struct op_stored *stored,
+                                struct cc_err *err) {
     int rc = cc_manifest_read_blobs(registry, vm_name, stored->manifest, NULL, NULL, err);
     if (rc == 0)
         cc_strmap_remove(&stored->manifest->annotations, CC_ANNOTATION_DEFERRED_CHECK);
@@ -36,9 +36,10 @@ static bool is_of_same_save(const struct op_stored *tag, const struct op_stored 
            !*op_stored_annotation(tag, CC_ANNOTATION_COPIED_FROM);
 }
 
-/* A node ends its check after the repair, so the Node is read before the tag. */
-int op_follow_repair(const struct cc_kube *kube, const struct cc_registry *registry, const char *vm_name, bool may_wait,
-                     struct op_stored *stored, struct cc_err *err) {
+/* CC_PROTOCOL, with *err naming the blob: no repair will come, or there is none yet and may_wait is false. A node ends
+ * its check after the repair, so the Node is read before the tag. */
+CC_YIELDS static int follow_repair(const struct cc_kube *kube, const struct cc_registry *registry, const char *vm_name,
+                                   bool may_wait, struct op_stored *stored, struct cc_err *err) {
     struct op_stored tag cc_cleanup(op_stored_done) = {0};
     const char *node = op_stored_annotation(stored, CC_ANNOTATION_FROM_NODE);
     bool is_awaited = may_wait && may_have_checks(kube, node);
@@ -53,9 +54,29 @@ int op_follow_repair(const struct cc_kube *kube, const struct cc_registry *regis
         op_stored_done(stored);
         *stored = tag;
         tag.manifest = NULL;
-        rc = op_stored_read_blobs(registry, vm_name, stored, err);
+        rc = read_blobs(registry, vm_name, stored, err);
     }
     return rc == CC_PROTOCOL && is_awaited
                ? cc_err_set(err, CC_UNAVAILABLE, "wait for its node to repair the damaged snapshot of %s", vm_name)
                : rc;
+}
+
+int op_stored_read_back(const struct op_deferred_read *read, struct op_stored *stored, struct cc_err *err) {
+    const struct op_repair_watch *watch = read->watch;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    cc_work_queue_move_to_background(read->queue, cc_object_key(read->object, &arena));
+    int rc = op_slot_acquire(read->slots, read->object->namespace, &slot, err);
+    if (rc == 0)
+        rc = read_blobs(read->registry, read->vm_name, stored, err);
+    if (rc != CC_PROTOCOL || !watch)
+        return rc;
+    rc = follow_repair(watch->kube, read->registry, read->vm_name, watch->may_wait(watch->ctx), stored, err);
+    if (rc != CC_PROTOCOL)
+        return rc;
+    watch->warn(watch->ctx, cc_arena_printf(&arena,
+                                            "%s of pod %s is damaged, and no node repairs it; restore the blob from a "
+                                            "backup of the registry: %s",
+                                            watch->subject, watch->pod_name, err->msg));
+    return 0;
 }

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "meta/fork_source.h"
+#include "meta/platform.h"
 #include "meta/runtime.h"
 #include "obs/log.h"
 #include "oci/encryption.h"
@@ -31,6 +32,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     ret->position = cc_position_of_manifest(&annotations);
     ret->size = cc_guest_size_parse(cc_strmap_get(&annotations, CC_ANNOTATION_GUEST_SIZE));
     ret->image = cc_recorded_image(&annotations);
+    ret->platform = cc_strmap_text(&annotations, CC_ANNOTATION_PLATFORM);
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);
     ret->refusal = cc_snapshot_owner_refusal(&owner, user, arena);

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/act/placement.h"
 #include "cocoonset/act/pod_size.h"
 #include "cocoonset/act/pod_sync.h"
 #include "cocoonset/memory/garbage.h"
@@ -17,6 +18,7 @@
 #include "meta/encryption_mode.h"
 #include "meta/pod_factory.h"
 #include "meta/host_fitness.h"
+#include "meta/local_capture.h"
 #include "meta/pod_network.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
@@ -139,6 +141,7 @@ static void mark(struct job *job) {
         op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     keep_hibernated(job);
     place(job, guest);
+    op_place_by_platform(pass, job->snapshot, job->pod);
     op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
     op_memory_annotate_new(pass, pod_name, job->snapshot != NULL, json_object_get(job->pod, "metadata"));
@@ -183,6 +186,26 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     return rc;
 }
 
+/* The mark keeps a node that does not know the capture from booting the pod. */
+CC_YIELDS static int use_capture(struct job *job, struct cc_err *err) {
+    struct op_pass *pass = job->pass;
+    const struct cc_cocoonsnapshot_status *status = job->item->capture;
+    const struct op_tag guest = {.size = cc_guest_size_parse(status->local.size)};
+    const struct cc_capture_ref ref = {status->tag, status->local.id, status->members[0].vm_name};
+    int rc = op_pod_size_apply(pass, NULL, &guest, job->pod, err);
+
+    if (rc != 0)
+        return rc;
+    mark(job);
+    cc_json_set_text(annotations_of(job->pod), CC_KEY_RESTORE, "true");
+    cc_json_set_text(annotations_of(job->pod), CC_KEY_FROM_CAPTURE, cc_capture_ref_encode(ref, &pass->arena));
+    cc_pod_place(job->pod, status->local.node_name, NULL);
+    if (status->local.is_encrypted)
+        cc_json_set_text(cc_json_path(job->pod, "spec", "nodeSelector", NULL), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
+    job->is_prepared = true;
+    return 0;
+}
+
 CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     struct job *job = arg;
     struct op_pass *pass = job->pass;
@@ -198,6 +221,10 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     if (is_managed && op_late_create_is_pending(pass, item->pod_name, job->vm_name))
         return 0;
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
+    if (item->capture) {
+        job->failure.code = use_capture(job, &job->failure);
+        return 0;
+    }
     /* A static toolbox needs no VM. */
     if (!is_managed)
         cc_json_append_new(cc_json_path(job->pod, "spec", "tolerations", NULL),

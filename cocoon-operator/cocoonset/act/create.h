@@ -2,6 +2,7 @@
 #ifndef OP_COCOONSET_ACT_CREATE_H
 #define OP_COCOONSET_ACT_CREATE_H
 
+#include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
 
 #define OP_CREATES_IN_FLIGHT 8
@@ -15,6 +16,7 @@ struct op_creation {
     const struct cc_toolbox_spec *toolbox; /* NULL = an agent */
     const char *phase;                     /* as in op_decision; becomes NULL if there is no snapshot */
     bool is_created;
+    const struct cc_cocoonsnapshot_status *capture; /* whose local capture the guest is cloned from; NULL = none */
 };
 /* Sub-agents need pass->pods.main. A guest that fails holds up no other; the first error is returned. */
 CC_YIELDS CC_MUST_USE int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count,

@@ -82,7 +82,7 @@ static bool is_toggled(const struct op_pass *pass, const struct cc_pod *pod) {
            op_reclaim_is_suspended(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
 }
 
-/* Such a version of the set would give the pod the pool's credentials back. */
+/* Such a version of the set would give the pod the pool's network and credentials back. */
 static bool predates_claim(const struct cc_cocoonset *set, const struct cc_pod *pod) {
     const struct cc_owner_reference *owner = cc_object_controller(&set->base.meta);
     return owner && cc_text_equal(owner->kind, cc_cocoonpool_resource.kind) &&

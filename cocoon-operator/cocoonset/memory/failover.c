@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "cocoonset/memory/checkpoints.h"
 #include "cocoonset/memory/losses.h"
+#include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/memory/undo.h"
@@ -15,37 +16,11 @@
 #include "obs/log.h"
 #include "store/tags.h"
 
-#define NODE_RECHECK_MS 10000
-
 /* --- the node ----------------------------------------------------------------------------------------------------- */
 
-/* Kubernetes does the same for the taint with effect NoExecute, but knows nothing of the host's own Node. */
-CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    const struct cc_object_meta *meta = &pod->base.meta;
-    struct op_node_state node, host = {0};
-    op_pass_recheck_after(pass, NODE_RECHECK_MS);
-    int rc = op_node_read(pass, pod->node_name, &node, err);
-    if (rc != 0 || !node.exists || node.is_ready)
-        return rc;
-    if (!node.is_out_of_service && cc_name_is_dns1123_subdomain(node.host))
-        rc = op_node_read(pass, node.host, &host, err);
-    if (rc != 0 || !(node.is_out_of_service || host.is_out_of_service))
-        return rc;
-    /* The pod of a hibernated guest leads to its local copy, so it stays while the registry does not answer. */
-    bool has_tag = false;
-    if (!op_pod_has_vm(pod))
-        rc = op_has_snapshot(op_pass_registry(pass), op_pass_vm_name(pass, meta->name), &has_tag, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "read the snapshot of pod %s", meta->name);
-    rc = op_pass_delete_pod_by_force(pass, pod, false, err);
-    if (rc == 0)
-        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_OUT_OF_SERVICE,
-                      "pod %s was deleted by force, because node %s is out of service", meta->name, pod->node_name);
-    return rc == CC_NOT_FOUND ? 0 : rc;
-}
-
 /* Its node has come back without the VM and refuses to boot a fresh one. Only a new pod resumes from a checkpoint.
- * For a pod without the mark, the node may have started a VM that it could not report yet. */
+ * For a pod without the mark, the node may have started a VM that it could not report yet. The pod's
+ * Ready condition may still be from before the loss. */
 CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     if (!cc_pod_is_checkpointed(pod) || cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) ||
         !cc_pod_has_id_of_lost_vm(pod) ||
@@ -55,7 +30,7 @@ CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc
     return rc == CC_CONFLICT ? 0 : rc; /* the change of the pod brings the next reconcile */
 }
 
-CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err) {
+CC_YIELDS static int release_pods_without_vm(struct op_pass *pass, struct cc_err *err) {
     struct op_pods pods;
     int rc = 0;
     op_pass_all_pods(pass, &pods);
@@ -63,12 +38,9 @@ CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err)
         const struct cc_pod *pod = pods.items[i].pod;
         bool is_hibernated =
             cc_pod_is_hibernating(pod) && cc_cocoonset_is_suspended(pass->set) && op_pod_reports_hibernated(pod);
-        if (cc_pod_is_ready(pod) || is_hibernated || !*pod->node_name ||
-            !op_guests_find(&pass->guests, pod->base.meta.name))
+        if (is_hibernated || !*pod->node_name || !op_guests_find(&pass->guests, pod->base.meta.name))
             continue;
-        rc = release_if_out_of_service(pass, pod, err);
-        if (rc == 0)
-            rc = release_if_vm_is_lost(pass, pod, err);
+        rc = release_if_vm_is_lost(pass, pod, err);
     }
     op_pods_done(&pods);
     return rc;
@@ -212,11 +184,13 @@ static bool ends_reconcile(struct op_pass *pass, int rc, const struct cc_err *er
 }
 
 int op_step_failover(struct op_pass *pass, struct cc_err *err) {
-    if (!op_snapshots_are_on(pass) || !pass->set->has_spec)
+    if (!pass->set->has_spec)
         return 0;
-    int rc = pass->set->checkpoints.interval_s > 0 ? watch_silent_pods(pass, err) : 0;
+    int rc = op_release_lost_pods(pass, err);
+    if (rc == 0 && op_snapshots_are_on(pass) && pass->set->checkpoints.interval_s > 0)
+        rc = release_pods_without_vm(pass, err);
     for (size_t i = 0; !ends_reconcile(pass, rc, err); i++) {
-        if (i >= pass->guests.count)
+        if (i >= pass->guests.count || !op_snapshots_are_on(pass))
             return 0;
         struct cc_guest_status *guest = &pass->guests.items[i];
         const char *pod_name = guest->pod_name;

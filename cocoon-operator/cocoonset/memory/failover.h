@@ -1,11 +1,9 @@
 /* A guest whose pod went with its Node, or whose VM vanished, resumes from its newest checkpoint. Silence alone never
- * starts this: the pod must be gone from the API server, or its Node be both not Ready and tainted out-of-service. */
+ * starts this: the pod must be gone from the API server, or its host be marked as lost (lost_pods.h). */
 #ifndef OP_COCOONSET_MEMORY_FAILOVER_H
 #define OP_COCOONSET_MEMORY_FAILOVER_H
 
 #include "cocoonset/pass/pass.h"
-
-#define OP_EVENT_OUT_OF_SERVICE "NodeOutOfService"
 
 /* After op_losses_observe, and before any pod is created. Fills pass->postponed_pods with those that are undecided,
  * also after a failure, which is retried; CANCELED and CONFLICT are the only errors. */

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
@@ -12,7 +13,6 @@
 #include "meta/pod_origin.h"
 #include "oci/kept_tags.h"
 #include "oci/media_types.h"
-#include "oci/pack_check.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
@@ -165,15 +165,11 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
 /* A node repairs only :hibernate, so that tag stays until it is intact. A conversion reads all packs anyway. */
 CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                struct cc_err *err) {
-    struct op_slot slot cc_cleanup(op_slot_release) = {0};
-    if (!*annotation_of(hibernate, CC_ANNOTATION_DEFERRED_CHECK) ||
-        *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM) ||
+    struct op_stored borrowed = {.manifest = hibernate->parsed};
+    if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM) ||
         cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
         return 0;
-    int rc = op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);
-    if (rc == 0)
-        rc = cc_manifest_read_blobs(op_pass_registry(pass), vm_name, hibernate->parsed, NULL, NULL, err);
-    return rc != 0 ? rc : op_pass_confirm_set(pass, err);
+    return op_pass_read_back(pass, vm_name, NULL, &borrowed, err);
 }
 
 static int await_pending_save(struct op_pass *pass, const char *vm_name, const struct tagged *latest,

@@ -80,7 +80,7 @@ static const char *match(struct op_pass *pass, struct op_seeds *seeds) {
     return "the spec has none of its pods; add that sub-agent or toolbox again";
 }
 
-static const char *find_obstacle(struct op_pass *pass, bool has_begun, struct op_seeds *seeds) {
+static const char *find_obstacle(struct op_pass *pass, bool has_begun, bool may_be_local, struct op_seeds *seeds) {
     const struct cc_cocoonsnapshot *snapshot = seeds->snapshot;
     if (!op_pass_registry(pass)) {
         seeds->reason = OP_REASON_REGISTRY_REQUIRED;
@@ -91,6 +91,10 @@ static const char *find_obstacle(struct op_pass *pass, bool has_begun, struct op
         return op_snapshots_are_on(pass) ? "it does not exist in the set's namespace; those of others cannot be used"
                                          : "the operator was started without that CRD, or may not read it";
     }
+    if (may_be_local && cc_snapshot_has_local_capture(&snapshot->status) && !cc_cocoonsnapshot_is_ready(snapshot)) {
+        seeds->reason = "SnapshotFailed";
+        return cc_cocoonsnapshot_is_finished(snapshot) ? cc_cocoonsnapshot_message(snapshot) : match(pass, seeds);
+    }
     if (!cc_cocoonsnapshot_is_ready(snapshot)) {
         seeds->reason = cc_cocoonsnapshot_is_finished(snapshot) ? "SnapshotFailed" : "SnapshotNotReady";
         return cc_cocoonsnapshot_is_finished(snapshot) ? "it has failed; name another" : "it is not ready to use yet";
@@ -98,11 +102,20 @@ static const char *find_obstacle(struct op_pass *pass, bool has_begun, struct op
     return match(pass, seeds);
 }
 
-void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret) {
+static void find(struct op_pass *pass, const char *snapshot_name, bool has_begun, bool may_be_local,
+                 struct op_seeds *ret) {
     *ret = (struct op_seeds){.snapshot = op_snapshots_get(pass, snapshot_name)};
-    const char *obstacle = find_obstacle(pass, has_begun, ret);
+    const char *obstacle = find_obstacle(pass, has_begun, may_be_local, ret);
     if (obstacle)
         ret->message = cc_arena_printf(&pass->arena, "CocoonSnapshot %s cannot be used: %s", snapshot_name, obstacle);
+}
+
+void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret) {
+    find(pass, snapshot_name, has_begun, false, ret);
+}
+
+void op_seeds_find_for_fork(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret) {
+    find(pass, snapshot_name, has_begun, true, ret);
 }
 
 const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const char *request_id) {
@@ -176,9 +189,10 @@ static struct cc_epoch replaced_epoch(struct op_pass *pass, const char *pod_name
                  : (struct cc_epoch){(epoch.pod > 0 ? epoch.pod : 1) + 2, 1};
 }
 
+/* is_checked_later: the tag is absent, and the caller checks the copy's blobs before a pod may resume from it. */
 CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                 const struct op_seed *seed, const struct op_offer *offer, struct cc_epoch replaced,
-                                struct cc_err *err) {
+                                bool is_checked_later, struct cc_err *err) {
     const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
@@ -214,8 +228,13 @@ CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnap
     cc_epoch_mark_copy(replaced, offer->mark, &stored.manifest->annotations, &stored.manifest->arena);
     take_over(pass, stored.manifest, seed);
     note_source(stored.manifest, source, tag, offer->kind == OP_OFFER_FORK);
-    rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
-                        (struct cc_pair){CC_ANNOTATION_COPIED_FROM, offer->mark}, err);
+    op_stored_mark_copy(&stored, (struct cc_pair){CC_ANNOTATION_COPIED_FROM, offer->mark});
+    if (is_checked_later)
+        rc = cc_snapshot_copy_unchecked(op_pass_registry(pass), source, stored.manifest, seed->vm_name,
+                                        CC_TAG_HIBERNATE, stored.digest, err);
+    else
+        rc = cc_snapshot_copy(op_pass_registry(pass), source, stored.manifest, seed->vm_name, CC_TAG_HIBERNATE,
+                              stored.digest, err);
     if (rc == 0)
         give_base(pass, seed->vm_name, &stored);
     if (rc != 0 || replaced.pod == 0)
@@ -229,7 +248,7 @@ CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnap
 
 int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
                   const struct op_offer *offer, struct cc_err *err) {
-    return write_copy(pass, snapshot, seed, offer, replaced_epoch(pass, seed->pod_name, offer), err);
+    return write_copy(pass, snapshot, seed, offer, replaced_epoch(pass, seed->pod_name, offer), false, err);
 }
 
 /* The blobs alone make the first copy whole, so the guest may resume before this manifest arrives. Under a new epoch it
@@ -241,13 +260,16 @@ CC_YIELDS static int repeat_copy(struct op_pass *pass, const struct cc_cocoonsna
         op_memory_look_up(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, &first, err);
     if (rc == 0 && first.source != OP_SOURCE_OFFER_COPIED)
         return cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:hibernate", seed->vm_name);
-    return rc != 0 ? rc : write_copy(pass, snapshot, seed, offer, op_as_recorded(first.stored->id).epoch, err);
+    return rc != 0 ? rc : write_copy(pass, snapshot, seed, offer, op_as_recorded(first.stored->id).epoch, false, err);
 }
 
 int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
                    const struct op_offer *offer, bool is_copied, struct cc_err *err) {
-    int rc = is_copied ? 0 : op_seed_write(pass, snapshot, seed, offer, err);
-    if (rc != 0 || cc_text_equal(seed->member->vm_name, seed->vm_name))
+    bool is_of_other_vm = !cc_text_equal(seed->member->vm_name, seed->vm_name);
+    int rc = is_copied ? 0
+                       : write_copy(pass, snapshot, seed, offer, replaced_epoch(pass, seed->pod_name, offer),
+                                    is_of_other_vm && offer->kind == OP_OFFER_FORK, err);
+    if (rc != 0 || !is_of_other_vm)
         return rc;
     rc = cc_snapshot_check_blobs(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, err);
     if (rc != CC_PROTOCOL)

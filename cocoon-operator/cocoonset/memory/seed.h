@@ -25,6 +25,8 @@ void op_seeds_done(struct op_seeds *seeds);
  * snapshot becomes the main, unless it is a toolbox that this set has too. VMs without a slot are left out. has_begun:
  * a snapshot that is being deleted still counts. */
 void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret);
+/* The same for a new set, which can also use a snapshot that is not ready and has a local capture. */
+void op_seeds_find_for_fork(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret);
 /* Why that guest cannot become the pod's, in the arena; NULL = it can. *ret_reason may be NULL. */
 const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_member *member, const char *pod_name,
                              const char **ret_reason);
@@ -43,7 +45,8 @@ CC_YIELDS CC_MUST_USE int op_seed_size(struct op_pass *pass, const struct cc_coc
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                         const struct op_seed *seed, const struct op_offer *offer, struct cc_err *err);
 /* The same unless the tag has the copy already. One from another repository is checked, and written again if the
- * registry has collected a blob before the manifest named it. */
+ * registry has collected a blob before the manifest named it. A fork has only that check, so its tag may be written
+ * although the snapshot turns out to be damaged. */
 CC_YIELDS CC_MUST_USE int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                          const struct op_seed *seed, const struct op_offer *offer, bool is_copied,
                                          struct cc_err *err);

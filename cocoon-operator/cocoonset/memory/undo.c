@@ -4,12 +4,12 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
 #include "oci/kept_tags.h"
 #include "store/copies.h"
-#include "store/repairs.h"
 
 static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
     op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
@@ -22,32 +22,21 @@ static void report_loss(struct op_pass *pass, const char *pod_name, const char *
                   "the discarded guest of pod %s cannot be kept: %s", pod_name, cause);
 }
 
+struct discard {
+    struct op_pass *pass;
+    const char *digest;
+};
+
 /* The wait begins again when the operator restarts. */
-static bool may_wait_for_repair(struct op_pass *pass, const char *digest) {
-    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
-    return !notes || op_notes_damage_age_ms(notes, digest) < OP_REPAIR_PATIENCE_S * INT64_C(1000);
+CC_NO_YIELD static bool may_wait_for_repair(void *ctx) {
+    const struct discard *discard = ctx;
+    struct op_set_notes *notes = op_notes_put(&discard->pass->controller->notes, discard->pass->set);
+    return !notes || op_notes_damage_age_ms(notes, discard->digest) < OP_REPAIR_PATIENCE_S * INT64_C(1000);
 }
 
-/* After 0, *stored may be the node's repair instead. A snapshot that stays damaged is kept too, since a backup of the
- * registry may have the blob. */
-CC_YIELDS static int read_back(struct op_pass *pass, const struct cc_snapshot_member *member, struct op_stored *stored,
-                               struct cc_err *err) {
-    struct op_slot slot cc_cleanup(op_slot_release) = {0};
-    int rc = op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);
-    if (rc == 0)
-        rc = op_stored_read_blobs(op_pass_registry(pass), member->vm_name, stored, err);
-    if (rc == CC_PROTOCOL)
-        rc = op_follow_repair(pass->controller->options.kube, op_pass_registry(pass), member->vm_name,
-                              may_wait_for_repair(pass, member->source_digest), stored, err);
-    if (rc == CC_PROTOCOL)
-        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
-                      "the discarded guest of pod %s is damaged, and no node repairs it; restore the blob from a "
-                      "backup of the registry: %s",
-                      member->pod_name, err->msg);
-    else if (rc != 0)
-        return rc;
-    /* The download may have been long, and the user may have undone the edit meanwhile. */
-    return op_pass_confirm_set(pass, err);
+CC_NO_YIELD static void warn_of_damage(void *ctx, const char *message) {
+    const struct discard *discard = ctx;
+    op_pass_event(discard->pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT, "%s", message);
 }
 
 /* A quota or a policy has refused the CocoonSnapshot with *err. That may neither stop the new pod nor cost the guest.
@@ -57,6 +46,12 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     const struct cc_snapshot_member *member = plan->members;
     const char *tag = plan->name + strlen(member->pod_name) + 1, *cause = cc_arena_strdup(&pass->arena, err->msg);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    const struct op_repair_watch watch = {.kube = pass->controller->options.kube,
+                                          .subject = "the discarded guest",
+                                          .pod_name = member->pod_name,
+                                          .may_wait = may_wait_for_repair,
+                                          .warn = warn_of_damage,
+                                          .ctx = &(struct discard){pass, member->source_digest}};
     bool exists = false;
 
     /* A full quota also refuses a second create of the snapshot that has filled it. */
@@ -64,7 +59,7 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     if (rc == 0 && !exists)
         rc = op_stored_read(op_pass_registry(pass), member->vm_name, member->source_digest, &stored, err);
     if (rc == 0 && may_wait && op_stored_is_unread(&stored))
-        rc = read_back(pass, member, &stored, err);
+        rc = op_pass_read_back(pass, member->vm_name, &watch, &stored, err);
     if (rc == 0 && stored.manifest)
         rc = op_stored_copy(op_pass_registry(pass), member->vm_name, &stored, member->vm_name, tag,
                             (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);

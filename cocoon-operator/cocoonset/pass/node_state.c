@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
+#include "meta/host_loss.h"
 #include "meta/keys.h"
 #include "meta/saved_pods.h"
 #include "pods/live.h"
@@ -23,6 +24,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     *ret = (struct op_node_state){.exists = true,
                                   .is_ready = ready && cc_text_equal(ready->status, "True"),
                                   .is_out_of_service = node->is_out_of_service,
+                                  .is_marked_lost = cc_node_is_marked_lost(node),
                                   .has_firewall = cc_strmap_has(&object->meta.labels, CC_KEY_GUEST_FIREWALL),
                                   .encrypts = *agent && cc_text_equal(agent, node->kubelet_version),
                                   .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),

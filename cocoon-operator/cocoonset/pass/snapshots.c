@@ -32,6 +32,8 @@ CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, c
     if (initial ||
         (before && after && before->meta.deletion.ns == after->meta.deletion.ns &&
          cc_strmap_equal(&before->meta.labels, &after->meta.labels) &&
+         cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(before)->status) ==
+             cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(after)->status) &&
          cc_text_equal(cc_cocoonsnapshot_of(before)->status.phase, cc_cocoonsnapshot_of(after)->status.phase)))
         return;
     const char *source = index_by_set(object, &arena);

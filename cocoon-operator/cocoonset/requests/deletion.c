@@ -7,6 +7,7 @@
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep_latest.h"
 #include "cocoonset/memory/late_writes.h"
+#include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
@@ -122,7 +123,7 @@ CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_resul
         if (rc != 0)
             return rc;
     }
-    return 0;
+    return op_release_lost_pods(pass, err);
 }
 
 bool op_is_being_orphaned(const struct cc_object_meta *meta) {

@@ -1,5 +1,7 @@
 #include "cocoonset/requests/expiry_policy.h"
 
+#include "api/time_limit.h"
+#include "base/text.h"
 #include "cocoonset/pass/status_writes.h"
 
 static bool is_decided(const struct cc_cocoonset *set) {
@@ -18,6 +20,22 @@ static bool is_new_time(const struct op_pass *pass) {
         return pass->pods.count == 0 && pass->record.vms.count == 0;
     return set->status.observed_generation < set->base.meta.generation &&
            (cc_wall_is_set(set->expiry_status.time) || set->expiry.time.ns > cc_now_wall().ns);
+}
+
+/* A new fork gets its records only after status.fromSnapshot. */
+static bool is_restored(const struct op_pass *pass) {
+    return cc_text_is_empty(pass->set->status.phase) && cc_text_is_empty(pass->set->origin_status.phase) &&
+           (*pass->written.record || *pass->written.memories);
+}
+
+int op_expiry_restart_if_restored(struct op_pass *pass, struct cc_err *err) {
+    const struct cc_cocoonset *set = pass->set;
+    const struct cc_time_limit limits[] = {
+        {set->expiry.time, set->expiry.duration_s},
+        {set->fork.deadline, set->fork.duration_s > 0 ? set->fork.duration_s : CC_UNKNOWN_DURATION_S}};
+    json_t *fields =
+        is_restored(pass) ? cc_time_limits_restart(limits, CC_ARRAY_LENGTH(limits), set->base.meta.creation) : NULL;
+    return fields ? op_pass_write_fields(pass, fields, err) : 0;
 }
 
 int op_expiry_decide(struct op_pass *pass, struct cc_err *err) {

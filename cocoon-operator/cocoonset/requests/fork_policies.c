@@ -120,6 +120,11 @@ int op_fork_check_policies(struct op_pass *pass, const struct op_seeds *seeds, s
         return rc;
     if (warning)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POLICY_NOT_INHERITED, "%s", warning);
-    return is_fork ? op_pass_write_fields(pass, json_pack("{s:{s:s}}", "fork", "warning", cc_text_or(warning, "")), err)
-                   : 0;
+    if (!is_fork)
+        return 0;
+    json_t *verdict = json_pack("{s:s}", "warning", cc_text_or(warning, ""));
+
+    if (pass->set->denies_ingress)
+        cc_json_set_bool(verdict, "denyIngress", true);
+    return op_pass_write_fields(pass, json_pack("{s:o}", "fork", verdict), err);
 }

@@ -7,10 +7,12 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
 #include "cocoonset/requests/fork_policies.h"
+#include "cocoonset/requests/local_fork.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -119,6 +121,62 @@ CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *se
                : op_seed_ensure(pass, seeds->snapshot, seed, &facts.offer, choice.source != OP_SOURCE_OFFER, err);
 }
 
+CC_YIELDS static int complete_start(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    return advance(
+        pass, progress, CC_RESTORE_COMPLETED, "Restored",
+        cc_arena_printf(&pass->arena, "the set starts from CocoonSnapshot %s", progress->status.request.snapshot_name),
+        err);
+}
+
+static bool has_reason(const struct progress *progress, const char *reason) {
+    return is_in(progress, CC_RESTORE_REPLACING) && cc_text_equal(progress->status.reason, reason);
+}
+
+CC_YIELDS static int await_upload(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    return advance(pass, progress, CC_RESTORE_REPLACING, OP_REASON_UPLOADING,
+                   "the guest cannot start on the node that has its capture, so that is uploaded first", err);
+}
+
+/* *ret_has_pod: the pod that clones a local capture is there, may arrive, or has done its work. Uploading is stored
+ * before a refused pod is deleted, so that no other goes to that node. */
+CC_YIELDS static int follow_clone(struct op_pass *pass, struct progress *progress, bool *ret_has_pod,
+                                  struct cc_err *err) {
+    enum op_local_fork state = OP_LOCAL_FORK_ABSENT;
+    const struct cc_pod *pod = NULL;
+    int rc = op_local_fork_observe(pass, &state, &pod, err);
+    *ret_has_pod = state != OP_LOCAL_FORK_ABSENT;
+    if (rc != 0 || !*ret_has_pod)
+        return rc;
+    if (state == OP_LOCAL_FORK_STARTED)
+        return complete_start(pass, progress, err);
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    if (state == OP_LOCAL_FORK_STARTING)
+        return 0;
+    rc = await_upload(pass, progress, err);
+    return rc != 0 ? rc : op_pass_delete_pod(pass, pod, true, err);
+}
+
+/* Replacing is stored first, so that the snapshot outlasts its deletion. */
+CC_YIELDS static int start_locally(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
+                                   struct cc_err *err) {
+    if (has_reason(progress, OP_REASON_UPLOADING))
+        return await_upload(pass, progress, err);
+    int64_t wait_ms = op_local_fork_resume_wait_ms(pass, seeds);
+    if (wait_ms > 0) {
+        op_pass_recheck_after(pass, wait_ms);
+        return advance(pass, progress, CC_RESTORE_REPLACING, OP_REASON_CLONING,
+                       "the set is suspended; its capture is uploaded unless it is resumed soon", err);
+    }
+    bool is_possible = false;
+    int rc = op_local_fork_is_possible(pass, seeds, &is_possible, err);
+    if (rc != 0 || !is_possible)
+        return rc != 0 ? rc : await_upload(pass, progress, err);
+    rc = advance(
+        pass, progress, CC_RESTORE_REPLACING, OP_REASON_CLONING,
+        cc_arena_printf(&pass->arena, "the guest is cloned on node %s", seeds->snapshot->status.local.node_name), err);
+    return rc != 0 ? rc : op_local_fork_create(pass, seeds, err);
+}
+
 CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
     const char *name = progress->status.request.snapshot_name;
     struct op_seeds seeds cc_cleanup(op_seeds_done) = {0};
@@ -129,22 +187,30 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     if (is_old)
         return advance(pass, progress, CC_RESTORE_SKIPPED, "GuestsExist",
                        "spec.fromSnapshot applies to a new set, and this one has guests; use spec.restore", err);
-    op_seeds_find(pass, name, has_begun, &seeds);
+    op_seeds_find_for_fork(pass, name, has_begun, &seeds);
+    bool is_local = seeds.snapshot && cc_snapshot_has_local_capture(&seeds.snapshot->status), has_pod = false;
+    /* A create that arrives late can bring that pod back while the snapshot is copied. */
+    if (has_reason(progress, OP_REASON_CLONING) || has_reason(progress, OP_REASON_UPLOADING) ||
+        (has_begun && is_local && pass->pods.count > 0))
+        rc = follow_clone(pass, progress, &has_pod, err);
+    if (rc != 0 || has_pod)
+        return rc;
+    bool is_lost = is_local && cc_text_equal(seeds.snapshot->status.phase, CC_SNAPSHOT_FAILED);
     if (seeds.message)
-        return advance(pass, progress, has_begun ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason, seeds.message,
-                       err);
+        return advance(pass, progress, has_begun || is_lost ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason,
+                       seeds.message, err);
     rc = has_begun ? 0 : op_fork_check_policies(pass, &seeds, err);
     if (rc != 0)
         return rc;
+    if (is_local && !cc_cocoonsnapshot_is_ready(seeds.snapshot))
+        return start_locally(pass, progress, &seeds, err);
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Copying", "the snapshot is being copied", err);
     for (size_t i = 0; i < seeds.count && rc == 0; i++) {
         rc = seed_if_new(pass, &seeds, &seeds.items[i], err);
         if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged", err->msg, err);
     }
-    return rc != 0 ? rc
-                   : advance(pass, progress, CC_RESTORE_COMPLETED, "Restored",
-                             cc_arena_printf(&pass->arena, "the set starts from CocoonSnapshot %s", name), err);
+    return rc != 0 ? rc : complete_start(pass, progress, err);
 }
 
 int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
@@ -161,7 +227,8 @@ int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *e
     *ret_ends = !is_in(&progress, CC_RESTORE_COMPLETED) && !is_in(&progress, CC_RESTORE_SKIPPED);
     if (rc != 0 || !*ret_ends)
         return rc;
-    op_pass_wait_for(pass, progress.status.reason, "%s", progress.status.message);
+    if (!has_reason(&progress, OP_REASON_CLONING) || !op_local_fork_shows_its_pod(pass))
+        op_pass_wait_for(pass, progress.status.reason, "%s", progress.status.message);
     return op_pass_write_status(pass, OP_PHASE_PENDING, err);
 }
 
@@ -200,7 +267,8 @@ CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds 
 static bool is_being_captured(const struct op_pass *pass, const char *pod_name) {
     for (size_t i = 0; i < pass->snapshots.count; i++) {
         const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
-        if (cc_cocoonsnapshot_is_finished(snapshot) || cc_object_is_deleting(&snapshot->base.meta))
+        if (cc_cocoonsnapshot_is_finished(snapshot) || cc_object_is_deleting(&snapshot->base.meta) ||
+            cc_snapshot_has_local_capture(&snapshot->status))
             continue;
         if (cc_text_is_empty(snapshot->status.phase))
             return true;

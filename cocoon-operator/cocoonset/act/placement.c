@@ -1,0 +1,177 @@
+#include "cocoonset/act/placement.h"
+
+#include <string.h>
+
+#include "api/node.h"
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/pod_writes.h"
+#include "cocoonset/pass/set_writes.h"
+#include "meta/platform.h"
+#include "meta/pod_factory.h"
+#include "meta/pod_reason.h"
+#include "obs/log.h"
+#include "oci/snapshot.h"
+#include "pods/live.h"
+
+#define RECHECK_MS 15000 /* neither a Node's labels nor the registry start a reconcile */
+
+/* --- the set's record --------------------------------------------------------------------------------------------- */
+
+static json_t *load(const struct op_pass *pass) {
+    const char *text = op_pass_set_annotation(pass, OP_KEY_PLATFORM_REFUSALS);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (*text)
+        cc_ignore(cc_json_parse(text, strlen(text), OP_REFUSALS_BYTES_MAX, &json, NULL), "nodes refuse again");
+    return json_is_object(json) ? json_incref(json) : json_object();
+}
+
+CC_YIELDS static int store(struct op_pass *pass, const json_t *refusals, struct cc_err *err) {
+    char *text cc_cleanup(cc_free_p) = json_object_size(refusals) > 0 ? cc_json_dump(refusals) : NULL;
+
+    if (text && strlen(text) > OP_REFUSALS_BYTES_MAX)
+        return cc_err_set(err, CC_LIMIT, "annotation " OP_KEY_PLATFORM_REFUSALS " is full");
+    if (cc_text_equal(text ? text : "", op_pass_set_annotation(pass, OP_KEY_PLATFORM_REFUSALS)))
+        return 0;
+    return op_pass_annotate_set(pass, OP_KEY_PLATFORM_REFUSALS, text, err);
+}
+
+/* An image's tag may be pushed again, so its refusal holds for one pod only. */
+static bool is_obsolete(struct op_pass *pass, const char *pod_name, struct cc_refusal refusal) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+
+    if (!*refusal.platform || !op_is_managed_slot(pass->set, pod_name))
+        return true;
+    return owned && (op_pod_has_vm(owned->pod) ||
+                     (!cc_digest_is_valid(refusal.source) &&
+                      cc_text_equal(cc_pod_annotation(owned->pod, CC_KEY_PLATFORM), refusal.platform)));
+}
+
+CC_YIELDS static int forget_obsolete(struct op_pass *pass, struct cc_err *err) {
+    json_t *refusals cc_cleanup(cc_json_decref_p) = load(pass), *value;
+    json_t *kept cc_cleanup(cc_json_decref_p) = json_object();
+    const char *pod_name;
+
+    json_object_foreach (refusals, pod_name, value)
+        if (!is_obsolete(pass, pod_name, cc_refusal_parse(json_string_value(value), &pass->arena)))
+            json_object_set(kept, pod_name, value);
+    return store(pass, kept, err);
+}
+
+/* --- new pods ----------------------------------------------------------------------------------------------------- */
+
+/* spec.nodeName overrides placement. */
+static bool is_pinned(const struct op_pass *pass, const char *role) {
+    return !cc_text_is_empty(pass->set->node_name) && cc_text_equal(role, cc_role_name(CC_ROLE_IS_MAIN));
+}
+
+void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod) {
+    json_t *refusals cc_cleanup(cc_json_decref_p) = load(pass), *metadata = json_object_get(pod, "metadata");
+    struct cc_refusal refusal = cc_refusal_parse(cc_json_text(refusals, cc_json_text(metadata, "name")), &pass->arena);
+    const char *image = cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_IMAGE);
+    const char *learned = cc_text_equal(refusal.source, snapshot ? snapshot->id.digest : image) ? refusal.platform : "";
+    const char *needed = cc_platform_union(snapshot ? snapshot->platform : NULL, learned, &pass->arena);
+    const char *bound = cc_json_text(json_object_get(pod, "spec"), "nodeName");
+
+    if (!op_pass_registry(pass) || is_pinned(pass, cc_json_text(cc_json_member(metadata, "labels"), CC_KEY_ROLE)))
+        return;
+    /* A sub-agent stays bound to its main's node, unless the two are known to need different hosts. */
+    if (bound) {
+        const char *of_main = cc_pod_annotation(pass->pods.main->pod, CC_KEY_PLATFORM);
+
+        if (!snapshot || (!*learned && !*cc_platform_missing(needed, of_main, &pass->arena)))
+            return;
+        cc_pod_place(pod, NULL, cc_arena_strdup(&pass->arena, bound));
+    }
+    cc_platform_require(needed, pod);
+}
+
+/* --- refused pods ------------------------------------------------------------------------------------------------- */
+
+static bool is_refused(const struct op_pass *pass, const struct cc_pod *pod) {
+    return op_guest_state_of(pod) == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
+           cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM && op_is_managed_slot(pass->set, pod->base.meta.name) &&
+           !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) &&
+           !is_pinned(pass, cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE));
+}
+
+/* Otherwise the next pod could return to that node, again and again. */
+CC_YIELDS static int check_node_is_excluded(struct op_pass *pass, const char *name, const char *platform,
+                                            struct cc_err *err) {
+    const struct cc_object *node;
+    int rc = op_read_live(pass->controller->options.kube,
+                          &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &node, err);
+
+    if (node && !cc_platform_excludes(platform, &node->meta.labels))
+        rc = cc_err_set(err, CC_UNAVAILABLE, "the labels of Node %s do not show what it lacks", name);
+    cc_object_unref(node);
+    return rc;
+}
+
+/* The pod leads to the host's copy, which may be the only one, or newer than the registry's. */
+CC_YIELDS static int check_registry_has(struct op_pass *pass, const struct cc_pod *pod, const char *digest,
+                                        struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    struct op_choice found;
+    int rc = op_memory_look_up(pass, pod->base.meta.name, vm_name, (struct op_source_facts){0}, &found, err);
+
+    if (rc != 0)
+        return rc;
+    if ((found.source != OP_SOURCE_TAG && found.source != OP_SOURCE_RECORDED) ||
+        !cc_text_equal(found.stored->id.digest, digest))
+        return cc_err_set(err, CC_UNAVAILABLE, "the registry lacks the snapshot that the node has");
+    return cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, found.stored->id.digest, err);
+}
+
+/* A node writes to the pod before each attempt, so the delete of an unchanged pod interrupts none. */
+CC_YIELDS static int replace(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    struct cc_refusal refusal = cc_refusal_parse(cc_pod_annotation(pod, CC_KEY_PLATFORM_REFUSAL), &pass->arena);
+    bool is_of_image =
+        cc_text_equal(refusal.source, cc_pod_annotation(pod, CC_KEY_IMAGE)) && !cc_pod_may_hold_guest(pod);
+    json_t *refusals cc_cleanup(cc_json_decref_p) = load(pass);
+    int rc = check_node_is_excluded(pass, pod->node_name, refusal.platform, err);
+
+    if (rc == 0 && !is_of_image)
+        rc = check_registry_has(pass, pod, refusal.source, err);
+    if (rc == 0)
+        rc = op_pass_confirm_set(pass, err);
+    if (rc != 0)
+        return rc;
+    if (!is_of_image)
+        op_pass_record(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), OP_VM_ON_POD_GONE);
+    cc_json_set_text(refusals, pod->base.meta.name, cc_refusal_encode(refusal, &pass->arena));
+    rc = store(pass, refusals, err);
+    if (rc == 0)
+        rc = op_pass_store(pass, err);
+    if (rc == 0)
+        rc = op_pass_delete_pod(pass, pod, true, err);
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESUMING_ELSEWHERE,
+                      "pod %s is replaced, because node %s cannot resume its snapshot; it needs %s",
+                      pod->base.meta.name, pod->node_name, cc_platform_describe(refusal.platform, &pass->arena));
+    return rc;
+}
+
+int op_step_refusals(struct op_pass *pass, struct cc_err *err) {
+    int rc = forget_obsolete(pass, err);
+
+    if (!op_pass_registry(pass) || !pass->set->has_spec || cc_cocoonset_is_suspended(pass->set))
+        return rc;
+    for (size_t i = 0; i < pass->pods.count && rc == 0; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+
+        rc = is_refused(pass, pod) ? replace(pass, pod, err) : 0;
+        if (rc == 0 || rc == CC_CONFLICT || rc == CC_CANCELED || pass->written.has_store_failed)
+            continue;
+        cc_log_warn("a pod stays on a node that cannot resume it", CC_KV("pod", pod->base.meta.name),
+                    CC_KV("error", err->msg));
+        op_pass_recheck_after(pass, RECHECK_MS);
+        *err = (struct cc_err){0};
+        rc = 0;
+    }
+    return rc == 0 ? 0 : cc_err_wrap(err, "resume on another kind of host");
+}

@@ -1,0 +1,19 @@
+/* Keeps a guest off the hosts that cannot resume its snapshot (docs/reference/placement.md). The manifest names the
+ * platform. For one that does not, the first node that refuses the snapshot does, and the set records that. */
+#ifndef OP_COCOONSET_ACT_PLACEMENT_H
+#define OP_COCOONSET_ACT_PLACEMENT_H
+
+#include "cocoonset/pass/pass.h"
+#include "guest/source.h"
+
+/* Of a set: a JSON object with a struct cc_refusal for each pod name. Untrusted; it can only restrict the set's pods.
+ */
+#define OP_KEY_PLATFORM_REFUSALS "cocoonset.cocoonstack.io/platform-refusals"
+#define OP_REFUSALS_BYTES_MAX 16384 /* further pods stay on their nodes until there is space */
+
+/* For a pod that is about to be created and is otherwise placed. snapshot: that it resumes, or NULL. */
+void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
+/* Records each refusal and then deletes its pod. Forgets the refusals that have served their purpose. */
+CC_YIELDS CC_MUST_USE int op_step_refusals(struct op_pass *pass, struct cc_err *err);
+
+#endif

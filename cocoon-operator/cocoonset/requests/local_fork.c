@@ -1,0 +1,101 @@
+#include "cocoonset/requests/local_fork.h"
+
+#include "base/text.h"
+#include "cocoonset/act/create.h"
+#include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/set_writes.h"
+#include "meta/host_loss.h"
+#include "meta/local_capture.h"
+#include "meta/pod_reason.h"
+#include "meta/vm_spec.h"
+#include "oci/reference.h"
+#include "plan/waiting.h"
+#include "pods/live.h"
+#include "store/tags.h"
+
+#define SUSPENDED_WAIT_MS 30000 /* from the capture */
+
+static const char *main_pod_name(struct op_pass *pass) {
+    return cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena);
+}
+
+/* A node writes to the pod before each attempt, so the delete of an unchanged pod interrupts none. */
+static bool is_refused(const struct cc_pod *pod) {
+    enum cc_pod_reason reason = cc_pod_reason(pod);
+
+    if (op_guest_state_of(pod) == OP_GUEST_UNSCHEDULED)
+        return cc_pod_unschedulable(pod) != NULL;
+    if (cc_pod_is_failed(pod) || op_pod_has_lost_guest(pod))
+        return true;
+    return cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) && !cc_wall_is_set(pod->start_time) &&
+           reason != CC_POD_REASON_VM_UNKNOWN && reason != CC_POD_REASON_SNAPSHOT_UNKNOWN;
+}
+
+static enum op_local_fork state_of(const struct op_pass *pass, const struct cc_pod *pod) {
+    /* A guest that never gets ready can still be suspended. */
+    bool is_to_save = op_last_vm_of(pod, NULL) == OP_LAST_VM_PRESENT &&
+                      (cc_cocoonset_is_suspended(pass->set) || cc_pod_is_hibernating(pod));
+
+    if (cc_object_is_deleting(&pod->base.meta))
+        return OP_LOCAL_FORK_STARTING;
+    if (cc_pod_is_woken_at(pod, 0) || is_to_save || *cc_pod_memory(pod).digest || op_pod_reports_hibernated(pod))
+        return OP_LOCAL_FORK_STARTED;
+    return is_refused(pod) ? OP_LOCAL_FORK_REFUSED : OP_LOCAL_FORK_STARTING;
+}
+
+int op_local_fork_observe(struct op_pass *pass, enum op_local_fork *ret, const struct cc_pod **ret_pod,
+                          struct cc_err *err) {
+    const char *pod_name = main_pod_name(pass), *vm_name = op_pass_vm_name(pass, pod_name);
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    enum op_tag_state tag = OP_TAG_ABSENT;
+    int rc = op_pass_find_pod(pass, pod_name, true, ret_pod, err);
+
+    if (*ret_pod && (!op_pod_is_owned(pass->set, *ret_pod) || !*cc_pod_annotation(*ret_pod, CC_KEY_FROM_CAPTURE)))
+        return cc_err_set(err, CC_UNAVAILABLE, "pod %s exists and is not the set's; delete it to continue", pod_name);
+    *ret = *ret_pod ? state_of(pass, *ret_pod) : OP_LOCAL_FORK_STARTING;
+    if (rc != 0 || *ret_pod || op_late_create_is_pending(pass, pod_name, vm_name))
+        return rc;
+    /* An eviction has saved the guest. */
+    rc = op_tag_probe(op_pass_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &tag, err);
+    *ret = tag == OP_TAG_OWN ? OP_LOCAL_FORK_STARTED : OP_LOCAL_FORK_ABSENT;
+    return rc;
+}
+
+bool op_local_fork_shows_its_pod(struct op_pass *pass) {
+    const struct cc_pod *pod = pass->pods.main ? pass->pods.main->pod : NULL;
+
+    return pod && state_of(pass, pod) == OP_LOCAL_FORK_STARTING &&
+           (op_pod_has_vm(pod) ||
+            op_wait_find(pass->set, &pass->pods, cc_now_wall(), &pass->arena).kind == OP_WAIT_NODE);
+}
+
+int64_t op_local_fork_resume_wait_ms(const struct op_pass *pass, const struct op_seeds *seeds) {
+    int64_t age_ms = (cc_now_wall().ns - seeds->snapshot->status.local.time.ns) / CC_NS_PER_MS;
+
+    return pass->set->suspend && age_ms < SUSPENDED_WAIT_MS ? SUSPENDED_WAIT_MS - age_ms : 0;
+}
+
+int op_local_fork_is_possible(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {
+    const char *name = seeds->snapshot->status.local.node_name;
+    const struct cc_object *object = NULL;
+
+    *ret = !cc_cocoonset_is_suspended(pass->set) && cc_text_equal(seeds->items[0].pod_name, main_pod_name(pass)) &&
+           cc_text_equal(cc_text_or(pass->set->node_name, name), name);
+    int rc = *ret ? op_read_live(pass->controller->options.kube,
+                                 &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &object, err)
+                  : 0;
+    const struct cc_node *node = cc_node_of(object);
+
+    *ret = cc_node_captures_locally(node) && cc_node_is_ready(node) && !node->unschedulable && !node->is_disrupted;
+    cc_object_unref(object);
+    return rc;
+}
+
+int op_local_fork_create(struct op_pass *pass, const struct op_seeds *seeds, struct cc_err *err) {
+    struct op_creation main = {.pod_name = main_pod_name(pass), .capture = &seeds->snapshot->status};
+
+    op_pass_recheck_after(pass, OP_MISSING_POD_MS);
+    int rc = op_pass_confirm_set(pass, err);
+
+    return rc != 0 ? rc : op_create_pods(pass, &main, 1, err);
+}

@@ -155,6 +155,10 @@ static int add_domain(struct kc_arguments *arguments, const char *value, struct 
     return kc_arguments_add_domain(&arguments->credential, value, err);
 }
 
+static int add_repository(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return kc_arguments_add_repository(&arguments->credential, value, err);
+}
+
 static int add_credential(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     return kc_arguments_add_credential(&arguments->credential, value, err);
 }
@@ -215,6 +219,7 @@ static const struct flag flags[] = {
     {"configmap", .is_list = true, .offset = AT(claim.config_maps)},
     {"credential", .set = add_credential},
     {"domain", .set = add_domain},
+    {"git", .set = add_repository},
     {"header", .offset = AT(credential.header)},
     {"username", .offset = AT(credential.username)},
     {"bearer", .is_switch = true, .offset = AT(credential.is_bearer)},
@@ -404,7 +409,8 @@ static const struct command {
     {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET..., SET NEWSET..., or either and --count N",
      &set_type},
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
-    {"credential", KC_CREDENTIAL, 1, 1, &secret_type, "NAME --domain DOMAIN, and the key on standard input", NULL},
+    {"credential", KC_CREDENTIAL, 1, 1, &secret_type,
+     "NAME --domain DOMAIN or --git URL, and the key on standard input", NULL},
     {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
     {"image", KC_IMAGE_LOAD, 1, 3, NULL, "load SOURCE [NAME[:TAG]], or unused", NULL},
     {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
@@ -626,11 +632,15 @@ static int check_credentials(const struct kc_arguments *arguments, struct cc_err
     if (own->replacement_count > 0 && arguments->command != KC_CLAIM && arguments->command != KC_FORK)
         return cc_err_set(err, CC_INVALID, "--credential belongs to claim and fork");
     if (arguments->command != KC_CREDENTIAL)
-        return own->domain_count > 0 || own->header || own->username || own->is_bearer
-                   ? cc_err_set(err, CC_INVALID, "--domain, --header, --username and --bearer belong to credential")
+        return own->domain_count > 0 || own->repository_count > 0 || own->header || own->username || own->is_bearer
+                   ? cc_err_set(err, CC_INVALID,
+                                "--domain, --git, --header, --username and --bearer belong to credential")
                    : 0;
-    if (own->domain_count == 0)
-        return cc_err_set(err, CC_INVALID, "credential needs --domain for each name that may receive the key");
+    if (own->domain_count + own->repository_count == 0)
+        return cc_err_set(err, CC_INVALID,
+                          "credential needs --domain for each name that may receive the key, or --git URL");
+    if (own->repository_count > 0 && !own->username && !own->is_bearer && !own->header)
+        return cc_err_set(err, CC_INVALID, "--git needs --username NAME, or --bearer if the host takes such tokens");
     if (own->username && own->is_bearer)
         return cc_err_set(err, CC_INVALID, "--username cannot be combined with --bearer");
     if (arguments->wait)

@@ -7,11 +7,13 @@
 #include "meta/egress.h"
 
 #define KC_DOMAINS_MAX 64
+#define KC_REPOSITORIES_MAX 10 /* each takes six of a Secret's paths */
 
 struct kc_credential_arguments {
     const char *domains[KC_DOMAINS_MAX];
+    const char *repositories[KC_REPOSITORIES_MAX];       /* URLs */
     const char *replacements[CC_EGRESS_CREDENTIALS_MAX]; /* claim, fork: each is DOMAIN=SECRET */
-    int domain_count, replacement_count;
+    int domain_count, repository_count, replacement_count;
     const char *header, *username;
     bool is_bearer;
 };
@@ -19,8 +21,12 @@ struct kc_credential_arguments {
 /* The value is borrowed. */
 CC_MUST_USE int kc_arguments_add_domain(struct kc_credential_arguments *arguments, const char *value,
                                         struct cc_err *err);
+CC_MUST_USE int kc_arguments_add_repository(struct kc_credential_arguments *arguments, const char *value,
+                                            struct cc_err *err);
 CC_MUST_USE int kc_arguments_add_credential(struct kc_credential_arguments *arguments, const char *value,
                                             struct cc_err *err);
+/* The Secret's key `domains` for --domain and --git, in the arena. */
+const char *kc_credential_domains(const struct kc_credential_arguments *arguments, struct cc_arena *arena);
 /* The Secrets of --credential by lower-case domain, in the arena. */
 struct cc_strmap kc_replaced_credentials(const struct kc_credential_arguments *arguments, struct cc_arena *arena);
 

@@ -26,7 +26,7 @@ static const char OVERVIEW[] =
     "                     create sets that start from a snapshot, or as copies of a running set\n"
     "  claim POOL [-- COMMAND...]\n"
     "                     take a guest from a pool; with a command, run it and delete the guest\n"
-    "  credential NAME --domain DOMAIN\n"
+    "  credential NAME --domain DOMAIN[/PATH] | --git URL\n"
     "                     store a key from standard input, which hosts add to guests' HTTPS requests\n"
     "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
     "  image load SOURCE [NAME[:TAG]]\n"
@@ -86,12 +86,13 @@ static const struct topic {
                   "with the command's code. Without one, the guest stays until `kubectl delete cocoonclaim NAME`.\n",
                   "  kubectl cocoon claim python -it -- bash\n"
                   "  kubectl cocoon claim python --secret api-keys --env MODE=test -o name\n"},
-    [KC_CREDENTIAL] = {"credential NAME --domain DOMAIN...",
-                       "Stores the key on standard input in a Secret, which an entry of spec.egress.domains can name "
-                       "as its credential.\n"
-                       "To rotate the key, repeat the command with all its flags.\n",
-                       "  kubectl cocoon credential model --domain api.example.com --bearer\n"
-                       "  kubectl cocoon credential git --domain git.example.com --username bot < token.txt\n"},
+    [KC_CREDENTIAL] =
+        {"credential NAME --domain DOMAIN[/PATH]... | --git URL...",
+         "Stores the key on standard input in a Secret, which an entry of spec.egress.domains can name "
+         "as its credential.\n"
+         "To rotate the key, repeat the command with all its flags.\n",
+         "  kubectl cocoon credential model --domain api.example.com --bearer\n"
+         "  kubectl cocoon credential git --git https://git.example.com/team/app --username bot < token.txt\n"},
     [KC_SNAPSHOTS] = {"snapshots SET", "Lists the set's tags in the registry, and its CocoonSnapshots.\n",
                       "  kubectl cocoon snapshots demo --registry registry.example/cocoon\n"},
     [KC_IMAGE_LOAD] = {"image load SOURCE [NAME[:TAG]] | unused",
@@ -139,7 +140,9 @@ static const struct {
      "      --credential DOMAIN=SECRET\n"
      "                           claim, fork: use this Secret for a domain that has a credential; may be repeated\n"},
     {ONLY(KC_CREDENTIAL),
-     "      --domain DOMAIN      credential: an exact name that may receive the key; may be repeated\n"
+     "      --domain DOMAIN      credential: an exact name that may receive the key; may be repeated.\n"
+     "                           DOMAIN/PATH allows only that path, and DOMAIN/PATH/* those below it\n"
+     "      --git URL            credential: allow fetch and push, but not LFS, for this repository; may be repeated\n"
      "      --header NAME        credential: the header that carries it (default Authorization)\n"
      "      --bearer             credential: send `Bearer KEY` instead of the key alone\n"
      "      --username NAME      credential: use basic authentication, with the key as the password\n"},

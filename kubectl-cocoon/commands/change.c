@@ -22,6 +22,10 @@ static int check_not_expired(const struct cc_cocoonset *set, struct cc_err *err)
                        set->status.observed_generation >= set->base.meta.generation;
     char time[CC_RFC3339_BYTES];
 
+    /* It may come from a backup, and the operator is then about to start its limit again. */
+    if (set->status.observed_generation == 0 &&
+        (set->expiry.duration_s > 0 || set->expiry.time.ns == set->fork.deadline.ns))
+        return 0;
     if (!cc_wall_is_set(set->expiry.time) || (!is_reported && set->expiry.time.ns > cc_now_wall().ns))
         return 0;
     return cc_err_set(err, CC_INVALID,

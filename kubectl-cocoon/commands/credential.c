@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
+#include "commands/credential_warnings.h"
 #include "commands/key_input.h"
 #include "meta/credential_secret.h"
 #include "meta/credentials.h"
@@ -29,12 +30,9 @@ static void add_data(json_t *data, const char *name, const char *text) {
 /* Sets the Secret's data, and refuses what a node would. */
 static int fill(struct kc_app *app, const char *key, json_t *secret, struct cc_credential *ret, struct cc_err *err) {
     const struct kc_credential_arguments *flags = &app->arguments.credential;
-    const char *domains = flags->domains[0];
     json_t *data = json_object();
 
-    for (int i = 1; i < flags->domain_count; i++)
-        domains = cc_arena_printf(&app->arena, "%s,%s", domains, flags->domains[i]);
-    add_data(data, "domains", domains);
+    add_data(data, "domains", kc_credential_domains(flags, &app->arena));
     add_data(data, "header", flags->header);
     add_data(data, "username", flags->username);
     add_data(data, flags->username ? "password" : "value", key);
@@ -49,11 +47,6 @@ static bool starts_with_word(const char *text, const char *word, const char *sep
     return strcspn(text, separators) == strlen(word) && strncasecmp(text, word, strlen(word)) == 0;
 }
 
-static void warn_of_quotes(struct kc_app *app, const char *key) {
-    if ((*key == '"' || *key == '\'') && key[strlen(key) - 1] == *key)
-        fputs("warning: the quotes around the key are stored as part of it\n", app->progress);
-}
-
 /* Replaces *key, as it was typed or pasted, with the header's value. */
 static int make_value(struct kc_app *app, const char *header, const char **key, struct cc_err *err) {
     bool is_bearer = app->arguments.credential.is_bearer, has_scheme = starts_with_word(*key, BEARER, BLANKS);
@@ -66,33 +59,18 @@ static int make_value(struct kc_app *app, const char *header, const char **key, 
         return cc_err_set(err, CC_INVALID, "standard input has no key after `Bearer`; check that your variable is set");
     if (is_bearer && strpbrk(token, BLANKS))
         return cc_err_set(err, CC_INVALID, "a key for --bearer cannot contain spaces or tabs; give only the key");
-    warn_of_quotes(app, token);
+    kc_warn_of_key(app, token);
     if (is_bearer || has_scheme)
         *key = cc_arena_printf(&app->arena, BEARER " %s", token);
     return 0;
 }
 
-static void warn_of_header(struct kc_app *app, const struct cc_credential *credential) {
-    if (cc_text_equal(credential->header, "authorization") && !strchr(credential->value, ' '))
-        fputs("warning: the header will be `Authorization: KEY`; for `Authorization: Bearer KEY`, add --bearer\n",
-              app->progress);
-    if (!strcasestr("," CC_CREDENTIAL_DEFAULT_HEADERS ",", cc_arena_printf(&app->arena, ",%s,", credential->header)))
-        fputs("warning: nodes refuse this header unless node.guestNetwork.credentialHeaders lists it\n", app->progress);
-}
-
 static void warn_of_changes(struct kc_app *app, const json_t *present, const json_t *secret) {
     struct cc_credential before, after;
 
-    if (cc_credential_parse(present, &app->arena, &before, NULL) != 0 ||
-        cc_credential_parse(secret, &app->arena, &after, NULL) != 0)
-        return;
-    if (!cc_text_equal(before.header, after.header))
-        fprintf(app->progress, "warning: the header changes; to keep it, repeat the command with --header %s\n",
-                before.header);
-    for (size_t i = 0; i < before.domains.count; i++)
-        if (!cc_strlist_has(&after.domains, before.domains.items[i]))
-            fprintf(app->progress, "warning: a domain is removed; to keep it, repeat the command and add --domain %s\n",
-                    before.domains.items[i]);
+    if (cc_credential_parse(present, &app->arena, &before, NULL) == 0 &&
+        cc_credential_parse(secret, &app->arena, &after, NULL) == 0)
+        kc_warn_of_rotation(app, &before, &after);
 }
 
 CC_YIELDS static int ask(struct kc_app *app, json_t *secret, struct cc_err *err) {
@@ -103,13 +81,13 @@ CC_YIELDS static int ask(struct kc_app *app, json_t *secret, struct cc_err *err)
     if (rc == 0)
         rc = kc_read_key(app, app->arguments.credential.username ? "Password (hidden): " : "Key (hidden): ", &key, err);
     if (rc == 0 && app->arguments.credential.username)
-        warn_of_quotes(app, key);
+        kc_warn_of_key(app, key);
     else if (rc == 0)
         rc = make_value(app, parsed.header, &key, err);
     if (rc == 0)
         rc = fill(app, key, secret, &parsed, err);
     if (rc == 0)
-        warn_of_header(app, &parsed);
+        kc_warn_of_credential(app, &parsed);
     return rc;
 }
 

@@ -16,6 +16,8 @@
 #include "meta/credential_replace.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
+#include "meta/fork.h"
+#include "meta/state_loss.h"
 #include "view/output.h"
 
 #define CHECK_WAIT_MS 5000 /* for the operator's checks of all new sets */
@@ -50,6 +52,16 @@ static int check_credentials(const struct cc_cocoonset *set, struct kc_progress 
     return 0;
 }
 
+/* A node boots a VM that has stopped from its disk, also one that is not ready yet. */
+static int check_not_booted(const struct cc_cocoonset *set, struct cc_err *err) {
+    for (size_t i = 0; i < set->status.loss_count; i++)
+        if (cc_text_equal(set->status.losses[i].cause, CC_LOSS_VM_STOPPED))
+            return cc_err_set(err, CC_INVALID,
+                              "CocoonSet %s has lost its source's memory: %s; delete it and fork again",
+                              set->base.meta.name, set->status.losses[i].message);
+    return 0;
+}
+
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const char *snapshot = change->app->arguments.names[0];
@@ -65,6 +77,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     else
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: another client changed spec.fromSnapshot of CocoonSet %s",
                         change->name);
+    if (rc == 0)
+        rc = check_not_booted(set, err);
     if (rc == 0 && ret->is_done && cc_egress_has_credentials(set->egress))
         rc = check_credentials(set, ret, err);
     cc_object_unref(&set->base);
@@ -190,6 +204,9 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
         rc = kc_fork_source_open(app, &origin.source, err);
     if (rc == 0)
         rc = kc_fork_template(app, &origin.source.snapshot, &origin.template, err);
+    /* Operators before 0.6.0 recorded the deadline in every snapshot. */
+    if (rc == 0 && !origin.source.temporary)
+        cc_fork_template_drop_deadline(origin.template);
     if (rc == 0)
         rc = replace_credentials(app, origin.template, err);
     if (rc == 0)

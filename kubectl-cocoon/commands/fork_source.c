@@ -7,7 +7,6 @@
 #include "cluster/cluster.h"
 #include "cluster/set_names.h"
 #include "commands/take_snapshot.h"
-#include "meta/deferred_check.h"
 #include "view/output.h"
 
 CC_YIELDS static int capture(struct kc_app *app, struct kc_fork_source *source, struct cc_err *err) {
@@ -17,11 +16,9 @@ CC_YIELDS static int capture(struct kc_app *app, struct kc_fork_source *source, 
     if (arguments->dry_run)
         return cc_err_set(err, CC_INVALID,
                           "a fork of a set needs a new snapshot, which --dry-run cannot take; name a CocoonSnapshot");
-    json_t *annotations cc_cleanup(cc_json_decref_p) = json_pack("{s:s}", CC_KEY_FOR_FORK, "true");
-
     arguments->wait = true;
     arguments->ttl_s = arguments->timeout_ms / 1000 + KC_FORK_SNAPSHOT_TTL_S;
-    int rc = kc_snapshot_create(&change, annotations, err);
+    int rc = kc_snapshot_create(&change, true, err);
 
     json_decref(change.object);
     if (rc != CC_DENIED && rc != CC_NOT_FOUND && rc != CC_INVALID)

@@ -5,6 +5,8 @@
 #include "base/text.h"
 #include "cluster/cluster.h"
 #include "meta/fork.h"
+#include "meta/keys.h"
+#include "meta/lost_vms.h"
 
 static bool is_set_spec(const json_t *spec) {
     return json_is_object(cc_json_member(spec, "agent"));
@@ -25,7 +27,10 @@ CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
     json_t *claim cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object_meta meta = {0};
-    int rc = get_if_present(app, &cc_cocoonset_resource, set_name, &set, err);
+    /* The set of a lost VM is in the status unless it was gone. One that has its name now may be another user's. */
+    bool is_lost =
+        cc_text_equal(cc_strmap_text(&snapshot->object->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_LOST);
+    int rc = get_if_present(app, &cc_cocoonset_resource, is_lost ? NULL : set_name, &set, err);
 
     if (rc == 0 && set)
         rc = cc_object_meta_decode(set, &app->arena, &meta, err);
@@ -50,7 +55,7 @@ CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *
     if (!set)
         fprintf(app->progress,
                 "Warning: CocoonSnapshot %s has no status.forkTemplate, and its set is gone; if that set "
-                "was claimed, forks lack the claim's labels, variables and time limit\n",
+                "was claimed, forks lack the claim's labels and variables\n",
                 name);
     *ret = cc_fork_template(&source, cc_now_wall());
     return 0;
@@ -59,7 +64,6 @@ CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *
 int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapshot, json_t **ret, struct cc_err *err) {
     const char *name = snapshot->object->base.meta.name;
     json_t *recorded = cc_json_path(snapshot->json, "status", "forkTemplate", NULL);
-    struct cc_wall end;
 
     if (snapshot->object->status.member_count == 0)
         return cc_err_set(err, CC_UNAVAILABLE,
@@ -68,15 +72,5 @@ int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapsho
                           name, cc_text_or(cc_cocoonsnapshot_message(snapshot->object), "waiting for the operator"),
                           app->namespace, name);
     *ret = is_set_spec(cc_json_member(recorded, "spec")) ? json_incref(recorded) : NULL;
-    int rc = *ret ? 0 : derive(app, snapshot, ret, err);
-    const char *deadline = cc_json_text(cc_json_path(*ret, "spec", "fork", NULL), "deadline");
-
-    /* The operator enforces the deadline. This only explains why it would delete the fork at once. */
-    if (deadline && cc_rfc3339_parse(deadline, &end) && end.ns <= cc_now_wall().ns)
-        return cc_err_set(
-            err, CC_INVALID,
-            "cannot fork CocoonSnapshot %s: the maxClaimDuration of its source ended at %s; to start from it "
-            "without the source's restrictions, write a CocoonSet with spec.fromSnapshot: %s",
-            name, deadline, name);
-    return rc;
+    return *ret ? 0 : derive(app, snapshot, ret, err);
 }

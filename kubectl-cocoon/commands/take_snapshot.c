@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cluster/cluster.h"
 #include "commands/commands.h"
+#include "meta/deferred_check.h"
 
 #define NAME_BYTES_MAX 253
 #define TIME_SUFFIX_BYTES (sizeof "-20260830-120000" - 1)
@@ -36,7 +37,8 @@ int kc_snapshot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     const char *message = cc_cocoonsnapshot_message(snapshot);
     snprintf(ret->text, sizeof ret->text, "%s: %s%s%s", change->name,
              cc_text_or(snapshot->status.phase, "waiting for the operator"), *message ? ", " : "", message);
-    ret->is_done = cc_cocoonsnapshot_is_ready(snapshot);
+    ret->is_done = cc_cocoonsnapshot_is_ready(snapshot) ||
+                   (snapshot->allows_local_capture && cc_snapshot_has_local_capture(&snapshot->status));
     if (cc_object_is_deleting(&object->meta))
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: CocoonSnapshot %s is being deleted", change->name);
     else if (cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED))
@@ -45,21 +47,24 @@ int kc_snapshot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     return rc;
 }
 
-int kc_snapshot_create(struct kc_change *change, json_t *annotations, struct cc_err *err) {
+int kc_snapshot_create(struct kc_change *change, bool is_for_fork, struct cc_err *err) {
     struct kc_app *app = change->app;
     const struct kc_arguments *arguments = &app->arguments;
     const struct cc_kube_resource *source = arguments->source_is_pod ? &cc_pod_resource : &cc_cocoonset_resource;
     struct cc_kube_ref source_ref = kc_ref(app, source, arguments->names[0]);
     struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, change->name);
-    json_t *object cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:{s:s, s:O*}, s:{s:{s:s, s:s}}}", "apiVersion", ref.resource->api_version, "kind",
-                  ref.resource->kind, "metadata", "name", change->name, "annotations", annotations, "spec", "source",
-                  "kind", source->kind, "name", source_ref.name);
+    json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
+        "{s:s, s:s, s:{s:s}, s:{s:{s:s, s:s}}}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
+        "metadata", "name", change->name, "spec", "source", "kind", source->kind, "name", source_ref.name);
     /* A snapshot of a misspelt name would wait for its source forever. */
     int rc = cc_kube_get(&app->kube, &source_ref, NULL, err);
 
     if (rc != 0 && rc != CC_DENIED)
         return rc;
+    if (is_for_fork) {
+        cc_json_set_new(cc_json_member(object, "metadata"), "annotations", json_pack("{s:s}", CC_KEY_FOR_FORK, "true"));
+        cc_json_set_bool(cc_json_member(object, "spec"), "allowLocalCapture", true);
+    }
     if (arguments->ttl_s > 0)
         cc_json_set_int(cc_json_member(object, "spec"), "ttlSecondsAfterFinished", arguments->ttl_s);
     change->result = arguments->wait ? "is ready to use" : "created";
@@ -76,7 +81,7 @@ int kc_snapshot_create(struct kc_change *change, json_t *annotations, struct cc_
 }
 
 CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
-    return kc_snapshot_create(change, NULL, err);
+    return kc_snapshot_create(change, false, err);
 }
 
 int kc_take_snapshot(struct kc_app *app, struct cc_err *err) {

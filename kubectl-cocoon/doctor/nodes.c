@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "doctor/cpu_models.h"
 #include "http/client.h"
 #include "http/url.h"
 #include "meta/encryption_mode.h"
@@ -20,6 +21,7 @@ struct node {
     struct survey *survey;
     const char *name, *address; /* address: "" when it has no InternalIP */
     int port;
+    struct cc_strmap labels;
     bool is_cordoned, encrypts;
     struct cc_condition ready, hibernate, features, host; /* all strings "" when absent */
     /* The result of the kubelet probe. */
@@ -72,6 +74,7 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->name = cc_json_text_dup(cc_json_member(json, "metadata"), "name", arena);
     node->address = cc_json_text_dup(find_type(cc_json_member(status, "addresses"), "InternalIP"), "address", arena);
     node->port = port > 0 && port <= UINT16_MAX ? (int)port : 0;
+    cc_json_strmap(cc_json_path(json, "metadata", "labels", NULL), arena, &node->labels);
     node->is_cordoned = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
     const char *agent = cc_json_text(cc_json_path(json, "metadata", "annotations", NULL), CC_KEY_ENCRYPTING_AGENT);
     node->encrypts = agent && cc_text_equal(agent, cc_json_text(cc_json_member(status, "nodeInfo"), "kubeletVersion"));
@@ -102,6 +105,12 @@ static bool has_old_cli(const struct node *node) {
 static bool check_host(struct kc_doctor *doctor, const struct node *node) {
     bool is_unfit = cc_text_equal(node->host.status, "False");
 
+    if (cc_text_equal(node->host.reason, CC_HOST_REASON_EMULATED))
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING, "give the host KVM, or run only code that you trust there",
+                      "Node %s: %s", node->name, node->host.message);
+    if (cc_text_equal(node->host.reason, CC_HOST_REASON_OLD_QEMU))
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING, "suspend and resume them, or drain the host", "Node %s: %s",
+                      node->name, node->host.message);
     if (!is_unfit && !cc_text_equal(node->host.reason, "Degraded"))
         return true;
     kc_doctor_add(doctor, KC_CHECK_NODES, is_unfit ? KC_FAILED : KC_WARNING,
@@ -150,7 +159,22 @@ static bool check_hibernate(struct kc_doctor *doctor, const struct node *node) {
     return false;
 }
 
+static bool has_qemu(const struct node *node) {
+    return cc_text_equal(node->features.reason, CC_FEATURES_REASON_QEMU) ||
+           cc_text_equal(node->features.reason, CC_FEATURES_REASON_NO_CPU_CONTROLLER);
+}
+
+/* This function and the next return false, and report nothing, for a node with the other runtime. */
+static bool check_qemu(struct kc_doctor *doctor, const struct node *node) {
+    if (cc_text_equal(node->features.reason, CC_FEATURES_REASON_NO_CPU_CONTROLLER))
+        kc_doctor_add(doctor, KC_CHECK_CLI, KC_WARNING, "boot the host with cgroup v2 and its CPU controller",
+                      "Node %s does not enforce CPU limits and weights", node->name);
+    return has_qemu(node) && check_hibernate(doctor, node);
+}
+
 static bool check_cli(struct kc_doctor *doctor, const struct node *node) {
+    if (has_qemu(node))
+        return false;
     if (has_old_cli(node)) {
         kc_doctor_add(doctor, KC_CHECK_CLI, KC_FAILED, "install a newer cocoon CLI on the host", "Node %s: %s",
                       node->name, node->ready.message);
@@ -335,6 +359,15 @@ static void check_encryption(const struct survey *survey) {
     }
 }
 
+static void check_cpu_models(struct survey *survey) {
+    struct cc_strmap *labels = CC_ARENA_ARRAY(&survey->arena, struct cc_strmap, (size_t)survey->count);
+    size_t count = 0;
+
+    for (const struct node *node = survey->first; node; node = node->next)
+        labels[count++] = node->labels;
+    kc_doctor_check_cpu_models(survey->doctor, labels, count);
+}
+
 /* The first check that is not skipped carries the failure. why: NULL when the list is empty. */
 static void report_no_nodes(struct kc_doctor *doctor, const struct cc_err *why) {
     bool is_reported = false;
@@ -368,9 +401,12 @@ void kc_doctor_check_nodes(struct kc_doctor *doctor) {
         if (!arguments->skip[KC_CHECK_KUBELET])
             probe_kubelets(&survey);
         check_each(&survey, KC_CHECK_NODES, check_ready, "Ready and schedulable");
-        if (!arguments->skip[KC_CHECK_NODES])
+        if (!arguments->skip[KC_CHECK_NODES]) {
             check_encryption(&survey);
+            check_cpu_models(&survey);
+        }
         check_each(&survey, KC_CHECK_CLI, check_cli, "the cocoon CLI has every feature that is used");
+        check_each(&survey, KC_CHECK_CLI, check_qemu, "cocoon-qemu runs plain container images");
         check_each(&survey, KC_CHECK_KUBELET, check_kubelet,
                    arguments->direct_kubelet ? "the kubelet port is served"
                                              : "the API server reaches the kubelet port");

@@ -11,7 +11,7 @@ from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, des
 from ._deadline import NO_RESPONSE, Deadline, in_background
 from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
-from ._specs import CREATED_BY, FOR_FORK, end_of, lifecycle, maker, names_credentials
+from ._specs import CREATED_BY, FOR_FORK, RESTRICTED_CLAIM, inherited_lifecycle, maker, names_credentials
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
@@ -166,8 +166,13 @@ class Objects:
         """has_state: the guest comes from a snapshot. The node retries that after a failure, so the caller waits."""
         def is_done(found: Object) -> bool:
             ready = _set_readiness(found) if self.kind == SET else condition(found)
+            if ready and RESTRICTED_CLAIM in found["spec"].get("podLabels", {}) and "restricted" not in found["status"]:
+                raise restrictions_ignored(deadline)
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
+            if is_new and has_state:
+                _check_space(condition(found, "Stalled") or condition(found, "Reconciling"), deadline)
+                _check_not_booted(found, deadline)
             if is_new:
                 return _has_credentials(found, deadline) and ready.get("status") == "True"
             # A revoked key must not keep the owner from the guest's state.
@@ -191,13 +196,17 @@ class Objects:
         self.await_ready(self.read(deadline), deadline, has_state=True)
 
     def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
-                 annotations: Object | None = None, labels: Object | None = None) -> Object:
+                 annotations: Object | None = None, labels: Object | None = None, may_be_local: bool = False) -> Object:
+        """may_be_local: a capture that is only on the guest's host is enough."""
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
                 self.read(deadline)
-            return found.get("status", {}).get("phase") in ("Ready", "Failed")
+            _check_space(condition(found), deadline)
+            status = found.get("status", {})
+            return status.get("phase") in ("Ready", "Failed") or (may_be_local and "localCapture" in status)
 
-        spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl}
+        spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl,
+                **({"allowLocalCapture": True} if may_be_local else {})}
         metadata = {"annotations": annotations or {}, "labels": labels or {}}
         self.read(deadline)  # the snapshot of a deleted sandbox would wait for its source
         created = deadline.result(in_background(
@@ -212,13 +221,12 @@ class Objects:
 
     def prepare_fork(self, name: str, ttl: int, deadline: Deadline) -> tuple[Object, Object]:
         """Takes a snapshot of that name, and returns the spec and annotations of its fork."""
-        template = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"})["status"].get("forkTemplate")
-        if not template:
+        taken = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, may_be_local=True)
+        if not (template := taken["status"].get("forkTemplate")):
             raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
                               "source's restrictions; that needs the operator and CRDs of 0.5.0 or later, and a spec "
                               "of less than 384 KiB")
-        shutdown = lifecycle(SET, end_of(self.read(deadline)))
-        return {**template["spec"], **shutdown}, template["metadata"].get("annotations", {})
+        return {**template["spec"], **inherited_lifecycle(self.read(deadline))}, template["metadata"].get("annotations", {})
 
     def history(self) -> object:
         """A value that changes when the guest loses state or is rolled back. If that is unknown, it equals no other."""
@@ -308,8 +316,27 @@ def _set_readiness(found: Object) -> Object:
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
 
 
+def _check_space(shown: Object, deadline: Deadline) -> None:
+    """For a condition of a fork's snapshot or set. Nothing is lost with a fork, so its caller is not kept waiting for free space."""
+    if shown.get("reason") == "DiskFull":
+        raise ConditionError(f"{deadline.what}: DiskFull: {shown.get('message')}", "DiskFull")
+
+
+def _check_not_booted(fork: Object, deadline: Deadline) -> None:
+    """A node boots a VM that has stopped from its disk, also one that is not ready yet."""
+    for loss in fork.get("status", {}).get("stateLosses", []):
+        if loss.get("cause") == "VMStopped":
+            raise ConditionError(f"{deadline.what}: the copy lost its source's memory before it was ready: "
+                                 f"{loss.get('message')}; try again", "VMStopped")
+
+
 def _is_usable(ready: Object) -> bool:
     return ready.get("status") == "True" or ready.get("reason") == "CredentialsNotReady"
+
+
+def restrictions_ignored(deadline: Deadline) -> Unsupported:
+    return Unsupported(f"{deadline.what}: the cluster cannot restrict this sandbox's network; that needs the operator "
+                       "and CRDs of 0.6.0 or later")
 
 
 def credentials_ignored(deadline: Deadline) -> Unsupported:

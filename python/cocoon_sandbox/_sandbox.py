@@ -293,7 +293,7 @@ class Sandbox:
 def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), config_maps: Names = (),
           pod_labels: Variables | None = None, shutdown_time: Moment | None = None, timeout: Duration | None = TIMEOUT,
           namespace: str | None = None, api_client: ApiClient | None = None, sessions: bool | None = None,
-          credentials: Mapping[str, str] | None = None) -> Sandbox:
+          credentials: Mapping[str, str] | None = None, domains: Names = None) -> Sandbox:
     """Takes a guest from a CocoonPool, and returns when it is Ready. After an error or interrupt, the claim is deleted.
 
     The keys of `config_maps`, `secrets` and `env` become its variables; the last wins. The cluster deletes the sandbox
@@ -301,10 +301,12 @@ def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), confi
     from the kubeconfig, or else from the pod. With sessions=False, each command is an exec of its own, which audit
     logs show.
 
-    `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it."""
+    `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it.
+    With `domains`, such as ["api.example.com", "*.example.com:80"], the guest reaches only those names, which the pool must
+    allow too. An empty list allows none."""
     made = run_blocking(aio.claim(pool, env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
                                   shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,
-                                  api_client=api_client, sessions=sessions, credentials=credentials))
+                                  api_client=api_client, sessions=sessions, credentials=credentials, domains=domains))
     return Sandbox(made)
 
 
@@ -312,16 +314,17 @@ def create(image: str, *, cpu: float | str | None = None, memory: Size | None = 
            spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
            config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
            timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-           sessions: bool | None = None, credentials: Mapping[str, str] | None = None) -> Sandbox:
+           sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
+           domains: Names = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
     size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
-    reaches only these domains and those of `spec`."""
+    reaches only these domains and those of `domains` or `spec`."""
     made = run_blocking(aio.create(image, cpu=cpu, memory=memory, spec=spec, env=env, secrets=secrets,
                                    config_maps=config_maps, pod_labels=pod_labels, shutdown_time=shutdown_time,
                                    timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions,
-                                   credentials=credentials))
+                                   credentials=credentials, domains=domains))
     return Sandbox(made)
 
 

@@ -4,7 +4,7 @@ import datetime
 import getpass
 import re
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 
 from . import _values
 from ._api import Object
@@ -13,7 +13,9 @@ from ._values import Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
+RESTRICTED_CLAIM = "cocoon-restricted-claim"  # CC_LABEL_RESTRICTED_CLAIM
 Names = str | Sequence[str] | None
+_DOMAIN = re.compile(r"(?P<name>(\*\.)?([-a-z0-9]{1,63}\.){0,126}[a-z][-a-z0-9]{0,62})\.?(:(?P<port>[0-9]{1,5}))?")
 
 
 def maker() -> str:
@@ -60,16 +62,45 @@ def credentials(value: Mapping[str, str] | None) -> dict[str, str]:
     return found
 
 
+def egress(domains: Names) -> Object:
+    """The field of a spec for the argument `domains`; none for None."""
+    if domains is None:
+        return {}
+    form = 'domains must be a list of names such as ["api.example.com", "*.example.com", "db.example.com:5432"]'
+    if not isinstance(domains, (Sequence, Set)):
+        raise TypeError(form)
+    ports: dict[str, set[int | None]] = {}
+    for given in [domains] if isinstance(domains, str) else domains:
+        if not (found := isinstance(given, str) and _DOMAIN.fullmatch(given.strip().lower())):
+            raise ValueError(f"{form}, without a scheme, path or address; not {given!r:.100}")
+        ports.setdefault(found["name"], set()).add(
+            _values.integer("a port in domains", found["port"], 1, 65535) if found["port"] else None)
+    return {"egress": {"domains": [
+        {"name": name} if numbers == {None} else {"name": name, "ports": sorted({port or 443 for port in numbers})}
+        for name, numbers in ports.items()]}}
+
+
+def restricts(claim_spec: Object) -> bool:
+    return "egress" in claim_spec or bool(claim_spec.get("denyIngress"))
+
+
+def guarded(claim_spec: Object) -> Object:
+    """An operator that would ignore the claim's restrictions refuses this label, before it hands out a guest."""
+    if not restricts(claim_spec):
+        return claim_spec
+    return {**claim_spec, "podLabels": {**claim_spec.get("podLabels", {}), RESTRICTED_CLAIM: "true"}}
+
+
 def with_credentials(spec: Object, secrets: dict[str, str]) -> Object:
     """A set's spec with these credentials. Domains that it does not list are added."""
     if not secrets:
         return spec
-    egress = spec.get("egress") or {}
-    listed = list(egress.get("domains") or [])
+    given = spec.get("egress") or {}
+    listed = list(given.get("domains") or [])
     if not all(isinstance(entry, Mapping) and "name" in entry for entry in listed):
         raise TypeError('egress.domains of spec must be a list such as [{"name": "example.com"}]')
     listed += [{"name": name} for name in secrets if all(entry["name"] != name for entry in listed)]
-    return {**spec, "egress": {**egress, "domains": [
+    return {**spec, "egress": {**given, "domains": [
         {**entry, "credential": {"secretName": secrets[entry["name"]]}} if entry["name"] in secrets else entry
         for entry in listed]}}
 
@@ -85,10 +116,19 @@ def without_empty(fields: Object) -> Object:
 
 
 def lifecycle(kind: str, shutdown_time: Moment | None) -> Object:
+    """For a manifest or a merge patch."""
     if shutdown_time is None:
         return {}
     text = _values.moment("shutdown_time", shutdown_time).isoformat(timespec="seconds")
-    return {"lifecycle": {"shutdownTime": text, **({"shutdownPolicy": "Delete"} if kind == "CocoonSet" else {})}}
+    return {"lifecycle": {"shutdownTime": text, "durationSeconds": _values.whole_seconds(shutdown_time),
+                          **({"shutdownPolicy": "Delete"} if kind == "CocoonSet" else {})}}
+
+
+def inherited_lifecycle(source: Object) -> Object:
+    """For the fork of a live claim or set."""
+    if not (end := shutdown_time_of(source)):
+        return {}
+    return {"lifecycle": {"shutdownPolicy": "Delete", **source["spec"]["lifecycle"], "shutdownTime": end.isoformat()}}
 
 
 def time_of(text: str | None) -> datetime.datetime | None:
@@ -101,11 +141,22 @@ def time_of(text: str | None) -> datetime.datetime | None:
         return None
 
 
+def _in_force(found: Object, text: str | None) -> datetime.datetime | None:
+    """As cc_time_limit_in_force()."""
+    written, entries = time_of(text), found.get("status", {}).get("postponed", [])
+    later = [time_of(entry["to"]) for entry in entries if written and time_of(entry["from"]) == written]
+    return max(filter(None, [written, *later]), default=None)
+
+
+def shutdown_time_of(found: Object) -> datetime.datetime | None:
+    return _in_force(found, found["spec"].get("lifecycle", {}).get("shutdownTime"))
+
+
 def end_of(found: Object) -> datetime.datetime | None:
     """When the cluster deletes a claim or set."""
-    texts = [found["spec"].get("lifecycle", {}).get("shutdownTime"), found.get("status", {}).get("deadline"),
-             found["spec"].get("fork", {}).get("deadline")]
-    return min(filter(None, map(time_of, texts)), default=None)
+    ends = [shutdown_time_of(found), time_of(found.get("status", {}).get("deadline")),
+            _in_force(found, found["spec"].get("fork", {}).get("deadline"))]
+    return min(filter(None, ends), default=None)
 
 
 @validating_fields()

@@ -62,6 +62,11 @@ def duration(name: str, value: Duration | None, may_be_zero: bool = False) -> fl
     return seconds
 
 
+def whole_seconds(value: Moment) -> int | None:
+    """Of a value that moment() accepts. None if it is a time, and no duration."""
+    return None if math.isnan(seconds := _seconds(value)) else math.ceil(seconds)
+
+
 def moment(name: str, value: Moment) -> datetime.datetime:
     """A duration counts from now."""
     if isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d", value):

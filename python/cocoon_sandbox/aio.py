@@ -18,7 +18,7 @@ from kubernetes.client import ApiClient
 from . import _objects, _specs, _values
 from ._api import Api, Object
 from ._deadline import Deadline, in_background
-from ._errors import validating_fields
+from ._errors import Paused, validating_fields
 from ._files import Files
 from ._forward import forward
 from ._guest import Guest, uses_sessions
@@ -126,8 +126,13 @@ class Sandbox(Programs, Files):
 
         def discard_snapshot() -> None:
             source.discard(f"cocoonsnapshots/{name}")
+
+        def prepare() -> tuple[Object, Object]:
+            if source.kind == SET and source.read(deadline).get("status", {}).get("suspendReason") == "Expired":
+                raise Paused(f"{deadline.what}: the sandbox has expired, and so would its fork; call extend()")
+            return source.prepare_fork(name, ttl, deadline)
         try:
-            spec, annotations = await offload(lambda: source.prepare_fork(name, ttl, deadline), deadline)
+            spec, annotations = await offload(prepare, deadline)
             await _create(copies, spec, deadline, annotations, discard_snapshot)
         except BaseException:
             await complete(discard_snapshot)
@@ -140,7 +145,7 @@ class Sandbox(Programs, Files):
         force, which is earlier if the pool's maxClaimDuration ends first."""
         end = _values.moment("until", until)
         objects, deadline = self._objects, self._objects.deadline("extend", timeout)
-        patch = {"spec": _specs.lifecycle(objects.kind, end)}
+        patch = {"spec": _specs.lifecycle(objects.kind, until)}
         return _specs.end_of(await offload(lambda: objects.patch(patch, deadline), deadline)) or end
 
     async def delete(self) -> None:
@@ -194,7 +199,8 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, a
 async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), config_maps: Names = (),
                 pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
                 timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-                sessions: bool | None = None, credentials: Mapping[str, str] | None = None) -> Sandbox:
+                sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
+                domains: Names = None) -> Sandbox:
     """Takes a guest from a CocoonPool, and returns when it is Ready. After an error or interrupt, the claim is deleted.
 
     The keys of `config_maps`, `secrets` and `env` become its variables; the last wins. The cluster deletes the sandbox
@@ -202,7 +208,9 @@ async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (),
     from the kubeconfig, or else from the pod. With sessions=False, each command is an exec of its own, which audit
     logs show.
 
-    `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it."""
+    `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it.
+    With `domains`, such as ["api.example.com", "*.example.com:80"], the guest reaches only those names, which the pool must
+    allow too. An empty list allows none."""
     if isinstance(pool, str) and ":" in pool:
         raise ValueError(f"{pool!r} is not a Kubernetes name, which a pool has; to boot an image, use create({pool!r})")
     pool, has_sessions = _values.object_name("pool", pool, "cocoonpool", "cpool"), uses_sessions(sessions)
@@ -211,6 +219,7 @@ async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (),
         "credentials": [{"domain": domain, "secretName": name}
                         for domain, name in _specs.credentials(credentials).items()],
         **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
+    spec = _specs.guarded({**spec, **_specs.egress(domains)})
     objects = Objects(await _connect(api_client, namespace), CLAIM, random_name(pool))
     await _create([objects], spec, objects.deadline(f"claim from pool {pool}", timeout))
     return Sandbox(objects, has_sessions)
@@ -220,19 +229,22 @@ async def create(image: str, *, cpu: float | str | None = None, memory: Size | N
                  spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
                  config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
                  timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-                 sessions: bool | None = None, credentials: Mapping[str, str] | None = None) -> Sandbox:
+                 sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
+                 domains: Names = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
     size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
-    reaches only these domains and those of `spec`."""
+    reaches only these domains and those of `domains` or `spec`."""
     image, labels, has_sessions = _specs.image(image), _specs.labels(pod_labels), uses_sessions(sessions)
     agent = _specs.without_empty({
         "mode": "run", "image": image, "lockRootPassword": True, "resources": _specs.resources(cpu, memory),
         **_specs.variables(env, secrets, config_maps)})
     own = _specs.without_empty({"agent": agent, "snapshotPolicy": "never", "podMetadata": labels and {"labels": labels},
-                                **_specs.lifecycle(SET, shutdown_time)})
+                                **_specs.lifecycle(SET, shutdown_time), **_specs.egress(domains)})
     whole = _specs.with_credentials(_specs.with_fields(own, spec), _specs.credentials(credentials))
+    if domains is not None and "egress" in (spec or {}):
+        raise ValueError("domains and the egress of spec say the same; pass only one of them")
     objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
     await _create([objects], whole, objects.deadline(f"boot {image}", timeout))
     return Sandbox(objects, has_sessions)

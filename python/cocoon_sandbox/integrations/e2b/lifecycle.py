@@ -10,7 +10,7 @@ from ... import _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
 from ..._errors import ApiError, Paused, SandboxGone, Timeout
-from ..._objects import CLAIM, SET, Objects, wake_request
+from ..._objects import CLAIM, SET, Objects, restrictions_ignored, wake_request
 from . import limits, records
 from .errors import Refusal
 from .options import DEFAULT_SECONDS
@@ -34,6 +34,8 @@ def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadl
     verdict = objects.wait(created, is_checked, deadline)["status"].get("fork", {})
     if warning := verdict.get("warning", "the operator has not checked its NetworkPolicies"):
         raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
+    if not verdict.get("denyIngress"):
+        raise restrictions_ignored(deadline)
     return objects.patch({"spec": {name: spec.get(name) for name in _WITHOUT_PODS}}, deadline)
 
 
@@ -44,14 +46,17 @@ def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
         with contextlib.suppress(Timeout):
             return objects.await_ready(found, Deadline(deadline.what, limits.SCHEDULING_SECONDS), has_state)
         found = objects.read(deadline)
-        if (waiting := condition(found, "Reconciling")).get("reason") == "PodUnschedulable":
+        set_name = found.get("status", {}).get("setName")
+        its_set = objects.read(deadline, f"cocoonsets/{set_name}") if set_name else found
+        if (waiting := condition(its_set, "Reconciling")).get("reason") == "PodUnschedulable":
             raise Refusal(409, "a sandbox with a restricted network needs a node that has guest networking turned on, "
                                f"and free capacity: {waiting.get('message')}")
     objects.await_ready(found, deadline, has_state)
 
 
-def _start(objects: Objects, spec: Object, annotations: Object, is_copy: bool, deadline: Deadline) -> None:
+def _start(objects: Objects, spec: Object, annotations: Object, deadline: Deadline) -> None:
     """Returns when the new claim or set is Ready, or else deletes it."""
+    is_copy = objects.kind == SET
     creating = objects.begin_create({**spec, **_WITHOUT_PODS} if is_copy else spec, annotations)
     try:
         created = deadline.result(creating)
@@ -84,10 +89,9 @@ def _tie_claim(entry: Entry, is_tied: bool) -> None:
         entry.api.call("PATCH", entry.claim_path, _claim_owners(entry.set if is_tied else None))
 
 
-def _move_expiry_to_set(claim: Objects, deadline: Deadline) -> datetime.datetime | None:
-    """Returns the end of the pool's maxClaimDuration."""
+def _move_expiry_to_set(claim: Objects, deadline: Deadline) -> None:
     found = claim.patch({"spec": expiry(PROVISIONAL_SECONDS, pauses=False)}, deadline, claim.set_path)
-    return _specs.end_of(claim.patch({**_claim_owners(found), "spec": {"lifecycle": None}}, deadline))
+    claim.patch({**_claim_owners(found), "spec": {"lifecycle": None}}, deadline)
 
 
 def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, maker: str, publisher: Sealer | None,
@@ -97,19 +101,20 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
     deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
     spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
     try:
-        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, manifest.is_copy, deadline)
+        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, deadline)
     except SandboxGone:
         if end := spec.get("fork", {}).get("deadline"):
             raise Refusal(409, f"create from {record.template}: the sandbox was deleted before it was ready. It has "
-                               f"the deadline {end} from the maxClaimDuration of its source's pool, and no copy "
-                               "starts after that; create a sandbox from the pool") from None
+                               f"the deadline {end} from the maxClaimDuration of its source's pool; create a "
+                               "sandbox from the pool or from a snapshot") from None
         raise
     try:
         _await_restrictions(objects, objects.read(deadline, objects.set_path), deadline)
         if not is_waiting():
             raise Refusal(408, "the caller has disconnected")
+        if manifest.kind == CLAIM:
+            _move_expiry_to_set(objects, deadline)
         record = record.model_copy(update={
-            "claim_deadline": _move_expiry_to_set(objects, deadline) if manifest.kind == CLAIM else None,
             "public_mark": publisher.mark(*records.public_facts(sandbox_id, objects.set_uid)) if publisher else "",
             "started": _now_in_milliseconds(), "is_resuming": False})
         metadata = {"uid": objects.set_uid, "labels": {records.ID_LABEL: sandbox_id},
@@ -150,10 +155,6 @@ def _update(entry: Entry, decide: Callable[[Entry], Object | None], is_resuming:
     raise Refusal(503, f"CocoonSet {entry.name} keeps changing; try again")
 
 
-def _end(spec: Object) -> datetime.datetime | None:
-    return _specs.time_of(spec.get("lifecycle", {}).get("shutdownTime"))
-
-
 def set_timeout(entry: Entry, seconds: int, may_shorten: bool = True) -> Entry:
     # Once for all attempts, or concurrent requests would keep outbidding each other.
     wanted = expiry(seconds, entry.record.auto_pause)
@@ -161,7 +162,7 @@ def set_timeout(entry: Entry, seconds: int, may_shorten: bool = True) -> Entry:
     def decide(current: Entry) -> Object | None:
         if current.is_paused:
             raise Refusal(409, "the sandbox is paused; connect to it to resume it")
-        old, new = _end(current.set["spec"]), _end(wanted)
+        old, new = _specs.shutdown_time_of(current.set), _specs.shutdown_time_of({"spec": wanted})
         return wanted if may_shorten or current.record.is_resuming or (old and new and new > old) else None
     return _update(entry, decide)
 

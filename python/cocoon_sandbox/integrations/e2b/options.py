@@ -58,6 +58,13 @@ class AutoResume(Options):
 class Connect(Options):
     timeout: Seconds = DEFAULT_SECONDS
 
+    @field_validator("timeout")
+    @classmethod
+    def _is_positive(cls, timeout: int) -> int:
+        if timeout == 0:
+            raise ValueError("0 would end the sandbox at once; give its lifetime in seconds, or pause it to keep it")
+        return timeout
+
 
 class Create(Connect):
     template: str = Field(alias="templateID", min_length=1, max_length=256)

@@ -3,6 +3,7 @@
 Whoever may edit the set can write all of it. So it is parsed as outside input, and what grants access is a mark."""
 import contextlib
 import dataclasses
+import datetime
 import json
 import types
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 from ..._api import Api, Object
 from ..._errors import ApiError, SandboxGone
 from ..._objects import CLAIM, SET, Objects
+from ..._specs import time_of
 from ..._streams import CHUNK_BYTES
 from . import limits
 from .options import HostMask, Seconds
@@ -32,7 +34,6 @@ class Record(BaseModel):
     host_mask: HostMask = ""
     public_mark: str = ""
     started: AwareDatetime | None = None
-    claim_deadline: AwareDatetime | None = None
     is_resuming: bool = False  # the set's expiry is provisional
 
     def annotations(self) -> Object:
@@ -114,15 +115,34 @@ class _ReservingApi(Api):
         return types.SimpleNamespace(data=data)
 
 
-def labelled(api: Api, plural: str, allowance: limits.Allowance) -> Iterator[Object]:
-    """The objects that have ID_LABEL."""
-    query = {"labelSelector": ID_LABEL, "limit": _ITEMS_AT_ONCE}
+def _items(api: Api, plural: str, selector: str, allowance: limits.Allowance) -> Iterator[Object]:
+    query = {"labelSelector": selector, "limit": _ITEMS_AT_ONCE}
     while True:
         page = _ReservingApi(api, allowance).call("GET", f"{plural}?{urlencode(query)}")
         yield from (item for item in page.pop("items") if "deletionTimestamp" not in item["metadata"])
         if not (position := page["metadata"].get("continue")):
             return
         query["continue"] = position
+
+
+def labelled(api: Api, plural: str, allowance: limits.Allowance) -> Iterator[Object]:
+    """The objects that have ID_LABEL."""
+    return _items(api, plural, ID_LABEL, allowance)
+
+
+def _deadline_of(claim: Object | None) -> datetime.datetime | None:
+    return time_of((claim or {}).get("status", {}).get("deadline"))
+
+
+def claim_deadline(entry: Entry) -> datetime.datetime | None:
+    """The end of its pool's maxClaimDuration, which can be postponed and so is not in the record."""
+    return _deadline_of(get(entry.api, entry.claim_path)) if entry.claim_path else None
+
+
+def claim_deadlines(api: Api, allowance: limits.Allowance) -> dict[str, datetime.datetime]:
+    """The same for the whole namespace, by the UID of the set."""
+    return {claim["status"].get("setUID"): deadline for claim in _items(api, "cocoonclaims", "", allowance)
+            if (deadline := _deadline_of(claim))}
 
 
 def entry_of(api: Api, found: Object) -> Entry | None:

@@ -14,7 +14,7 @@ from . import lifecycle, limits, options, records, snapshots, specs, views
 from .errors import Refusal, not_supported, refusal_of
 from .options import parse
 from .records import Entry, Record
-from .tokens import Grant, Purpose, Sealer, object_name_of
+from .tokens import Grant, Purpose, Sealer
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,8 +35,8 @@ class Call:
 
     def describe(self, entry: Entry) -> Object:
         grant = dataclasses.replace(self.grant, set_name=entry.name, set_uid=entry.uid)
-        return {**views.detailed(entry, entry.is_public(self.sealer)), "domain": self.domain,
-                "envdAccessToken": self.sealer.seal(grant, Purpose.GUEST, entry.id),
+        return {**views.detailed(entry, records.claim_deadline(entry), entry.is_public(self.sealer)),
+                "domain": self.domain, "envdAccessToken": self.sealer.seal(grant, Purpose.GUEST, entry.id),
                 "trafficAccessToken": self.sealer.seal(grant, Purpose.TRAFFIC, entry.id)}
 
     def query(self) -> dict[str, str]:
@@ -52,10 +52,11 @@ def create(call: Call) -> Response:
     template = snapshots.find_template(call.api, wanted.template)
     call.allowance.need("template", 2 * records.memory_of(template))  # and the set that it becomes
     if template["kind"] == "CocoonPool":
-        manifest = specs.from_pool(template, object_name_of(sandbox_id) or "", names, wanted.env_vars)
+        manifest = specs.from_pool(template, names, wanted.env_vars)
         is_public = True
     else:
-        manifest = specs.set_from(snapshots.template_of(template), names, wanted.env_vars)
+        copy = snapshots.with_new_deadline(call.api, snapshots.template_of(template))
+        manifest = specs.set_from(copy, names, wanted.env_vars)
         is_public = snapshots.had_public_source(call.api, template, call.sealer)
     record = Record(template=wanted.template, timeout=wanted.timeout, metadata=wanted.metadata,
                     auto_pause=wanted.auto_pause, auto_resume=wanted.auto_resume.enabled,
@@ -68,7 +69,9 @@ def create(call: Call) -> Response:
 def list_sandboxes(call: Call) -> Response:
     query = parse(options.SandboxQuery, call.query())
     entries = (records.entry_of(call.api, found) for found in records.labelled(call.api, "cocoonsets", call.allowance))
-    items = (views.listed(entry) for entry in entries if entry and views.matches(entry, query))
+    deadlines = records.claim_deadlines(call.api, call.allowance)
+    items = (views.listed(entry, deadlines.get(entry.uid))
+             for entry in entries if entry and views.matches(entry, query))
     return views.page(((item["startedAt"] + item["sandboxID"], item) for item in items), query, call.allowance)
 
 

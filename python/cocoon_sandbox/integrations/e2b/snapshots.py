@@ -1,19 +1,22 @@
 """E2B's snapshots and templates, which are CocoonSnapshots and CocoonPools. Everything here blocks."""
 import contextlib
 import hashlib
+import json
 import re
 from collections.abc import Iterator
 
+from ... import _specs, _values
 from ..._api import Api, Object
 from ..._errors import ApiError, ConditionError
 from ..._objects import random_name
-from . import limits, records
+from . import limits, records, specs
 from .errors import Refusal, not_supported
 from .records import Entry
 from .tokens import Sealer
 
 NAME, PUBLIC_MARK = "e2b.cocoonstack.io/name", "e2b.cocoonstack.io/public-mark"
 DEFAULT_TAG = ":default"  # no pool has a tag, so the id of a snapshot never means a pool
+UNKNOWN_DURATION_SECONDS = 86400  # CC_UNKNOWN_DURATION_S
 _OBJECT_NAME = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
@@ -84,18 +87,44 @@ def find_template(api: Api, name: str) -> Object:
     return found
 
 
+def _names_secret(template: Object) -> bool:
+    spec, record = template["spec"], template.get("metadata", {}).get("annotations", {}).get(specs.CLAIM_RECORD, "{}")
+    # Whoever may create sets can write a record, so its items may have any shape.
+    fields: set[str] = set()
+    for text in (record, json.dumps([spec.get("agent", {}).get(name) for name in ("env", "envFrom")])):
+        json.loads(text, object_hook=fields.update)
+    return bool(fields & {"secretRef", "secretKeyRef"}) or _specs.names_credentials(spec)
+
+
 def template_of(snapshot: Object) -> Object:
     """Only status.forkTemplate has the restrictions of the snapshot's source."""
     status = snapshot.get("status", {})
     if status.get("phase") != "Ready" or "forkTemplate" not in status:
         raise Refusal(409, f"CocoonSnapshot {snapshot['metadata']['name']} is not ready, or has no "
                            "status.forkTemplate; wait for it, or take a new one")
-    domains = status["forkTemplate"]["spec"].get("egress", {}).get("domains", [])
-    # Such a credential may be that of another user's claim.
-    if records.ID_LABEL not in snapshot["metadata"].get("labels", {}) and any("credential" in each for each in domains):
-        raise Refusal(403, f"CocoonSnapshot {snapshot['metadata']['name']} has a credential in spec.egress, and no SDK "
-                           "has taken it; name the snapshot and the credential in the template of a CocoonPool")
+    # A copy would get the present value of a Secret that only another user may read.
+    if records.ID_LABEL not in snapshot["metadata"].get("labels", {}) and _names_secret(status["forkTemplate"]):
+        raise Refusal(403, f"CocoonSnapshot {snapshot['metadata']['name']} names a Secret for a variable or credential, "
+                           "and no SDK has taken it; name the snapshot and the Secret in the template of a CocoonPool")
     return dict(status["forkTemplate"])
+
+
+def _duration_of(api: Api, fork: Object) -> int | None:
+    """The maxClaimDuration of the source's pool. 0.5.0 recorded only its end, but a pool's sets are named after it."""
+    if "durationSeconds" in fork or "deadline" not in fork:
+        return fork.get("durationSeconds")
+    name = fork["family"].rpartition("-")[0]
+    pool = (records.get(api, f"cocoonpools/{name}") if _OBJECT_NAME.fullmatch(name) else None) or {}
+    return _values.whole_seconds(pool.get("spec", {}).get("maxClaimDuration", UNKNOWN_DURATION_SECONDS))
+
+
+def with_new_deadline(api: Api, template: Object) -> Object:
+    """For a copy of a named snapshot. It never ends before a deadline that the template has."""
+    fork = template["spec"].get("fork", {})
+    if not (seconds := _duration_of(api, fork)):
+        return template
+    deadline = max(specs.time_after(min(seconds, _values.YEAR_SECONDS) + 1, "seconds"), fork.get("deadline", ""))
+    return {**template, "spec": {**template["spec"], "fork": {**fork, "deadline": deadline, "durationSeconds": seconds}}}
 
 
 def delete(api: Api, name: str) -> None:

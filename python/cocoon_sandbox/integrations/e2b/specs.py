@@ -1,11 +1,11 @@
-"""From E2B's options to the spec of a CocoonSet. An option can narrow what a template allows, never widen it. Pure."""
+"""From E2B's options to the spec of a claim or set. An option can narrow what a template allows, never widen it. Pure."""
 import copy
 import dataclasses
 import datetime
 import json
 import re
 
-from ... import _specs, _values
+from ... import _specs
 from ..._api import GROUP, Object
 from .errors import Refusal, not_supported
 from .options import Create
@@ -18,10 +18,10 @@ _DOMAIN = re.compile(r"(\*\.)?([-a-z0-9_]{1,63}\.){0,30}[a-z][-a-z0-9]{0,62}")
 
 @dataclasses.dataclass(frozen=True)
 class Manifest:
+    """A claim on a pool, or a set that is a copy of another sandbox."""
     kind: str
     spec: Object
     annotations: Object = dataclasses.field(default_factory=dict)
-    is_copy: bool = False  # of another sandbox, whose NetworkPolicies must select it too
 
 
 def time_after(seconds: float, precision: str = "milliseconds") -> str:
@@ -29,8 +29,9 @@ def time_after(seconds: float, precision: str = "milliseconds") -> str:
     return moment.isoformat(timespec=precision).replace("+00:00", "Z")
 
 
-def expiry(seconds: float, pauses: bool) -> Object:
-    return {"lifecycle": {"shutdownTime": time_after(seconds), "shutdownPolicy": "Suspend" if pauses else "Delete"}}
+def expiry(seconds: int, pauses: bool) -> Object:
+    return {"lifecycle": {"shutdownTime": time_after(seconds), "durationSeconds": seconds,
+                          "shutdownPolicy": "Suspend" if pauses else "Delete"}}
 
 
 def allowed_names(options: Create) -> list[str] | None:
@@ -80,7 +81,7 @@ def _with_variables(holder: Object, variables: dict[str, str]) -> Object:
 
 
 def set_from(template: Object, names: list[str] | None = None, variables: dict[str, str] | None = None) -> Manifest:
-    """`template` is that of a pool, or a snapshot's forkTemplate."""
+    """`template` is a snapshot's forkTemplate."""
     spec, annotations = copy.deepcopy(template["spec"]), dict(template.get("metadata", {}).get("annotations", {}))
     if names is not None:
         spec["egress"] = _specs.without_empty({"domains": _narrowed_list(spec.get("egress"), names)})
@@ -88,16 +89,12 @@ def set_from(template: Object, names: list[str] | None = None, variables: dict[s
         annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
     elif variables:
         spec["agent"] = _with_variables(spec["agent"], variables)
-    return Manifest("CocoonSet", spec, annotations, is_copy="fork" in spec and "fromSnapshot" in spec)
+    return Manifest("CocoonSet", {**spec, "denyIngress": True}, annotations)
 
 
-def from_pool(pool: Object, name: str, names: list[str] | None, variables: dict[str, str]) -> Manifest:
-    """A sandbox with its own list of names gets a new set: nodes do not confirm an edit of a running guest's list."""
-    if names is None:
-        return Manifest("CocoonClaim",
-                        {"poolRef": {"name": pool["metadata"]["name"]}, **_specs.variables(variables, (), ())})
-    manifest = set_from(pool["spec"]["template"], names, variables)
-    if longest := pool["spec"].get("maxClaimDuration"):
-        seconds = _values.duration("maxClaimDuration", longest)
-        manifest.spec["fork"] = {"family": name, "deadline": time_after(seconds, "seconds")}
-    return manifest
+def from_pool(pool: Object, names: list[str] | None, variables: dict[str, str]) -> Manifest:
+    spec = {"poolRef": {"name": pool["metadata"]["name"]}, "denyIngress": True, **_specs.variables(variables, (), ())}
+    if names is not None:
+        allowed = pool["spec"]["template"]["spec"].get("egress")
+        spec["egress"] = {"domains": [_narrowed(allowed, name) for name in names]}
+    return Manifest("CocoonClaim", _specs.guarded(spec))

@@ -32,26 +32,26 @@ def _state(entry: Entry) -> str:
     return "paused" if entry.is_paused else "running"
 
 
-def listed(entry: Entry) -> Object:
+def listed(entry: Entry, claim_deadline: datetime.datetime | None) -> Object:
     record, summary = entry.record, summary_of(entry.set)
     return {
         "sandboxID": entry.id, "templateID": record.template, "alias": record.template, "clientID": "cocoon",
         "envdVersion": ENVD_VERSION, "metadata": record.metadata, "state": _state(entry),
         "startedAt": (record.started or _NEVER).isoformat(timespec="milliseconds"),
-        "endAt": min(end_of(entry.set) or _NEVER, record.claim_deadline or _NEVER).isoformat(),
+        "endAt": min(end_of(entry.set) or _NEVER, claim_deadline or _NEVER).isoformat(),
         "cpuCount": summary.cpus or 0, "memoryMB": _mebibytes(summary.memory),
         "diskSizeMB": _mebibytes(entry.set["spec"]["agent"].get("storage")),
         "volumeMounts": [], "pausedRetentionSeconds": None, "expiresAt": None}
 
 
-def detailed(entry: Entry, is_public: bool) -> Object:
+def detailed(entry: Entry, claim_deadline: datetime.datetime | None, is_public: bool) -> Object:
     record, egress = entry.record, entry.set["spec"].get("egress")
     network: Object = {"allowPublicTraffic": is_public}
     if egress is not None:
         network.update(denyOut=[ALL_TRAFFIC], allowOut=[domain["name"] for domain in egress.get("domains", [])])
     if record.host_mask:
         network.update(maskRequestHost=record.host_mask)
-    return {**listed(entry), "network": network, "allowInternetAccess": egress is None,
+    return {**listed(entry, claim_deadline), "network": network, "allowInternetAccess": egress is None,
             "lifecycle": {"autoResume": record.auto_resume, "onTimeout": "pause" if record.auto_pause else "kill"}}
 
 

@@ -23,7 +23,7 @@ LLHTTP_CPPFLAGS := -isystem $(LLHTTP_INCLUDE_DIR)
 LLHTTP_OBJECTS  := $(patsubst %,$(BUILD)/obj/llhttp/llhttp_%.o,api http llhttp)
 endif
 # A newer compiler's warnings stop developers, but not users. The export passes the choice on to recursive builds.
-WERROR   ?= $(if $(filter up images host-image install,$(MAKECMDGOALS)),,-Werror)
+WERROR   ?= $(if $(filter up images host-image install install-plugin,$(MAKECMDGOALS)),,-Werror)
 export WERROR
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
@@ -60,10 +60,6 @@ endif
 
 CCACHE   := $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
 LAUNCHER ?= $(if $(and $(CCACHE),$(filter callgraph,$(VARIANT))),hack/cached-callgraph,$(CCACHE))
-# There are hundreds of test programs, and mold links them several times faster. Products use the system's linker.
-TEST_LINKER := $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold -Wl,--no-threads,--no-fork)
-$(BUILD)/unit/%: private LDFLAGS += $(TEST_LINKER)
-$(BUILD)/fuzz/%: private LDFLAGS += $(TEST_LINKER)
 
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c cocoon-operator/*/*/*.c))
@@ -320,11 +316,16 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_runtime.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_sharing.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_downgrade.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_returns.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_disks.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_placement.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_client.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_forks.py
 .PHONY: workloads-check
 workloads-check: deps ## Docker, systemd, PostgreSQL, rclone and more in real guests; ONLY=case limits it
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
@@ -337,14 +338,14 @@ credentials-check: ## keys that hosts add to HTTPS requests, with real and simul
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) "$$(hack/python-client)" test/credentials/run.py $(ONLY)
 .PHONY: snapshot-oracle
-snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by 0.4.0; ORACLE_ROUNDS, ORACLE_SEED
+snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by 0.5.0; ORACLE_ROUNDS, ORACLE_SEED
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
-	@hack/kube build > /dev/null && hack/previous-release 0.4.0 > /dev/null
+	@hack/kube build > /dev/null && hack/previous-release 0.5.0 > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=release python3 test/cluster/snapshot_oracle.py $(ONLY)
 .PHONY: kvm-check
-kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM
-	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-qemu build/release/cocoon-image boot-layer VARIANT=release
-	@test/kvm/kvm_check.py
+kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=snapshots, cpu-model, nic, two-vcpus or oracle
+	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-qemu build/release/cocoon-qemu-static build/release/cocoon-image boot-layer VARIANT=release
+	@test/kvm/kvm_check.py $(ONLY)
 .PHONY: frameworks-check
 frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
@@ -507,7 +508,7 @@ fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=names limits it
 fuzz-build: $(if $(ONLY),$(ONLY:%=$(BUILD)/fuzz/%),$(FUZZERS))
 .PHONY: fuzz fuzz-build
 
-e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, prepared, by_hand or e2b_chart
+e2e: deps ## the chart on real kubelets, if the machine can run them; ONLY=e2e, prepared, by_hand, fleet, e2b_chart or rig_cleanup
 	@hack/deps e2e
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null
@@ -517,14 +518,14 @@ images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/image build/images
-host-image: ## the image with which the chart prepares hosts; downloads COCOON and CLOUD_HYPERVISOR unless these are paths
+host-image: ## the image with which the chart prepares hosts; HOST_RUNTIME=qemu or cli leaves out the other runtime
 	@hack/deps image
-	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher build/release/cocoon-qemu-static VARIANT=release
 	@hack/image build/images cocoon-host
 e2b-image: ## the image of the server for E2B's SDKs, into build/images
 	@hack/deps image
 	@hack/image build/images cocoon-e2b
-release: ## the four images, the chart, the client's wheel and their checksums, into build/dist
+release: ## the four images, the chart, the kubectl plugin, the client's wheel and their checksums, into build/dist
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/release
@@ -548,6 +549,13 @@ install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, co
 		$(DESTDIR)$(PREFIX)/lib/systemd/system/vk-cocoon.service
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/cocoon/crds charts/cocoon/crds/*.yaml
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/cocoon LICENSE packaging/vk-cocoon.env.example
+# A virtual environment is on the PATH and needs no root.
+PLUGIN_PREFIX = $(if $(filter file,$(origin PREFIX)),$(or $(VIRTUAL_ENV),$(HOME)/.local),$(PREFIX))
+.PHONY: install-plugin
+install-plugin: $(filter images,$(MAKECMDGOALS)) ## the kubectl plugin, into PREFIX, the active Python environment or ~/.local
+	@$(MAKE) --no-print-directory -j$(shell nproc) $(PLUGIN)
+	install -D -m 755 -t "$(DESTDIR)$(PLUGIN_PREFIX)/bin" $(PLUGIN) packaging/completions/kubectl_complete-cocoon
+	@command -v kubectl-cocoon > /dev/null || echo "warning: add $(PLUGIN_PREFIX)/bin to your PATH" >&2
 clean: ## removes build/
 	rm -rf build
 help: ## this list

@@ -30,9 +30,12 @@ priorityClassQuota: false
 
 # docs/reference/hosts.md
 hosts:
-  # Install the CLI, the hypervisor and the guests' network on each VM host, and a tunnel on every node. Each host gets a /22
+  # Install the runtime and the guests' network on each VM host, and a tunnel on every node. Each host gets a /22
   # of the first of node.guestNetwork.cidrs. It replaces node.cocoonBinary, and is not for hosts that were prepared by hand.
   prepare: false
+  # qemu for cocoon-qemu, or cli for the cocoon CLI with Cloud Hypervisor. Empty: the one that the hosts have, or cli in a new
+  # installation. hack/push-images sets it for an image with only one. An upgrade that would change it is refused.
+  runtime: ""
   image:                      # from `make host-image`
     repository: localhost/cocoon/cocoon-host
     tag: ""
@@ -50,6 +53,12 @@ hosts:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 512Mi}
+
+# docs/reference/capacity.md
+autoscaling:
+  # The node pools whose waiting guests make cluster-autoscaler or Karpenter add a host, such as [{name: default}]. An entry
+  # may have a nodeSelector and tolerations for the pool's hosts. That of node.pool also gets node.nodeSelector.
+  nodePools: []
 
 test:
   # A container image with `sh`. `helm test` then boots it, runs a command, hibernates and resumes, in a namespace cocoon-test.
@@ -73,6 +82,7 @@ operator:
   cocoonsetConcurrency: 4     # CocoonSets reconciled at once
   hibernationConcurrency: 4   # CocoonHibernations reconciled at once
   endpointsDelay: 15s         # from the change of an idle set's endpoints to its hibernate
+  failOverDeletedHosts: false # when a cloud deletes the Node of a host that had stopped responding, fail its guests over
   namespaceCacheMiB: null     # memory for one namespace's large objects of one kind; default 16
   latestRetention: ""         # for which the :latest of a deleted set stays, such as 720h; default for ever
   discardRetention: 24h       # for which a discarded snapshot is kept as a CocoonSnapshot; 0s = it is not
@@ -170,6 +180,7 @@ node:
   namePrefix: ""
   nameSuffix: -cocoon
   pool: default               # label cocoonstack.io/pool, which spec.nodePool selects
+  cpuModel: host              # of cocoon-qemu's new guests; with a model that doctor suggests, unlike hosts share guests
   snapshotCpuClass: ""        # label cocoonstack.io/snapshot-cpu-class
   kubeletPort: 10350          # on the host's address; 10250 is the real kubelet's
   metricsPort: 9091           # on the host's address
@@ -180,7 +191,7 @@ node:
   logFormat: json
   reservePercent: 20          # the share of CPU, memory and storage that is not allocatable
   orphanPolicy: alert         # alert, keep, destroy
-  restoreMode: mmap           # mmap, copy, ondemand
+  restoreMode: mmap           # mmap, copy, ondemand, or auto: mmap if hosts.runtime is qemu, otherwise copy
   # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
   # Root's password in a cloud image. random: a new one for each VM, which is not shown. default: cocoon's public one.

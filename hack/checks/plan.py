@@ -11,8 +11,8 @@ VM_SLOTS = 3  # an emulated guest needs a processor to itself
 
 QUICK_SUITES = "isolation hibernation claims egress tooling".split()
 # Slow, and their subjects seldom change, so CI leaves them out.
-SLOW_SUITES = """month bad_input guests kubelet_serving bad_sets kubelet_clients edits kubelet_stop encryption_faults registries faults
-    hosts everyday kubelet_scrape image_commands client_faults claim_kills pre_copy guest_sizes python_env""".split()
+SLOW_SUITES = """month bad_input guests kubelet_serving bad_sets kubelet_clients edits kubelet_stop encryption_faults registries faults lost_hosts
+    hosts everyday kubelet_scrape image_commands client_faults claim_kills pre_copy guest_sizes python_env fleet_upgrade lost_vms""".split()
 # Each of these steps starts one control plane for several suites.
 GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split(),  # the last one removes a CRD
           "suites-pools": "pools pool_upkeep sandbox_views writers".split(),
@@ -21,7 +21,7 @@ GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split()
 # They start early, so that none runs alone at the end.
 LONGEST_SUITES = "tunnel kubelet host_setup network sequences readme chart".split()
 NEEDS = (dict.fromkeys("admission crd image_merge python_env runner tooling".split(), "")
-         | dict.fromkeys("activator_policy egress host_setup network network_status plugin tunnel".split(), "firewall"))
+         | dict.fromkeys("activator_policy egress fleet_upgrade host_setup network network_status plugin sandbox_terms tunnel".split(), "firewall"))
 
 SERVERS = Step("servers", "hack/kube versions && hack/kube helm", needs="namespaces")
 BUILD = Step("build", f"{MAKE} all build/release/sim")
@@ -132,12 +132,16 @@ RELEASE_COMMANDS = {
     "check-newest": "make check-newest",
     "toolchains": "hack/check-toolchains minimums mbedtls",
     "qemu-check": "make qemu-check",
+    "fork-soak": "MINUTES=5 test/cluster/qemu_forks.py soak",
+    "pool-commands": "test/cluster/pool_commands.py",
+    "capacity": "test/cluster/capacity.py",
     "frameworks-check": "make frameworks-check",
     "credentials-check": "make credentials-check",
     "credentials-stalls": "STALLS=1 make unit ONLY=node/test_credentials_proxy",
     "e2b-check": "make e2b-check",
     "e2b-check-python3.13": "test/e2b/run.py --python3.13",
-    "e2e-e2b": "make e2e ONLY=e2b_chart",
+    "e2e-fleet": "make e2e ONLY=fleet",
+    "e2e-rig-cleanup": "make e2e ONLY=rig_cleanup",
     "up-test": "make up-test",
     "mutants-sample": "make sim-mutants-sample",
     "valgrind": "make valgrind PARTS=${CI_VALGRIND_PARTS:-16} BASE=$ROTATION",  # all have run under the sanitizers

@@ -1,6 +1,5 @@
 """What the user gets: a kubeconfig, variables for a shell, and a first run of the client."""
 import json
-import re
 import signal
 import subprocess
 import textwrap
@@ -28,8 +27,9 @@ def shell_variables(data: Data) -> str:
 
 
 def run_example(data: Data) -> None:
-    lines = re.findall(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[0]
-    say(f"Running the README's example\n\n{textwrap.indent(lines, '    ')}")
+    """Only claims a guest and runs a command, since every `make up` waits for it."""
+    lines = (REPO / "python/examples/hello.py").read_text()
+    say(f"Running an example\n\n{textwrap.indent(lines, '    ')}")
     # In its own session, so that it gets exactly one SIGINT, upon which it deletes its claim.
     with subprocess.Popen([data.client / "bin/python", "-I", "-c", lines], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
                           env={"PATH": SYSTEM_PATH, "KUBECONFIG": f"{data.user}/kubeconfig"}, start_new_session=True) as client:
@@ -40,4 +40,4 @@ def run_example(data: Data) -> None:
             client.communicate()
             raise
     if client.returncode:
-        raise Failure("run the README's example: " + errors.strip().rpartition("\n")[2])
+        raise Failure("run python/examples/hello.py: " + errors.strip().rpartition("\n")[2])

@@ -1,4 +1,5 @@
 """The order of the steps of `make up` and `make down`. The caller is root, and holds the lock."""
+import contextlib
 import pathlib
 
 from . import (access, build, chart, credentials, deadlines, e2b, firewall, guests, network, pool, ports, programs,
@@ -33,10 +34,13 @@ def _stop_base(data: Data) -> None:
 
 def _resume(data: Data) -> None:
     known = guests.losses(data)
+    if not Process(data, "cocoon-operator").is_running():
+        deadlines.pause(data)
     servers.start_node_agent(data)
     servers.check_node(data)
     deadlines.resume(data)
     servers.start_controllers(data)
+    deadlines.forget(data)
     guests.await_resumed(data)
     for loss in sorted(guests.losses(data) - known):
         say(f"warning: {loss}")
@@ -104,6 +108,8 @@ def _prepare_save(data: Data) -> bool:
         return False
     _start_base(data)
     if not agent.is_running():
+        with contextlib.suppress(Failure, OSError):  # only the agent can save the guests
+            deadlines.pause(data)
         servers.start_node_agent(data)
     servers.await_node_agent(data)
     return True

@@ -21,6 +21,7 @@ class Pool:
     name: str
     default_image: str  # empty if it was never built
     warm_up: str  # a script that reads that image's common programs into the page cache of the boot snapshot
+    fields: api.Object = dataclasses.field(default_factory=dict)  # of its template, besides the agent
 
 
 def python(data: Data) -> Pool:
@@ -28,8 +29,10 @@ def python(data: Data) -> Pool:
 
 
 def base(data: Data) -> Pool:
-    """The default template of E2B's SDKs, which run each command in a login shell."""
-    return Pool("base", f"{registry.images(data)}/base:latest", "bash -l -c 'python3 -c pass; git --version'")
+    """The default template of E2B's SDKs, which run each command in a login shell.
+    Its warm guests are closed too, or a sandbox could reach the guest that becomes the next one."""
+    return Pool("base", f"{registry.images(data)}/base:latest", "bash -l -c 'python3 -c pass; git --version'",
+                {"denyIngress": True})
 
 
 def allow_image(data: Data, image: str) -> None:
@@ -55,17 +58,24 @@ def scale(data: Data, pool: Pool, replicas: int) -> None:
         api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"spec": {"replicas": replicas}})
 
 
-def _manifest(name: str, image: str) -> api.Object:
+def _manifest(pool: Pool, name: str, image: str) -> api.Object:
     agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
     return {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": name},
-            "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}}
+            "spec": {"replicas": 1, "template": {"spec": {"agent": agent, **pool.fields}}}}
+
+
+def _add_missing_fields(data: Data, pool: Pool) -> None:
+    """To the pool of an earlier release."""
+    template = _get(data, pool).get("spec", {}).get("template", {}).get("spec", pool.fields)
+    if missing := {name: value for name, value in pool.fields.items() if name not in template}:
+        api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"spec": {"template": {"spec": missing}}})
 
 
 def _annotations(data: Data, pool: Pool, image: str) -> dict[str, str | None]:
     """Takes a boot snapshot if the pool is going to boot guests from the default template with that image."""
     if not pool.default_image:
         return {}
-    draft = _manifest(f"{pool.name}-{secrets.token_hex(4)}", pool.default_image)
+    draft = _manifest(pool, f"{pool.name}-{secrets.token_hex(4)}", pool.default_image)
     default = json.loads(api.call(data, "POST", f"{POOLS}?dryRun=All", draft))["spec"]  # with the schema's defaults
     spec = (_get(data, pool) or {"spec": copy.deepcopy(default)})["spec"]
     spec["template"]["spec"]["agent"]["image"] = image
@@ -80,7 +90,7 @@ def _set_image(data: Data, pool: Pool, image: str, annotations: dict[str, str | 
         api.call(data, "PATCH", f"{POOLS}/{pool.name}", {
             "metadata": {"annotations": annotations}, "spec": {"template": {"spec": {"agent": {"image": image}}}}})
         return
-    found = _manifest(pool.name, image)
+    found = _manifest(pool, pool.name, image)
     found["metadata"]["annotations"] = {key: value for key, value in annotations.items() if value}
     api.call(data, "POST", POOLS, found)
 
@@ -111,6 +121,7 @@ def fill(data: Data, pool: Pool, image: str) -> bool:
     if not wanted:
         raise Failure(f"the pool {pool.name} was deleted; name its image with IMAGE, or use IMAGE={DEFAULT}")
     say(f"Filling the pool {pool.name} with {wanted}")
+    _add_missing_fields(data, pool)
     annotations = _annotations(data, pool, wanted)
     _set_image(data, pool, wanted, annotations)
     boot_snapshot.remove_others(data, pool.name, annotations.get(boot_snapshot.ANNOTATION))

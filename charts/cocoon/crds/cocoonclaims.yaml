@@ -70,6 +70,16 @@ spec:
               message: podLabels is immutable
             - rule: 'has(self.credentials) ? has(oldSelf.credentials) && self.credentials == oldSelf.credentials : !has(oldSelf.credentials)'
               message: credentials is immutable
+            - rule: 'has(self.egress) ? has(oldSelf.egress) && self.egress == oldSelf.egress : !has(oldSelf.egress)'
+              message: egress is immutable
+            - rule: '(has(self.denyIngress) && self.denyIngress) == (has(oldSelf.denyIngress) && oldSelf.denyIngress)'
+              message: denyIngress is immutable
+            - rule: >-
+                !(has(self.egress) || (has(self.denyIngress) && self.denyIngress)) ||
+                (has(self.podLabels) && 'cocoon-restricted-claim' in self.podLabels)
+              message: >-
+                with egress or denyIngress, add cocoon-restricted-claim: "true" to podLabels, so that an operator which
+                would ignore them refuses the claim
             properties:
               poolRef:
                 description: A CocoonPool in the same namespace.
@@ -246,6 +256,44 @@ spec:
                 - rule: '!(''app.kubernetes.io/name'' in self)'
                   message: the label app.kubernetes.io/name is reserved
                 # END
+              egress:
+                description: Narrows the domain list of the pool. A name that stays allowed keeps its credential.
+                # BEGIN egress, written by hack/sync-crds
+                type: object
+                properties:
+                  domains:
+                    description: The allowed names. If it is empty or absent, none is allowed.
+                    type: array
+                    maxItems: 128
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                    items:
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: A lower-case DNS name without a final dot. With an asterisk as its first label,
+                            it matches subdomains at any depth and not the domain itself.
+                          type: string
+                          maxLength: 253
+                          pattern: ^(\*\.)?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$
+                        ports:
+                          description: The allowed ports. The default is the pool's, or 443 if the pool has no list.
+                          type: array
+                          minItems: 1
+                          maxItems: 16
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
+                # END
+              denyIngress:
+                description: Sets denyIngress of the claim's set.
+                type: boolean
               lifecycle:
                 description: When the claim ends.
                 type: object
@@ -257,6 +305,13 @@ spec:
                     type: string
                     format: date-time
                     pattern: '^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[-+](0[0-9]|1[0-4]):[0-5][0-9])$'
+                  durationSeconds:
+                    description: >-
+                      The duration from which a client has computed shutdownTime. Such a limit stands still during make
+                      down, and starts again in a restored backup. Without shutdownTime it has no effect.
+                    type: integer
+                    format: int64
+                    minimum: 0
           status:
             description: Written by the operator.
             type: object
@@ -281,6 +336,29 @@ spec:
               credentialsReplaced:
                 description: True while the set names the Secrets of spec.credentials. Operators that ignore that field omit it.
                 type: boolean
+              restricted:
+                description: True if the claim has egress or denyIngress. Operators that do not know those fields omit it.
+                type: boolean
+              postponed:
+                description: Has shutdownTime if it is later than the spec says, after make down or a restore from a backup.
+                # BEGIN postponed, written by hack/sync-crds
+                type: array
+                maxItems: 2
+                items:
+                  type: object
+                  required:
+                  - from
+                  - to
+                  properties:
+                    from:
+                      description: The time in the spec, to the second.
+                      type: string
+                      format: date-time
+                    to:
+                      description: The time that is in force instead.
+                      type: string
+                      format: date-time
+                # END
               deadline:
                 description: When the pool's maxClaimDuration ends for this claim.
                 type: string

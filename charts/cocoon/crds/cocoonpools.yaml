@@ -255,6 +255,10 @@ spec:
                             minimum: 0
                             pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|Ki|Mi|Gi)?$
                             x-kubernetes-int-or-string: true
+                      denyIngress:
+                        description: The guests accept no connection from other guests or pods, except from those of this
+                          set and those that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies.
+                        type: boolean
                       egress:
                         description: Limits the DNS names that the guests resolve, and the public addresses that they reach,
                           to a list. Private addresses are left to NetworkPolicies. An edit applies to running guests.

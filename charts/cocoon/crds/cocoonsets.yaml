@@ -197,6 +197,13 @@ spec:
                     type: string
                     format: date-time
                     pattern: '^2[0-9]{3}-[0-9-]{5}T[0-9:]{8}Z$'
+                  durationSeconds:
+                    description: >-
+                      That maxClaimDuration, for which the deadline starts again in a restored backup. Without a
+                      deadline it deletes nothing.
+                    type: integer
+                    format: int64
+                    minimum: 0
               restore:
                 description: >-
                   Rolls the set back to a CocoonSnapshot, once for each request. The state that this replaces is kept as
@@ -297,6 +304,18 @@ spec:
                     enum:
                     - Suspend
                     - Delete
+                  durationSeconds:
+                    description: >-
+                      The duration from which a client has computed shutdownTime. Such a limit stands still during make
+                      down, and starts again in a restored backup. Without shutdownTime it has no effect.
+                    type: integer
+                    format: int64
+                    minimum: 0
+              denyIngress:
+                description: >-
+                  The guests accept no connection from other guests or pods, except from those of this set and those that
+                  a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies.
+                type: boolean
               egress:
                 description: >-
                   Limits the DNS names that the guests resolve, and the public addresses that they reach, to a list.
@@ -1466,6 +1485,31 @@ spec:
                     description: >-
                       Names the policies that then selected the source and not the fork. Empty if there were none.
                     type: string
+                  denyIngress:
+                    description: >-
+                      True if it then had spec.denyIngress. Operators that do not know that field omit it.
+                    type: boolean
+              postponed:
+                description: >-
+                  Time limits of the spec that end later than it says, after make down or a restore from a backup.
+                type: array
+                maxItems: 2
+                items:
+                  type: object
+                  required:
+                  - from
+                  - to
+                  properties:
+                    from:
+                      description: >-
+                        The time in the spec, to the second.
+                      type: string
+                      format: date-time
+                    to:
+                      description: >-
+                        The time that is in force instead.
+                      type: string
+                      format: date-time
               expiry:
                 description: >-
                   What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored.

@@ -90,9 +90,15 @@ spec:
                     minLength: 1
                     maxLength: 253
                     pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+              allowLocalCapture:
+                description: >-
+                  Forks may start from the host's capture of a single running guest, which is uploaded only when that is
+                  needed. It has an effect only with the annotation client.cocoonstack.io/for-fork.
+                type: boolean
               ttlSecondsAfterFinished:
                 description: >-
-                  The snapshot is deleted so many seconds after it became ready or failed. Without it, it stays.
+                  The snapshot is deleted so many seconds after it became ready or failed, or until then after its local
+                  capture. Without it, it stays.
                 type: integer
                 format: int32
                 minimum: 0
@@ -146,13 +152,44 @@ spec:
                 description: >-
                   The CocoonSet that the VMs belonged to.
                 type: string
+              localCapture:
+                description: >-
+                  Set once a node has the capture that spec.allowLocalCapture allows. Forks can start from then on, but
+                  the snapshot is durable only when it is Ready.
+                type: object
+                properties:
+                  nodeName:
+                    description: >-
+                      The node that has it.
+                    type: string
+                  id:
+                    description: >-
+                      Id of its local snapshot on that node.
+                    type: string
+                  guestSize:
+                    description: >-
+                      Bytes of memory and number of vCPUs of the guest, separated by a slash.
+                    type: string
+                  encrypted:
+                    description: >-
+                      True if the node encrypts its upload.
+                    type: boolean
+                  uploadRequested:
+                    description: >-
+                      True while the node is asked to upload it, and after it has.
+                    type: boolean
+                  creationTime:
+                    description: >-
+                      When the operator recorded it.
+                    type: string
+                    format: date-time
               hadClaimVariables:
                 description: True if that set had a claim with env or envFrom, whose values may be in the snapshot.
                 type: boolean
               forkTemplate:
                 description: >-
-                  The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables, domain
-                  list and time limit of its source.
+                  The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables and
+                  restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               setSpec:

@@ -7,7 +7,7 @@ node:
   approveCertificates: true
   snapshotFormat: v3
   snapshotBaseCheck: deferred
-  restoreMode: copy           # the host image's Cloud Hypervisor 53 refuses mmap
+  restoreMode: auto           # mmap with cocoon-qemu; the host image's Cloud Hypervisor 53 refuses that
   guestNetwork:
     mode: Enforce
     isolateNamespaces: true

@@ -18,6 +18,25 @@
 {{- $range -}}
 {{- end }}
 
+{{/* "cli" or "qemu". The Secret of the hosts' network records the fleet's runtime, because it outlasts an uninstall, as
+     the hosts' programs do. Without the annotation, the fleet has the CLI. */}}
+{{- define "cocoon.hosts.runtime" -}}
+{{- $namespace := include "cocoon.node.namespace" . }}
+{{- $secret := lookup "v1" "Secret" $namespace "cocoon-host-network" }}
+{{- $recorded := dig "metadata" "annotations" "cocoonstack.io/runtime" "cli" $secret }}
+{{- $wanted := .Values.hosts.runtime | default $recorded }}
+{{- if not (has $recorded (list "cli" "qemu")) }}
+{{- fail (printf "Secret %s/cocoon-host-network: the annotation cocoonstack.io/runtime is %q, but must be cli or qemu" $namespace $recorded) }}
+{{- else if and $secret (ne $wanted $recorded) }}
+{{- fail (printf `hosts.runtime is %[1]s, but the hosts have the runtime %[2]s, and no guest or snapshot can move to another runtime.
+To keep it, run "make host-image HOST_RUNTIME=%[2]s" and push again, or set hosts.runtime=%[2]s if the image has both.
+To change it, delete all guests and clean the hosts as "Changing the runtime" in docs/reference/hosts.md describes.
+After that, or if no host has been prepared yet, run this and repeat the command:
+  kubectl annotate secret -n %[3]s cocoon-host-network --overwrite cocoonstack.io/runtime=%[1]s` $wanted $recorded $namespace) }}
+{{- end }}
+{{- $wanted -}}
+{{- end }}
+
 {{/* What the containers of cocoon-host share. */}}
 {{- define "cocoon.hosts.container" -}}
 image: {{ include "cocoon.image" (list .Values.hosts.image .) | quote }}

@@ -85,6 +85,7 @@ spec:
       (variables.isNew || {{ include "cocoon.cel.unchanged" . }} ? [] : ['{{ . }}']) +
       {{- end }}
       variables.labelsChanged.filter(k, ({{ $isOurs }} || k.matches('(^|[.])(kubernetes|k8s)[.]io/')) &&
+      !k.startsWith('platform.cocoonstack.io/') &&
       !(k in {{ include "cocoon.cel.keys" (list $table "Node" "label" "writer" "node") }})).map(k, 'label ' + k) +
       variables.annotationsChanged.filter(k, {{ $isOurs }} &&
       !(k in {{ include "cocoon.cel.keys" (list $table "Node" "annotation" "writer" "node") }})).map(k, 'annotation ' + k) +

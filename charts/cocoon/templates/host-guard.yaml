@@ -14,28 +14,13 @@ template:
       app.kubernetes.io/name: cocoon-host-guard
       app.kubernetes.io/part-of: cocoon
   spec:
-    automountServiceAccountToken: false
-    enableServiceLinks: false
-    terminationGracePeriodSeconds: 0
     # No taint removes a guard while its host has VMs. Karpenter does not wait for a pod that tolerates its NoSchedule taint.
     tolerations:
     - {operator: Exists, effect: NoExecute}
-    {{- with .Values.imagePullSecrets }}
-    imagePullSecrets: {{- toYaml . | nindent 4 }}
-    {{- end }}
     {{- with $o.priorityClassName }}
     priorityClassName: {{ . }}
     {{- end }}
-    securityContext: {{- include "cocoon.restricted.pod" . | nindent 6 }}
-    containers:
-    - name: guard
-      image: {{ include "cocoon.image" (list $o.image .) | quote }}
-      imagePullPolicy: {{ $o.image.pullPolicy }}
-      args: [guard]
-      resources:
-        requests: {cpu: 1m, memory: 8Mi}
-        limits: {memory: 64Mi}
-      securityContext: {{- include "cocoon.restricted.container" . | nindent 8 }}
+    {{- include "cocoon.idlePod" . | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -64,7 +49,7 @@ subjects:
 {{- if include "cocoon.admission.enabled" . }}
 ---
 # A cloud controller deletes a Node that is not Ready and has no instance. Kubernetes would then delete its pods, although
-# their guests still run. The operator keeps the annotation while the host's own Node is Ready.
+# their guests still run. The operator keeps the annotation while the host's own Node is Ready or, with autoscaling, exists.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -86,7 +71,7 @@ spec:
       (has(oldObject.status.conditions) && oldObject.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')) ||
       (has(oldObject.spec.taints) && oldObject.spec.taints.exists(t, t.key == 'node.kubernetes.io/out-of-service'))
     message: >-
-      this Node's host is Ready, so its guests may still run; restart vk-cocoon there, or, to abandon them, first taint
+      this Node's host is Ready or may return, so its guests may still run; restart vk-cocoon there, or, to abandon them, first taint
       this Node with node.kubernetes.io/out-of-service
     reason: Forbidden
 ---

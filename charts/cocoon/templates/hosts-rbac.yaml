@@ -10,6 +10,9 @@ metadata:
   labels: {{- $labels | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
+    {{- if eq (include "cocoon.hosts.runtime" .) "qemu" }}
+    cocoonstack.io/runtime: qemu
+    {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -28,6 +31,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
+# Before a removal: which local snapshots belong to deleted guests.
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsets]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

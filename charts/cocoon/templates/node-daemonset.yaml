@@ -2,8 +2,12 @@
 {{- $prepared := "" }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $prepared = .Values.hosts.directory }}{{ end }}
 {{- $path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" }}
+{{- $isQemu := false }}
+{{- if $prepared }}{{ $isQemu = eq (include "cocoon.hosts.runtime" .) "qemu" }}{{ end }}
+{{- $qemuEnv := dict "COCOON_QEMU_MACHINE" "pc-q35-10.0" }}
 {{- $extraEnv := list }}
 {{- range .Values.node.extraEnv }}
+{{- $qemuEnv = omit $qemuEnv .name }}
 {{- if and $prepared (has .name (list "VK_COCOON_BIN" "COCOON_CNI_CONF_DIR" "COCOON_CNI_BIN_DIR" "COCOON_LOG_DIR")) }}
 {{- fail (printf "hosts.prepare sets %s: remove it from node.extraEnv, or keep preparing the hosts by hand" .name) }}
 {{- else if and $prepared (eq .name "PATH") }}{{ $path = .value | default $path }}
@@ -71,7 +75,7 @@ spec:
       initContainers:
       - name: install
         {{- include "cocoon.hosts.container" . | nindent 8 }}
-        args: [install, "--directory={{ $prepared }}"]
+        args: [install, "--directory={{ $prepared }}"{{ if $isQemu }}, --runtime=qemu{{ end }}]
         env: {{- include "cocoon.hosts.env" . | nindent 8 }}
         volumeMounts: {{- include "cocoon.hosts.mounts" . | nindent 8 }}
       {{- end }}
@@ -84,6 +88,9 @@ spec:
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         # A Node of its own beside that of the host's kubelet (decision 69).
         - {name: VK_NODE_NAME, value: "{{ $n.namePrefix }}$(HOST_NODE_NAME){{ $n.nameSuffix }}"}
+        {{- if (.Values.autoscaling | default dict).nodePools }}
+        - {name: VK_AUTOSCALING, value: "true"}
+        {{- end }}
         {{- if include "cocoon.followsHosts" . }}
         - {name: VK_HOST_NODE_NAME, value: "$(HOST_NODE_NAME)"}
         {{- end }}
@@ -95,6 +102,9 @@ spec:
         - {name: VK_HOST_NAMESPACES, value: "1"}
         - {name: VK_NODE_POOL, value: {{ $n.pool | quote }}}
         - {name: VK_SNAPSHOT_CPU_CLASS, value: {{ $n.snapshotCpuClass | quote }}}
+        {{- if ne ($n.cpuModel | default "host") "host" }}
+        - {name: COCOON_QEMU_CPU_MODEL, value: {{ $n.cpuModel | quote }}}
+        {{- end }}
         - {name: VK_KUBELET_PORT, value: {{ $n.kubeletPort | quote }}}
         - {name: VK_METRICS_ADDR, value: ":{{ $n.metricsPort }}"}
         - {name: VK_PEER_ADDR, value: ":{{ $n.peerPort }}"}
@@ -108,7 +118,7 @@ spec:
         - {name: LOG_FORMAT, value: {{ $n.logFormat | quote }}}
         - {name: VK_RESERVE_PERCENT, value: {{ $n.reservePercent | quote }}}
         - {name: VK_ORPHAN_POLICY, value: {{ $n.orphanPolicy | quote }}}
-        - {name: VK_RESTORE_MODE, value: {{ $n.restoreMode | quote }}}
+        - {name: VK_RESTORE_MODE, value: {{ eq $n.restoreMode "auto" | ternary ($isQemu | ternary "mmap" "copy") $n.restoreMode | quote }}}
         {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
         - {name: SNAPSHOT_FORMAT, value: v3}
         {{- end }}
@@ -148,6 +158,11 @@ spec:
         - {name: COCOON_LOG_DIR, value: "{{ $n.rootDirectory }}/log"}
         {{- else }}
         - {name: VK_COCOON_BIN, value: {{ $n.cocoonBinary | quote }}}
+        {{- end }}
+        {{- if $isQemu }}
+        {{- range $name, $value := $qemuEnv }}
+        - {name: {{ $name }}, value: {{ quote $value }}}
+        {{- end }}
         {{- end }}
         - {name: COCOON_ROOT_DIR, value: {{ $n.rootDirectory | quote }}}
         - {name: COCOON_RUN_DIR, value: "{{ $n.rootDirectory }}/run"}

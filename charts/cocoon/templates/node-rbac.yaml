@@ -57,6 +57,10 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
   verbs: [get, list, watch]
+# Whether a fork's local capture is still needed, and whether to upload it.
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsnapshots]
+  verbs: [get]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]

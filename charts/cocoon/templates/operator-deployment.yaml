@@ -76,6 +76,9 @@ spec:
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}
+        {{- if (.Values.autoscaling | default dict).nodePools }}
+        - {name: AUTOSCALING, value: "true"}
+        {{- end }}
         {{- if include "cocoon.followsHosts" . }}
         - {name: GUARD_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
@@ -93,6 +96,9 @@ spec:
         {{- end }}
         {{- with $o.endpointsDelay }}
         - {name: ENDPOINTS_DELAY, value: {{ . | quote }}}
+        {{- end }}
+        {{- if $o.failOverDeletedHosts }}
+        - {name: FAIL_OVER_DELETED_HOSTS, value: "true"}
         {{- end }}
         {{- with $o.latestRetention }}
         - {name: LATEST_RETENTION, value: {{ . | quote }}}

@@ -76,10 +76,10 @@ rules:
   resources: [endpointslices]
   verbs: [get, list, watch, create, update, delete]
 # Hosts and their virtual Nodes: passes on a cordon, and sets the annotations that keep autoscalers from removing a host.
-# Taints a virtual Node whose host cannot run guests.
+# Taints a virtual Node whose host cannot run guests. delete: the unused virtual Node of a host that is gone.
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch, patch, delete]
 # Evicts the guests of a host that is being drained.
 - apiGroups: [""]
   resources: [pods/eviction]
@@ -123,6 +123,30 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-operator-leader}
 subjects:
 - {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
+{{- if .Values.operator.failOverDeletedHosts }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cocoon-operator
+  namespace: kube-node-lease
+  labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
+rules:
+# Shows whether an agent has outlived its host's Node.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cocoon-operator
+  namespace: kube-node-lease
+  labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-operator}
+subjects:
+- {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
+{{- end }}
 ---
 # For users: aggregated to the built-in roles admin, edit and view.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -57,7 +57,7 @@ QEMU = {
     "a clone prints its pid, which saves an inspect": [r"clone: (-\.pid=0|\+\.pid>0)"],
 }
 # The patterns of NEWER that do not apply to cocoon-qemu.
-QEMU_LACKS = re.compile("--cpu-|--restore-mode|socket_path|nic_mtus")
+QEMU_LACKS = re.compile("--cpu-|socket_path|nic_mtus")
 
 
 def is_newer(observed):

@@ -338,10 +338,35 @@ def check_trust(guest, *call):
     guest.sh(f"umount /etc/pki; {clear} /etc/pki")
 
 
+def check_trust_settings(guest, *call):
+    """Returns the files of sudo, PAM, login shells and systemd."""
+    def install():
+        guest.run(*call, stdin=b"# BEGIN Cocoon egress CA\nroot\n# END Cocoon egress CA\n")
+        return guest.sh(f"cd /etc; stat -c %i {files}"), guest.sh(f"cd /etc; cat {files}")
+    link, own = "/etc/cocoon/ca-bundle.crt", "#GIT_SSL_CAINFO=off\nSSL_CERT_FILE=own"
+    files, clear = "own/env* sudoers.d/* profile.d/* systemd/*.d/*", "rm -rf environment sudoers.d profile.d systemd security"
+    guest.sh(f"cd /etc; {clear}; mkdir own security systemd; mount -t tmpfs -o size=8k own own; ln -s own/env environment;"
+             f"printf '{own}' >own/env; chown 7:8 own/env; chmod 640 own/env; echo >own/ballast;"
+             "echo REQUESTS_CA_BUNDLE DEFAULT=own >security/pam_env.conf;"
+             "echo DefaultEnvironment=GIT_SSL_CAINFO=own >systemd/system.conf")
+    install()
+    expect("the user's file on a full disk", guest.sh("cd /etc/own; rm ballast; ls; cat env"), f"env\n{own}")
+    inodes, text = install()
+    expect("the user's file", guest.sh("cat /etc/own/env"), f"{own}\n# Cocoon egress CA\nNODE_EXTRA_CA_CERTS={link}")
+    expect("modes and owners", guest.sh(f"cd /etc; stat -c %a:%u:%g {files}").split(), ["640:7:8", "440:0:0", "644:0:0", "644:0:0"])
+    expect("systemd's variables", re.findall(r"DefaultEnvironment=(\w+)", text), ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"])
+    expect("a login shell", guest.sh("unset GIT_SSL_CAINFO; SSL_CERT_FILE=own; . /etc/profile.d/*; echo $SSL_CERT_FILE $GIT_SSL_CAINFO"), f"own {link}")
+    expect("the files after a repeat", install(), (inodes, text))
+    guest.sh(f"cd /etc; umount own; {clear} own cocoon ssl /usr/local/share/ca-certificates")
+    return text
+
+
 @check
 def installs_the_egress_ca_as_the_script_does(guest):
-    check_trust(guest, PROGRAM, "trust")
-    check_trust(guest, "sh", "-c", (REPO / "vk-cocoon/runtime/trust.sh").read_text())
+    program, script = (PROGRAM, "trust"), ("sh", "-c", (REPO / "vk-cocoon/runtime/trust.sh").read_text())
+    check_trust(guest, *program)
+    check_trust(guest, *script)
+    expect("the script's settings", check_trust_settings(guest, *script), check_trust_settings(guest, *program))
 
 
 @check

@@ -92,6 +92,21 @@ class Distribution3(Registry):
     """Deletes by tag too, which only unlinks the tag (registry/handlers/manifests.go)."""
 
 
+class WithoutRanges(Registry):
+    """Distribution behind a proxy that drops the Range header."""
+
+    def get_blob(self, request):
+        del request.headers["Range"]
+        return super().get_blob(request)
+
+
+class SmallUploads(Registry):
+    """Distribution behind a proxy that limits a request's body to 32 MiB."""
+
+    def handle(self, request):
+        return Reply(413) if len(request.body) > 32 << 20 else super().handle(request)
+
+
 class TokenRegistry(Registry):
     """With a token server, which grants what is asked for."""
 
@@ -267,6 +282,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         reply = self.server.registry.handle(self)
         self.server.requests.append((self.command, self.path, reply.status))
+        if self.headers.get("User-Agent", "").startswith("cocoon-operator") and reply.status != 401:
+            self.server.operator_requests.append((self.command, urllib.parse.unquote(self.path)))
         self.send_response_only(reply.status)
         for name, value in {"Content-Length": len(reply.body), **reply.headers}.items():
             self.send_header(name, value)
@@ -295,6 +312,7 @@ class Front(http.server.ThreadingHTTPServer):
         self.repositories = cluster.dir / "registry/docker/registry/v2/repositories"
         self.host, self.store_address = f"127.0.0.1:{self.server_port}", store_address
         self.registry, self.requests = Distribution3(self), []
+        self.operator_requests = []  # without those that were repeated after a login
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def call(self, method, path, body=None, headers=None):

@@ -97,6 +97,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def serve_upload(self, _):
         self.respond(b"%s %d" % (self.fingerprint, sum(map(len, self.body_parts()))))
 
+    def serve_late(self, seconds):
+        time.sleep(int(seconds))
+        self.respond(self.fingerprint)
+
+    def serve_sized(self, size):
+        self.respond(bytes(int(size)), Connection="close")
+        self.close_connection = True
+
+    def serve_unsized(self, size):
+        self.wfile.write(b"HTTP/1.1 200 -\r\nConnection: close\r\n\r\n" + bytes(int(size)))
+        self.connection.unwrap()
+        self.close_connection = True
+
     def serve_events(self, stream):
         """The second event waits for /next/STREAM, so a proxy that buffers the response would deliver neither."""
         self.server.streams[stream] = threading.Event()
@@ -143,6 +156,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Site:
     """Listens in the calling thread's network namespace. `requests` has every request that arrived."""
+    handler = Handler
     login = None  # the header's value that /git and /simple demand
     repository = None  # the folder that /git serves
 
@@ -158,7 +172,7 @@ class Site:
 
     def _serve(self, connection, client):
         with self.context.wrap_socket(connection, server_side=True) as secured:
-            Handler(secured, client, self)
+            self.handler(secured, client, self)
 
     def __enter__(self):
         return self

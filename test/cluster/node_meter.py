@@ -9,13 +9,15 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from typing import Any
 
-from bench import memory
+from bench import cpu_seconds, memory
 from cluster import Node, wait
 
 PING_SECONDS = 0.02
 ECHO_REQUEST = b"\x08\x00\xf7\xff\x00\x00\x00\x00"
 QUIET_SECONDS, QUIET_CPU_SECONDS = 0.4, 0.02
+CPU_PARTS = ("agent", "runtime", "registry")
 Cost = dict[str, float]
 
 
@@ -53,17 +55,19 @@ class NodeMeter:
         own_user, own_system, user, system = (int(field) / os.sysconf("SC_CLK_TCK") for field in fields[11:15])
         listed = json.loads(subprocess.check_output(["nft", "-j", "list", "table", "inet", "traffic"]))["nftables"]
         up, down = (entry["rule"]["expr"][-1]["counter"]["bytes"] / 2**20 for entry in listed if "rule" in entry)
-        return {"agent": own_user + own_system, "runtime": user + system, "up": up, "down": down}
+        registry = self.node.cluster.registry
+        return {"agent": own_user + own_system, "runtime": user + system, "registry": cpu_seconds(registry.pid),
+                "requests": registry.log.read_bytes().count(b' HTTP/1.1" '), "up": up, "down": down}
 
     def await_quiet(self) -> Cost:
-        """Until the agent is idle and has no child but the runtime's event stream. Returns the counters."""
+        """Until agent and registry are idle, and the agent has no child but the event stream. Returns the counters."""
         def counters_if_quiet() -> Cost | None:
             before = self._counters()
             time.sleep(QUIET_SECONDS)
             children = subprocess.run(["ps", "-o", "args=", "--ppid", str(self.node.vk.pid)], capture_output=True,
                                       text=True, check=False).stdout.splitlines()
             after = self._counters()
-            spent = sum(after[part] - before[part] for part in ("agent", "runtime"))
+            spent = sum(after[part] - before[part] for part in CPU_PARTS)
             return after if spent <= QUIET_CPU_SECONDS and all(" vm status" in child for child in children) else None
         return dict(wait("the node is idle", 600, counters_if_quiet, 0))
 
@@ -73,6 +77,7 @@ class NodeMeter:
 
         wall: seconds. stopped: the longest time in it without a reply to a ping of `address`, if that is given.
         agent, runtime: CPU seconds of vk-cocoon and of its children, which QEMU is not.
+        registry, requests: its CPU seconds, and the lines of its access log. cpu: the three together.
         up, down: MiB to and from the registry, of all its clients. peak: the agent's resident MiB."""
         before, replies = self.await_quiet(), []
         pathlib.Path(f"/proc/{self.node.vk.pid}/clear_refs").write_text("5")  # resets VmHWM
@@ -82,5 +87,16 @@ class NodeMeter:
             end = time.monotonic()
         cost |= {name: value - before[name] for name, value in self.await_quiet().items()}
         cost |= {"wall": end - begin, "peak": memory(self.node.vk.pid, "VmHWM")}
+        cost["cpu"] = sum(cost[part] for part in CPU_PARTS)
         if address:
             cost["stopped"] = max(last - first for first, last in itertools.pairwise([begin, *replies, end]))
+
+    def footprint(self, vm: dict[str, Any]) -> Cost:
+        """The MiB of memory and disk that only this VM of cocoon-qemu uses. vm: its record.
+
+        Shared bases are left out: in memory they are mapped files, and on the disk they have further links."""
+        descriptors = pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir()
+        memfds = {fd.stat().st_ino: fd.stat().st_blocks for fd in descriptors if os.readlink(fd).startswith("/memfd:")}
+        files = [path.lstat() for path in (self.node.root / "run/qemu" / vm["id"]).rglob("*")]
+        return {"memory": memory(vm["pid"], "RssAnon") + memory(vm["pid"], "VmSwap") + sum(memfds.values()) / 2048,
+                "disk": sum(file.st_blocks for file in files if file.st_nlink == 1) / 2048}

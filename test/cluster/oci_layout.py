@@ -52,8 +52,14 @@ def digest_of(data):
     return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
+class Compressed(typing.NamedTuple):
+    """A layer as a layout stores it."""
+    data: bytes
+    diff_id: str
+
+
 def write_layout(folder, tars, config=None, architecture="amd64", level=1):
-    """tars: the bytes of each layer, lowest first. level: of gzip. Returns the folder."""
+    """tars: the bytes of each layer, or a Compressed, lowest first. level: of gzip. Returns the folder."""
     def add(kind, content):
         data = content if isinstance(content, bytes) else json.dumps(content).encode()
         digest = digest_of(data)
@@ -63,8 +69,9 @@ def write_layout(folder, tars, config=None, architecture="amd64", level=1):
     (folder / "blobs/sha256").mkdir(parents=True)
     layers, diff_ids = [], []
     for tar in tars:
-        layers.append(add("layer.v1.tar+gzip", gzip.compress(tar, level, mtime=0)))
-        diff_ids.append(digest_of(tar))
+        layer = tar if isinstance(tar, Compressed) else Compressed(gzip.compress(tar, level, mtime=0), digest_of(tar))
+        layers.append(add("layer.v1.tar+gzip", layer.data))
+        diff_ids.append(layer.diff_id)
     image = {"architecture": architecture, "os": "linux", "config": config or {}, "rootfs": {"type": "layers", "diff_ids": diff_ids}}
     manifest = add("manifest.v1+json", {"schemaVersion": 2, "mediaType": MEDIA + "manifest.v1+json",
                                         "config": add("config.v1+json", image), "layers": layers})

@@ -43,7 +43,8 @@ class ImageCluster(SharedCluster):
 
     def publish(self, build):
         """build: a function of plain_images.py. Returns (reference, layout)."""
-        layout = build(self.dir / "layouts" / build.__name__)
+        folder = self.dir / "layouts" / build.__name__
+        layout = folder if folder.exists() else build(folder)
         return push(layout, f"{self.source_address}/{build.__name__}:latest"), layout
 
 

@@ -52,15 +52,6 @@ def busybox(folder):
     return write_layout(folder, [tar_of(busybox_entries())], {"Cmd": ["sh"]})
 
 
-def busybox_with_curl(folder):
-    """This machine's curl. The image has no trusted roots."""
-    program = shutil.which("curl")
-    libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True))
-    files = {"usr/bin/curl": program} | {path[1:]: path for path in libraries}
-    curl = [entry(name, pathlib.Path(path).read_bytes(), mode=0o755) for name, path in files.items()]
-    return write_layout(folder, [tar_of(busybox_entries()), tar_of(curl)], {"Cmd": ["sh"]})
-
-
 def static_binary(folder):
     return write_layout(folder, [tar_of([witness_entry(), symlink("init", WITNESS)])], {"Cmd": [WITNESS, "serve"]})
 

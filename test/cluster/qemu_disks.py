@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Part of make qemu-check: guests of cocoon-qemu keep their read-only disk when a host's tools build other bytes."""
 import json
-import os
-import shutil
 import subprocess
 import tempfile
 from pathlib import Path
 
 import plain_images
+import qemu_bundles
 from cases import PATIENCE, cocoonset, cocoonsnapshot, expect, expect_in
 from cluster import REPO
 from plain_guests import Guest, agent_of, run_on_qemu
@@ -16,18 +15,17 @@ CHECKSUMS = "echo 3 > /proc/sys/vm/drop_caches; md5sum /dev/shm/data /bin/busybo
 
 
 def upgraded_tools(case):
-    """A PATH whose tar2sqfs builds other bytes."""
-    folder = Path(case.stack.enter_context(tempfile.TemporaryDirectory()))
-    (folder / "tar2sqfs").write_text(f'#!/bin/sh\nexec {shutil.which("tar2sqfs")} "$@" --block-size=65536\n')
-    for path in (folder, folder / "tar2sqfs"):
-        path.chmod(0o755)
-    return f"{folder}:{os.environ['PATH']}"
+    """A cocoon-qemu whose tar2sqfs builds other bytes."""
+    program = Path(case.stack.enter_context(tempfile.TemporaryDirectory()), "cocoon-qemu")
+    program.write_bytes((case.cluster.build / program.name).read_bytes().replace(b"--block-size=131072", b"--block-size=262144"))
+    program.chmod(0o755)
+    return str(program)
 
 
 def restart(node, programs, **environment):
     node.vk.stop()
     node.vk.argv[0] = f"{programs}/vk-cocoon"
-    node.vk.env.update(environment, VK_COCOON_BIN=f"{programs}/cocoon-qemu")
+    node.vk.env.update({"VK_COCOON_BIN": f"{programs}/cocoon-qemu"} | environment)
     node.vk.start()
 
 
@@ -65,7 +63,7 @@ def forks_after_an_upgrade_of_tools(case):
     node.cocoon("image", "rm", prepared)
     node.cocoon("gc")
     expect("disks on the host", disks(node), set())
-    restart(node, case.cluster.build, PATH=upgraded_tools(case))
+    restart(node, case.cluster.build, VK_COCOON_BIN=upgraded_tools(case))
 
     case.apply(cocoonset("fork", agent=agent_of(image), fromSnapshot="kept", snapshotPolicy="never"))
     case.await_running("fork")
@@ -90,7 +88,7 @@ def guest_of_the_last_release_moves(case):
         return
     old.check_returncode()
     image, _ = case.cluster.publish(plain_images.sixty_layers)
-    first, second = case.add_node(), case.add_node(PATH=upgraded_tools(case))
+    first, second = case.add_node(), case.add_node(VK_COCOON_BIN=upgraded_tools(case))
     restart(first, old.stdout.strip())
     guest, checksums = boot(case, image, nodeName=first.name)
     restart(first, case.cluster.build)
@@ -105,5 +103,28 @@ def guest_of_the_last_release_moves(case):
     expect("losses", case.losses(), {})
 
 
+def snapshot_of_0_5_0_resumes_on_the_bundle(case):
+    """On a new host, from the registry alone."""
+    old = subprocess.run([REPO / "hack/previous-release", "0.5.0"], stdout=subprocess.PIPE, text=True, check=False)
+    if old.returncode == 77:
+        print("skipped: the history lacks 0.5.0")
+        return
+    old.check_returncode()
+    image, _ = case.cluster.publish(plain_images.busybox)
+    first, home = case.add_node(), case.cluster.dir / "hosts"
+    restart(first, old.stdout.strip())
+    guest, checksums = boot(case, image, hibernatePolicy="release")
+    case.suspend()
+    first.vk.stop()
+    case.kubectl("delete", "node", first.name)
+    second = case.add_node(VK_COCOON_BIN=str(qemu_bundles.install(home, case.cluster.build, qemu_bundles.debian())),
+                           COCOON_QEMU_MACHINE="pc-q35-10.0")
+    case.edit(suspend=False)
+    case.await_running_on(second)
+    expect_intact(guest, checksums)
+    expect("bundles in use, and losses", (qemu_bundles.in_use(home), case.losses()), (["first"], {}))
+
+
 if __name__ == "__main__":
-    run_on_qemu([forks_after_an_upgrade_of_tools, guest_of_the_last_release_moves])
+    qemu_bundles.debian()
+    run_on_qemu([forks_after_an_upgrade_of_tools, guest_of_the_last_release_moves, snapshot_of_0_5_0_resumes_on_the_bundle])

@@ -69,6 +69,7 @@ def moves_between_hosts_that_enforce(case):
 
     case.edit(idle={"suspendAfter": "10s"})
     expect("reason", case.await_phase("Suspended")["status"]["suspendReason"], "Idle")
+    expect("hosts that could not watch the tap", [node.name for node in nodes if "cannot watch a vm" in node.vk.log.read_text()], [])
     expect("losses", case.losses(), {})
 
 

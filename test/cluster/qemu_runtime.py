@@ -25,6 +25,7 @@ from copy import copy as copy_of
 import cli_compare
 import cli_conformance
 import plain_images
+import qemu_bundles
 from cluster import REPO, Mismatch, enter_namespace, wait
 from host import QemuHost
 from oci_layout import entry, tar_of
@@ -231,6 +232,9 @@ def says_why_it_cannot_resume(one, _two):
         return one.run("vm", "clone", "--name", "clone", "--from-dir", copy).stderr.decode()
     for key in ("runtime", "accelerator", "machine", "cpu", "disk_digest", "devices"):
         says(clone_with("machine.json", json.dumps(machine | {key: "other"}).encode()), f'{key} is "other"')
+    for hostile in ("pc-q35-7.2,firmware=/etc/mke2fs.conf", "pc-q35-7.2\n", "pc-q35-2.4", "pc-i440fx-7.2", "q35", "x" * 9999, 7, None):
+        says(clone_with("machine.json", json.dumps(machine | {"machine": hostile}).encode()), "must be pc-q35-7.2 or a later")
+    says(clone_with("machine.json", json.dumps(machine | {"machine": "pc-q35-99.0"}).encode()), "which this host's QEMU lacks")
     says(clone_with("snapshot.json", envelope(hypervisor="cloud-hypervisor")), "use a host with the cocoon CLI")
     says(clone_with("snapshot.json", envelope(image="../vms/x", image_digest="../vms/x")), "is not on this host")
     says(clone_with("memory-ranges", b"short"), "memory-ranges is damaged")
@@ -416,10 +420,96 @@ def returns_the_space_of_a_deleted_file(one, _two):
     wait("the disk has shrunk", PATIENCE, lambda: disk.stat().st_blocks * 512 < before - 25 * MIB)
 
 
+def running(host, program, **variables):
+    """The same host with another cocoon-qemu."""
+    other = copy_of(host)
+    other.sim, other.env = program, host.env | variables
+    return other
+
+
+def released(host, version):
+    return running(host, subprocess.check_output([REPO / "hack/previous-release", version], text=True).strip() + "/cocoon-qemu")
+
+
+@contextlib.contextmanager
+def bundled(host):
+    """The same host as the chart installs it, in the directory `home`."""
+    with tempfile.TemporaryDirectory(dir=host.root.parent) as home:
+        other = running(host, qemu_bundles.install(pathlib.Path(home), host.build, qemu_bundles.debian()), COCOON_QEMU_MACHINE="pc-q35-10.0")
+        other.home = pathlib.Path(home)
+        yield other
+
+
+def machine_of(host, snapshot):
+    """As the description has it, which must agree with QEMU's stream."""
+    files = snapshots(host)[snapshot]
+    machine = json.loads((files / "machine.json").read_text())["machine"]
+    says((files / "device-state").read_bytes()[:32], machine.encode())
+    return machine
+
+
+@case
+def resumes_guests_of_0_5_0_on_the_bundle(one, _two):
+    old = released(one, "0.5.0")
+    clear([one])
+    boot(old)
+    old.cocoon("snapshot", "save", "--name", "old", "main")
+    with bundled(one) as new:
+        for name in ("unconfined", "confined"):
+            new.cocoon("vm", "hibernate", "--name", name, "main")
+            expect("machine type", machine_of(new, name), "pc-q35-7.2")
+            new.cocoon("vm", "restore", "main", name)
+            is_intact(new)
+        new.cocoon("vm", "restore", "main", "old")
+        is_intact(new)
+        expect("bundles in use", qemu_bundles.in_use(new.home), ["first"])
+        wait("ping", PATIENCE, lambda: answers_ping(address(new, "main")))
+        old.cocoon("vm", "hibernate", "--name", "back", "main")
+    one.cocoon("vm", "restore", "main", "back")
+    is_intact(one)
+
+
+@case
+def keeps_its_bundle_and_machine_type_through_upgrades(one, _two):
+    clear([one])
+    with bundled(one) as host:
+        says(host.cocoon("version"), "\nQEMU: 10.")
+        boot(host)
+        for name in ("second", "third", "fourth"):
+            qemu_bundles.install(host.home, host.build, qemu_bundles.debian(), name)
+        expect("bundles in use", qemu_bundles.in_use(host.home), ["first"])
+        shutil.rmtree(host.home / "qemu/first")  # as an administrator might
+        host.env["COCOON_QEMU_MACHINE"] = "pc-q35-9.2"
+        for name in ("saved", "again"):
+            host.cocoon("vm", "hibernate", "--name", name, "main")
+            expect("machine type, and bundles in use", (machine_of(host, name), qemu_bundles.in_use(host.home)), ("pc-q35-10.0", []))
+            host.cocoon("vm", "restore", "main", name)
+            is_intact(host)
+            expect("bundles in use", qemu_bundles.in_use(host.home), ["fourth"])
+        for machine, cause in (("pc-q35-99.0", "lacks the machine type"), ("q35", "must be pc-q35-7.2 or")):
+            says(running(host, host.sim, COCOON_QEMU_MACHINE=machine).refusal("version"), cause)
+        clear([host])
+
+
+@case
+def is_saved_after_its_package_is_removed(one, _two):
+    with tempfile.TemporaryDirectory(dir=one.root.parent) as prefix:
+        program = pathlib.Path(shutil.which("qemu-system-x86_64")).resolve()
+        os.mkdir(f"{prefix}/bin")
+        copy = shutil.copy(program, f"{prefix}/bin")
+        for name in ("lib", "share"):
+            os.symlink(program.parents[1] / name, f"{prefix}/{name}")
+        one.cocoon("vm", "hibernate", "--name", "before", "main")
+        running(one, one.sim, PATH=f"{prefix}/bin").cocoon("vm", "restore", "main", "before")
+        expect("it runs the copy", os.path.samefile(f"/proc/{one.record('main')['pid']}/exe", copy), True)
+    one.cocoon("vm", "hibernate", "--name", "after", "main")
+    one.cocoon("vm", "restore", "main", "after")
+    is_intact(one)
+
+
 @case
 def resumes_a_snapshot_of_0_4_0_and_the_reverse(one, _two):
-    old = copy_of(one)
-    old.sim = subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip() + "/cocoon-qemu"
+    old = released(one, "0.4.0")
     for name, saver, resumer in (("old", old, one), ("new", one, old)):
         saver.cocoon("vm", "hibernate", "--name", name, "main")
         resumer.cocoon("vm", "restore", "main", name)
@@ -456,14 +546,19 @@ def resumes_after_a_reboot_that_reuses_its_pid(one, _two):
 def runs_qemu_and_the_relay_unprivileged(one, _two):
     qemu, users = one.record("main")["pid"], set()
     says(pathlib.Path(f"/proc/{qemu}/status").read_text(), "Seccomp:\t2")
-    if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":  # the tests run without root
-        expect("files in view", os.listdir(f"/proc/{qemu}/root{one.root}"), [])
-        says(pathlib.Path(f"/proc/{qemu}/status").read_text(), "CapPrm:\t0000000000000000")
-        return
-    for pid in (qemu, *processes(one, "cocoon-relay")):
+    wait("one relay", PATIENCE, lambda: len(processes(one, "cocoon-relay")) == 1)
+    (relay,) = processes(one, "cocoon-relay")
+    expect("the relay's files", os.listdir(f"/proc/{relay}/root"), [])
+    for kind in ("mnt", "net", "pid", "ipc", "uts"):
+        expect(f"{kind} namespaces", len({os.readlink(f"/proc/{pid}/ns/{kind}") for pid in (qemu, relay, "self")}), 3)
+    for pid in (qemu, relay):
         status = dict(re.findall(r"(\w+):\t(.*)", pathlib.Path(f"/proc/{pid}/status").read_text()))
         expect("privileges", (int(status["CapPrm"], 16), status["NoNewPrivs"]), (0, "1"))
+        expect("mounts", {line.split()[5][:2] for line in pathlib.Path(f"/proc/{pid}/mountinfo").read_text().splitlines()}, {"ro"})
+        says(" ".join(pathlib.Path(f"/proc/{pid}/limits").read_text().split()), "Max processes 1024 1024")
         users |= set(map(int, status["Uid"].split() + status["Gid"].split()))
+    if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":  # the tests run without root
+        return
     expect("two users, neither root", (len(users), 0 in users), (2, False))
     neighbour = max(users) + 1
     for path in (f"/proc/{qemu}/mem", f"/proc/{qemu}/fd/3", folder(one) / "cow.raw"):
@@ -514,7 +609,7 @@ class Conformance(cli_conformance.Run):
         return None if "password" in name else super().case(name, *words, **streams)
 
     def hypervisor(self, name, record):
-        counted = pathlib.Path(f"/proc/{record['pid']}/net/dev").read_text()
+        counted = pathlib.Path("/proc/self/net/dev").read_text()
         self.facts[name] = {f"counts its TAP={record['network_configs'][0]['tap'] + ':' in counted}"}
 
 
@@ -582,13 +677,13 @@ def passes(check, hosts):
     return True
 
 
-def main():
+def main(cases):
     with tempfile.TemporaryDirectory(prefix="cocoon-qemu-") as name:  # mode 0700, like a home
         hosts = [QemuHost(pathlib.Path(name), number, REPO / "build" / (os.environ.get("VARIANT") or "release")) for number in (1, 2)]
         hosts[0].tar = hosts[0].prepare(plain_images.busybox(pathlib.Path(name, "layout")))
         expect("import", hosts[0].run("image", "import", "busybox", input=hosts[0].tar).stderr, b"")
         try:
-            results = [passes(check, hosts) for check in CASES if any(part in check.__name__ for part in sys.argv[1:] or [""])]
+            results = [passes(check, hosts) for check in cases if any(part in check.__name__ for part in sys.argv[1:] or [""])]
         finally:
             clear(hosts)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
@@ -596,5 +691,6 @@ def main():
 
 
 if __name__ == "__main__":
+    qemu_bundles.debian()
     enter_namespace()
-    sys.exit(main())
+    sys.exit(main(CASES))

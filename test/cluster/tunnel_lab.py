@@ -60,10 +60,11 @@ class LabNode:
         self.cluster.daemons.append(HostDaemon(self.machine, Daemon(name, argv, env, self.cluster.dir / f"{self.name}-{name}.log")))
         return self.cluster.daemons[-1]
 
-    def cocoon_host(self, verb, source=None, under=()):
+    def cocoon_host(self, verb, source=None, under=(), flags=()):
         with self.machine.entered():
             return subprocess.run([*under, self.cluster.build / "cocoon-host", verb, f"--directory={self.dir}", "--host-root=/",
-                                   f"--source={source or self.cluster.files}"], env=self.env, capture_output=True, text=True, timeout=200)
+                                   f"--source={source or self.cluster.files}", *flags], env=self.env, capture_output=True, text=True,
+                                  timeout=200)
 
     def await_status(self, part=""):
         def says_so():
@@ -81,7 +82,7 @@ class LabNode:
     def subnet(self):
         return json.loads((self.dir / "cni/cocoon-guests.conflist").read_text())["plugins"][0]["ipam"]["subnet"]
 
-    def start_agent(self):
+    def start_agent(self, **variables):
         cluster = self.cluster
         self.agent = agent = Node(cluster, self.number)
         agent.name, agent.machine = f"{self.name}-cocoon", self.machine
@@ -91,6 +92,7 @@ class LabNode:
         agent.vk.env.update(agent.env, **chart, KUBECONFIG=str(cluster.kubeconfig_of(AGENTS, "vk-cocoon", self.name)),
                             VK_NODE_NAME=agent.name, VK_NODE_IP=self.address, VK_NODE_POOL=self.name, VK_PEER_ADDR=":12501",
                             VK_GUEST_DNS_UPSTREAMS=RESOLVER, COCOON_CNI_CONF_DIR=str(self.dir / "cni"))
+        agent.vk.env.update(variables)
         agent.start_network()
         agent.vk = HostDaemon(self.machine, agent.vk).start()
         cluster.nodes.append(agent)
@@ -152,6 +154,7 @@ class LabNode:
 
 class TunnelCluster(LabCluster):
     chart_values = ()
+    source = REPO  # of the chart and the host image
 
     def __init__(self, directory):
         super().__init__(directory)
@@ -192,9 +195,9 @@ class TunnelCluster(LabCluster):
 
     def start_daemons(self):
         get_router().sysctl("ipv4/conf/all/rp_filter", 1)
-        chart = REPO / "charts/cocoon"
-        subprocess.run([REPO / "hack/host-files", self.files], check=True,
-                       env=dict(self.env, COCOON=self.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true", BUILD=self.build))
+        chart = self.source / "charts/cocoon"
+        subprocess.run([self.source / "hack/host-files", self.files], check=True,
+                       env=dict(self.env, HOST_RUNTIME="cli", COCOON=self.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true", BUILD=self.build))
         subprocess.check_output([output_of(REPO / "hack/kube", "helm"), "install", "cocoon", chart, "-n", SYSTEM, "--create-namespace",
                                  "--skip-crds", "--disable-openapi-validation", "-f", chart / "profiles/recommended.yaml",
                                  f"--set=registry.url={self.oci_registry},activator.replicas=1",

@@ -1,9 +1,11 @@
 """Today's E2B server opens the running and paused sandboxes of the earlier release's, with their key and tokens.
 
 The requests are the SDKs', sent without an SDK. Both servers run with today's dependencies."""
+import datetime
 import json
 import secrets
 import subprocess
+import time
 
 from harness import Replica, python_of
 
@@ -46,7 +48,7 @@ def e2b_sandboxes(case):
     cluster, previous, node = case.cluster, previous_folder() / "source", case.add_node()
     cluster.replicas = []
     (cluster.dir / "e2b.secret").write_text(secrets.token_hex(32))
-    case.apply(cocoonpool(case, "base", replicas=0))
+    case.apply(cocoonpool(case, "base", replicas=0, maxClaimDuration="2h"))
     server, sandboxes = start_server(case, previous), {}
     admin = User(cluster, case.namespace, "admin", "admin")
     key = subprocess.check_output([*program_of(previous), "create-key", "default", "-n", case.namespace], text=True,
@@ -55,6 +57,7 @@ def e2b_sandboxes(case):
         wanted = {"templateID": "base", "timeout": 3600, "metadata": {"left": state}}
         sandboxes[state] = rest("POST", "/sandboxes", wanted, 201)
         file("POST", sandboxes[state], state)
+    snapshot = rest("POST", f"/sandboxes/{sandboxes['running']['sandboxID']}/snapshots", {}, 201)["snapshotID"]
     guests = case.boot_ids()
     expect("guests", len(guests), len(STATES))
     rest("POST", f"/sandboxes/{sandboxes['paused']['sandboxID']}/pause", {}, 204)
@@ -73,6 +76,12 @@ def e2b_sandboxes(case):
         expect(f"changed fields of the {state} sandbox", [name for name in KEPT_FIELDS if connected[name] != sandbox[name]], [])
         expect("the file, with the earlier token", file("GET", sandbox), state)
     case.expect_kept(guests)
-    for sandbox in sandboxes.values():
+    began = time.time()
+    copy = rest("POST", "/sandboxes", {"templateID": snapshot, "timeout": 9000}, 201)
+    counted_from = datetime.datetime.fromisoformat(copy["endAt"]).timestamp() - 7200
+    expect("a copy has the file, and the pool's duration anew", (file("GET", copy), began <= counted_from <= time.time() + 1),
+           ("running", True))
+    rest("DELETE", f"/templates/{snapshot}", status=204)
+    for sandbox in (*sandboxes.values(), copy):
         rest("DELETE", f"/sandboxes/{sandbox['sandboxID']}", status=204)
-    expect("the list after both were killed", rest("GET", "/v2/sandboxes"), [])
+    expect("the list after all were killed", rest("GET", "/v2/sandboxes"), [])

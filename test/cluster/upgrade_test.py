@@ -68,7 +68,7 @@ def expect_reachable(case):
 
 
 def remove_rules(node):
-    """The step of docs/reference/upgrade-0.2.md before a rollback."""
+    """The step of docs/reference/upgrade-older.md before a rollback to 0.2.0."""
     node.vk.env["VK_GUEST_NETWORK"] = "Off"
     upgrade_node(node)
     wait("the tables are removed", PATIENCE, lambda: not node.machine.run("nft", "list", "tables"))

@@ -281,7 +281,8 @@ def deleted_file_is_gone(case):
 
     def disk_mib():
         node, record = case.vm_of(pod_of(case, box))
-        return next((node.root / "run").rglob(f"{record['id']}/cow.raw")).stat().st_blocks * 512 // MIB
+        files = (node.root / "run").rglob(f"{record['id']}/cow.*")
+        return sum(file.stat().st_blocks for file in files if file.suffix in (".raw", ".qcow2", ".base")) * 512 // MIB
 
     with booted(case, "busybox") as box:
         before, write = sizes_mib(), "dd if=/dev/urandom of=/file bs=1M count=150; sync"

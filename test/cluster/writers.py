@@ -14,7 +14,8 @@ def keys_of(kind):
     listed = [row._replace(key=row.key + "x") if row.key.endswith("/") else row
               for row in ROWS if row.kind == kind and row.place != "field"]
     return listed + [Row(kind, place, prefix + "added-later", "operator", "" if kind == "Pod" else "remove")
-                     for place in ("label", "annotation") for prefix in PREFIXES]
+                     for place in ("label", "annotation") for prefix in PREFIXES
+                     if (kind, place, prefix) not in {row[:3] for row in ROWS}]
 
 
 def setting(row, value):

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -87,7 +88,7 @@ static void describe_mtus(json_t *snapshot) {
         json_object_set(snapshot, "nic_mtus", mtus);
 }
 
-void guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused CC_UNUSED) {
+bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused CC_UNUSED) {
     static const char *const of_the_host[] = {CONSOLE_LOG, PTY_FILE, "qemu.log"};
     char path[PATH_BYTES];
     describe_mtus(snapshot);
@@ -101,6 +102,11 @@ void guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool s
         path_of(path, "%s/%s", files, of_the_host[i]);
         unlink(path);
     }
+    return false;
+}
+
+void guest_rebase(json_t *vm CC_UNUSED, const char *files CC_UNUSED) {
+    abort(); /* no capture asks for it */
 }
 
 bool guest_resume(const json_t *vm) {

@@ -58,15 +58,15 @@ static off_t file_bytes(const json_t *vm, const char *name) {
     return stat(path, &status) ? -1 : status.st_size;
 }
 
-static void remove_file(const json_t *vm, const char *name) {
+static void remove_vm_file(const json_t *vm, const char *name) {
     char path[PATH_BYTES];
     file_path(path, vm, name);
     unlink(path);
 }
 
 void qemu_forget_memory(const json_t *vm) {
-    remove_file(vm, MEMORY_FILE);
-    remove_file(vm, DEVICES_FILE);
+    remove_vm_file(vm, MEMORY_FILE);
+    remove_vm_file(vm, DEVICES_FILE);
 }
 
 /* Makes the RAM of a new guest, and fills the holes that an import may have left in that of a restored one: a
@@ -236,7 +236,7 @@ static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char
     int devices cc_cleanup(cc_fd_close_p) = open_file(folder_of(vm), DEVICES_FILE, O_RDONLY);
     if (!monitor_load_devices(monitor, devices) || !monitor_resume(monitor))
         fail_launch(vm, pid, "the memory cannot be restored");
-    remove_file(vm, DEVICES_FILE);
+    remove_vm_file(vm, DEVICES_FILE);
     if (ip && !qemu_set_address(vm, ip))
         fail_launch(vm, pid, "the guest does not take its address");
 }
@@ -284,7 +284,7 @@ void qemu_capture(const json_t *vm) {
 
 bool qemu_resume(const json_t *vm) {
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(folder_of(vm));
-    remove_file(vm, DEVICES_FILE);
+    remove_vm_file(vm, DEVICES_FILE);
     return monitor >= 0 && monitor_resume(monitor);
 }
 

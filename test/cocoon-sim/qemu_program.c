@@ -8,7 +8,7 @@
 #include "base/alloc.h"
 #include "base/codec.h"
 
-#define CHUNK_BYTES 400
+#define LINE_PART_BYTES 400
 #define PAUSE_FIRST_MS 10
 #define PAUSE_LONGEST_MS 160
 
@@ -24,9 +24,9 @@ static bool call(struct program *program, const char *verb, const char *file, co
 }
 
 static void append(struct program *program, const char *file, const char *bytes, size_t count) {
-    for (size_t at = 0; at < count; at += CHUNK_BYTES) {
-        char hex[2 * CHUNK_BYTES + 1];
-        cc_hex_encode((const uint8_t *)bytes + at, count - at < CHUNK_BYTES ? count - at : CHUNK_BYTES, hex);
+    for (size_t at = 0; at < count; at += LINE_PART_BYTES) {
+        char hex[2 * LINE_PART_BYTES + 1];
+        cc_hex_encode((const uint8_t *)bytes + at, count - at < LINE_PART_BYTES ? count - at : LINE_PART_BYTES, hex);
         if (!call(program, "append", file, hex))
             die("exec: the agent cannot write %s", file);
     }
@@ -34,7 +34,7 @@ static void append(struct program *program, const char *file, const char *bytes,
 
 /* Sends what is there. False at the end of the input. */
 static bool send_input(struct program *program, bool has_stdin) {
-    char chunk[CHUNK_BYTES];
+    char chunk[LINE_PART_BYTES];
     for (ssize_t count = has_stdin; count > 0;) {
         if (poll(&(struct pollfd){.events = POLLIN}, 1, 0) == 0)
             return true;

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Runs the last release's client tests, unchanged, against the working tree's client, chart and programs, on
-simulated guests. The harness, and the documents whose examples the tests run, are the release's too.
+"""Runs the last release's client tests against the working tree's client, chart and programs, on simulated guests.
+The harness, and the documents whose examples the tests run, are the release's too. Only CORRECTED is changed.
 
     released_client.py [SUITE [CASE...]]
 """
@@ -17,6 +17,13 @@ from releases import REPO
 SUITES = ("features", "faults", "forks")  # test/integration/client_*.py
 # What is under test, the generator of the client's blocking calls, and the history with the older releases.
 FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-blocking", ".git")
+# Assertions of a wrong result, with their replacements. 0.5.0 deleted the copy of a named snapshot at the deadline
+# of its source, which 0.4.0 did not.
+CORRECTED = {"0.5.0": {"test/integration/client_forks.py": [
+    ('expect_in("the notice", f"copy will be deleted at {wanted[3]}", printed)',
+     'expect("a notice", "deleted" in printed, False)'),
+    ('inherited(case, "copy"), wanted)', 'inherited(case, "copy"), (*wanted[:3], None))'),
+    ('inherited(case, "late"), restrictions(case, box))', 'inherited(case, "late"), (*restrictions(case, box)[:3], None))')]}}
 
 
 def _site_packages(python: Path) -> Path:
@@ -64,6 +71,9 @@ def main() -> int:
             return 0
         for name in FROM_WORKING_TREE:
             (tree / name).symlink_to(REPO / name)
+        for name, replacements in CORRECTED.get(version, {}).items():
+            for old, new in replacements:
+                (tree / name).write_text((tree / name).read_text().replace(old, new))
         python = install_client(Path(directory, "client"))
         results = [run_suite(python, tree / f"test/integration/client_{suite}.py", sys.argv[2:]) for suite in suites]
     passed, failed = map(sum, zip(*results, strict=True))

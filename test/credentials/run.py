@@ -8,12 +8,15 @@ import resource
 import sys
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
-sys.path += [str(REPO / name) for name in ("python", "test/cluster", "test/integration")]
+sys.path += [str(REPO / name) for name in ("python", "test/cluster", "test/integration", "test/local")]
 import guest_image  # noqa: E402
 import test_credential_claims  # noqa: E402
 import test_credential_limits  # noqa: E402
+import test_credential_paths  # noqa: E402
 import test_credential_programs  # noqa: E402
+import test_credential_recipes  # noqa: E402
 import test_credential_trust  # noqa: E402
+import test_credential_waits  # noqa: E402
 from cases import run_suite  # noqa: E402
 from client_cases import prepare  # noqa: E402
 from cluster import enter_namespace  # noqa: E402
@@ -22,8 +25,12 @@ from credential_lab import CredentialCluster  # noqa: E402
 if os.geteuid():
     sys.exit("credentials-check needs root")
 guest_image.base_layout()  # may download, which the namespace cannot
+if not sys.argv[1:] or test_credential_recipes.programs_trust_the_ca.__name__ in sys.argv:
+    guest_image.programs_layout()
 enter_namespace()
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_trust.guests_trust_the_ca,
-                    *test_credential_limits.CASES, *test_credential_claims.CASES],
-                   test_credential_claims.ALONE, prepare=prepare, cluster_class=CredentialCluster))
+                    *test_credential_limits.CASES, *test_credential_claims.CASES,
+                    *test_credential_paths.CASES, *test_credential_waits.CASES],
+                   [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca],
+                   prepare=prepare, cluster_class=CredentialCluster))

@@ -119,6 +119,8 @@ def timeouts(case):
     expect("the pool's limit is reported", 295 <= minutes_left(sandbox) <= 300, True)
     expect("a first and a second pause", [sandbox.pause(), sandbox.pause()], [True, False])
     expect_response(tenant.rest("POST", f"/sandboxes/{sandbox.sandbox_id}/timeout", {"timeout": 0}), 409, "paused")
+    for route in ("connect", "fork"):
+        expect_response(tenant.rest("POST", f"/sandboxes/{sandbox.sandbox_id}/{route}", {"timeout": 0}), 400, "at once")
     let_time_pass(case)
     expect("the timeout after a resume", minutes_left(sandbox.connect(180)), 3)
     sandbox.set_timeout(1)
@@ -152,6 +154,9 @@ def snapshots_and_forks(case):
         expect("a fork", (minutes_left(fork), fork.commands.run(script).stdout, fork.get_info().metadata),
                (10, "kept a b\n", {"k": "v"}))
         fork.kill()
+    expect("the ways that the forks took",
+           {frame["object"].get("status", {}).get("fromSnapshot", {}).get("reason") for frame in case.set_history.frames},
+           {None, "Cloning", "Restored"})
     for name in ("base", "team/My_snapshot:v1"):
         snapshot = source.create_snapshot(name).snapshot_id
         with create(tenant, snapshot, envs={"B": "new"}) as copy:

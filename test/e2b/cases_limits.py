@@ -146,7 +146,7 @@ def refusals_name_their_cause(case):
     source = create(tenant, "short")
     snapshot, end = source.create_snapshot().snapshot_id, source.get_info().end_at
     wait("the source's deadline", 60 + PATIENCE, lambda: not source.is_running(), 1)
-    raised(e2b.SandboxException, f"deadline {end:%Y-%m-%dT%H:%M:%S}", create, tenant, snapshot)
+    expect("its snapshot outlives it", create(tenant, snapshot).get_info().end_at > end, True)
 
 
 CASES = [slow_readers_get_the_end, memory_has_a_budget, a_full_namespace_can_kill, many_commands_and_an_upload_fit,

@@ -35,7 +35,7 @@ def unsupported_is_refused(case):
             ({"network": {"exposeLocalhostPorts": False}}, "allowPublicTraffic"),
             ({"network": {"maskRequestHost": "a\r\nb: c"}}, "maskRequestHost"), ({"memoryMB": 512}, "CocoonPool"),
             ({"autoPauseMemory": False}, "memory"), ({"pausedRetentionSeconds": 0}, "maxClaimDuration"),
-            ({"timeout": -1}, "timeout"), ({"envVars": {"a b": ""}}, "envVars"),
+            ({"timeout": -1}, "timeout"), ({"timeout": 0}, "at once"), ({"envVars": {"a b": ""}}, "envVars"),
             ({"metadata": {"a": "b" * 20000}}, "exceeds")):
         expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "base", **body}), 400, words)
     expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "../secrets"}), 404)
@@ -89,11 +89,13 @@ for query in {[dns.query(name) for name in NAMES]}:
                 for code in sandbox.commands.run("python3 /tmp/ask.py").stdout.split()]
     with create(tenant, allow_internet_access=False, envs={"A": "a"}) as closed:
         expect("without the internet", (resolved(closed), closed.commands.run("echo $A").stdout), ([False] * 2, "a\n"))
+        expect("it has claimed the warm guest", [claim["status"]["warm"] for claim in claims(case)], [True])
     source = create(tenant, network={"deny_out": ALL, "allow_out": NAMES[:1]}, timeout=9000)
     snapshot, info = source.create_snapshot().snapshot_id, source.get_info()
-    expect("the pool's time limit applies", (info.end_at - info.started_at).total_seconds() <= 3600, True)
-    for copy in (*source.fork(timeout=9000), create(tenant, snapshot, allow_internet_access=True, timeout=9000),
-                 source):
+    expect("its end is its claim's", [f"{info.end_at:%FT%TZ}"], [claim["status"]["deadline"] for claim in claims(case)])
+    with create(tenant, snapshot, allow_internet_access=True, timeout=9000) as copy:
+        expect("the names of a copy", resolved(copy), [True, False])
+    for copy in (*source.fork(timeout=9000), source):
         with copy:
             expect("names and end", (resolved(copy), copy.get_info().end_at), ([True, False], info.end_at))
     expect_response(tenant.rest("POST", "/sandboxes", {
@@ -134,21 +136,24 @@ def credentials_stay_with_their_names(_case):
                            (["*.example.com"], [wildcard, keyed]), (["*.example.com", NAMES[0]], [wildcard, keyed]),
                            (below, [{"name": name, "ports": [443]} for name in below])):
         expect(f"the list for {names}", specs.set_from(template, names).spec["egress"].get("domains", []), domains)
-    snapshot = {"metadata": {"name": "a"}, "status": {"phase": "Ready", "forkTemplate": template}}
-    raised(Refusal, "no SDK has taken it", snapshots.template_of, snapshot)
-    snapshot["metadata"]["labels"] = {records.ID_LABEL: "id"}
-    expect("the template of an SDK's snapshot", snapshots.template_of(snapshot), template)
 
 
-def a_pools_sandbox_is_no_copy(_case):
-    """Its snapshot and its deadline give it the same fields as a fork, but it has no source with policies."""
-    pool = {"spec": {"maxClaimDuration": "1h", "template": {"spec": {"fromSnapshot": "golden"}}}}
-    restricted = specs.from_pool(pool, "a", NAMES, {})
-    expect("it and its fork are copies", (restricted.is_copy, specs.set_from({"spec": restricted.spec}).is_copy),
-           (False, True))
+def others_snapshots_bring_no_secret(_case):
+    sources = [{"envFrom": [{"secretRef": {"name": "a"}}]},
+               {"env": [{"name": "A", "valueFrom": {"secretKeyRef": {"name": "a", "key": "a"}}}]}]
+
+    def snapshot_of(template, **labels):
+        return {"metadata": {"name": "a", "labels": labels}, "status": {"phase": "Ready", "forkTemplate": template}}
+    for template in ({"spec": {"egress": {"domains": [{"name": NAMES[0], "credential": {"secretName": "key"}}]}}},
+                     *({"spec": {"agent": each}} for each in sources),
+                     *({"spec": {}, "metadata": {"annotations": {specs.CLAIM_RECORD: json.dumps(each)}}} for each in sources)):
+        raised(Refusal, "no SDK has taken it", snapshots.template_of, snapshot_of(template))
+        expect("an SDK's snapshot", snapshots.template_of(snapshot_of(template, **{records.ID_LABEL: "id"})), template)
+    harmless = {"spec": {"agent": {"env": [{"name": "secretRef", "value": '{"secretRef": 1}'}]}}}
+    expect("a snapshot without a Secret", snapshots.template_of(snapshot_of(harmless)), harmless)
 
 
 QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names,
-         a_pools_sandbox_is_no_copy]
+         others_snapshots_bring_no_secret]
 CASES = [*QUICK, a_copy_outside_a_policy_gets_no_pod]
 ALONE = [copies_keep_restrictions]

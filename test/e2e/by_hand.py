@@ -28,7 +28,8 @@ class Story(Walk):
     def load(self, build, tag, *programs):
         out = self.machine.dir / f"images-{tag}"
         subprocess.check_output([REPO / "hack/image", out, *programs], env=dict(
-            os.environ, BUILD=build, IMAGE_PREFIX=PREFIX, IMAGE_TAG=tag, COCOON="/bin/true", CLOUD_HYPERVISOR="none"))
+            os.environ, BUILD=build, IMAGE_PREFIX=PREFIX, IMAGE_TAG=tag, HOST_RUNTIME="cli", COCOON="/bin/true",
+            CLOUD_HYPERVISOR="none"))
         self.machine.import_images(out)
 
     def set_up(self):

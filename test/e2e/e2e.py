@@ -350,7 +350,7 @@ def start(machine):
     return machine
 
 
-def run_stages(begin_story, machine_class=Machine, download=lambda: None):
+def run_stages(begin_story, download=lambda: None):
     """begin_story(machine) returns an object with a method for each stage. download() runs while there is a way out."""
     if not os.environ.get("E2E_MACHINE"):
         if reason := why_not():
@@ -359,7 +359,7 @@ def run_stages(begin_story, machine_class=Machine, download=lambda: None):
         download()
     enter_machine()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-e2e-"))
-    machine = machine_class(directory, os.environ.get("VARIANT") or "release")
+    machine = Machine(directory, os.environ.get("VARIANT") or "release")
     passed = failed = 0
     try:
         walk = begin_story(machine)

@@ -89,7 +89,6 @@ class VMHost(Node):
 
 class Machine(ApiCluster):
     registry_host = ADDRESS
-    labels = "cocoonstack.io/vm-host=true"
 
     def __init__(self, directory, variant):
         super().__init__(directory, variant)
@@ -162,8 +161,6 @@ default_runtime_name = "runc"
 runtime_type = "io.containerd.runc.v2"
 [{plugin}.containerd.runtimes.runc.options]
 SystemdCgroup = false
-[{plugin}.registry.mirrors."{self.oci_registry.split("/")[0]}"]
-endpoint = ["{self.registry_url}"]
 [{plugin}.cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "{network}"
@@ -206,9 +203,10 @@ conf_dir = "{network}"
         for archive in sorted(folder.glob("*.tar")):
             self.ctr("image", "import", "--snapshotter", "native", archive)
 
-    def start_kubelet(self, *flags):
+    def start_kubelet(self):
         bin_dir = subprocess.run([REPO / "hack/kube", "build", "kubelet", "kube-proxy"], check=True, capture_output=True,
                                  text=True, env=self.env).stdout.strip()
+        subprocess.run([REPO / "test/e2e/rig/protect-kernel", "/proc", self.dir / "sysctl"], check=True)
         # Without cgroupsPerQOS the code that resizes pods crashes the kubelet. From 1.35 on it cannot be turned off.
         version = subprocess.run([f"{bin_dir}/kubelet", "--version"], check=True, capture_output=True, text=True).stdout
         gates = {"InPlacePodVerticalScaling": False} if int(version.split(".")[1]) < 35 else {}
@@ -221,7 +219,7 @@ conf_dir = "{network}"
             "authorization": {"mode": "AlwaysAllow"}, "evictionHard": {"memory.available": "0%"},
             "imageGCHighThresholdPercent": 100, "nodeStatusUpdateFrequency": "5s", "maxPods": 50, "registerWithTaints": []}))
         kubelet = self.run("kubelet", f"{bin_dir}/kubelet", "--config", config, "--kubeconfig", self.kubeconfig,
-                           "--hostname-override", HOST, "--node-ip", ADDRESS, "--node-labels", self.labels, *flags,
+                           "--hostname-override", HOST, "--node-ip", ADDRESS, "--node-labels", "cocoonstack.io/vm-host=true",
                            "--root-dir", "/var/lib/kubelet", "--cert-dir", self.dir / "kubelet-certs", "--v", "2")
         self.supervisor = threading.Thread(target=self.supervise, args=(kubelet,), daemon=True)
         self.supervisor.start()

@@ -160,7 +160,7 @@ def release(rig):
         version = session.output("sed -n 's/^version: //p' charts/cocoon/Chart.yaml")
         expect("verified files", set(session.output("cd build/dist; sha256sum -c SHA256SUMS | cut -d : -f 1").split()),
                {"cocoon-e2b.tar", "cocoon-host.tar", "cocoon-operator.tar", "vk-cocoon.tar", f"cocoon-{version}.tgz",
-                f"cocoon_sandbox-{version}-py3-none-any.whl"})
+                f"cocoon_sandbox-{version}-py3-none-any.whl", f"kubectl-cocoon-{version}-linux-amd64.tar.gz"})
 
 
 ALL = [refusals, up, own_image, check, images, services, docker, tools, release]

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/pod.h"
+#include "api/pod_requests.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "fuzz/fuzz.h"
@@ -100,6 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct cc_err err = {0};
     if (cc_json_parse((const char *)data, size, SIZE_MAX, &json, NULL) != 0)
         return 0;
+    fuzz_require(cc_pod_request(json, "cpu") >= 0 && cc_pod_request(json, "memory") >= 0);
     int rc = cc_pod_decode(json, &object, &err);
     fuzz_require_error(rc, &err);
     fuzz_require((rc == 0) == (object != NULL) && (rc == 0 || rc == CC_INVALID));

@@ -37,9 +37,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         return 0;
     require_line(parsed.header, CC_CREDENTIAL_HEADER_BYTES_MAX);
     require_line(parsed.value, CC_CREDENTIAL_VALUE_BYTES_MAX);
-    fuzz_require(!strpbrk(parsed.header, " :;") && parsed.domains.count >= 1 &&
-                 parsed.domains.count <= CC_EGRESS_DOMAINS_MAX);
+    fuzz_require(!strpbrk(parsed.header, " :;") && parsed.domains.count + parsed.paths.count >= 1 &&
+                 parsed.paths.count <= CC_CREDENTIAL_PATHS_MAX && parsed.domains.count <= CC_EGRESS_DOMAINS_MAX);
     for (size_t i = 0; i < parsed.domains.count; i++)
         fuzz_require(cc_egress_name_is_valid(parsed.domains.items[i]));
+    for (size_t i = 0; i < parsed.paths.count; i++) {
+        const char *item = parsed.paths.items[i], *star = strchr(item, '*');
+
+        require_line(item, CC_CREDENTIAL_PATHS_BYTES_MAX);
+        /* The proxy's admin socket and its map interpret these characters. */
+        fuzz_require(!strpbrk(item, " ;\\<|?") && !strstr(item, "/..") && (!star || strcmp(star - 1, "/*") == 0));
+    }
     return 0;
 }

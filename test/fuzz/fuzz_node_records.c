@@ -120,7 +120,9 @@ static void check_phrases(const char *text) {
 }
 
 static void check_help(const char *text) {
-    char version[VK_CLI_VERSION_BYTES];
+    char version[VK_CLI_VERSION_BYTES], obstacle[VK_CLI_OBSTACLE_BYTES];
+    vk_kvm_obstacle_parse(text, obstacle);
+    fuzz_require(cc_utf8_is_valid(obstacle, strlen(obstacle)) && !strpbrk(obstacle, "\r\n"));
     vk_hypervisor_parse(text, version);
     vk_version_parse(text, version);
     fuzz_require(*version && cc_utf8_is_valid(version, strlen(version)) && !strpbrk(version, " \t\r\n"));

@@ -1,14 +1,26 @@
 /* A snapshot archive is refused with an error, or gives files that survive an export and another import. It never
- * writes beside its directory. */
+ * writes beside its directory, and gives no layered file and no filled hashes. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/json.h"
+#include "base/text.h"
 #include "fuzz/fuzz.h"
 #include "host/files.h"
+#include "oci/layered_file.h"
 #include "store/archive.h"
+
+static void check_flat(const char *directory) {
+    json_t *names cc_cleanup(cc_json_decref_p) = list_files(directory);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        int fd cc_cleanup(cc_fd_close_p) = open_file(directory, name, O_RDONLY);
+        fuzz_require(!cc_layered_owner(name) || (cc_text_ends_with(name, CC_LAYERED_HASHES) && file_size(fd) == 0));
+    }
+}
 
 static void check_round_trip(json_t *config, const char *directory) {
     json_t *names cc_cleanup(cc_json_decref_p) = list_files(directory), *again cc_cleanup(cc_json_decref_p) = NULL;
@@ -31,6 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     make_dirs(directory);
     int rc = archive_import(open(fuzz_file(data, size), O_RDONLY), directory, &config, &err);
     fuzz_require_error(rc, &err);
+    check_flat(directory);
     if (rc == 0)
         check_round_trip(config, directory);
     remove_tree(directory);

@@ -1,4 +1,5 @@
 """A fork has its source's restrictions, whichever client makes it. test_forks.py runs this."""
+import concurrent.futures
 import contextlib
 import datetime
 import json
@@ -7,7 +8,7 @@ import logging.handlers
 import sys
 
 from client_cases import PATIENCE, expect, expect_in, prepare, raised, start, wait
-from cocoon_sandbox import ApiError, ConditionError, Unsupported, sandboxes
+from cocoon_sandbox import ApiError, ConditionError, Paused, Unsupported, sandboxes
 from cocoon_sandbox._api import wait_of
 
 from cases import SET, History, cocoonset, run_suite
@@ -58,6 +59,9 @@ def by_the_client(case):
         for change in (None, {"deadline": "2099-01-01T00:00:00Z"}, {"family": "other"}):
             response = attempt(user, "PATCH", f"{case.sets}/{fork.name}", {"spec": {"fork": change}})
             expect_in("the refusal", "fork is immutable", response[1]["message"])
+        case.edit(second.name, lifecycle={"shutdownTime": "2020-01-01T00:00:00Z", "shutdownPolicy": "Suspend"})
+        case.await_phase("Suspended", second.name)
+        raised(Paused, "call extend()", second.fork)
         case.api.must("DELETE", f"{case.core}/secrets/keys")
         raised(ConditionError, "SourceNotFound", box.fork)
 
@@ -70,6 +74,7 @@ def several_at_once(case):
         forks = box.fork(count=3)
         taken, *_ = wait("the snapshot", PATIENCE, lambda: history.versions(forks[0].name))
         expect("its mark", taken["metadata"]["annotations"]["client.cocoonstack.io/for-fork"], "true")
+        expect("its phases", {version.get("status", {}).get("phase") for version in history.versions(forks[0].name)}, {None, "Pending"})
         for number, fork in enumerate(forks):
             fork.shell(f"printf {number} >> /file")
             expect("what it inherits", inherited(case, fork.name), restrictions(case, box))
@@ -97,16 +102,34 @@ def several_at_once(case):
         expect("the source", box.read("/file"), b"source")
 
 
+def host_crashes_during_a_fork(case):
+    user = start(case, replicas=0)
+    node = case.nodes[0]
+    with user.claim() as box, concurrent.futures.ThreadPoolExecutor() as threads:
+        node.faults("vm.exec * hang\n")  # so the fork does not get ready
+        forking = threads.submit(box.fork, timeout=3 * PATIENCE)
+        wait("the fork's VM", PATIENCE, lambda: [vm["state"] for vm in node.records("vms")] == ["running"] * 2)
+        for vm in node.records("vms"):
+            case.watch.ignore(vm["config"]["name"])
+        node.power_off()
+        node.faults("")
+        node.start_network()
+        node.vk.start()
+        expect("the reason", raised(ConditionError, "cold-booted", forking.result).reason, "VMStopped")
+        expect("what is left", [left.name for left in sandboxes(**user.access)], [box.name])
+
+
 def by_the_plugin(case):
     user = start(case, template={**TEMPLATE, "toolboxes": ["shell"]}, **POOL)
     with user.claim(**CLAIM) as box:
         wanted = restrictions(case, box)
+        expect_in("the notice", f"live will be deleted at {wanted[3]}", plugin(user, "fork", box.set_name, "live"))
+        expect("what a fork of the live set inherits", inherited(case, "live"), wanted)
         box.snapshot("saved")
     case.await_deleted(box.set_name)
     printed = plugin(user, "fork", "saved", "copy", "--wait")
-    expect("a warning", "Warning" in printed, False)
-    expect_in("the notice", f"copy will be deleted at {wanted[3]}", printed)
-    expect("what it inherits", inherited(case, "copy"), wanted)
+    expect("a warning or a notice", "Warning" in printed or "deleted" in printed, False)
+    expect("what it inherits", inherited(case, "copy"), (*wanted[:3], None))
     expect("the toolbox has the claim's label", "tier" in case.pods()["copy-shell"]["metadata"]["labels"], False)
 
 
@@ -156,7 +179,7 @@ def older_operator(case):
         expect_in("the plugin's warning", "older than 0.5.0", plugin(user, "fork", "old", "early", "--wait"))
         expect("label and variable", inherited(case, "early")[:2], ("one", "secret"))
     plugin(user, "fork", "old", "late", "--wait")
-    expect("a fork of the old snapshot", inherited(case, "late"), restrictions(case, box))
+    expect("a fork of the old snapshot", inherited(case, "late"), (*restrictions(case, box)[:3], None))
     box.delete()
     case.await_deleted(box.set_name)
     expect_in("the plugin's warning", "its set is gone", plugin(user, "fork", "old", "last", "--wait"))
@@ -164,5 +187,5 @@ def older_operator(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline],
-                       [older_operator], prepare=prepare, cluster_class=TenantCluster))
+    sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline,
+                        host_crashes_during_a_fork], [older_operator], prepare=prepare, cluster_class=TenantCluster))

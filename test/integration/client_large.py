@@ -1,11 +1,20 @@
-"""What it costs to pause and fork a real VM that holds distinct, incompressible pages, beside the baseline.
+"""What it costs to pause and fork real VMs, as ratios to the baseline. test/cluster/bench_large.py runs this.
 
-CPU is that of the agent and the runtime, in copies: multiples of one `cp` and `sync` of as many cached bytes. Each
-build has its own client and runtime, format v3, and the deferred base check. Each round has a new guest.
-BENCH_LARGE_MIB (2000) is the size, BENCH_ROUNDS (3) the number of rounds, and BENCH_RELEASE_ROUNDS how many of them the
-baseline takes part in (all). test/cluster/bench_large.py runs this."""
+Arguments choose the guests (all): `memory` and `disk` hold distinct, incompressible pages there, and `default` is the
+guest of `make up`. They also choose the parts (all), for the first two:
+  pause       the first pause, idle pauses and resumes; the next three parts include it
+  share       four forks that read everything and change 5 %, and a job in one of them
+  fork        forks after a change of 5 %, also through the registry, which the baseline's client asks for
+  further     a named snapshot, a refill, a pause after a change of 5 %, and the deferred check
+  first-fork  a fork of another guest, which was never pushed
+
+Each build has its own client, runtime and registry, format v3, and the deferred base check. Each round has new guests.
+BENCH_LARGE_MIB (2000) and BENCH_DISK_MIB (1000) are the sizes, BENCH_ROUNDS (3) the number of rounds, and
+BENCH_RELEASE_ROUNDS how many of them the baseline takes part in (all). A round repeats idle pauses, resumes and later
+forks BENCH_REPEATS (1) times, and takes their medians."""
+import concurrent.futures
 import contextlib
-import importlib
+import importlib.util
 import os
 import pathlib
 import resource
@@ -13,54 +22,111 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Iterator
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import bench
 from bench_scale import SET_PATH
 from cases import expect
-from cluster import QemuNode, enter_namespace, wait
+from cluster import REPO, QemuNode, enter_namespace, wait
 from contenders import THIS_BUILD, BuildCluster, builds_of, finish, spread_row
+from default_image import default_layout
 from node_meter import Cost, NodeMeter
+from oci_layout import push
 from pages_image import push_pages_image
 from tenants import User
 
-MIB = int(os.environ.get("BENCH_LARGE_MIB", "2000"))
+FULL_MIB = {"memory": 2000, "disk": 1000, "default": 0}
+MIB = FULL_MIB | {guest: int(os.environ[variable]) for guest, variable in
+                  (("memory", "BENCH_LARGE_MIB"), ("disk", "BENCH_DISK_MIB")) if variable in os.environ}
+ALL_PARTS = ("pause", "share", "fork", "further", "first-fork")
+GUESTS = [word for word in sys.argv[1:] if word in MIB] or list(MIB)
+PARTS = {word for word in sys.argv[1:] if word in ALL_PARTS} or set(ALL_PARTS)
+REPEATS = int(os.environ.get("BENCH_REPEATS", "1"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
 RELEASE_ROUNDS = int(os.environ.get("BENCH_RELEASE_ROUNDS", ROUNDS))
-PATIENCE = 600 + MIB
-DATA, CHANGED_STEP, SAMPLE_STEP = "/tmp/held/data", 20, 101
+PATIENCE = 600 + max(MIB.values())
+DATA, CHANGED_STEP, SAMPLE_STEP, FORKS = "/held/data", 20, 101, 4
+PIECE_MIB = 8
+PIECES = max(1, 128 * MIB["disk"] // FULL_MIB["disk"])
 FIRST, RESUME, IDLE, CHANGED = "first pause", "resume", "idle pause", "pause, 5 % changed"
 CHECK, FORK, SNAPSHOT, REFILL = "deferred check", "fork, 5 % changed", "named snapshot", "further fork or refill"
-# The bars hold for the full size: a small guest's kernel and a fixed cost for each call would outweigh its data.
-HAS_BARS = MIB >= 2000
+FIRST_FORK, REGISTRY_FORK = "first fork", "the same, through the registry"
+CROWD = 8
+OUTPUTS = [f"{which} output of {CROWD} forks" for which in ("first", "median", "last")]
+PLAIN_FORK, OWN = "fork", f"each of {FORKS} forks"
+READ, REWRITE, APPEND = "a fork reads all data", "a fork rewrites all data", f"a fork writes {PIECES * PIECE_MIB} MiB"
+
+# The greatest ratios to the baseline. They and the two tables below hold for the full sizes: a small guest's kernel
+# and a fixed cost for each call would outweigh its data.
+LARGE_BARS = {(IDLE, "cpu"): 0.5, (RESUME, "cpu"): 0.35, (REGISTRY_FORK, "cpu"): 0.5, (REGISTRY_FORK, "requests"): 0.35,
+              (FORK, "cpu"): 0.15, (FIRST_FORK, "cpu"): 0.2} | dict.fromkeys(
+    [(FIRST, "cpu"), (FIRST, "wall"), (RESUME, "wall"), (CHANGED, "cpu"), (REFILL, "cpu")], bench.REGRESSION)
+BARS = {"memory": LARGE_BARS | {(OWN, "memory"): 0.25, (READ, "wall"): bench.REGRESSION,
+                                (REWRITE, "wall"): bench.REGRESSION},
+        "disk": LARGE_BARS | {(OWN, "disk"): 0.1},
+        "default": {(name, part): bench.REGRESSION for name in (FIRST, RESUME, IDLE, PLAIN_FORK)
+                    for part in ("cpu", "wall")}}
 COPIES_MAX = {IDLE: 3.5, CHANGED: 4.5}
-TRAFFIC_PERCENT_MAX = {IDLE: 3, CHANGED: 5 + 3, FORK: 5 + 3, REFILL: 3}
+TRAFFIC_PERCENT_MAX = {IDLE: 3, CHANGED: 5 + 3, REGISTRY_FORK: 5 + 3, REFILL: 3}
 AGENT_MIB_MAX = 64
+COLUMNS = {"wall": "wall s", "stopped": "stopped s", "cpu": "CPU s", "agent": "= agent", "runtime": "+ runtime",
+           "registry": "+ registry", "requests": "requests", "up": "MiB up", "down": "MiB down", "qemu": "QEMU CPU s",
+           "memory": "memory MiB", "disk": "disk MiB"}
 Round = dict[str, Cost]
 
 
-class LargeGuest:
+def load_client(source: pathlib.Path, name: str) -> Any:
+    """The Python client of a checkout, as the package `name`."""
+    spec = importlib.util.spec_from_file_location(name, source / "python/cocoon_sandbox/__init__.py")
+    assert spec and spec.loader
+    sys.modules[name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(sys.modules[name])
+    return sys.modules[name]
+
+
+class Host:
     def __init__(self, cluster: BuildCluster) -> None:
-        sys.path.insert(0, str(cluster.source / "python"))
-        self.cluster, self.client = cluster, importlib.import_module("cocoon_sandbox")
+        self.cluster, self.client = cluster, load_client(cluster.source, "cocoon_sandbox")
+        self.baseline_client = load_client(bench.baseline() / "source", "baseline") if cluster.source == REPO else None
         os.environ["KUBECONFIG"] = str(User(cluster, "default").kubeconfig)
         self.image, cluster.node_class = push_pages_image(cluster), QemuNode
         self.node = cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
         self.meter = NodeMeter(self.node)
-        self.costs: Round = {}
+        self.samples: dict[str, list[Cost]] = {}
+        self.seed = 0
 
     def measuring(self, name: str, box: Any = None) -> contextlib.AbstractContextManager[None]:
         """box: the sandbox that the operation stops."""
         address = self.cluster.pods()[f"{box.name}-0"]["status"]["podIP"] if box else ""
-        return self.meter.measuring(self.costs.setdefault(name, {}), address)
+        self.samples.setdefault(name, []).append({})
+        return self.meter.measuring(self.samples[name][-1], address)
+
+    def vm_of(self, box: Any) -> Any:
+        return self.node.vms()[self.cluster.pods()[f"{box.name}-0"]["metadata"]["annotations"]["vm.cocoonstack.io/name"]]
+
+    def shell(self, box: Any, script: str) -> str:
+        return str(box.shell(script, check=True, timeout=PATIENCE).text)
+
+    def job(self, box: Any, script: str) -> Cost:
+        pid = self.vm_of(box)["pid"]
+        spent, begin = bench.cpu_seconds(pid), time.monotonic()
+        self.shell(box, script)
+        return {"wall": time.monotonic() - begin, "qemu": bench.cpu_seconds(pid) - spent}
 
     def change(self, box: Any, first: int, step: int) -> None:
-        box.run(["pages", "write", DATA, str(first), str(step), str(first + 1)], check=True, timeout=PATIENCE)
-        self.sample = self.sample_of(box)
+        self.seed += 1
+        self.shell(box, f"pages write {DATA} {first} {step} {self.seed} && sync")
+        self.remember(box, f"pages sum {DATA} 0 {SAMPLE_STEP}")
 
-    def sample_of(self, box: Any) -> str:
-        return str(box.run(["pages", "sum", DATA, "0", str(SAMPLE_STEP)], check=True, timeout=PATIENCE).text)
+    def remember(self, box: Any, script: str) -> None:
+        """Resumed and forked guests must give the same output."""
+        self.sample_script, self.sample = script, self.shell(box, script)
+
+    def verify(self, box: Any) -> None:
+        expect(f"the data of {box.name}", self.shell(box, self.sample_script), self.sample)
 
     def pause(self, name: str, box: Any) -> None:
         with self.measuring(name, box):
@@ -70,7 +136,13 @@ class LargeGuest:
         with self.measuring(RESUME):
             box.resume(timeout=PATIENCE)
             box.run(["true"], check=True)
-        expect("the data after a resume", self.sample_of(box), self.sample)
+
+    def pause_repeatedly(self, box: Any) -> None:
+        """No data is read in between, since that would change the page cache of a guest whose data is on its disk."""
+        for name in (FIRST, *[IDLE] * REPEATS):
+            self.pause(name, box)
+            self.resume(box)
+        self.verify(box)
 
     def check(self) -> None:
         """A cordon makes the pending check due. The wall time includes the wait until the agent notices that."""
@@ -86,109 +158,211 @@ class LargeGuest:
         wait(f"the host has {count} VMs", PATIENCE, lambda: len(self.node.records("vms")) == count
              and len(self.cluster.api.must("GET", SET_PATH)["items"]) == count, 0.3)
 
-    def fork(self, box: Any, size: dict[str, Any]) -> None:
-        with self.measuring(FORK, box):
+    def fork(self, name: str, box: Any) -> None:
+        with self.measuring(name, box):
             copy = box.fork(timeout=PATIENCE)
         with copy:
-            expect("the fork's data", self.sample_of(copy), self.sample)
+            self.verify(copy)
         self.await_vms(1)
+
+    def refill(self, box: Any, size: dict[str, Any]) -> None:
         with self.measuring(SNAPSHOT, box):
             snapshot = box.snapshot(timeout=PATIENCE)
         with self.measuring(REFILL):
             copy = self.client.create(self.image, **size, spec={"fromSnapshot": snapshot}, timeout=PATIENCE)
         with copy:
-            expect("the further fork's data", self.sample_of(copy), self.sample)
+            self.verify(copy)
         self.cluster.kubectl("delete", "cocoonsnapshot", snapshot)
+        self.await_vms(1)
 
-    def measure(self) -> Round:
-        self.costs, size = {}, {"cpu": 1, "memory": f"{MIB + MIB // 16 + 448}Mi"}
-        with self.client.create(self.image, **size, timeout=PATIENCE) as box:
-            box.shell(f"mkdir /tmp/held && mount -t tmpfs -o size=100%,huge=always held /tmp/held && "
-                      f"truncate -s {MIB}M {DATA}", check=True)
-            self.change(box, 0, 1)
-            self.pause(FIRST, box)
-            expect("the first pause has uploaded the data in full", self.costs[FIRST]["up"] >= MIB, True)
-            self.resume(box)
-            self.pause(IDLE, box)
-            self.resume(box)
+    def work_in_forks(self, box: Any, guest: str) -> None:
+        with contextlib.ExitStack() as stack:
+            forks = [stack.enter_context(fork) for fork in box.fork(FORKS, timeout=PATIENCE)]
+            self.meter.await_quiet()
+            self.samples[READ] = [self.job(fork, f"pages sum {DATA} 0 1") for fork in forks]
+            for number, fork in enumerate(forks, 3):
+                self.verify(fork)
+                self.shell(fork, f"pages write {DATA} {number} {CHANGED_STEP} {self.seed + number} && sync")
+            own = [self.meter.footprint(self.vm_of(fork)) for fork in forks]
+            self.samples[OWN] = [{part: statistics.mean(cost[part] for cost in own) for part in own[0]}]
+            if guest == "memory":
+                self.samples[REWRITE] = [self.job(forks[0], f"pages write {DATA} 0 1 0")]
+            else:
+                self.shell(forks[0], f"truncate -s {PIECE_MIB}M /dev/shm/piece && pages write /dev/shm/piece 0 1 99")
+                self.samples[APPEND] = [self.job(forks[0], f"cat {'/dev/shm/piece ' * PIECES}> /held/new && sync")]
+        self.await_vms(1)
+
+    def fork_after_changes(self, box: Any) -> None:
+        """The same pages change each time, so 5 % differ from the last push too."""
+        for _ in range(REPEATS):
             self.change(box, 1, CHANGED_STEP)
-            self.pause(CHANGED, box)
-            self.check()
-            self.resume(box)
-            self.change(box, 2, CHANGED_STEP)
-            self.fork(box, size)
-        self.await_vms(0)
+            self.fork(FORK, box)
+        if not self.baseline_client:
+            self.samples[REGISTRY_FORK] = self.samples[FORK]
+            return
+        for _ in range(REPEATS):
+            self.change(box, 1, CHANGED_STEP)
+            self.fork(REGISTRY_FORK, self.baseline_client.attach(box.name))
+
+    def fork_a_crowd(self, box: Any) -> None:
+        def first_output(fork: Any) -> float:
+            self.verify(fork)
+            return time.monotonic() - begin
+
         self.meter.await_quiet()
-        return self.costs
+        with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(CROWD) as pool:
+            begin = time.monotonic()
+            seconds = list(pool.map(first_output, [stack.enter_context(fork) for fork in box.fork(CROWD, timeout=PATIENCE)]))
+        for name, wall in zip(OUTPUTS, (min(seconds), statistics.median(seconds), max(seconds)), strict=True):
+            self.samples[name] = [{"wall": wall}]
+        self.await_vms(1)
+
+    @contextlib.contextmanager
+    def filled(self, guest: str) -> Iterator[Any]:
+        mount = "mount -t tmpfs -o size=100%,huge=always held /held" if guest == "memory" else "true"
+        with self.client.create(self.image, **size_of(guest), timeout=PATIENCE) as box:
+            self.shell(box, f"mkdir /held && {mount} && truncate -s {MIB[guest]}M {DATA}")
+            self.change(box, 0, 1)
+            yield box
+        self.await_vms(0)
+
+    def measure_pushed(self, guest: str) -> None:
+        with self.filled(guest) as box:
+            self.pause_repeatedly(box)
+            expect("the first pause has uploaded the data in full", self.samples[FIRST][0]["up"] >= MIB[guest], True)
+            if "share" in PARTS:
+                self.work_in_forks(box, guest)
+            if "fork" in PARTS:
+                self.fork_after_changes(box)
+            if "further" in PARTS:
+                self.refill(box, size_of(guest))
+                self.change(box, 1, CHANGED_STEP)
+                self.pause(CHANGED, box)
+                self.check()
+                box.resume(timeout=PATIENCE)
+                self.verify(box)
+
+    def measure_large(self, guest: str) -> None:
+        if PARTS != {"first-fork"}:
+            self.measure_pushed(guest)
+        if "first-fork" in PARTS:
+            with self.filled(guest) as box:
+                self.fork(FIRST_FORK, box)
+
+    def measure_default(self) -> None:
+        image = push(default_layout(), f"{self.cluster.oci_registry}/default:latest")
+        with self.client.create(image, cpu=1, memory="512Mi", timeout=PATIENCE) as box:
+            self.shell(box, "echo kept > /dev/shm/mark")
+            self.remember(box, "cat /dev/shm/mark")
+            self.pause_repeatedly(box)
+            for _ in range(REPEATS):
+                self.fork(PLAIN_FORK, box)
+            self.fork_a_crowd(box)
+        self.await_vms(0)
+
+    def measure(self, guest: str) -> Round:
+        self.samples = {}
+        if guest == "default":
+            self.measure_default()
+        else:
+            self.measure_large(guest)
+        self.meter.await_quiet()
+        return {name: medians(samples) for name, samples in self.samples.items()}
 
 
-def copy_seconds(source: pathlib.Path) -> float:
+def size_of(guest: str) -> dict[str, Any]:
+    mib = MIB[guest]
+    return {"cpu": 1, "memory": f"{max(512, mib + mib // 16 + 448) if guest == 'memory' else 512}Mi"}
+
+
+def copy_seconds(mib: int) -> list[float]:
+    """The CPU time of one `cp` and `sync` of so many cached bytes, three times."""
     def spent() -> float:
         return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-    before, copy = spent(), source.with_suffix(".copy")
-    subprocess.run(["cp", "--reflink=never", source, copy], check=True)
-    subprocess.run(["sync", copy], check=True)
-    seconds = spent() - before
-    copy.unlink()
+    seconds = []
+    with tempfile.NamedTemporaryFile() as data:
+        data.writelines([os.urandom(2**20)] * mib)
+        data.flush()
+        os.fsync(data.fileno())
+        for _ in range(3):
+            before, copy = spent(), pathlib.Path(f"{data.name}.copy")
+            subprocess.run(["cp", "--reflink=never", data.name, copy], check=True)
+            subprocess.run(["sync", copy], check=True)
+            seconds.append(spent() - before)
+            copy.unlink()
     return seconds
 
 
-def medians(rounds: list[Round], name: str) -> Cost:
-    return {part: statistics.median(costs[name][part] for costs in rounds) for part in rounds[0][name]}
+def medians(costs: list[Cost]) -> Cost:
+    return {part: statistics.median(cost[part] for cost in costs) for part in costs[0]}
 
 
-def print_table(title: str, rounds: list[Round], copy: float) -> None:
-    print(f"\n{title + f', medians of {len(rounds)}':32}  wall s  stopped s  MiB up  MiB down  copies = agent + runtime"
-          "  agent MiB")
-    for name in rounds[0]:
-        cost = medians(rounds, name)
-        stopped = f"{cost['stopped']:.2f}" if "stopped" in cost else "-"
-        agent, runtime = cost["agent"] / copy, cost["runtime"] / copy
-        print(f"{name:32}{cost['wall']:8.2f}{stopped:>11}{cost['up']:8.1f}{cost['down']:10.1f}{agent + runtime:8.2f}"
-              f"{agent:8.2f}{runtime:10.2f}{cost['peak']:11.0f}")
+def median_round(rounds: list[Round]) -> Round:
+    return {name: medians([costs[name] for costs in rounds]) for name in rounds[0]}
 
 
-def print_bars(rounds: list[Round], released: list[Round], copy: float) -> None:
-    def copies(of_build: list[Round], name: str) -> list[float]:
-        return [(costs[name]["agent"] + costs[name]["runtime"]) / copy for costs in of_build]
+def print_table(title: str, costs: Round) -> None:
+    print(f"\n{title:32}" + "".join(f"{heading:>11}" for heading in COLUMNS.values()))
+    for name, cost in costs.items():
+        print(f"{name:32}" + "".join(f"{cost[part]:11.2f}" if part in cost else " " * 11 for part in COLUMNS).rstrip())
+
+
+def print_ratios(guest: str, costs: Round, released: Round) -> None:
+    ratios = {name: {part: cost[part] / before for part, before in released[name].items() if before}
+              for name, cost in costs.items()}
+    print_table(f"ratios to {bench.BASELINE}", ratios)
+    print()
+    for (name, part), most in BARS[guest].items():
+        if name in ratios:
+            bench.row(f"{guest} guest, {name}: {part}", ratios[name][part], "ratio",
+                      most if MIB[guest] >= FULL_MIB[guest] else None)
+
+
+def print_against_size(rounds: list[Round]) -> None:
+    mib = MIB["memory"]
+    has_bars, copies = mib >= FULL_MIB["memory"], copy_seconds(mib)
+    spread_row("one copy: CPU", copies, "s")
     for name, most in TRAFFIC_PERCENT_MAX.items():
-        spread_row(f"{name}: CPU", copies(rounds, name), "copies", COPIES_MAX.get(name) if HAS_BARS else None)
-        if released:
-            bench.row(f"  against {bench.BASELINE}", statistics.median(copies(rounds, name))
-                      / statistics.median(copies(released, name)), "ratio", bench.REGRESSION)
-        spread_row("  traffic", [(costs[name]["up"] + costs[name]["down"]) / MIB * 100 for costs in rounds],
-                   "% of data", most if HAS_BARS else None)
-    for name in (FIRST, RESUME) if released else ():
-        bench.row(f"{name}: wall time against {bench.BASELINE}", medians(rounds, name)["wall"]
-                  / medians(released, name)["wall"], "ratio", bench.REGRESSION)
-    bench.row("the agent's peak memory", max(cost["peak"] for costs in rounds for cost in costs.values()), "MiB",
-              AGENT_MIB_MAX)
+        if name not in rounds[0]:
+            continue
+        spread_row(f"{name}: agent and runtime",
+                   [(costs[name]["agent"] + costs[name]["runtime"]) / statistics.median(copies) for costs in rounds],
+                   "copies", COPIES_MAX.get(name) if has_bars else None)
+        spread_row("  traffic", [(costs[name]["up"] + costs[name]["down"]) / mib * 100 for costs in rounds],
+                   "% of data", most if has_bars else None)
+
+
+def report(guest: str, rounds: list[Round], released: list[Round]) -> None:
+    print(f"\nThe {guest} guest, with {MIB[guest]} MiB of data")
+    print_table(f"this build, medians of {len(rounds)}", median_round(rounds))
+    if released:
+        print_table(f"{bench.BASELINE}, medians of {len(released)}", median_round(released))
+        print_ratios(guest, median_round(rounds), median_round(released))
+    if guest == "memory" and "pause" in PARTS:
+        print_against_size(rounds)
+    bench.row(f"{guest} guest: the agent's peak memory",
+              max(cost.get("peak", 0) for costs in rounds for cost in costs.values()), "MiB", AGENT_MIB_MAX)
 
 
 def main() -> None:
+    if not set(sys.argv[1:]) <= {*MIB, *ALL_PARTS}:
+        sys.exit(__doc__)
+    if "default" in GUESTS:
+        default_layout()
     enter_namespace()
-    folders = [THIS_BUILD, *([bench.baseline()] if RELEASE_ROUNDS else [])]
-    rounds: list[Round] = []
-    released: list[Round] = []
-    with builds_of(folders, LargeGuest) as builds, tempfile.NamedTemporaryFile() as data:
-        chunk = os.urandom(2**20)
-        data.writelines(chunk for _ in range(MIB))
-        data.flush()
-        os.fsync(data.fileno())
-        copies = [copy_seconds(pathlib.Path(data.name)) for _ in range(2)]
-        for number in range(ROUNDS):
-            for build, results in zip(builds, [rounds, released][:2 if number < RELEASE_ROUNDS else 1], strict=False):
-                results.append(build.call("measure"))
-                copies.append(copy_seconds(pathlib.Path(data.name)))
+    begin = time.monotonic()
     has_sha = " sha_ni" in pathlib.Path("/proc/cpuinfo").read_text()
-    print(f"{MIB} MiB; {len(os.sched_getaffinity(0))} processors {'with' if has_sha else 'without'} SHA instructions")
-    spread_row("one copy: CPU", copies, "s")
-    copy = statistics.median(copies)
-    print_table("this build", rounds, copy)
-    if released:
-        print_table(bench.BASELINE, released, copy)
-    print()
-    print_bars(rounds, released, copy)
+    print(f"{len(os.sched_getaffinity(0))} processors {'with' if has_sha else 'without'} SHA instructions", flush=True)
+    with builds_of([THIS_BUILD, *([bench.baseline()] if RELEASE_ROUNDS else [])], Host) as builds:
+        for guest in GUESTS:
+            rounds: list[Round] = []
+            released: list[Round] = []
+            for number in range(ROUNDS):
+                rounds.append(builds[0].call("measure", guest))
+                if number < RELEASE_ROUNDS:
+                    released.append(builds[1].call("measure", guest))
+            report(guest, rounds, released)
+            print(f"{time.monotonic() - begin:.0f} s so far", flush=True)
     finish("bench_large")
 
 

@@ -1,13 +1,14 @@
 """The Python client and kubectl on real VMs of cocoon-qemu, as a user with the role `edit`. test/cluster/qemu_client.py runs this."""
 import contextlib
 import json
+import re
 import shutil
 import sys
 import time
 
 from client_cases import PATIENCE, Tenant, expect, expect_in, processes, raised, sh, wait
 from client_tools import Proxy, append_through_cuts, begin, check_kubectl_terminal, in_background, make_tree, read_until, tree_of
-from cocoon_sandbox import CommandError, CommandLost, Paused, Result, Timeout, attach, create
+from cocoon_sandbox import CommandError, CommandLost, ConditionError, Paused, Result, Timeout, attach, create
 
 import plain_images
 from cases import cocoonset, run_suite
@@ -17,6 +18,7 @@ from small_disk import MIB, leave_free, small_disk
 from tenants import TenantCluster
 
 AWAIT_GO = "until [ -e /go ]; do sleep 0.5; done"
+GUEST_MIB = 512
 
 
 class Cluster(TenantCluster, ImageCluster):
@@ -170,18 +172,23 @@ def image_without_tar_or_shell(case):
         expect_in("the image's defaults", "user 1234:4321\ndirectory /srv\n", box.run([plain_images.WITNESS, "self"]).text)
 
 
-def full_disk_pauses_only_the_writer(case):
-    image = case.cluster.image_of(plain_images.busybox)
-    with small_disk(case.cluster.dir / "small", 4096) as disk:
-        node = case.add_node(COCOON_ROOT_DIR=str(disk), VK_COCOON_SNAPSHOT_DIR=f"{disk}/snapshot/localfile",
-                             VK_HIBERNATE_ON_SHUTDOWN="always")
+@contextlib.contextmanager
+def node_on_small_disk(case, size_mib, **node_environment):
+    with small_disk(case.cluster.dir / f"small-{len(list(case.cluster.dir.glob('small-*')))}", size_mib) as disk:
+        node = case.add_node(COCOON_ROOT_DIR=str(disk), VK_COCOON_SNAPSHOT_DIR=f"{disk}/snapshot/localfile", **node_environment)
         node.env["COCOON_ROOT_DIR"] = str(disk)
         try:
-            fill_and_recover(case, node, disk, image)
+            yield node, disk
         finally:
             node.vk.kill()
             node.stop_guests()
             node.vk.start()
+
+
+def full_disk_pauses_only_the_writer(case):
+    image = case.cluster.image_of(plain_images.busybox)
+    with node_on_small_disk(case, 4096, VK_HIBERNATE_ON_SHUTDOWN="always") as (node, disk):
+        fill_and_recover(case, node, disk, image)
 
 
 def fill_and_recover(case, node, disk, image):
@@ -231,8 +238,81 @@ def fill_and_recover(case, node, disk, image):
     box.delete()
 
 
+@contextlib.contextmanager
+def guest_with_files(case, files_mib, servers_mib, **node_environment):
+    """On a disk whose reserve is servers_mib, and GUEST_MIB for each guest."""
+    image = case.cluster.image_of(plain_images.busybox)
+    with (node_on_small_disk(case, 4 * servers_mib, **node_environment) as (_, disk),
+          create(image, cpu=1, memory=f"{GUEST_MIB}Mi", spec={"nodePool": case.pool}, **Tenant(case).access) as box):
+        append = "cat /dev/shm/a; sync; echo 1 > /proc/sys/vm/drop_caches"  # the files must not fill the guest's memory too
+        box.run(sh(f"head -c {4 * MIB} /dev/urandom > /dev/shm/a; for i in $(seq {files_mib // 4}); do {append}; done > /large"),
+                timeout=10 * PATIENCE)
+        yield disk, box
+        (disk / "filler").unlink(missing_ok=True)
+
+
+def expect_files(box):
+    expect("the end of its file equals its memory", box.run(sh(f"tail -c {4 * MIB} /large | cmp - /dev/shm/a && echo same")).text, "same\n")
+
+
+def paused_guest_resumes_on_a_small_disk(case, **node_environment):
+    """The registry is on another file system here, so the filler takes all that a pause grants its push."""
+    with guest_with_files(case, 560, 640, **node_environment) as (disk, box):
+        box.pause()
+        leave_free(disk, 640)
+        box.resume(timeout=PATIENCE)
+        expect_files(box)
+
+        box.run(sh("for i in 1 2 3 4; do cat /dev/shm/a; done >> /large; sync"))
+        raised(Timeout, "MiB are missing", box.pause, timeout=10)
+        message = case.kubectl("get", "cocoonset", box.set_name, "-o", "jsonpath={.status.conditions}")
+        needed, kept = map(int, re.search(r"needs (\d+) MiB, of which (\d+) must stay free", message).groups())
+        leave_free(disk, needed + 16)
+        box.pause(timeout=2 * PATIENCE)
+        leave_free(disk, 100)
+        raised(Timeout, "MiB are missing", box.resume, timeout=10)
+        leave_free(disk, kept)
+        box.resume(timeout=2 * PATIENCE)
+        expect_files(box)
+
+
+def paused_guest_resumes_without_the_mapping(case):
+    paused_guest_resumes_on_a_small_disk(case, VK_RESTORE_MODE="copy")
+
+
+def forks_leave_the_reserve(case, **node_environment):
+    def fork_twice(free_mib):
+        leave_free(disk, free_mib)
+        try:
+            forks = box.fork(2, timeout=2 * PATIENCE)
+        except ConditionError as error:
+            expect("the reason", error.reason, "DiskFull")
+            expect_in("the refusal", "MiB are missing", str(error))
+            forks = []
+        left_mib = shutil.disk_usage(disk).free // MIB
+        print(f"     with {free_mib} MiB free: {len(forks)} forks, and {left_mib} MiB left", flush=True)
+        expect("the reserve is left", left_mib >= min(1024, shutil.disk_usage(disk).total // MIB // 4) + (1 + len(forks)) * GUEST_MIB, True)
+        for fork in forks:
+            expect_files(fork)
+            fork.delete()
+        wait("only the source is left", PATIENCE,
+             lambda: len(list(disk.glob("run/qemu/*"))) == 1 and not list(disk.glob("snapshot/localfile/*/*")))
+        return len(forks)
+
+    with guest_with_files(case, 100, 1024, **node_environment) as (disk, box):
+        expect("forks that do not fit", fork_twice(1900), 0)
+        fork_twice(2900)  # depends on whether they share their disks
+        expect("forks that fit", fork_twice(3300), 2)
+        expect_files(box)
+
+
+def forks_leave_the_reserve_without_the_mapping(case):
+    forks_leave_the_reserve(case, VK_RESTORE_MODE="copy")
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut,
-                            clocks_are_right_after_a_fork, full_disk_pauses_only_the_writer],
+                            clocks_are_right_after_a_fork, full_disk_pauses_only_the_writer, paused_guest_resumes_on_a_small_disk,
+                            paused_guest_resumes_without_the_mapping, forks_leave_the_reserve, forks_leave_the_reserve_without_the_mapping],
                        cluster_class=Cluster))

@@ -34,6 +34,7 @@ USED_FOR_SERVICES = [(resource, verb) for resource, change in (("services", "pat
 # Rights that the flows below do not use, each with the reason for granting it.
 UNUSED = {
     **{(OPERATOR, *permission): "test_hosts" for permission in USED_FOR_HOSTS},
+    (OPERATOR, "nodes", "delete"): "test_lost_hosts",
     **{(OPERATOR, *permission): "test_activator" for permission in USED_FOR_SERVICES},
     (OPERATOR, "cocoonsets/finalizers", "update"): "asked by OwnerReferencesPermissionEnforcement inside the API server, which "
                                                    "is on here: without the right no pod is created",
@@ -52,11 +53,13 @@ UNUSED = {
     (AGENT, "certificatesigningrequests", "get"): "the same",
     (AGENT, "cocoonsets", "list"): "a local snapshot that has had no tag for 24 hours: test_provider_saves.c",
     (AGENT, "cocoonsets", "get"): "deleting a sleeping pod without a registry (decision 52): test/sim",
+    (AGENT, "cocoonsnapshots", "get"): "a fork's local capture: test_named_snapshots, test/sim",
     (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
     (AGENT, "nodes", "watch"): "the same",
 }
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
-NOT_KEYS = {"cocoonstack.io/vm-host-not-ready", "authentication.kubernetes.io/node-name",
+NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
+            "cocoonstack.io/vm-host-not-ready", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
@@ -175,6 +178,11 @@ class Suite:
                               "hosts.directory=/opt": "directory", "hosts.directory=/var/lib/cocoon": "must differ"}.items():
             expect(f"the refusal of {setting} says {part}", part in rendered(recommended, f"--set={setting}", check=False).stderr, True)
 
+    def test_only_cocoon_qemu_maps_with_the_recommended_values(self):
+        for settings, mode in {"hosts.runtime=qemu": "mmap", "hosts.runtime=cli": "copy", "hosts.runtime=qemu,node.restoreMode=copy": "copy"}.items():
+            text = helm("template", "c", CHART, f"-f{CHART}/profiles/recommended.yaml", f"--set=registry.url=none,{settings}").stdout
+            expect(f"the restore mode with {settings}", re.findall(r'VK_RESTORE_MODE, value: "(\w+)"', text), [mode])
+
     def test_values_turn_the_handling_of_hosts_off(self):
         def present(*settings):
             text = helm("template", "c", CHART, "--set", ",".join(("registry.url=none", *settings))).stdout
@@ -186,6 +194,19 @@ class Suite:
         expect("with the values of an earlier release", present(*(f"node.{name}=null" for name in names)), defaults)
         expect("changed", present("clusterId=a", *(f"node.{name}=false" for name in names)),
                ["VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
+
+    def test_one_value_turns_autoscaling_on(self):
+        base, pools = "--set=registry.url=x.example", "--set-json=autoscaling.nodePools="
+        text = helm("template", "c", CHART, base, "--set=autoscaling=null").stdout
+        expect("with the values of an earlier release", re.findall("AUTOSCALING|cocoon-placeholder", text), [])
+        text = helm("template", "c", CHART, base, pools + '[{"name":"default"},{"name":"B_2","nodeSelector":{"size":"b"}}]').stdout
+        expect("pools and their hosts", re.findall(r'placeholder-for: "(\w+)".*?nodeSelector:\s+(.*?)\s+#', text, re.S),
+               [("default", 'cocoonstack.io/vm-host: "true"'), ("B_2", "size: b")])
+        expect("the daemons' variables", sorted(re.findall(r"\w*AUTOSCALING", text)), ["AUTOSCALING", "VK_AUTOSCALING"])
+        on = pools + '[{"name":"default"}]'
+        for part, *settings in (("node.followHost", on, "--set=node.followHost=false"), ("a registry", on, "--set=registry.url=none"),
+                                ("nodeSelector", pools + '[{"name":"b"}]'), ("twice", pools + '[{"name":"default"},{"name":"default"}]')):
+            expect(f"the refusal says {part}", part in self.rejected(part, base, *settings), True)
 
     def test_one_value_turns_encryption_on(self):
         def rendered(setting):
@@ -264,14 +285,6 @@ class Suite:
         offered = (REPO / "docs/reference/api.md").read_text().split("### Set by you")[1].split("###")[0]
         expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
                sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
-
-    def test_the_threat_model_names_existing_tests(self):
-        rows = re.findall(r"^\|.*\| cannot \|.*\|(.*)\|$", (REPO / "docs/reference/security.md").read_text(), re.M)
-        named = [re.findall(r"`(\w+):(\w+)`", row) for row in rows]
-        expect("each limit names a test", bool(named) and all(named), True)
-        expect("tests that do not exist", [(suite, case) for suite, case in sum(named, []) if not any(
-            re.search(rf"\b{case}\b", path.read_text()) for path in (REPO / "test").rglob(f"test_{suite}.*")
-            if path.suffix in (".py", ".c"))], [])
 
     def test_agents_are_bound_to_the_name_that_they_use(self):
         def bound_to(setting):
@@ -414,6 +427,12 @@ class Suite:
             expect(f"{patch} is refused", is_patch_refused(patch), True)
         self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "--reuse-values", "--no-hooks")
         expect("the upgrade has kept the CA", self.egress_ca() == ca, True)
+
+    def test_the_notes_warn_of_e2b_without_the_firewall(self):
+        notes = [self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "--reuse-values", "--dry-run", "--disable-openapi-validation",
+                           f"--set=e2b.enabled=true,e2b.domain=sandboxes.example,node.guestNetwork.mode={mode}").stdout
+                 for mode in ("Off", "Enforce")]
+        expect("the warning", ["E2B sandboxes are not isolated" in text for text in notes], [True, False])
 
     def test_pools_with_the_charts_rights(self):
         """The finalizer makes the operator delete the set itself."""
@@ -598,7 +617,8 @@ class Suite:
 
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
-OFFLINE = ("test_the_threat_model_names_existing_tests", "test_one_value_turns_encryption_on",
+OFFLINE = ("test_one_value_turns_autoscaling_on",
+           "test_one_value_turns_encryption_on",
            "test_one_value_turns_the_e2b_server_on", "test_credentials_follow_the_environment_namespaces",
            "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",

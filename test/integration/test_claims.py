@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
 """What a claim brings reaches its own guest and no other place, and no user can forge a hand-over. On real servers, with the
 chart's roles and policies. Words on the command line choose cases."""
+import contextlib
 import json
 import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from agent_rights import agent_on, owner_reference
-from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect, expect_in, run_suite
+from cases import PATIENCE, SET, VM, History, cocoonset, cocoonsnapshot, expect, expect_in, run_suite
 from claims import await_claim, claims_of, cocoonclaim, cocoonpool, fill_pool, pools_of, take
-from cluster import enter_namespace, wait
+from cluster import enter_namespace, free_ports, wait
 from tenants import SYSTEM, Account, TenantCluster, User, account_with_rules, allowed, attempt, refusal, render
 from test_environment import MARK, execute, prepare, secret_is_nowhere_else
 
@@ -213,8 +214,25 @@ def other_accounts(case):
             expect(f"status of a write of {key}", attempt(account, "PATCH", path, {"metadata": {"annotations": {key: "x"}}})[0], 403)
 
 
+def claim_outlasts_the_registry(case):
+    """Only the node cannot reach it. Clients give up at the first GuestFailed that they see."""
+    node = case.add_node(OCI_REGISTRY=f"127.0.0.1:{free_ports(1)[0]}/cocoon")
+    case.apply(cocoonpool(case, replicas=0))
+    history = case.stack.enter_context(contextlib.closing(History(case.api, claims_of(case))))
+    case.api.must("POST", claims_of(case), cocoonclaim("mine"))
+    await_claim(case, "mine", "Blocked", "refusing fresh boot")
+    node.vk.kill()
+    node.vk.env["OCI_REGISTRY"] = case.cluster.oci_registry
+    node.vk.start()
+    await_claim(case, "mine")
+    reasons = {c["reason"] for version in history.versions("mine") for c in version.get("status", {}).get("conditions", [])}
+    expect(f"GuestFailed is among {reasons}", "GuestFailed" in reasons, False)
+    case.kubectl("delete", "cocoonpools,cocoonclaims", "--all", "--wait=false")
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([secrets_follow_their_guests, missing_right_secret_and_key, guest_without_an_agent, sources_need_the_right,
-                        claim_author, adopting_and_orphaning, template_is_checked, sets_cannot_be_forged, other_accounts],
+                        claim_author, adopting_and_orphaning, template_is_checked, sets_cannot_be_forged, other_accounts,
+                        claim_outlasts_the_registry],
                        alone=[secret_is_nowhere_else], prepare=prepare, cluster_class=TenantCluster))

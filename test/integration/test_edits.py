@@ -13,7 +13,7 @@ import threading
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, all_roles, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, all_roles, cocoonset, expect, expect_in, run_suite  # noqa: E402
 from cluster import IMAGE, enter_namespace, wait  # noqa: E402
 from kubelet_suite import Certificates  # noqa: E402
 from real_guests import kubelet_access  # noqa: E402
@@ -242,6 +242,18 @@ def resize_retained(case):
     resize_while_suspended(case, "retain")
 
 
+def size_of_a_pod_without_a_set(case):
+    """Only a cluster without the chart's admission policies has such pods."""
+    node, name = case.add_node(), f"vk-{case.namespace}-own"
+    annotations = {VM + "name": name, SET + "managed": "true", SET + "mode": "run", SET + "image": IMAGE}
+    case.api.must("POST", f"{case.core}/pods", {"metadata": {"name": "own", "annotations": annotations}, "spec": {
+        "nodeSelector": {"cocoonstack.io/pool": case.pool}, "tolerations": [{"operator": "Exists"}],
+        "resources": {"limits": {"cpu": "1", "memory": "768Mi"}}, "containers": [{"name": "agent", "image": IMAGE}]}})
+    case.kubectl("wait", "pod/own", "--for=condition=Ready", f"--timeout={PATIENCE}s")
+    config = node.vms()[name]["config"]
+    expect("the VM's vCPUs and MiB", (config["cpu"], config["memory"] >> 20), (1, 768))
+
+
 def kubectl_debug(case):
     case.add_node()
     guests = case.start(cocoonset())
@@ -257,5 +269,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite(
         [force_pull, pod_metadata, mutating_admission, restricted_namespace, snapshot_policy, same_quantity, service_account,
-         env_from, node_pool, snapshot_deleted_in_registry, host_crash, resize_released, resize_retained, kubectl_debug],
+         env_from, node_pool, snapshot_deleted_in_registry, host_crash, resize_released, resize_retained, kubectl_debug,
+         size_of_a_pod_without_a_set],
         prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

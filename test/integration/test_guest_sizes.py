@@ -43,8 +43,8 @@ def resume(case, name="demo"):
 
 
 @contextlib.contextmanager
-def operator_of_0_4(cluster):
-    folder = subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip()
+def operator_of(cluster, release):
+    folder = subprocess.check_output([REPO / "hack/previous-release", release], text=True).strip()
     usual = cluster.operator.argv[0]
     with cluster.operator_stopped():
         cluster.operator.argv[0] = f"{folder}/cocoon-operator"
@@ -53,6 +53,10 @@ def operator_of_0_4(cluster):
     finally:
         with cluster.operator_stopped():
             cluster.operator.argv[0] = usual
+
+
+def operator_of_0_4(cluster):
+    return operator_of(cluster, "0.4.0")
 
 
 def full_node(case):

@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api  # noqa: E402
 from cases import PATIENCE, cocoonset, expect_in, is_ready, run_suite  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
+from host_images import QEMU, bundles, files_of, in_use, killed_at, stand_in_image  # noqa: E402
 from scenario import expect  # noqa: E402
 from tunnel_lab import AGENTS, TABLE, LabNode, TunnelCluster, download  # noqa: E402
 
@@ -49,10 +50,6 @@ def refuses(done, part, status=1):
 
 def doctor(case, *flags):
     return subprocess.run([case.cluster.build / "kubectl-cocoon", "doctor", *flags], env=case.cluster.env, capture_output=True, text=True).stdout
-
-
-def killed_at(calls, number):
-    return [shutil.which("strace"), "-o/dev/null", f"-etrace={calls}", f"-einject={calls}:signal=KILL:when={number}"]
 
 
 @contextlib.contextmanager
@@ -94,7 +91,7 @@ def downloads(case):
             files[f"/repos/{repository}/releases/tags/{tag}"] = json.dumps({"assets": [{"name": "checksums.txt"}, asset]}).encode()
 
         def collect(**variables):
-            env = dict(case.cluster.env, COCOON="", CLOUD_HYPERVISOR="", RELEASES_API=url, BUILD=case.cluster.build) | variables
+            env = dict(case.cluster.env, HOST_RUNTIME="cli", COCOON="", CLOUD_HYPERVISOR="", RELEASES_API=url, BUILD=case.cluster.build) | variables
             return subprocess.run([REPO / "hack/host-files", out], env=env, capture_output=True, text=True)
         release(cli, "v0.6.2", "cocoon_0.6.2_Linux_x86_64.tar.gz", "/cli")
         release(cli, "broken", "cocoon_0_Linux_x86_64.tar.gz", "/hypervisor")
@@ -106,6 +103,7 @@ def downloads(case):
         refuses(collect(COCOON_SHA256="0" * 64), "has the SHA-256")
         refuses(collect(COCOON_VERSION="broken"), "set COCOON to the path")
         refuses(collect(COCOON="/nowhere"), "read /nowhere")
+        refuses(collect(HOST_RUNTIME="kvm"), "must be qemu, cli")
         expect("output after the failures", out.exists(), False)
         succeeds(collect())
     expect("the programs", [(out / name).read_bytes() for name in ("tools/bin/cocoon", "hypervisor/cloud-hypervisor")],
@@ -128,7 +126,7 @@ def programs(case):
         return [(node.dir / name).read_bytes() for name in ("hypervisor/cloud-hypervisor", "tools/bin/cocoon")]
     first = installed()
     subprocess.run([REPO / "hack/host-files", newer], check=True,
-                   env=dict(case.cluster.env, COCOON="/bin/false", CLOUD_HYPERVISOR="/bin/echo", BUILD=case.cluster.build))
+                   env=dict(case.cluster.env, HOST_RUNTIME="cli", COCOON="/bin/false", CLOUD_HYPERVISOR="/bin/echo", BUILD=case.cluster.build))
     refuses(node.cocoon_host("install", newer), "do not run on this host")
     shutil.copy("/bin/echo", newer / "tools/bin/cocoon")
     for calls, number in (("sendfile", 9), ("renameat2", 1)):
@@ -265,6 +263,87 @@ def not_ready(case):
     expect("the first guest", case.boot_ids()["demo-0"], guests["demo-0"])
 
 
+def with_qemu(case, number, version_lines):
+    """A host of the runtime qemu, whose cocoon-qemu is the simulated CLI with further lines in its version."""
+    node = LabNode(case.cluster, number, is_vm_host=True).start()
+    succeeds(node.cocoon_host("install", stand_in_image(node.dir.with_suffix(".images"), "1"), flags=["--runtime=qemu"]))
+    sim, wrapper = case.cluster.build / "cocoon-sim", node.dir / "tools/bin/cocoon"
+    wrapper.write_text(f'#!/bin/sh\ncase "$*" in version) echo "{version_lines}" ;; "vm net --help") echo Usage:; exit ;; esac\n'
+                       f'exec "{sim}" "$@"\n')
+    case.nodes.append(node.start_agent(VK_COCOON_BIN=str(wrapper), VK_HOST_NODE_NAME=node.name).agent)
+    return node
+
+
+def await_findings(case, node, *wanted):
+    """Each is a status and a part of the message. They must be all that doctor says about the node and its runtime."""
+    def agree():
+        report = json.loads(doctor(case, "-ojson", "--skip=crds,operator,kubelet,registry,network"))
+        found = [each for each in report["checks"] if node.agent.name in each["message"]]
+        expect(f"doctor's findings ({found})", [each["status"] for each in found], [status for status, _ in wanted])
+        for each, (_, part) in zip(found, wanted, strict=True):
+            expect_in("the finding", part, each["message"])
+        return True
+    wait("doctor's report", PATIENCE + 20, agree, 1)
+
+
+def emulation(case):
+    node, label = with_qemu(case, 21, "Hypervisor: qemu-tcg\nKVM: no such device"), "cocoonstack.io/allow-emulation"
+    refusal = ("failed", "gets no new guests: KVM is not available: no such device. To allow emulation, which is slow and no security "
+                         f"boundary, run `kubectl label node {node.name} {label}=true`")
+    await_findings(case, node, refusal)
+    case.apply(cocoonset(nodePool=node.name))
+    case.await_warning("FailedScheduling")
+    case.kubectl("create", "rolebinding", "admin", "--clusterrole=admin", f"--serviceaccount={case.namespace}:default")
+    for account in ((case.namespace, "default"), (AGENTS, "vk-cocoon", node.name), (AGENTS, "vk-cocoon"), (AGENTS, "cocoon-host")):
+        user = as_user(case.cluster, *account)
+        expect(f"the label by {account}", [
+            user.call("PATCH", f"/api/v1/nodes/{name}{part}", {"metadata": {"labels": {label: "true"}}}, "application/merge-patch+json")[0]
+            for name in (node.name, node.agent.name) for part in ("", "/status")], [403] * 4)
+    # As after a reboot without KVM, when the host's pods are still bound to it.
+    case.api.must("POST", f"{case.core}/pods/demo-0/binding", {"metadata": {"name": "demo-0"}, "target": {"name": node.agent.name}})
+    case.await_condition("KVM is not available")
+    expect("boots", node.agent.calls("vm.run"), 0)
+    case.cluster.kubectl("label", "node", node.name, f"{label}=true")
+    await_findings(case, node, ("warning", "guests are emulated"))
+    case.await_running()
+    guests = case.boot_ids()
+    case.cluster.kubectl("label", "node", node.name, f"{label}-")
+    await_findings(case, node, refusal)
+    case.expect_kept(guests)
+    (node.dir / "runtime").unlink()  # as on a host that was prepared by hand
+    await_findings(case, node, ("warning", "guests are emulated"))
+    node.agent.vk.stop()
+    node.agent.vk.env["VK_REQUIRE_KVM"] = "true"
+    node.agent.vk.start()
+    await_findings(case, node, refusal)
+
+
+def old_bundles(case):
+    node = with_qemu(case, 22, "Hypervisor: qemu-kvm")
+    newer = stand_in_image(node.dir.with_suffix(".images"), "2")
+    shutil.copy(node.dir / "tools/bin/cocoon", newer / "qemu-tools/bin")
+
+    def guest():
+        return subprocess.Popen([node.dir / "qemu/current" / QEMU], stdin=subprocess.PIPE)
+    with in_use(node.dir, "1"), guest(), guest():
+        succeeds(node.cocoon_host("install", newer))
+        with guest():
+            await_findings(case, node, ("warning", "2 guest(s) still run on an older QEMU"))
+    wait("cocoon-network removes the unused bundle", PATIENCE + 20, lambda: bundles(node.dir) == ["2", "current"], 1)
+    await_findings(case, node)
+    node.network.stop()
+    node.agent.vk.stop()
+    whole = {name: files_of(node.dir / name) for name in ("tools", "qemu")}
+    for kills in range(100):  # noqa: B007
+        done = node.cocoon_host("remove", under=killed_at("rmdir", 2))
+        expect("partly removed programs", [name for name in whole if files_of(node.dir / name) not in ({}, whole[name])], [])
+        if done.returncode != -9:
+            break
+    expect("the removal, after many kills", (done.returncode, kills > 5, list(node.dir.iterdir())), (0, True, []))
+    node.agent.vk.env["VK_COCOON_BIN"] = str(case.cluster.build / "cocoon-sim")
+    node.agent.vk.start()
+
+
 def removal(case):
     node = LabNode(case.cluster, 14, is_vm_host=True)
 
@@ -348,6 +427,51 @@ def shared_directory(case):
     ours.append(checks)
     wait("the removal", PATIENCE, lambda: succeeds(node.cocoon_host("remove")), 1)
     expect("the files that stay", ([path for path in foreign + ours if path.exists()], len(ours) > 2), (foreign, True))
+
+
+def copy_of_a_deleted_guest(case):
+    """A host keeps its copy for a day after the guest has resumed elsewhere."""
+    node, cocoon = without_agent(case, 23)
+    case.apply(cocoonset(nodePool="nowhere"))
+    wait("the pod", PATIENCE, case.pods)
+    name = case.vm_name()
+    cocoon("image", "import", "os")
+    cocoon("vm", "run", "--name", name, "os")
+    cocoon("snapshot", "save", "--name", name, name)
+    cocoon("vm", "rm", "--force", name)
+
+    def is_kept():
+        refuses(node.cocoon_host("check"), f"the only copy of snapshot {name}", IN_USE)
+        return True
+    wait("the refusal", PATIENCE, is_kept, 1)
+    case.kubectl("delete", "cocoonset", "demo")
+    wait("the pod is gone", PATIENCE, lambda: not case.pods())
+    with serving({}, 403) as url:
+        for registry in ("none", url.removeprefix("http://")):
+            node.env["OCI_REGISTRY"] = registry
+            is_kept()
+    node.env["OCI_REGISTRY"] = case.cluster.oci_registry
+    succeeds(node.cocoon_host("remove"))
+
+
+def copy_of_a_guest_suspended_elsewhere(case):
+    node, cocoon = without_agent(case, 29)
+    home = LabNode(case.cluster, 30, is_vm_host=True).start().start_agent()
+    case.nodes.append(home.agent)
+    case.start(cocoonset(nodePool=home.name))
+    name, last_id = case.vm_name(), case.pods()["demo-0"]["metadata"]["annotations"]["vm.cocoonstack.io/id"]
+    case.suspend()
+    cocoon("image", "import", "os")
+
+    def save_copy_of(vm_id):
+        cocoon("vm", "run", "--name", name, "os")
+        cocoon("snapshot", "save", "--name", name, "--description", f"vk-cocoon hibernate vm={vm_id} started=", name)
+        cocoon("vm", "rm", "--force", name)
+    save_copy_of(last_id)
+    wait("the refusal", PATIENCE, lambda: refuses(node.cocoon_host("check"), f"the only copy of snapshot {name}", IN_USE) or True, 1)
+    cocoon("snapshot", "rm", name)
+    save_copy_of("EARLIER")
+    wait("the removal", PATIENCE, lambda: succeeds(node.cocoon_host("remove")), 1)
 
 
 def only_copy_of_an_image(case):
@@ -459,5 +583,6 @@ if __name__ == "__main__":
     download()
     enter_namespace()
     sys.exit(run_suite([k3s_tunnel, downloads, programs, unfit_networks, certificates, claimed_addresses, rights,
-                        not_ready, removal, shared_directory, only_copy_of_an_image, agent_during_a_removal],
+                        not_ready, removal, shared_directory, only_copy_of_an_image, agent_during_a_removal, emulation, old_bundles,
+                        copy_of_a_deleted_guest, copy_of_a_guest_suspended_elsewhere],
                        [changed_mtu, subnets], cluster_class=SixteenSubnets))

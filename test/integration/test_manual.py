@@ -181,7 +181,7 @@ def helm_upgrade(case):
             helm(f"helm upgrade --install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds --no-hooks"
                  " -f build/images/values.yaml --set registry.url=registry.example/snapshots,activator.enabled=true")
             new = push_images("3")
-            helm(block("reference/upgrade.md", "Upgrading"))
+            helm(block("reference/upgrade.md", "Run the upgrade"))
             expect_installed(new)
             helm(block("reference/upgrade.md", "Rolling back"))
             expect_installed(old)

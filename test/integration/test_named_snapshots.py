@@ -207,6 +207,29 @@ def forks_clone_the_capture(case):
     wait("the caches are empty", PATIENCE, lambda: not home.snapshots() and not away.snapshots(), 0.5)
 
 
+def forks_of_a_local_capture(case):
+    home = case.add_node(**V3, VK_NODE_PODS="2")
+    guests = case.start(cocoonset())
+    away = case.add_node(**V3)
+    work(case)
+    marked = cocoonsnapshot("template", allowLocalCapture=True)
+    marked["metadata"]["annotations"] = {"client.cocoonstack.io/for-fork": "true"}
+    case.api.must("POST", case.snapshots, marked)
+    status = await_snapshot(case, "template", "Pending", "CapturedLocally")
+    expect("its node and template", (status["localCapture"]["nodeName"], "forkTemplate" in status), (home.name, True))
+    work(case)
+    forks = case.start(cocoonset("near", fromSnapshot="template"))
+    expect("tags", {vm: found for vm, found in tags(case).items() if found}, {})
+    forks |= case.start(cocoonset("far", fromSnapshot="template"))
+    await_snapshot(case, "template")
+    for name, node in (("near", home), ("far", away)):
+        expect(f"boot id, state and node of {name}", (forks[f"{name}-0"], steps(case, name), case.placement()[f"{name}-0"]),
+               (guests["demo-0"], {f"{name}-0": 1}, node.name))
+    expect("saves and imports", (home.calls("snapshot.save"), home.calls("snapshot.import")), (1, 0))
+    delete_snapshots(case)
+    wait("the capture is gone", PATIENCE, lambda: not home.snapshots(), 0.5)
+
+
 def fork_v2(case):
     fork(case, V2)
 
@@ -599,7 +622,7 @@ def without_the_crd(case):
 SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
                undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
-               checkpoints_with_a_full_quota, forks_clone_the_capture],
+               checkpoints_with_a_full_quota, forks_clone_the_capture, forks_of_a_local_capture],
               alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd])
 
 if __name__ == "__main__":

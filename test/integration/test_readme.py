@@ -4,12 +4,12 @@ a kubelet. Every other command of the two is run by another suite. Prints `N pas
 
 usage: test/integration/test_readme.py [STEP...]
 VARIANT=release|asan; README_UPDATE_DOCS=1 rewrites the outputs in docs/reference/demo.md."""
-import hashlib
 import json
 import os
 import pathlib
 import re
 import shlex
+import socket
 import subprocess
 import sys
 import tarfile
@@ -20,6 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "local"))
 import documented  # noqa: E402
 from cluster import Daemon, free_ports, http_get, wait  # noqa: E402
+from host_images import files_of  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 README, DEMO = ROOT / "README.md", ROOT / "docs/reference/demo.md"
@@ -166,10 +167,6 @@ def pull(image, into):
             archive.extractall(into)
 
 
-def files_of(root):
-    return {str(path.relative_to(root)): hashlib.md5(path.read_bytes()).hexdigest() for path in root.rglob("*") if path.is_file()}
-
-
 def programs_start(root, programs):
     """With the image's own loader and libraries."""
     in_image = ["unshare", *([] if os.geteuid() == 0 else ["-r"]), f"--root={root}"]
@@ -177,24 +174,53 @@ def programs_start(root, programs):
     return [f"{done.args[-2]}: exit {done.returncode}: {done.stderr}" for done in runs if done.returncode or not done.stdout]
 
 
-def records_are_complete(root):
-    """Each library belongs to a record, and each record has its licence texts."""
-    files, records = files_of(root), root / "var/lib/dpkg/status.d"
+def records_are_complete(root, wanted=("libc6", "uthash-dev", "llhttp"), files=None):
+    """Each library belongs to a record, and each record has its licence texts and its line in the list of sources."""
+    files, records = files or files_of(root), root / "var/lib/dpkg/status.d"
     recorded = dict(reversed(line.split("  ", 1)) for path in records.glob("*.md5sums") for line in path.read_text().splitlines())
     problems = [f"no record of {name}" for name, digest in files.items()
-                if re.search(r"\.so(\.|$)|\.crt$", name) and recorded.get(name) != digest]
+                if re.search(r"\.so(\.|$)|\.(crt|bin)$", name) and recorded.get(name) != digest]
     packages = {path.name.removesuffix(".md5sums") for path in records.iterdir()}
-    problems += [f"no record of {name}" for name in ("libc6", "uthash-dev") if name not in packages]
-    problems += [] if any("llhttp" in name for name in packages) else ["no record of llhttp"]
-    problems += [f"{name} is missing" for name in ("etc/os-release", "usr/share/doc/cocoon/copyright") if name not in files]
+    problems += [f"no record of {name}" for name in wanted if not any(name in package for package in packages)]
+    needed = ["etc/os-release", *["usr/share/doc/cocoon/copyright"] * ("uthash-dev" in wanted)]
+    problems += [f"{name} is missing" for name in needed if not (root / name).exists()]
+    sources = (root / "usr/share/doc/SOURCES").read_text()
     for package in sorted(packages):
         record, licence = (records / package).read_text(), root / "usr/share/doc" / package / "copyright"
         if not record.startswith(f"Package: {package}\n") or "\nVersion: " not in record or not licence.exists():
             problems.append(f"{package} lacks its name, version or licence")
             continue
+        source = re.findall(r"^(?:Package|Source): (\S+)", record, re.M)[-1]
+        problems += [] if f"\n{source}=" in sources else [f"the source of {package} is not listed"]
         named = set(re.findall(r"/(usr/share/common-licenses/[\w.-]*\w)", licence.read_text(errors="replace")))
-        problems += [f"{package} refers to {name}" for name in named if name not in files and pathlib.Path("/", name).exists()]
+        problems += [f"{package} refers to {name}" for name in named if not (root / name).exists() and pathlib.Path("/", name).exists()]
     return problems
+
+
+def host_records_are_complete(root):
+    """The image's own libraries, the tools and QEMU have separate records."""
+    def without(folder, prefix):
+        return {name: digest for name, digest in files_of(folder).items() if not name.startswith(prefix)}
+    carried = root / "usr/lib/cocoon"
+    return (records_are_complete(root, ("libc6-dev", "libssl-dev", "uthash-dev"), without(root, "usr/lib/cocoon/"))
+            + records_are_complete(carried / "licences", ("iproute2", "nftables"), without(carried, "qemu/"))
+            + records_are_complete(carried / "qemu", ("qemu-system-x86", "qemu-system-data", "seabios")))
+
+
+def plugin_archive():
+    """In a root directory that has nothing else, through a link, and with a request to a server that it finds by name."""
+    with tempfile.TemporaryDirectory(prefix="cocoon-plugin-") as name, socket.socket() as closed:
+        root = pathlib.Path(name)
+        closed.bind(("127.0.0.1", 0))
+        subprocess.run([ROOT / "hack/plugin-archive", root / "plugin.tar.gz"], check=True)
+        subprocess.run("tar xf plugin.tar.gz; mkdir bin etc proc; ln -s /kubectl-cocoon/bin/kubectl-cocoon bin; "
+                       "echo 127.0.0.1 api.test > etc/hosts", shell=True, cwd=root, check=True)
+        done = subprocess.run(["unshare", *([] if os.geteuid() == 0 else ["-r"]), "-pf", "--mount-proc", f"--root={root}", "/bin/kubectl-cocoon",
+                               "status", f"--server=https://api.test:{closed.getsockname()[1]}", "--insecure-skip-tls-verify"],
+                              capture_output=True, text=True, env={"PATH": os.environ["PATH"]})
+        check("the plugin's archive needs no library of the system", [] if "connect to api.test" in done.stderr else [done.stderr])
+        files = {name: digest for name, digest in files_of(root / "kubectl-cocoon").items() if not (root / "kubectl-cocoon" / name).is_symlink()}
+        check("the plugin's archive: licences and package records", records_are_complete(root / "kubectl-cocoon", files=files))
 
 
 def dockerfile_agrees(name, root, scratch):
@@ -233,7 +259,7 @@ def images():
         try:
             wait("the registry", 60, lambda: http_get(f"http://{host}/v2/"))
             text, _, problem = run_block(script, dict(os.environ, VARIANT="release", REGISTRY=f"{host}/acme", COCOON="/bin/true",
-                                                      CLOUD_HYPERVISOR="/bin/true", LOGIN=""))
+                                                      CLOUD_HYPERVISOR="/bin/true", LOGIN="", VIRTUAL_ENV=name))
             named = sorted(set(re.findall(r'^ +image: "?([^"\s]+)', text, re.M)))
             if not problem and [image.split("@")[0] for image in named] != [f"{host}/acme/{name}" for name in ("cocoon-host", *PROGRAMS)]:
                 problem = f"the chart names {named}"
@@ -242,6 +268,8 @@ def images():
             check("README: build, push, render the chart", [problem] if problem else [])
             if problem:
                 return
+            pull(named[0], folder / "cocoon-host")
+            check("cocoon-host image: licences and package records", host_records_are_complete(folder / "cocoon-host"))
             for name, image in zip(PROGRAMS, named[1:], strict=True):
                 pull(image, folder / name)
                 check(f"{name} image: its programs start", programs_start(folder / name, PROGRAMS[name] + TOOLS.get(name, [])))
@@ -300,7 +328,7 @@ def make_install():
 
 def main():
     steps = {"values": pictures_of_values, "man": man_pages, "install": make_install, "commands": readme_commands,
-             "images": images, "demo": demo}
+             "images": images, "plugin": plugin_archive, "demo": demo}
     for name in sys.argv[1:] or steps:
         steps[name]()
     print(f"test_readme: {len(PASSED)} passed, {len(FAILED)} failed")

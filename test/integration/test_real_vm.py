@@ -29,6 +29,9 @@ def resumes_from_the_registry_alone(case):
     case.edit(suspend=False)
     case.await_running_on(second)
     guest.count()
+    (vm,) = second.vms().values()
+    expect("whether its memory is mapped, without a setting", "/memory-ranges" in pathlib.Path(f"/proc/{vm['pid']}/maps").read_text(),
+           vm["hypervisor"] == "qemu-tcg")
     guest.expect_files(layout)
     expect("a TUN interface", guest.run(plain_images.WITNESS, "tun"), "tun0, module loaded on demand\n")
     case.edit(agent={"command": ["/init", "pid"]})

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Hibernate, wake and delete against imitations of hosted registries, with the real daemons and one real control plane. A new
 set with the name of a deleted one must never resume its memory, which the guest's boot id shows. The daemons are not
-restarted between registries, so they also have to pick up a changed Docker configuration. Arguments select registries."""
+restarted between registries, so they also have to pick up a changed Docker configuration. Arguments select registries,
+and STORIES the classes below. Daemons remember a token server, so ecr cannot directly follow a registry that has one."""
 import json
 import os
 import pathlib
@@ -11,8 +12,9 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api
+from bench import previous_release
 from cluster import IMAGE, Cluster, Mismatch, enter_namespace, wait
-from imitated_registries import Distribution3, DockerHub, Ecr, Front, Ghcr, Harbor, Quay
+from imitated_registries import Distribution3, DockerHub, Ecr, Front, Ghcr, Harbor, Quay, SmallUploads, WithoutRanges
 from scenario import expect
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
@@ -20,6 +22,7 @@ SETS = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 SNAPSHOTS = SETS.replace("cocoonsets", "cocoonsnapshots")
 PODS = "/api/v1/namespaces/default/pods"
 REGISTRIES = {"harbor": Harbor, "quay": Quay, "ghcr": Ghcr, "hub": DockerHub, "distribution3": Distribution3, "ecr": Ecr}
+PROXIES = {"no-ranges": WithoutRanges, "small-uploads": SmallUploads}
 NODE_ADDRESS = "10.88.1.1"  # the first node's bridge
 TOMBSTONE = "application/vnd.cocoonstack.tombstone.v1+json"
 
@@ -30,7 +33,7 @@ class Story:
     def __init__(self, cluster, front, name):
         self.cluster, self.front = cluster, front
         self.api = Api(cluster.dir / "kube")
-        self.registry = REGISTRIES[name](front)
+        self.registry = (REGISTRIES | PROXIES)[name](front)
         self.woken, self.hibernated = self.sets = f"{name}-woken", f"{name}-hibernated"
         self.vms = {}
 
@@ -46,12 +49,15 @@ class Story:
         self.vms[name] = self.api.must("GET", f"{PODS}/{name}-0")["metadata"]["annotations"]["vm.cocoonstack.io/name"]
         return wait(f"{name} tells its boot id", PATIENCE, lambda: self.cluster.nodes[0].boot_id(self.vms[name]))
 
+    def post_set(self, name, **spec):
+        self.api.must("POST", SETS, {
+            "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": name},
+            "spec": {**spec, "snapshotPolicy": "never", "agent": {
+                "replicas": 0, "image": IMAGE, "mode": "run", "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}})
+
     def create(self):
         for name in self.sets:
-            self.api.must("POST", SETS, {
-                "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": name},
-                "spec": {"snapshotPolicy": "never", "agent": {
-                    "replicas": 0, "image": IMAGE, "mode": "run", "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}})
+            self.post_set(name)
         return {name: self.boot_id(name) for name in self.sets}
 
     def suspend(self):
@@ -138,24 +144,89 @@ class IncrementalStory(Story):
                {TOMBSTONE if self.registry.keeps_tombstone else None})
 
 
-class LimitsStory(Story):
-    """What depends on time, history and size, on ECR and with chunks of 1 MiB."""
+class OneSetStory(Story):
+    suffix = ""
 
     def __init__(self, cluster, front, name):
         super().__init__(cluster, front, name)
-        self.name, self.node = f"{name}-limits", cluster.nodes[0]
+        self.name, self.node = f"{name}-{self.suffix}", cluster.nodes[0]
         self.sets = [self.name]
 
-    def take_and_delete(self, snapshot):
+    def take(self, snapshot):
         """Returns its status."""
         path = f"{SNAPSHOTS}/{snapshot}"
         self.api.must("POST", SNAPSHOTS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot",
                                           "metadata": {"name": snapshot}, "spec": {"source": {"kind": "CocoonSet", "name": self.name}}})
         wait(f"{snapshot} is ready", PATIENCE, lambda: self.api.must("GET", path).get("status", {}).get("readyToUse"))
-        status = self.api.must("GET", path)["status"]
+        return self.api.must("GET", path)["status"]
+
+    def delete_snapshot(self, snapshot):
+        path = f"{SNAPSHOTS}/{snapshot}"
         self.api.must("DELETE", path)
         wait(f"{snapshot} is gone", PATIENCE, lambda: not self.api.get(path))
-        return status
+
+    def memory(self):
+        return self.node.root / "run/cloudhypervisor" / self.node.vms()[self.vms[self.name]]["id"] / "memory-ranges"
+
+
+class ForkStory(OneSetStory):
+    """The operator mounts each blob of a fork once, and checks it once after the manifest."""
+    suffix = "source"
+
+    def run(self):
+        self.log_in()
+        first, fork = self.create()[self.name], f"{self.name}-fork"
+        manifest, _ = self.cluster.manifest(self.vms[self.name], self.take(self.name)["tag"])
+        self.front.operator_requests.clear()
+        self.sets.append(fork)
+        self.post_set(fork, fromSnapshot=self.name)
+        expect("boot id of the fork", self.boot_id(fork), first)
+        target = f"/v2/cocoon/{self.vms[fork]}/"
+        tag = ("PUT", f"{target}manifests/hibernate")
+        requests = list(self.front.operator_requests)
+        first_put = requests.index(tag)  # a tombstone may follow
+        for blob in (*manifest["layers"], manifest["config"]):
+            seen = [(method, path) for number, (method, path) in enumerate(requests)
+                    if number == first_put or (path.startswith("/v2/") and blob["digest"] in path)]
+            if blob is manifest["config"]:  # the guest's size is read from the source's
+                seen = [(method, path) for method, path in seen if path.startswith(target)]
+            check = ("GET", "HEAD") if isinstance(self.registry, WithoutRanges) else ("GET",)
+            expect("the operator's requests for a blob", [(method, path.partition("?")[0]) for method, path in seen],
+                   [("POST", f"{target}blobs/uploads/"), tag, *((method, f"{target}blobs/{blob['digest']}") for method in check)])
+        self.delete_snapshot(self.name)
+        self.delete()
+
+
+class PacksStory(OneSetStory):
+    """Packs grow to 64 MiB unless the registry refuses that, and 0.5.0 resumes the guest from them."""
+    suffix = "packs"
+
+    def restart_node(self, build):
+        expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
+        self.node.vk.argv[0] = str(build / "vk-cocoon")
+        self.node.vk.start()
+
+    def run(self):
+        self.log_in()
+        first, data = self.create()[self.name], os.urandom(136 << 20)
+        with self.memory().open("ab") as memory:
+            memory.write(data)
+        self.suspend()
+        packs = self.cluster.manifest(self.vms[self.name], "hibernate")[0]["layers"][2::2]
+        expect("MiB of the full packs", [pack["size"] >> 20 for pack in packs[:-1]],
+               [16] * 8 if isinstance(self.registry, SmallUploads) else [16, 16, 16, 16, 64])
+        for snapshot in self.node.snapshots():
+            self.node.cocoon("snapshot", "rm", snapshot)
+        self.restart_node(previous_release("0.5.0"))
+        self.api.merge(f"{SETS}/{self.name}", {"spec": {"suspend": False}})
+        expect("boot id and data after the wake", (self.boot_id(self.name), self.memory().read_bytes().endswith(data)), (first, True))
+        self.delete()
+        self.restart_node(self.cluster.build)
+
+
+class LimitsStory(OneSetStory):
+    """What depends on time, history and size, on ECR and with chunks of 1 MiB."""
+    suffix = "limits"
 
     def delay_next_upload(self):
         """Returns a list that gets the time at which it began."""
@@ -170,11 +241,9 @@ class LimitsStory(Story):
         return begun
 
     def expect_saved_before(self, snapshot, upload):
-        created = self.take_and_delete(snapshot)["creationTime"]
+        created = self.take(snapshot)["creationTime"]
+        self.delete_snapshot(snapshot)
         expect(f"creationTime {created} is not after the upload began at {upload[0]}", created <= upload[0], True)
-
-    def memory(self):
-        return self.node.root / "run/cloudhypervisor" / self.node.vms()[self.vms[self.name]]["id"] / "memory-ranges"
 
     def run(self):
         self.log_in()
@@ -208,6 +277,7 @@ def configure(cluster, front):
 
 
 def main():
+    previous_release("0.5.0")  # its build may need the machine's network
     enter_namespace()
     cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-registries-"), os.environ.get("VARIANT") or "release")
     failed, passed = None, 0
@@ -216,15 +286,19 @@ def main():
         front = Front(cluster, NODE_ADDRESS)
         configure(cluster, front)
         cluster.start_daemons()
-        chosen = sys.argv[1:] or REGISTRIES
-        for story, snapshot_format, chunk_mib, names in ((Story, "auto", "0", chosen), (IncrementalStory, "v3", "0", chosen),
-                                                         (LimitsStory, "auto", "1", {"ecr"}.intersection(chosen))):
+        chosen = sys.argv[1:] or REGISTRIES | PROXIES
+        for story, snapshot_format, chunk_mib, names in (
+                (Story, "auto", "0", REGISTRIES), (IncrementalStory, "v3", "0", REGISTRIES),
+                (ForkStory, "v3", "0", [*REGISTRIES, "no-ranges"]), (PacksStory, "v3", "0", ["ecr", "small-uploads"]),
+                (LimitsStory, "auto", "1", ["ecr"])):
+            if story.__name__ not in os.environ.get("STORIES", story.__name__).split():
+                continue
             node = cluster.nodes[0]
             expect("exit status of vk-cocoon", node.vk.stop(), 0)
             node.vk.env.update(SNAPSHOT_FORMAT=snapshot_format, SNAPSHOT_CACHE_MIB="0", SNAPSHOT_CHUNK_SIZE_MIB=chunk_mib)
             node.vk.start()
-            for name in names:
-                print(name, snapshot_format, flush=True)
+            for name in filter(chosen.__contains__, names):
+                print(name, snapshot_format, story.__name__, flush=True)
                 story(cluster, front, name).run()
                 passed += 1
     except Mismatch as problem:

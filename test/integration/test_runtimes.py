@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Snapshots that not every node can resume: too many layers, another runtime, a plain image under 0.3.0.
+"""Snapshots that not every node can resume: too many layers, another runtime or CPU, a plain image under 0.3.0.
 Words on the command line choose cases."""
 import contextlib
 import json
@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster"))
-from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, expect, expect_in, run_suites
+from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
 from cluster import REPO, enter_namespace, wait
 from tenants import TenantCluster
 from test_images import Scene
@@ -110,6 +110,46 @@ def other_runtime(case):
     case.expect_kept(guests)
 
 
+def kvm_node(case, traits):
+    """The simulated CLI, with the version of a cocoon-qemu."""
+    wrapper = case.cluster.dir / f"cocoon-{case.namespace}-{len(case.nodes)}"
+    wrapper.write_text(f'#!/bin/sh\n[ "$1" != version ] || echo "Hypervisor: qemu-kvm\nPlatform: qemu-kvm,vendor.V,{traits}"\n'
+                       f'exec "{case.cluster.build / "cocoon-sim"}" "$@"\n')
+    wrapper.chmod(0o755)
+    return case.add_node(VK_COCOON_BIN=str(wrapper), VK_REQUIRE_KVM="true")
+
+
+def unlike_hosts(case):
+    """A fork and a pool wait for the kind of host that took their snapshot."""
+    def offers_emulation():
+        return "platform.cocoonstack.io/qemu-tcg" in case.api.get(f"/api/v1/nodes/{newer.name}")["metadata"]["labels"]
+
+    home = case.add_node()
+    case.start(cocoonset(snapshotPolicy="never"))
+    case.apply(cocoonsnapshot("kept"))
+    case.kubectl("wait", "--for=condition=Ready", "cocoonsnapshot/kept", f"--timeout={PATIENCE}s")
+    case.kubectl("cordon", home.name)
+    shared = "model.Westmere-v2,model.Haswell-v1,model.Haswell-v4"
+    newer = kvm_node(case, f"cpu.V-6-85,{shared},model.Skylake-Server-v5")
+    expect("a host with KVM attracts emulated guests", offers_emulation(), False)
+    case.kubectl("label", "node", newer.name, "cocoonstack.io/allow-emulation=true")
+    kvm_node(case, f"cpu.V-6-63,{shared},boot-model.Skylake-Server-v5")
+    report = subprocess.run([case.cluster.build / "kubectl-cocoon", "doctor", "--skip=crds,operator,kubelet,registry,network"],
+                            env=case.cluster.env, capture_output=True, text=True, check=False)
+    for part in ("node.cpuModel=Haswell-v4", "cannot provide the CPU model Skylake-Server-v5"):
+        expect_in("doctor", part, " ".join(report.stdout.split()))
+
+    fork = cocoonset("fork", fromSnapshot="kept", snapshotPolicy="never", nodePool=case.pool)
+    case.apply(fork, {"apiVersion": SET + "v1", "kind": "CocoonPool", "metadata": {"name": "warm"},
+                      "spec": {"replicas": 1, "template": {"spec": fork["spec"]}}})
+    case.await_condition("cannot be scheduled", "needs a host with cocoon-cli", name="fork")
+    case.kubectl("uncordon", home.name)
+    case.await_running_on(home, "fork")
+    case.kubectl("wait", "--for=condition=Ready", "cocoonpool/warm", f"--timeout={PATIENCE}s")
+    expect("refusals", case.warnings("CreateBringUpFailed"), [])
+    wait("the label allows emulated guests", PATIENCE, offers_emulation, 1)
+
+
 def plain_image_and_0_3(case):
     built = subprocess.run([REPO / "hack/previous-release", "0.3.0"], stdout=subprocess.PIPE, text=True, check=False)
     if built.returncode == 77:
@@ -155,7 +195,7 @@ def plain_image_and_0_3(case):
     case.expect_kept(guests)
 
 
-SUITE = Suite([many_layers, many_layers_idle, other_runtime, plain_image_and_0_3], cluster_class=TenantCluster)
+SUITE = Suite([many_layers, many_layers_idle, other_runtime, unlike_hosts, plain_image_and_0_3], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The scripts that meet a new machine first: hack/preflight on described systems, and the downloads of hack/kube from a
-server on loopback. They need no cluster. Arguments are those of unittest.
+server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap. They need no cluster. Arguments are those of unittest.
 
 `make first-machine` tests hack/deps, with the real apt."""
 import functools
 import gzip
 import hashlib
 import http.server
+import os
 import pathlib
 import re
 import shutil
@@ -154,7 +155,7 @@ class Preflight(Scratch):
         self.write("proc/self/status", f"CapBnd:\t{default | net_admin:016x}\n")
         self.check(1, "lacks CAP_SYS_ADMIN here")
         self.env["IMAGE"] = "app:dev"
-        self.check(0)
+        self.check(1, "lacks CAP_SYS_ADMIN here")
         self.write("proc/self/status", f"CapBnd:\t{default | net_admin | sys_admin:016x}\n")
         self.check(0, "-n", purpose="namespaces")
         self.program("bin/findmnt", "echo ro,nosuid")
@@ -238,6 +239,47 @@ class Downloads(Scratch):
         self.env["KUBE_RELEASES_URL"] = f"http://localhost:{self.server.server_port}"
         self.call([self.KUBE, "build"], 1, "cannot download")
         self.assertEqual(self.server.paths, [])
+
+
+class DebianPackages(Scratch):
+    TOOLS = "bash cp"
+
+    def publish(self, version):
+        files = {"usr/bin/tool": version, "etc/os-release": "", "etc/debian_version": ""}
+        files["control/tool/md5sums"] = "".join(f"0  {name}\n" for name in files)
+        files["control/tool/control"] = f"Package: tool\nSource: tools ({version})\nVersion: {version}+b1\nBuilt-Using: zlib (= 1:3)\n"
+        for name, content in (files | {"usr/share/doc/tool/copyright": "licence", "usr/share/common-licenses/GPL": ""}).items():
+            self.write(f"debian/{name}", content)
+        self.program("bin/mmdebstrap", f"""for target; do :; done; echo "Inst tool ({version}+b1 trixie-security)"
+                     [ "$target" = /dev/null ] || cp -r {self.root}/debian "$target" """)
+
+    def build(self):
+        """Returns the folder and the messages. The next call is as if much later."""
+        self.write("recipe.py", "import debian_packages\n"
+                   "print(debian_packages.cached('tool', ['tool'], lambda files: (files.copy('usr/bin/tool'), files.write_records())))")
+        done = subprocess.run([sys.executable, "-B", self.root / "recipe.py"], env=self.env | {"PYTHONPATH": REPO / "hack"},
+                              capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        os.utime(done.stdout.strip(), (0, 0))
+        return pathlib.Path(done.stdout.strip()), done.stderr
+
+    def test_a_rebuild_takes_up_an_update(self):
+        for version in ("1", "2"):
+            self.publish(version)
+            folder, _ = self.build()
+            self.assertEqual((folder / "usr/bin/tool").read_text(), version)
+            self.assertEqual((folder / "usr/share/doc/SOURCES").read_text().splitlines()[1:], [f"tools={version}", "zlib=1:3"])
+            self.assertIn(f"Version: {version}+b1", (folder / "var/lib/dpkg/status.d/tool").read_text())
+            self.assertEqual((folder / "usr/share/doc/tool/copyright").read_text(), "licence")
+        self.assertEqual(self.build(), (folder, ""))
+
+    def test_warns_without_a_network(self):
+        self.publish("1")
+        first, _ = self.build()
+        self.program("bin/mmdebstrap", "exit 1")
+        second, messages = self.build()
+        self.assertEqual(second, first)
+        self.assertIn("lacks the security updates since", messages)
 
 
 if __name__ == "__main__":

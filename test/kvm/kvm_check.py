@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""`make kvm-check`: cocoon-qemu on nested KVM, with cgroup v2. It needs no KVM on this machine."""
+"""`make kvm-check`: cocoon-qemu and its bundle on nested KVM, with cgroup v2. It needs no KVM on this machine.
+
+Arguments choose among the parts: snapshots, cpu-model, nic, two-vcpus and oracle."""
 import json
 import os
 import pathlib
@@ -12,27 +14,49 @@ import tempfile
 import time
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("test/cluster", "hack")]
+import guest_dumps  # noqa: E402
+import host_root  # noqa: E402
 import plain_images  # noqa: E402
+import qemu_bundles  # noqa: E402
+import runtime_oracle  # noqa: E402
 from cases import expect, expect_in  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
 from host import QemuHost  # noqa: E402
-from kvm_host import PROCESSOR, KvmHost  # noqa: E402
+from kvm_host import PROCESSOR, WITH_MODELS, KvmHost  # noqa: E402
+from pages_image import pages_layout  # noqa: E402
 
 BUILD = REPO / "build/release"
-NEW, OLD = "cocoon-qemu", "cocoon-qemu-0.4.0"
+NEW, UNBUNDLED, OLD = "cocoon", "cocoon-qemu", "cocoon-qemu-0.4.0"
 SIZE = "--cpu 1 --memory 512M --nics 0"
 FILL = ("head -c 200000 /dev/urandom | tee /dev/shm/data > /data; "
         "md5sum /dev/shm/data /data /proc/sys/kernel/random/boot_id > /dev/shm/sums; sync")
-ALLOW_KVM = "chgrp 36 /dev/kvm; chmod 660 /dev/kvm"
+ALLOW_KVM = "chgrp 36 /dev/kvm; chmod 660 /dev/kvm"  # for 0.4.0
+NEW_MACHINE = "COCOON_QEMU_MACHINE=pc-q35-10.0"
+NETWORK = {"name": "guests", "plugins": [{"type": "bridge", "bridge": "guests", "ipam": {"subnet": "10.88.0.0/24"}}]}
 SLICE = "/sys/fs/cgroup/cocoon.slice"
+ORACLE = pathlib.Path("/home/oracle")
+ORACLE_ROUNDS, ORACLE_SEED = int(os.environ.get("ORACLE_ROUNDS", "10")), int(os.environ.get("ORACLE_SEED", "1"))
 
 
-def prepare_home(home):
-    """Both programs, an image, and a guest that 0.4.0 has emulated and hibernated."""
-    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip())
+def prepare_home(home, parts):
+    """The programs, a network, and what the parts need."""
     here = QemuHost(home, 1, BUILD)
-    shutil.copy(BUILD / NEW, home / NEW)
-    here.sim = shutil.copy(release / NEW, home / OLD)
+    shutil.copy(BUILD / UNBUNDLED, home)
+    qemu_bundles.install(home, BUILD, qemu_bundles.debian())
+    (home / "cni").mkdir()
+    (home / "cni/guests.conflist").write_text(json.dumps(NETWORK))
+    if "oracle" in parts:
+        here.import_image(runtime_oracle.IMAGE, pages_layout(pathlib.Path(tempfile.mkdtemp(dir=home.parent))))
+        guest_dumps.install_tools(home / ORACLE.name, ORACLE.parent / UNBUNDLED)
+        runtime_oracle.build_runtime_that_ignores_swap(home / "ignores-swap")
+    if parts != ["oracle"]:
+        prepare_release(home, here)
+
+
+def prepare_release(home, here):
+    """An image, and a guest that 0.4.0 has emulated and hibernated."""
+    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip())
+    here.sim = shutil.copy(release / UNBUNDLED, home / OLD)
     here.env["COCOON_QEMU_ACCELERATOR"] = "tcg"
     here.import_image("busybox", plain_images.busybox(home.parent / "layout"))
     here.cocoon("vm", "run", "--name", "emulated", *SIZE.split(), "busybox")
@@ -65,11 +89,10 @@ def huge_kib(host, vm):
 
 
 def says_why_it_does_not_use_kvm(host):
-    expect_in("with mode 0600", "qemu-tcg\nKVM: only its owner can open /dev/kvm", host.run(f"{NEW} version"))
     expect_in("without the device", "KVM: /dev/kvm does not exist", host.run(f"mv /dev/kvm /dev/real; {NEW} version"))
     expect_in("with one that fails", "failed to initialize kvm", host.run(f"mknod -m666 /dev/kvm c 1 3; {NEW} version"))
-    version = host.run(f"mv /dev/real /dev/kvm; {ALLOW_KVM}; {NEW} version")
-    expect("after the remedy", version.splitlines()[-1], "Hypervisor: qemu-kvm")
+    version = host.run(f"mv /dev/real /dev/kvm; chmod 600 /dev/kvm; {NEW} version")
+    expect("with one that only root can open", version.splitlines()[-1], "Hypervisor: qemu-kvm")
 
 
 def boots_without_svm_and_with_huge_pages(host):
@@ -88,15 +111,37 @@ def hibernates_resumes_and_clones(host):
     host.run(f"{NEW} vm rm --force fork")
 
 
-def has_a_cgroup_for_cpu_only_while_it_runs(host):
+def is_confined(host):
+    process = f"/proc/{record(host, 'main')['pid']}"
+    expect("its root", host.run(f"cd {process}/root; echo * dev/*"), "dev etc lib64 proc usr dev/kvm dev/null dev/urandom")
+    host.run(f"test {process}/exe -ef /home/qemu/first/usr/bin/qemu-system-x86_64")
+    expect("namespaces", len(set(host.run(f"for kind in net pid; do readlink {process}/ns/$kind; readlink /proc/1/ns/$kind; done").split())), 4)
+
+
+def is_charged_for_its_resumed_memory(host):
     vm = record(host, "main")
-    found = host.run(f"cd {SLICE}/vm-{vm['id']}.scope; cat cgroup.controllers cpu.weight cpu.max cgroup.procs")
-    expect("its cgroup", found.splitlines()[:4], ["cpu", "39", "150000 100000", str(vm["pid"])])
+    host.run(f"{NEW} vm pause main")
+    used = int(host.run(f"stat -Lc %b /proc/{vm['pid']}/fd/3")) * 512
+    charged = int(host.run(f"grep '^shmem ' {SLICE}/vm-{vm['id']}.scope/memory.stat").split()[1])
+    host.run(f"{NEW} vm unpause main")
+    expect(f"{charged} of {used} bytes are nearly all", charged > 0.95 * used > 16 << 20, True)
+
+
+def resumes_on_the_qemu_of_the_distribution(host):
+    host.run(f"{UNBUNDLED} vm clone --name local live")
+    is_intact(host, "local")
+    host.run(f"test /proc/{record(host, 'local')['pid']}/exe -ef /usr/bin/qemu-system-x86_64; {NEW} vm rm --force local")
+
+
+def has_a_cgroup_only_while_it_runs(host):
+    vm = record(host, "main")
+    found = host.run(f"cd {SLICE}/vm-{vm['id']}.scope; cat cgroup.controllers cpu.weight cpu.max memory.max cgroup.procs")
+    expect("its cgroup", found.splitlines()[:5], ["cpu memory", "39", "150000 100000", "max", str(vm["pid"])])
     host.run(f"{NEW} vm hibernate --name last main; test ! -e {SLICE}")
 
 
 def resumes_a_kvm_snapshot_of_0_4_0(host):
-    host.run(f"{OLD} vm run --name old {SIZE} busybox")
+    host.run(f"{ALLOW_KVM}; {OLD} vm run --name old {SIZE} busybox")
     flags = shell(host, "old", f"{FILL}; grep ^flags /proc/cpuinfo").split()
     expect("svm and huge pages with 0.4.0", ("svm" in flags, huge_kib(host, "old")), (True, 0))
     host.run(f"{OLD} vm hibernate --name old old; {NEW} vm restore old old")
@@ -119,20 +164,118 @@ def resumes_an_emulated_snapshot_of_0_4_0(host):
 
 def refuses_a_snapshot_without_its_cpu_feature(host):
     for verb in ("restore main last", "clone --name fork last"):
-        expect_in(verb, "needs the CPU feature avx2", host.run(f"{ALLOW_KVM}; ! {NEW} vm {verb}"))
+        expect_in(verb, "needs the CPU feature avx2", host.run(f"! {NEW} vm {verb}"))
 
 
 def resumes_it_when_the_feature_is_back(host):
-    host.run(f"{ALLOW_KVM}; {NEW} vm restore main last")
+    host.run(f"{NEW} vm restore main last")
     is_intact(host, "main")
 
 
+def lacking(host, snapshot):
+    """The traits that would keep the scheduler from choosing this host."""
+    offered = re.search("^Platform: (.*)", host.run(f"{NEW} version"), re.MULTILINE)[1]
+    return set(json.loads(host.run(f"{NEW} disk inspect {snapshot}"))["platform"].split(",")) - set(offered.split(","))
+
+
+def boots_with_a_named_model(host):
+    """Later models need CMPXCHG16B, which this host hides."""
+    for vm, model in (("named", "Opteron_G1-v1"), ("native", "host")):
+        host.run(f"COCOON_QEMU_CPU_MODEL={model} {NEW} vm run --name {vm} {SIZE} busybox")
+        flags = shell(host, vm, f"{FILL}; grep ^flags /proc/cpuinfo").split()
+        expect(f"{vm} has sse2, bmi2 and svm", [flag in flags for flag in ("sse2", "bmi2", "svm")], [True, vm == "native", False])
+        host.run(f"{NEW} vm hibernate --name {vm} {vm}")
+        expect(f"what {vm} lacks on its own host", lacking(host, vm), set())
+    expect_in("an earlier release", "the snapshot's cpu is", host.run(f"{ALLOW_KVM}; ! {OLD} vm clone --name back named"))
+
+
+def refuses_a_model_that_it_lacks(host):
+    expect("lacking", lacking(host, "named"), {"model.Opteron_G1-v1"})
+    expect_in("the refusal", "the snapshot is kept", host.run(f"! {NEW} vm clone --name refused named"))
+
+
+def resumes_only_the_named_model_on_another_cpu(host):
+    expect("native lacks", lacking(host, "native"), {"cpu.AuthenticAMD-18-1", "feature.avx2"})
+    expect_in("the refusal", "the snapshot's host_cpu is", host.run(f"! {NEW} vm clone --name refused native"))
+    host.run(f"{NEW} vm clone --name moved named")
+    is_intact(host, "moved")
+    expect("its CPU", processor_of(host, "moved"), "Opteron_G1-v1,enforce,-vmx,-svm")
+    expect("named lacks", lacking(host, "named"), set())
+    host.run(f"{NEW} vm hibernate --name moved moved")
+    expect("its next snapshot needs", json.loads(host.run(f"{NEW} disk inspect moved"))["platform"],
+           "qemu-kvm,pc-q35-7.2,vendor.AuthenticAMD,model.Opteron_G1-v1")
+
+
+def keeps_its_network_over_a_hibernate(host):
+    ping = "ping -c1 -W5 10.88.0.1"
+    host.run(f"{NEW_MACHINE} COCOON_DNS=10.88.0.1 {NEW} vm run --name online --cpu 1 --memory 512M --network guests busybox")
+    shell(host, "online", f"{FILL}; {ping}")
+    host.run(f"{NEW} vm hibernate --name online online; {NEW} vm restore online online")
+    is_intact(host, "online")
+    shell(host, "online", ping)
+    host.run(f"busybox ping -c1 -W5 10.88.0.2; {NEW} vm rm --force online")
+
+
+def keeps_two_vcpus_over_a_hibernate(host):
+    # The vCPUs share one processor, so one that waits for the other spins until its time slice ends.
+    host.run("busybox mount -t debugfs none /sys/kernel/debug; cd /sys/kernel/debug/sched; "
+             "echo HRTICK > features; echo 100000 > base_slice_ns")
+    on_each = "for mask in 1 2; do taskset $mask cut -d ' ' -f 39 /proc/self/stat; done"
+    host.run(f"{NEW_MACHINE} {NEW} vm run --name pair --cpu 2 --memory 512M --nics 0 busybox")
+    expect("vCPUs that run a command", shell(host, "pair", f"{FILL}; {on_each}").split(), ["0", "1"])
+    host.run(f"{NEW} vm hibernate --name pair pair; {NEW} vm restore pair pair")
+    is_intact(host, "pair")
+    expect("after the resume", shell(host, "pair", on_each).split(), ["0", "1"])
+
+
+def oracle_with_swap(host):
+    def swap_out(vm):
+        """The kernel reports an error if it reclaims less than was asked for."""
+        swapped = host.run(f"cd {SLICE}/vm-{vm['id']}.scope; echo 1G 2> /dev/null > memory.reclaim || cat memory.swap.current")
+        expect(f"{swapped} bytes in swap are over 1 MiB", int(swapped) > 1 << 20, True)
+    return runtime_oracle.RuntimeOracle(host.run, ORACLE, ORACLE_SEED, swap_out)
+
+
+def snapshots_of_mapped_guests_equal_dumps(host):
+    host.run("busybox fallocate -l 1G /home/swap; chmod 600 /home/swap; busybox mkswap /home/swap; busybox swapon /home/swap; "
+             f"busybox mount -t tmpfs none {ORACLE}/dumps")
+    oracle = oracle_with_swap(host)
+    oracle.boot()
+    expect("hypervisor", oracle.record(oracle.name)["hypervisor"], "qemu-kvm")
+    oracle.play(ORACLE_ROUNDS)
+    oracle.report(*guest_dumps.FORMS.values(), "swapped out")
+    oracle.cocoon(f"vm hibernate --name oracle {oracle.name}")
+
+
+def ignoring_swapped_pages_is_caught(host):
+    oracle = oracle_with_swap(host)
+    oracle.cocoon(f"vm clone {runtime_oracle.MAPPED} --name mutant oracle")
+    oracle.shell("mutant", "pages write /dev/shm/a 0 1 7")
+    oracle.swap_out(oracle.record("mutant"))
+    host.run(f"ln -sf /home/ignores-swap {ORACLE}/runtime")
+    oracle.cocoon("snapshot save --name mutant mutant")
+    try:
+        oracle.compare("mutant")
+    except guest_dumps.WrongPages as wrong:
+        print(f"     the mutant is caught: {str(wrong).partition('wrong pages: ')[2].strip()}")
+        return
+    raise Mismatch("the mutant has survived")
+
+
+# The part, the host's processor, and the steps.
 BOOTS = [
-    (PROCESSOR, [says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones,
-                 has_a_cgroup_for_cpu_only_while_it_runs, resumes_a_kvm_snapshot_of_0_4_0, is_resumed_by_0_4_0,
-                 resumes_an_emulated_snapshot_of_0_4_0]),
-    (f"{PROCESSOR},-avx2", [refuses_a_snapshot_without_its_cpu_feature]),
-    (PROCESSOR, [resumes_it_when_the_feature_is_back]),
+    ("snapshots", PROCESSOR, [
+        says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, is_confined,
+        is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,
+        resumes_a_kvm_snapshot_of_0_4_0, is_resumed_by_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
+    ("snapshots", f"{PROCESSOR},-avx2", [refuses_a_snapshot_without_its_cpu_feature]),
+    ("snapshots", PROCESSOR, [resumes_it_when_the_feature_is_back]),
+    ("cpu-model", f"{WITH_MODELS},model=1", [boots_with_a_named_model]),
+    ("cpu-model", f"{WITH_MODELS},model=3,-avx2", [resumes_only_the_named_model_on_another_cpu]),
+    ("cpu-model", PROCESSOR, [refuses_a_model_that_it_lacks]),
+    ("nic", PROCESSOR, [keeps_its_network_over_a_hibernate]),
+    ("two-vcpus", PROCESSOR, [keeps_two_vcpus_over_a_hibernate]),
+    ("oracle", PROCESSOR, [snapshots_of_mapped_guests_equal_dumps, ignoring_swapped_pages_is_caught]),
 ]
 
 
@@ -140,7 +283,7 @@ def passes(step, host):
     begun = time.monotonic()
     try:
         step(host)
-    except Mismatch as error:
+    except (Mismatch, OSError) as error:
         print(f"FAIL {step.__name__}: {error}", flush=True)
         return False
     print(f"ok   {step.__name__} ({time.monotonic() - begun:.0f} s)", flush=True)
@@ -152,15 +295,20 @@ def main():
     os.environ["PATH"] += ":/usr/sbin"
     with tempfile.TemporaryDirectory(prefix="cocoon-kvm-") as name:
         directory = pathlib.Path(name)
-        prepare_home(directory / "home")
+        prepare_home(directory / "home", sys.argv[1:] or [part for part, _, _ in BOOTS])
         host = KvmHost(directory, directory / "home")
-        for processor, steps in BOOTS:
-            with host.booted(processor):
-                results += [passes(step, host) for step in steps]
+        for part, processor, steps in BOOTS:
+            if part in (sys.argv[1:] or [part]):
+                with host.booted(processor):
+                    results += [passes(step, host) for step in steps]
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return int(not all(results))
 
 
 if __name__ == "__main__":
+    if unknown := set(sys.argv[1:]) - {part for part, _, _ in BOOTS}:
+        sys.exit(f"no such part: {', '.join(sorted(unknown))}; choose snapshots, cpu-model, nic, two-vcpus or oracle")
+    host_root.cached()  # both download, which the namespace would prevent
+    qemu_bundles.debian()
     enter_namespace()
     sys.exit(main())

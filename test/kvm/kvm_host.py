@@ -13,6 +13,8 @@ from cluster import REPO, Mismatch
 
 # QEMU emulates AMD's virtualization extensions. For this family Linux turns on few mitigations, which are slow.
 PROCESSOR = "EPYC,family=18,+svm,+npt"
+# Named models need VME, which QEMU does not emulate and 64-bit guests do not use. No other feature may be forced.
+WITH_MODELS = f"{PROCESSOR},+vme,x-force-features=on,-rdseed,-sha-ni,-fxsr-opt,-misalignsse,-3dnowprefetch,-osvw,-topoext,-nrip-save,-xsavec"
 COMMAND_SECONDS = 1800
 END = "end-of-command "
 INIT = f"""#!/busybox sh
@@ -24,7 +26,7 @@ for module in /*.ko; do /busybox insmod $module; done
 /busybox mount -t proc none /host/proc
 /busybox mount -t sysfs none /host/sys
 /busybox mount -t cgroup2 none /host/sys/fs/cgroup
-export PATH=/home:/usr/sbin:/usr/bin COCOON_ROOT_DIR=/home/host-1
+export PATH=/home:/home/tools/bin:/usr/sbin:/usr/bin COCOON_ROOT_DIR=/home/host-1 COCOON_CNI_CONF_DIR=/home/cni
 exec < /dev/ttyS1 > /dev/ttyS1 2>&1
 /busybox stty raw -echo
 exec /busybox switch_root /host /bin/busybox sh -c '
@@ -40,7 +42,7 @@ class KvmHost:
         for name, tree in (("root", root), ("home", home)):
             subprocess.run(["mkfs.ext4", "-q", "-d", tree, directory / f"{name}.ext4", "8G"], check=True,
                            stdout=subprocess.DEVNULL)
-        modules = initramfs.modules(self.kernel, ["virtio_pci", "virtio_blk", "kvm_amd"])
+        modules = initramfs.modules(self.kernel, ["virtio_pci", "virtio_blk", "kvm_amd", "tun", "bridge"])
         (directory / "initrd").write_bytes(initramfs.cpio([
             ("dev", 0o40755, b"", None), ("host", 0o40755, b"", None), ("init", 0o100755, INIT.encode(), None),
             ("busybox", 0o100755, (root / "usr/bin/busybox").read_bytes(), None),
@@ -70,7 +72,10 @@ class KvmHost:
     def run(self, script: str) -> str:
         """Both output streams of a script, which must succeed."""
         print(base64.b64encode(script.encode()).decode(), file=self.port, flush=True)
-        return self._response(script)
+        try:
+            return self._response(script)
+        except TimeoutError:
+            raise Mismatch(f"{script}: no response within {COMMAND_SECONDS} s") from None
 
     def _response(self, what: str) -> str:
         output = ""

@@ -94,6 +94,8 @@ def full_disk(m):
     m.cleanup.callback(unmount)
     m.boot()
     writer, spinner, third = (claim(m, name) for name in ("writer", "spinner", "third"))
+    vm = m.get(f"pod {writer}")["metadata"]["annotations"]["vm.cocoonstack.io/id"]
+    expect("the writer has an overlay", len(list(m.data.rglob(f"run/qemu/{vm}/cow.qcow2"))), 1)
     with memory_kept(m, spinner, third):
         for pod, command in ((writer, "yes > /endless"), (spinner, "while [ ! -e /stop ]; do :; done")):
             m.shell(f"""kubectl exec {pod} -- sh -c 'setsid sh -c "{command}" < /dev/null > /dev/null 2>&1 &'""")

@@ -1,4 +1,4 @@
-"""The blocks of the README and the manual.
+"""The blocks of the README, the manual and the page on troubleshooting.
 
 `make up-test` runs each sh and python block, unless the line before it is `<!-- tested by FILE -->` or `<!-- not run: REASON -->`.
 A text block right after it has lines that it must print, in that order."""
@@ -7,9 +7,10 @@ import pathlib
 import re
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
+# The recovery drill in troubleshooting expects the set `app` without the checkpoints that the last page adds.
 PAGES = ["README.md", *(f"docs/{name}.md" for name in
                         ("quick-start", "concepts", "sandboxes", "e2b", "sets", "install", "operate", "security",
-                         "guarantees"))]
+                         "reference/troubleshooting", "guarantees"))]
 BLOCK = re.compile(r"^(?:<!-- ((?:tested by|not run:) [^\n]*) -->\n)?```(sh|python|ts)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.S | re.M)
 
 

@@ -2,6 +2,7 @@
 import contextlib
 import functools
 import subprocess
+import time
 
 import documented
 from isolation import as_user, gateway, reached
@@ -62,6 +63,7 @@ def _check_rights(m, sandbox):
     expect("the key in logs and in make env", m.run(f"make -s env | grep -rlFf {key} - {m.data}/logs", fails=True), "")
     [found] = m.get(f"cocoonsets -l e2b.cocoonstack.io/id={sandbox}")["items"]
     contains(found["spec"]["fromSnapshot"], "base-boot-")
+    expect("warm guests are closed", m.get("cocoonpool base")["spec"]["template"]["spec"].get("denyIngress"), True)
     guest = f"kubectl exec {found['metadata']['name']}-0 --"
     expect("what a guest reaches of it", reached(m, guest, [f"{gateway(m)}:{port}"]), [])
 
@@ -84,6 +86,21 @@ def sandbox_kept(m):
     _python(m, f"Sandbox.kill({sandbox!r})")
 
 
+@contextlib.contextmanager
+def _limits_stand_still(m, sandbox):
+    """For a running sandbox's timeout, and for the deadline of a paused fork. The block returns after its make up."""
+    def ends():
+        return [float(_python(m, f"print(Sandbox.get_info({each!r}).end_at.timestamp())")) for each in (sandbox, fork)]
+    m.shell("""kubectl patch cocoonpool base --type=merge -p '{"spec": {"maxClaimDuration": "2h"}}'""")
+    fork = _python(m, "with Sandbox.create(allow_internet_access=False) as source:\n"
+                      "    fork, = source.fork(); fork.pause(); print(fork.sandbox_id)")
+    before, began = ends(), time.time()
+    yield
+    moves = [after - end for after, end in zip(ends(), before, strict=True)]
+    expect(f"both ends have moved, by at most the stop: {moves}", all(0 < move <= time.time() - began for move in moves), True)
+    _python(m, f"Sandbox.connect({fork!r}).kill()")
+
+
 def e2b(m):
     """E2B=1 runs the manual's examples without root; a sandbox, its URL and the key outlast a reboot and E2B=0"""
     ensure_up(m)
@@ -101,11 +118,12 @@ def e2b(m):
     _expect_kept(m, sandbox, host)
 
     key = m.shell("printenv E2B_API_KEY")
-    m.run("make down")
-    expect("processes after make down", m.processes(), {})
-    m.power_off()
-    m.boot()
-    m.run("make up")
+    with _limits_stand_still(m, sandbox):
+        expect("make down warns of a limit", "shutdownTime" in m.run("make down"), False)
+        expect("processes after make down", m.processes(), {})
+        m.power_off()
+        m.boot()
+        m.run("make up")
     _expect_kept(m, sandbox, host)
     m.run("make up E2B=0")
     _expect_off(m)

@@ -84,7 +84,8 @@ def first(m):
     of_commands, of_example = output.split(reader.SEPARATOR)
     contains(of_commands, "Runtime: ")
     contains(of_commands, "Hello from Linux")
-    contains(of_example, "Hello from Linux")
+    expect("the counts before the pause, after it, and in the fork and its source",
+           re.findall(r"^[\d ]+$", of_example, re.M), example.output.splitlines())
     expect("the first subnet without a route", m.state()["subnet"], "10.213.2.0/24")
 
 

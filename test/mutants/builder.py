@@ -2,7 +2,6 @@
 import hashlib
 import pathlib
 import shlex
-import shutil
 import subprocess
 import threading
 from typing import Any
@@ -10,7 +9,7 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # Compiling and linking take longer than the scenario that catches a mutant.
 QUICK_COMPILE = ["-O0", "-g0", "-U_FORTIFY_SOURCE", "-pipe"]
-QUICK_LINK = ["-s", *(["-fuse-ld=mold", "-Wl,--no-threads,--no-fork"] if shutil.which("mold") else [])]
+QUICK_LINK = ["-s"]
 
 
 class Unusable(Exception):

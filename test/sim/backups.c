@@ -27,7 +27,6 @@ json_t *sim_backup_take(struct sim_world *world, const char *set) {
     json_t *object = json_deep_copy(sim_set(world, set)), *memory = json_object();
 
     json_object_del(object, "status");
-    json_object_del(json_object_get(object, "spec"), "lifecycle"); /* its time may pass */
     cc_json_set_new(object, "metadata",
                     json_pack("{s:s, s:s, s:O*, s:O*}", "name", set, "namespace", SIM_NAMESPACE, "annotations",
                               cc_json_path(object, "metadata", "annotations", NULL), "finalizers",
@@ -82,6 +81,9 @@ bool sim_backup_restore(struct sim_world *world, const json_t *backup, bool resu
         fake_kube_drop(world->api, "cocoonsets", SIM_NAMESPACE, name);
     }
     cc_json_set_new(json_object_get(object, "spec"), "suspend", json_boolean(!resumes));
+    if (cc_json_path(object, "spec", "lifecycle", NULL))
+        json_object_set(cc_json_path(object, "metadata", "annotations", NULL), SIM_RESTORED_LIMIT,
+                        cc_json_path(object, "spec", "lifecycle", "shutdownTime", NULL));
     if (!sim_user_send(world, "POST", SETS_PATH, NULL, object))
         return false;
     sim_forfeit_unwanted(world, name, "its slot is not in the backup");

@@ -4,15 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "autoscaler.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "encryption.h"
 #include "local_copies.h"
+#include "lost_hosts.h"
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "oci/reference.h"
 #include "oci/snapshot.h"
+#include "returns.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -140,6 +143,7 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
     /* contract/07 14.2: it would queue behind a live clone, and then take the finished VM. */
     if (cc_text_equal(live->record->state, "creating"))
         sim_violation(world, "h", "%s removes vm %s, which may still be in the making", daemon->name, vm_name);
+    sim_returns_check_remove(daemon, live->record->id, guest_memory(live));
     if (!vm || vm->is_stray[daemon->index])
         return;
     if (is_pod_deleting(world, vm)) {
@@ -331,6 +335,7 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
     struct sim_vm *vm = sim_ledger_vm(world, repository);
     uint64_t value = vm ? sim_ledger_tag_value(world, vm->name) : 0;
 
+    sim_returns_check_tag_delete(daemon, repository, reference);
     if (value == 0 || (strcmp(reference, CC_TAG_HIBERNATE) != 0 && !cc_text_equal(reference, digest)))
         return;
     const json_t *set = sim_set(world, vm->set);
@@ -609,9 +614,13 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
     const char *pods = strstr(path, "/pods");
     char pod[128];
 
+    if (strcmp(method, "DELETE") == 0)
+        sim_lost_hosts_check_delete(daemon, path, body);
     if (is_told_only(path))
         return;
     daemon->world->writes++;
+    if (strstr(path, "/namespaces/" SIM_GUARD_NAMESPACE "/"))
+        return;
     pod_in(path, pod, sizeof pod);
     sim_idle_check_set_write(daemon, method, path, body);
     const char *record = cc_json_text(cc_json_path(body, "metadata", "annotations", NULL), CC_KEY_HIBERNATE_RECLAIM);

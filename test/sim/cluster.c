@@ -3,12 +3,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "autoscaler.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "lost_hosts.h"
 #include "late_requests.h"
 #include "meta/keys.h"
 #include "pools.h"
+#include "platforms.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 
@@ -23,7 +26,8 @@ void sim_for_each_pod(struct sim_world *world, void (*fn)(struct sim_world *worl
     json_t **items = cc_xcalloc(world->api->object_count + 1, sizeof *items);
 
     for (size_t i = 0; i < world->api->object_count; i++)
-        if (world->api->objects[i]->resource == pods)
+        if (world->api->objects[i]->resource == pods &&
+            !cc_text_equal(world->api->objects[i]->namespace, SIM_GUARD_NAMESPACE))
             items[count++] = json_incref(world->api->objects[i]->json);
     for (size_t i = 0; i < count; i++) {
         fn(world, items[i]);
@@ -110,7 +114,7 @@ static bool tolerates_node(const json_t *spec, const json_t *node) {
     return true;
 }
 
-/* The only affinity that the operator writes: one term, one hostname. */
+/* Of the operator's preferences, only the first counts here, if it names a host. */
 static const char *affinity_host(const json_t *term) {
     const json_t *expression = json_array_get(cc_json_member(term, "matchExpressions"), 0);
     return cc_text_or(json_string_value(json_array_get(cc_json_member(expression, "values"), 0)), "");
@@ -119,14 +123,12 @@ static const char *affinity_host(const json_t *term) {
 static bool is_fit(const struct sim_world *world, const json_t *pod, const char *name) {
     const json_t *node = fake_kube_get(world->api, "nodes", "", name);
     const json_t *spec = cc_json_member(pod, "spec");
-    const json_t *required = cc_json_path(spec, "affinity", "nodeAffinity",
-                                          "requiredDuringSchedulingIgnoredDuringExecution", "nodeSelectorTerms", NULL);
 
     if (!node || !tolerates_node(spec, node) || sim_is_cordoned(world, name))
         return false;
     if (!labels_match(node, cc_json_member(spec, "nodeSelector")))
         return false;
-    if (required && !cc_text_equal(affinity_host(json_array_get(required, 0)), name))
+    if (!sim_affinity_admits(pod, cc_json_path(node, "metadata", "labels", NULL)))
         return false;
     return seats_taken(world, name) < SIM_SEATS + world->extra_seats;
 }
@@ -225,6 +227,8 @@ void sim_cluster_run(void *arg) {
     struct sim_world *world = arg;
     size_t seen = 0;
 
+    for (size_t i = 0; i < world->node_count; i++)
+        sim_host_register(world, i);
     for (int64_t tick = 0; !world->is_ended; tick++) {
         if (world->api->history_count != seen) {
             seen = world->api->history_count;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "returns.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -109,13 +110,7 @@ static void reboot(struct sim_world *world) {
 
     sim_trace(world, "disaster", "host of node-%zu reboots", node);
     world->nodes[node].restart_ms = sim_random_between(&world->faults_random, 20000, 90000);
-    sim_daemon_kill(&world->nodes[node], "by a reboot");
-    for (struct fake_vm *vm = world->hosts[node]->vms; vm; vm = vm->next) {
-        if (!vk_vm_is_running(vm->record))
-            continue;
-        permit(world, vm->record->name, "its host rebooted");
-        fake_vm_set_state(world->hosts[node], vm, "stopped", false);
-    }
+    sim_cut_power(&world->nodes[node]);
     count(world, SIM_HOST_REBOOT);
 }
 
@@ -220,6 +215,8 @@ static void strike(struct sim_world *world, enum sim_fault fault) {
     case SIM_PARTITION:
     case SIM_NODE_DELETED:
         world->nodes[node].sees_registry = sim_random_below(&world->faults_random, 2) == 0;
+        if (fault == SIM_NODE_DELETED && sim_random_below(&world->faults_random, 2) == 0)
+            sim_cut_power(&world->nodes[node]);
         begin_phase(world, fault, &world->nodes[node]);
         break;
     case SIM_HISTORY_GONE:

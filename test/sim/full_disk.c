@@ -6,6 +6,7 @@
 #define GIB (INT64_C(1) << 30)
 #define DISK_BYTES (1000 * GIB)
 #define LOW_BYTES (GIB / 2)
+#define OVERLAY_BYTES (2 * GIB) /* that each clone copies */
 #define ONE_RUN_IN 10
 #define CHANGE_MAX_MS 60000
 #define NOTICE_MS 20000
@@ -20,7 +21,8 @@ static bool describe(void *ctx, const struct vk_vm *record, struct vk_guest_disk
     const struct fake_vm *vm = fake_vm_find(ctx, record->id);
 
     if (vm)
-        *ret = (struct vk_guest_disk){.bytes = vm->disk_bytes, .is_paused = vm->is_paused};
+        *ret =
+            (struct vk_guest_disk){.bytes = vm->disk_bytes, .is_paused = vm->is_paused, .resume_bytes = OVERLAY_BYTES};
     return vm != NULL;
 }
 
@@ -43,8 +45,18 @@ static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_er
 /* This disk never gets so full that the ballast is needed. */
 static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
 
+static struct vk_clone_cost clone_cost(void *ctx CC_UNUSED, const struct vk_snapshot_record *snapshot CC_UNUSED,
+                                       const char *directory CC_UNUSED) {
+    return (struct vk_clone_cost){OVERLAY_BYTES, OVERLAY_BYTES, false, true};
+}
+
+static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hypervisor CC_UNUSED,
+                                          const struct cc_snapshot_file *files CC_UNUSED, size_t count CC_UNUSED) {
+    return (struct vk_clone_cost){OVERLAY_BYTES, 2 * OVERLAY_BYTES, false, true};
+}
+
 struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon) {
-    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast};
+    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast, clone_cost, download_cost};
     struct fake_host *host = daemon->world->hosts[daemon->index];
 
     return (struct vk_disk_space){host->free_bytes > 0 ? &ops : NULL, host};
@@ -115,5 +127,56 @@ void story_full_disk(struct sim_world *world) {
     host->free_bytes = DISK_BYTES;
     story_settle(world);
     story_expect_memory(world, "a-1", memory);
+    story_delete_set(world);
+}
+
+/* The host has that much free space for a while, and no call of that verb may begin. */
+CC_YIELDS static void expect_not_begun(struct sim_world *world, int64_t free_bytes, const char *verb) {
+    struct fake_host *host = world->hosts[0];
+    size_t calls = fake_host_calls(host, verb);
+
+    host->free_bytes = free_bytes;
+    sim_sleep(world, NOTICE_MS);
+    sim_daemon_kill(&world->nodes[0], "while it lacks space");
+    sim_sleep(world, 3 * NOTICE_MS);
+    if (!world->is_failed && fake_host_calls(host, verb) != calls)
+        sim_violation(world, "f", "%s was begun without the space for it", verb);
+}
+
+CC_YIELDS static void settle_with(struct sim_world *world, int64_t free_bytes) {
+    world->hosts[0]->free_bytes = free_bytes;
+    story_settle(world);
+}
+
+void story_space_admits(struct sim_world *world) {
+    struct fake_host *host = watch_host(world, 0);
+    const int64_t enough = OVERLAY_BYTES + GIB / 4;
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    if (world->is_failed)
+        return;
+    uint64_t memory = story_memory(world, "a-0");
+
+    story_suspend(world, true);
+    expect_not_begun(world, OVERLAY_BYTES, "vm hibernate");
+    settle_with(world, enough);
+    story_suspend(world, false);
+    expect_not_begun(world, GIB, "vm clone");
+    settle_with(world, enough);
+    story_expect_memory(world, "a-0", memory);
+
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':1}}}");
+    expect_not_begun(world, enough, "vm clone");
+    settle_with(world, DISK_BYTES);
+
+    story_suspend(world, true);
+    story_settle(world);
+    while (host->snapshots)
+        fake_snapshot_drop(host, host->snapshots);
+    story_suspend(world, false);
+    expect_not_begun(world, GIB, "snapshot import");
+    settle_with(world, enough);
+    story_expect_memory(world, "a-0", memory);
+    host->free_bytes = DISK_BYTES;
     story_delete_set(world);
 }

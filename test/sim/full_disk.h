@@ -12,5 +12,6 @@ struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon);
 CC_YIELDS void sim_full_disk_run(void *arg);
 
 CC_YIELDS void story_full_disk(struct sim_world *world);
+CC_YIELDS void story_space_admits(struct sim_world *world);
 
 #endif

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backups.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -25,14 +26,21 @@ bool sim_is_suspended(const json_t *set) {
     return cc_json_bool(cc_json_member(set, "spec"), "suspend") || *reason_of(set);
 }
 
-static bool has_passed(const struct sim_world *world, const char *text) {
+static bool has_passed(const struct sim_world *world, const char *text, int64_t further_s) {
     struct cc_wall time;
 
-    return cc_rfc3339_parse(text, &time) && time.ns <= cc_loop_now_wall(world->loop).ns;
+    return cc_rfc3339_parse(text, &time) && time.ns + further_s * CC_NS_PER_S <= cc_loop_now_wall(world->loop).ns;
 }
 
+/* A limit from a backup lasts for its whole duration again. */
 static bool has_expired(const struct sim_world *world, const json_t *set) {
-    return has_passed(world, cc_json_text(cc_json_path(set, "spec", "lifecycle", NULL), "shutdownTime"));
+    const json_t *lifecycle = cc_json_path(set, "spec", "lifecycle", NULL);
+    const char *time = cc_json_text(lifecycle, "shutdownTime");
+    int64_t duration_s = cc_json_int(lifecycle, "durationSeconds", 0);
+    bool starts_again = duration_s > 0 && cc_text_equal(time, sim_annotation(set, SIM_RESTORED_LIMIT));
+
+    return has_passed(world, time, 0) &&
+           (!starts_again || has_passed(world, sim_text(set, "metadata", "creationTimestamp"), duration_s));
 }
 
 /* --- guests ------------------------------------------------------------------------------------------------------- */
@@ -172,8 +180,9 @@ static const char *time_in(const struct sim_world *world, int64_t seconds, char 
 
 bool sim_user_expire(struct sim_world *world, const char *set, int64_t in_s, const char *policy) {
     char time[CC_RFC3339_BYTES];
-    char *patch cc_cleanup(cc_free_p) = cc_xasprintf(
-        "{'spec':{'lifecycle':{'shutdownTime':'%s','shutdownPolicy':'%s'}}}", time_in(world, in_s, time), policy);
+    char *patch cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'spec':{'lifecycle':{'shutdownTime':'%s','shutdownPolicy':'%s','durationSeconds':%lld}}}",
+                     time_in(world, in_s, time), policy, in_s > 0 ? (long long)in_s : 0);
 
     return sim_user_patch_set(world, set, patch);
 }

@@ -1,6 +1,8 @@
 #include "isolation.h"
 
 #include "base/text.h"
+#include "pools.h"
+#include "returns.h"
 
 #define UNUSED __attribute__((unused))
 
@@ -11,6 +13,7 @@ void sim_check_launch(struct sim_daemon *daemon, const char *vm) {
 
 /* Only in the story: elsewhere a paused VM may stop just before the call. It has kept its port and its rules then. */
 void sim_check_start(struct sim_daemon *daemon, const char *vm) {
+    sim_returns_check_start(daemon, vm);
     if (daemon->has_broken_firewall &&
         cc_text_equal(fake_host_vm_state(daemon->world->hosts[daemon->index], vm), "stopped"))
         sim_check_launch(daemon, vm);
@@ -24,6 +27,19 @@ static int begin(void *ctx, UNUSED const char *name, UNUSED const struct cc_pod 
         return cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1");
     daemon->launches++;
     return 0;
+}
+
+static void disconnect(void *ctx, const struct vk_vm *vm, UNUSED const char *network) {
+    struct sim_daemon *daemon = ctx;
+
+    if (!daemon->disconnected)
+        daemon->disconnected = json_object();
+    json_object_set_new(daemon->disconnected, vm->id, json_true());
+}
+
+static int begin_disconnected(void *ctx, const struct vk_vm *vm, const char *network, struct cc_err *err) {
+    disconnect(ctx, vm, network);
+    return begin(ctx, vm->name, NULL, vm, err);
 }
 
 /* Every simulated network is a bridge. */
@@ -51,10 +67,19 @@ static bool is_address_pending(void *ctx, UNUSED const char *name, UNUSED const 
     return daemon->has_slow_firewall;
 }
 
-static int await_rules(void *ctx, UNUSED const char *name, struct cc_err *err) {
+static void attach(void *ctx, const struct cc_pod *pod, const struct vk_vm *vm) {
     const struct sim_daemon *daemon = ctx;
 
-    return daemon->has_broken_firewall ? cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1") : 0;
+    sim_pools_attach_rules(daemon->world, vm->name, pod);
+}
+
+static int await_rules(void *ctx, const char *name, struct cc_err *err) {
+    const struct sim_daemon *daemon = ctx;
+
+    if (daemon->has_broken_firewall)
+        return cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1");
+    sim_pools_install_rules(daemon->world, name);
+    return 0;
 }
 
 static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {
@@ -63,15 +88,25 @@ static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *na
 
 /* No packets are simulated, so these have nothing to do. */
 static void stop(UNUSED void *ctx) {}
-static void attach(UNUSED void *ctx, UNUSED const struct cc_pod *pod, UNUSED const struct vk_vm *vm) {}
 static void detach(UNUSED void *ctx, UNUSED const char *name) {}
 static void expect(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {}
 static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED const char *ip) {}
 
 struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
-    static const struct vk_isolation_ops ops = {
-        start,         stop,        attach,     detach, expect, begin, network_of_clone, end, is_address_pending,
-        await_address, await_rules, enforcement};
+    static const struct vk_isolation_ops ops = {start,
+                                                stop,
+                                                attach,
+                                                detach,
+                                                expect,
+                                                begin,
+                                                network_of_clone,
+                                                end,
+                                                is_address_pending,
+                                                await_address,
+                                                await_rules,
+                                                enforcement,
+                                                disconnect,
+                                                begin_disconnected};
 
     return (struct vk_isolation){&ops, daemon};
 }

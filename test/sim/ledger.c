@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "forks.h"
 #include "local_copies.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
@@ -394,6 +395,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
         live->memory = 0;
     else if (image)
         note_clone(world, vm, live, host, image);
+    sim_forks_note_birth(world, vm, live->memory, is_adopted);
     sim_named_note_birth(world, vm, live->memory, is_adopted);
     sim_losses_note_birth(world, vm, live->memory);
     if (live->memory == 0) {
@@ -529,6 +531,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
 }
 
 void sim_ledger_observe(struct sim_world *world) {
+    sim_forks_observe(world);
     for (struct sim_vm *vm = world->vms; vm && !world->is_failed; vm = vm->next)
         observe_vm(world, vm);
     sim_losses_observe(world);

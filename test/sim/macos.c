@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "lost_hosts.h"
 #include "meta/keys.h"
 #include "sim.h"
 
@@ -106,7 +107,7 @@ static void suspend(struct sim_world *world, bool on) {
          on ? "{'spec':{'suspend':true}}" : "{'spec':{'suspend':false}}");
 }
 
-static void create(struct sim_world *world) {
+void sim_macos_create(struct sim_world *world) {
     send(world, "POST", SET_PATH, NULL,
          "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','metadata':{'name':'" SET
          "','namespace':'" SIM_NAMESPACE
@@ -130,7 +131,7 @@ static void act(struct sim_world *world) {
     const json_t *set = sim_set(world, SET);
 
     if (!set) {
-        create(world);
+        sim_macos_create(world);
         return;
     }
     if (sim_is_deleting(set))

@@ -67,10 +67,10 @@ void sim_named_expect(struct sim_world *world, const char *name, const char *sou
     }
 }
 
-static void check_member(struct sim_world *world, const json_t *snapshot, const char *vm_name) {
+static void check_member(struct sim_world *world, const json_t *snapshot, const char *vm_name, uint64_t memory) {
     const struct sim_vm *vm = sim_ledger_vm(world, vm_name);
     json_t *notes = notes_of(world, snapshot, vm_name);
-    int64_t holds = (int64_t)sim_ledger_value_at(world, vm_name, text_at(snapshot, "status", "tag"));
+    int64_t holds = (int64_t)memory;
     int64_t held = cc_json_int(notes, "holds", holds), least = cc_json_int(notes, "least", 0);
     const char *name = text_at(snapshot, "metadata", "name");
 
@@ -83,6 +83,12 @@ static void check_member(struct sim_world *world, const json_t *snapshot, const 
     if (holds < least && cc_json_int(notes, "breaks", -1) == vm->lineage.breaks)
         sim_violation(world, "j", "snapshot %s has memory %lld of %s, which had %lld when it was created", name,
                       (long long)holds, vm_name, (long long)least);
+}
+
+void sim_named_note_capture(struct sim_world *world, const json_t *snapshot, uint64_t memory) {
+    const json_t *member = json_array_get(cc_json_path(snapshot, "status", "members", NULL), 0);
+
+    check_member(world, snapshot, cc_json_text(member, "vmName"), memory);
 }
 
 void sim_named_check(struct sim_world *world) {
@@ -99,8 +105,12 @@ void sim_named_check(struct sim_world *world) {
         const json_t *snapshot = json_array_get(snapshots, i);
         const json_t *members = is_usable(snapshot) ? cc_json_path(snapshot, "status", "members", NULL) : NULL;
 
-        for (size_t k = 0; k < json_array_size(members); k++)
-            check_member(world, snapshot, cc_json_text(json_array_get(members, k), "vmName"));
+        for (size_t k = 0; k < json_array_size(members); k++) {
+            const char *vm_name = cc_json_text(json_array_get(members, k), "vmName");
+
+            check_member(world, snapshot, vm_name,
+                         sim_ledger_value_at(world, vm_name, text_at(snapshot, "status", "tag")));
+        }
     }
 }
 

@@ -5,6 +5,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "forks.h"
+#include "lost_hosts.h"
 #include "local_copies.h"
 #include "meta/deferred_check.h"
 #include "pools.h"
@@ -48,6 +50,8 @@ bool sim_user_snapshot(struct sim_world *world, const char *name, const char *ki
     if (cc_text_ends_with(name, SIM_FOR_FORK))
         cc_json_set_new(json_object_get(snapshot, "metadata"), "annotations",
                         json_pack("{s:s}", CC_KEY_FOR_FORK, "true"));
+    if (cc_text_ends_with(name, SIM_LOCAL_FORK))
+        cc_json_set_bool(json_object_get(snapshot, "spec"), "allowLocalCapture", true);
     if (ttl_s > 0)
         cc_json_set_int(json_object_get(snapshot, "spec"), "ttlSecondsAfterFinished", ttl_s);
     bool done = sim_user_send(world, "POST", SNAPSHOTS_PATH, NULL, snapshot);
@@ -138,6 +142,9 @@ void sim_host_lose(struct sim_world *world, size_t node) {
     json_object_clear(world->nodes[node].base_journal);
     json_object_clear(world->nodes[node].tag_journal);
     json_object_clear(world->nodes[node].check_journal);
+    json_object_clear(world->nodes[node].owner_journal);
+    sim_forks_lose_captures(world, node);
+    json_object_clear(world->nodes[node].capture_journal);
     sim_daemon_kill(&world->nodes[node], "with its host");
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (vm->value == 0 ||
@@ -181,6 +188,7 @@ void sim_user_taint_out_of_service(struct sim_world *world, const char *node, bo
 void sim_host_replace(struct sim_world *world, size_t node) {
     sim_user_taint_out_of_service(world, world->nodes[node].name, false);
     world->nodes[node].is_lost = false;
+    sim_host_register(world, node);
 }
 
 /* --- random users ------------------------------------------------------------------------------------------------- */
@@ -192,25 +200,6 @@ static uint64_t below(struct sim_world *world, uint64_t count) {
 CC_YIELDS static void wait_ms(struct sim_world *world, int64_t ms) {
     for (int64_t left = ms; left > 0 && world->faults_on; left -= 1000)
         sim_sleep(world, left < 1000 ? left : 1000);
-}
-
-CC_YIELDS static void lose_hosts(void *arg) {
-    struct sim_world *world = arg;
-
-    for (wait_ms(world, 40000 + (int64_t)below(world, 200000)); world->faults_on && world->rates[SIM_HOST_LOST];
-         wait_ms(world, (int64_t)below(world, 200000))) {
-        size_t node = below(world, world->node_count);
-
-        sim_host_lose(world, node);
-        world->result->tally.faults[SIM_HOST_LOST][1]++;
-        sim_sleep(world, (int64_t)below(world, 50000));
-        if (below(world, 2) == 0)
-            sim_user_delete_node(world, world->nodes[node].name);
-        else
-            sim_user_taint_out_of_service(world, world->nodes[node].name, true);
-        wait_ms(world, 20000 + (int64_t)below(world, 80000));
-        sim_host_replace(world, node);
-    }
 }
 
 static const struct sim_vm *any_vm(struct sim_world *world) {
@@ -268,7 +257,8 @@ void sim_named_run(void *arg) {
     if (!world->has_named)
         return;
     sim_sleep(world, 1000);
-    struct cc_fiber *losses = cc_fiber_start(world->loop, "losses of hosts", lose_hosts, world);
+    struct cc_fiber *losses = cc_fiber_start(world->loop, "losses of hosts", sim_lost_hosts_run, world);
+    struct cc_fiber *forks = cc_fiber_start(world->loop, "users of forks", sim_fork_users_run, world);
 
     while (world->faults_on) {
         enum sim_action action;
@@ -281,6 +271,7 @@ void sim_named_run(void *arg) {
         wait_ms(world, (int64_t)below(world, below(world, 3) ? 2 * ACTION_MEAN_MS : 2000));
     }
     cc_fiber_join(losses);
+    cc_fiber_join(forks);
 }
 
 /* Checkpoints stay on, but too seldom to disturb the rest. Not under a quota: a guest keeps its :hibernate tag until it

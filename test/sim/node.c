@@ -2,12 +2,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "autoscaler.h"
 #include "base/alloc.h"
 #include "encryption.h"
 #include "credentials.h"
 #include "isolation.h"
 #include "kube/event_recorder.h"
+#include "forks.h"
 #include "local_copies.h"
+#include "lost_hosts.h"
 #include "node/node_controller.h"
 #include "obs/metrics.h"
 #include "oci/late_write.h"
@@ -17,6 +20,7 @@
 #include "provider/provider.h"
 #include "plain_images.h"
 #include "full_disk.h"
+#include "returns.h"
 #include "sim.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
@@ -71,6 +75,11 @@ static int read_storage(void *ctx, int64_t *ret_bytes, int64_t *ret_available_by
     return 0;
 }
 
+static bool has_only_copy(void *ctx) {
+    struct sim_node_core *core = ctx;
+    return core->provider && vk_provider_has_only_copy(core->provider);
+}
+
 static int64_t held_bytes(void *ctx) {
     struct sim_node_core *core = ctx;
     return core->provider ? vk_provider_disk_bytes(core->provider) : 0;
@@ -116,14 +125,18 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
                      .pool = "default",
                      .cpu_class = "",
                      .provider_id = "",
+                     .host_node = sim_host_name(daemon->index),
                      .version = "sim",
+                     .platform = daemon->runtime_ops.platform,
+                     .platform_ctx = daemon->runtime.ctx,
                      .encryption = daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF,
-                     .firewall = adds_credentials ? &firewall : NULL,
+                     .firewall = adds_credentials || daemon->world->pools ? &firewall : NULL,
                      .adds_credentials = adds_credentials ? &is_supported : NULL,
                      .kubelet_port = 10250},
         .capacity = capacity,
         .storage = read_storage,
         .held_bytes = held_bytes,
+        .has_only_copy = has_only_copy,
         .fatal = node_lost,
         .ctx = core,
     };
@@ -211,6 +224,8 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .base_journal = {load_journal, store_journal, daemon},
         .tag_journal = {load_tag_journal, store_tag_journal, daemon},
         .check_journal = sim_check_journal(daemon),
+        .capture_journal = sim_capture_journal(daemon),
+        .owner_journal = sim_owner_journal(daemon),
         .check_delay_ms = SIM_CHECK_DELAY_MS,
         .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
@@ -239,6 +254,7 @@ static int start_pods(struct sim_node_core *core, struct cc_err *err) {
         .kube = &daemon->kube,
         .provider = vk_pod_provider_of(core->provider),
         .node_name = daemon->name,
+        .autoscaled_host = sim_is_autoscaled(daemon->world) ? sim_host_name(daemon->index) : NULL,
         .events = core->pod_events,
         .metrics = core->metrics,
         .workers = WORKERS,
@@ -362,7 +378,8 @@ void sim_node_free(struct sim_daemon *daemon) {
         free(session);
     }
     vk_pod_controller_free(core->pods);
-    vk_provider_free(core->provider);
+    vk_provider_free(cc_take(core->provider));
+    json_decref(cc_take(daemon->disconnected));
     vk_node_controller_free(core->node);
     cc_flights_free(core->prefetches);
     vk_snapshots_free(core->snapshots);

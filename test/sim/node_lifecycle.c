@@ -2,6 +2,7 @@
  * one that was deleted go at once. Pods of sets tolerate the taint for ever (contract/08), so nothing is evicted. */
 #include "base/json.h"
 #include "base/text.h"
+#include "lost_hosts.h"
 #include "sim.h"
 
 #define LEASE_LIMIT_S 40
@@ -52,7 +53,8 @@ static bool judge_node(struct sim_world *world, size_t host) {
     bool fresh = is_lease_fresh(world, host);
 
     /* An agent that is back puts its condition right first. */
-    if (fresh ? !is_tainted(node) || !is_ready(node) : is_tainted(node) && !is_ready(node))
+    if (fresh ? !is_tainted(node) || !is_ready(node)
+              : is_tainted(node) && cc_text_equal(sim_condition(node, "Ready", "status"), "Unknown"))
         return false;
     json_t *copy cc_cleanup(cc_json_decref_p) = json_deep_copy(node);
 
@@ -91,8 +93,11 @@ static void judge_pod(struct sim_world *world, const json_t *pod) {
 void sim_nodes_judge(struct sim_world *world) {
     bool concerns_pods = false;
 
-    for (size_t i = 0; i < world->node_count; i++)
+    for (size_t i = 0; i < world->node_count; i++) {
+        sim_host_set_ready(world, i,
+                           !(world->nodes[i].is_lost || world->nodes[i].is_cut_off) || is_lease_fresh(world, i));
         concerns_pods |= judge_node(world, i);
+    }
     if (concerns_pods)
         sim_for_each_pod(world, judge_pod);
 }

@@ -7,11 +7,14 @@
 #include "api/cocoonset.h"
 #include "api/cocoonsnapshot.h"
 #include "api/pod.h"
+#include "autoscaler.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "cocoonset/controller.h"
+#include "fleet/lost_hosts.h"
 #include "hibernation/controller.h"
 #include "oci/late_write.h"
+#include "hosts/controller.h"
 #include "kube/event_recorder.h"
 #include "kube/leader.h"
 #include "api/node.h"
@@ -31,14 +34,16 @@ struct sim_operator_core {
     struct sim_daemon *daemon;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
-    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *nodes;
+    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *nodes, *hosts;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_snapshot *snapshot;
-    struct op_pool *pool; /* NULL, as are its caches, in a run without pools */
+    struct op_lost_hosts *lost_hosts;
+    struct op_hosts *host_controller; /* NULL without an autoscaler */
+    struct op_pool *pool;             /* NULL, as are its caches, in a run without pools */
     struct cc_event elected;
     char identity[48];
     struct cc_fiber *election, *work;
@@ -49,6 +54,11 @@ static bool keep_pod(void *ctx, const struct cc_object *object) {
     (void)ctx;
     return cc_strmap_has(&object->meta.labels, CC_KEY_SET_NAME) ||
            cc_strmap_has(&object->meta.annotations, CC_KEY_VM_NAME);
+}
+
+static bool is_virtual(void *ctx, const struct cc_object *node) {
+    (void)ctx;
+    return cc_strmap_has(&node->meta.labels, "type");
 }
 
 static struct cc_cache *new_cache(struct sim_operator_core *core, const struct cc_kube_resource *resource,
@@ -69,10 +79,13 @@ static void set_up(struct sim_operator_core *core) {
     core->pods = new_cache(core, &cc_pod_resource, keep_pod);
     core->sets = new_cache(core, &cc_cocoonset_resource, NULL);
     core->snapshots = new_cache(core, &cc_cocoonsnapshot_resource, NULL);
+    core->nodes = new_cache(core, &cc_node_resource, is_virtual);
+    core->hosts = new_cache(core, &cc_node_resource, NULL);
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
         .late_write_ms = CC_LATE_WRITE_MS,
         .snapshots = core->snapshots,
+        .virtual_nodes = core->nodes,
         .discard_retention_s = world->has_no_undo ? 0 : 24 * 3600,
         .spool_directory = world->directory,
         .kube = &core->daemon->kube,
@@ -110,6 +123,8 @@ static void set_up(struct sim_operator_core *core) {
         .sets = core->sets,
         .pods = core->pods,
         .snapshots = core->snapshots,
+        .virtual_nodes = core->nodes,
+        .discard_retention_s = options.discard_retention_s,
         .registry = options.registry,
         .events = core->events,
         .metrics = core->metrics,
@@ -117,12 +132,32 @@ static void set_up(struct sim_operator_core *core) {
         .late_write_ms = options.late_write_ms,
     };
     core->snapshot = op_snapshot_new(world->loop, &snapshot);
+    struct op_lost_hosts_options lost_hosts = {
+        .kube = &core->daemon->kube,
+        .virtual_nodes = core->nodes,
+        .hosts = core->hosts,
+        .events = core->events,
+        .has_registry = world->has_registry,
+        .fails_over_deleted_hosts = true,
+    };
+    core->lost_hosts = op_lost_hosts_new(world->loop, &lost_hosts);
+}
+
+static void set_up_hosts(struct sim_operator_core *core) {
+    struct op_hosts_options options = {
+        .kube = &core->daemon->kube,
+        .pods = core->pods,
+        .events = core->events,
+        .guard_namespace = SIM_GUARD_NAMESPACE,
+        .has_registry = true,
+        .is_autoscaled = true,
+    };
+    core->host_controller = op_hosts_new(core->daemon->world->loop, &options);
 }
 
 static void set_up_pools(struct sim_operator_core *core) {
     core->pools = new_cache(core, &cc_cocoonpool_resource, NULL);
     core->claims = new_cache(core, &cc_cocoonclaim_resource, NULL);
-    core->nodes = new_cache(core, &cc_node_resource, NULL);
     struct op_pool_options options = {
         .kube = &core->daemon->kube,
         .sets = core->sets,
@@ -138,7 +173,6 @@ static void set_up_pools(struct sim_operator_core *core) {
     core->pool = op_pool_new(core->daemon->world->loop, &options);
     cc_cache_start(core->pools);
     cc_cache_start(core->claims);
-    cc_cache_start(core->nodes);
 }
 
 CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *err) {
@@ -146,6 +180,8 @@ CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *
     cc_cache_start(core->hibernations);
     cc_cache_start(core->sets);
     cc_cache_start(core->snapshots);
+    cc_cache_start(core->nodes);
+    cc_cache_start(core->hosts);
     int rc = cc_cache_wait_synced(core->hibernations, err);
     if (rc == 0) {
         cc_cache_start(core->pods);
@@ -204,6 +240,10 @@ CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
     return op_snapshot_run(((struct sim_operator_core *)arg)->snapshot, err);
 }
 
+CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
+    return op_hosts_run(arg, err);
+}
+
 CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
     return op_pool_run(((struct sim_operator_core *)arg)->pool, err);
 }
@@ -216,8 +256,13 @@ CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_e
     cc_ignore(cc_group_go(&group, "bases", op_base_sweeper_run, &core->bases, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, core, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, core, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "lost hosts", op_lost_hosts_run, core->lost_hosts, NULL),
+              "the error comes with the wait");
     if (core->pool)
         cc_ignore(cc_group_go(&group, "pools", run_pool, core, NULL), "the error comes with the wait");
+    if (core->host_controller)
+        cc_ignore(cc_group_go(&group, "hosts", run_hosts, core->host_controller, NULL),
+                  "the error comes with the wait");
     return cc_group_wait(&group, err);
 }
 
@@ -238,6 +283,8 @@ int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err) {
     core->daemon = daemon;
     snprintf(core->identity, sizeof core->identity, "%s_%u", daemon->name, daemon->starts);
     set_up(core);
+    if (sim_is_autoscaled(daemon->world))
+        set_up_hosts(core);
     if (daemon->world->pools)
         set_up_pools(core);
     int rc = sync_caches(core, err);
@@ -265,6 +312,9 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->pools);
     cc_cache_free(core->claims);
     cc_cache_free(core->nodes);
+    cc_cache_free(core->hosts);
+    op_lost_hosts_free(core->lost_hosts);
+    op_hosts_free(core->host_controller);
     op_pool_free(core->pool);
     op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);

@@ -104,7 +104,7 @@ void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const
         sim_violation(daemon->world, "i", "%s writes %s:%s in plain text", daemon->name, repository, reference);
     if (!daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 &&
         !sim_is_pin(reference) && !cc_text_starts_with(reference, "discarded-") &&
-        !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
+        !cc_text_starts_with(reference, "lost-") && !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
         !cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX))
         sim_violation(daemon->world, "i", "%s writes %s:%s in a format that older readers refuse", daemon->name,
                       repository, reference);

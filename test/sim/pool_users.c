@@ -1,4 +1,5 @@
 /* What users do with the pool and its claims, and when. */
+#include "api/cocoonclaim.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -44,6 +45,11 @@ static const char *fields_for(struct sim_world *world, enum sim_brings brings, c
         return "";
     if (brings == SIM_BRINGS_VARIABLE)
         return cc_arena_printf(arena, ",'env':[{'name':'TOKEN','value':'%s'}]", token);
+    if (brings == SIM_BRINGS_LIST)
+        return cc_arena_printf(arena,
+                               ",'env':[{'name':'TOKEN','value':'%s'}],'egress':{},"
+                               "'podLabels':{'team':'a','" CC_LABEL_RESTRICTED_CLAIM "':'true'}",
+                               token);
     fake_kube_put_text(world->api, cc_arena_printf(arena,
                                                    "{'apiVersion':'v1','kind':'Secret','data':{'%s':'eA=='},"
                                                    "'metadata':{'name':'%s','namespace':'" SIM_NAMESPACE "'}}",

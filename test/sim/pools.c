@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/guest_network.h"
 #include "runtime/command_calls.h"
 #include "runtime/guest_calls.h"
 #include "support/fake_kube_internal.h"
@@ -176,11 +177,34 @@ bool sim_pools_guest_has(const struct sim_world *world, const struct sim_vm *vm,
     return descends(world, vm->value, cc_json_path(world->pools->guests, vm->set, list, NULL));
 }
 
+static json_t *guest_of(struct sim_world *world, const char *vm_name) {
+    const struct sim_vm *vm = world->pools ? sim_ledger_vm(world, vm_name) : NULL;
+
+    return vm ? json_object_get(world->pools->guests, vm->set) : NULL;
+}
+
+void sim_pools_attach_rules(struct sim_world *world, const char *vm_name, const struct cc_pod *pod) {
+    json_t *guest = guest_of(world, vm_name);
+
+    if (guest)
+        cc_json_set_bool(guest, "listAttached", *cc_pod_annotation(pod, CC_KEY_EGRESS) != '\0');
+}
+
+void sim_pools_install_rules(struct sim_world *world, const char *vm_name) {
+    json_t *guest = guest_of(world, vm_name);
+
+    if (guest)
+        cc_json_set_bool(guest, "listInstalled", cc_json_bool(guest, "listAttached"));
+}
+
 static void check_file(struct sim_world *world, const struct sim_vm *vm, json_t *guest, const char *file) {
     const char *earlier = cc_json_text(guest, "file");
 
     if (!cc_json_text(guest, "claim") || (earlier && !cc_text_equal(earlier, file)))
         sim_violation(world, "m", "vm %s gets the variables of a claim that is not its own", vm->name);
+    if (cc_json_path(sim_owner_of(world, sim_set(world, vm->set)), "spec", "egress", NULL) &&
+        !cc_json_bool(guest, "listInstalled"))
+        sim_violation(world, "m", "vm %s gets its claim's variables before its domain list", vm->name);
     cc_json_set_text(guest, "file", file);
 }
 

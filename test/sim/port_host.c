@@ -5,6 +5,7 @@
 
 #include "runtimes.h"
 #include "local_copies.h"
+#include "platforms.h"
 #include "sim.h"
 #include "isolation.h"
 #include "support/node/fake_host_internal.h"
@@ -348,6 +349,8 @@ void sim_host_port(struct sim_daemon *daemon) {
 
     daemon->runtime = fake_host_runtime(host);
     daemon->runtime_ops = *daemon->runtime.ops;
+    daemon->runtime_ops.platform = sim_platform;
+    daemon->runtime_ops.snapshot_platform = sim_snapshot_platform;
     daemon->runtime_ops.list = vm_list;
     daemon->runtime_ops.inspect = vm_inspect;
     daemon->runtime_ops.remove = vm_remove;

@@ -5,10 +5,12 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "forks.h"
 #include "local_copies.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "returns.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 #include "support/node/fake_host_internal.h"
@@ -343,7 +345,8 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         return buffer;
     }
     if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
-        !sim_pools_rest(world, buffer, bytes) || !sim_local_copies_rest(world, buffer, bytes))
+        !sim_pools_rest(world, buffer, bytes) || !sim_local_copies_rest(world, buffer, bytes) ||
+        !sim_returns_rest(world, buffer, bytes) || !sim_forks_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }
@@ -406,6 +409,7 @@ void sim_await_rest(struct sim_world *world, int64_t limit_ms) {
             return;
         }
         sim_user_remove_strays(world);
+        sim_returns_administer(world);
         sim_singles_remove_strays(world);
         sim_user_discard_stranded(world);
         sim_user_give_up_forks(world);

@@ -18,7 +18,7 @@ struct rule {
     char groups[LINE_BYTES], resources[LINE_BYTES], verbs[LINE_BYTES];
 };
 struct rights {
-    const char *templates[3];
+    const char *templates[4];
     struct rule rules[RULES_MAX];
     size_t count;
 };
@@ -53,12 +53,14 @@ static void read_template(const char *name, struct rights *rights) {
 }
 
 static const struct rights *rights_of(enum sim_daemon_kind kind) {
-    static struct rights all[] = {[SIM_OPERATOR] = {.templates = {"operator-rbac", "retention-rbac", "host-guard"}},
-                                  [SIM_NODE] = {.templates = {"node-rbac", "node-environment-rbac", "encryption"}}};
+    static struct rights all[] = {
+        [SIM_OPERATOR] = {.templates = {"operator-rbac", "retention-rbac", "host-guard", "autoscaling"}},
+        [SIM_NODE] = {.templates = {"node-rbac", "node-environment-rbac", "encryption"}}};
     struct rights *rights = &all[kind];
 
     for (size_t i = rights->count == 0 ? CC_ARRAY_LENGTH(rights->templates) : 0; i-- > 0;)
-        read_template(rights->templates[i], rights);
+        if (rights->templates[i])
+            read_template(rights->templates[i], rights);
     return rights;
 }
 

@@ -9,6 +9,7 @@
 #include "meta/runtime.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
+#include "platforms.h"
 #include "runtime/image_name.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
@@ -42,6 +43,8 @@ void sim_runtimes_run(void *arg) {
     size_t node = sim_random_below(&draw, world->node_count);
     bool has_layers = kind == 0, changes_runtime = kind == 1;
 
+    if (kind == 2 || kind == 3)
+        sim_platforms_vary(world, &draw);
     if (!has_layers && !changes_runtime)
         return;
     fake_host_set_disks(world->hosts[node], has_layers ? TOO_MANY_DISKS : 0);
@@ -72,6 +75,7 @@ void sim_runtimes_check_manifest(struct sim_daemon *daemon, const char *vm_name,
 void sim_runtimes_check_clone(struct sim_daemon *daemon, const char *snapshot) {
     const struct fake_host *host = daemon->world->hosts[daemon->index];
 
+    sim_platforms_check_clone(daemon, snapshot);
     if (!daemon->is_dead && !cc_text_is_empty(host->hypervisor) && !cc_text_is_empty(snapshot) &&
         !cc_text_starts_with(snapshot, CC_FORK_PREFIX))
         sim_violation(daemon->world, "i", "%s gives %s to %s", daemon->name, snapshot, host->hypervisor);
@@ -81,6 +85,7 @@ void sim_runtimes_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
     const char *vm_name = sim_annotation(pod, CC_KEY_VM_NAME);
     char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(daemon->world, vm_name);
 
+    sim_platforms_check_new_pod(daemon, pod, manifest);
     if (*sim_annotation(pod, CC_KEY_RESTORE) && manifest && strstr(manifest, CC_ANNOTATION_PREPARED_IMAGE) &&
         !cc_json_path(pod, "spec", "nodeSelector", CC_KEY_PLAIN_IMAGES, NULL))
         sim_violation(daemon->world, "i", "%s lets any node take the pod of %s, whose image is plain", daemon->name,

@@ -5,8 +5,8 @@
 
 #include "sim.h"
 
-/* A fiber of the world. In some runs, and while faults are on, hosts boot guests of 24 layers or change their runtime.
- */
+/* A fiber of the world. In some runs, and while faults are on, hosts boot guests of 24 layers or change their runtime
+ * or CPU. */
 CC_YIELDS void sim_runtimes_run(void *arg);
 /* Invariants (a) and (i), before the calls of daemons. */
 void sim_runtimes_check_manifest(struct sim_daemon *daemon, const char *vm_name, const char *tag, const char *text);

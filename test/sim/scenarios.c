@@ -1,16 +1,21 @@
 /* Short stories without chance, for the exhaustive mode: each call in them is failed in each way, once. */
 #include <stdio.h>
 
+#include "autoscaler.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "encryption.h"
+#include "forks.h"
 #include "local_copies.h"
+#include "lost_hosts.h"
 #include "meta/keys.h"
 #include "pre_copy.h"
 #include "oci/reference.h"
 #include "pools.h"
 #include "full_disk.h"
+#include "platforms.h"
+#include "returns.h"
 #include "runtimes.h"
 #include "scenarios.h"
 #include "scenarios_node_writes.h"
@@ -259,6 +264,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-clone-of-snapshot", "a CocoonSnapshot is cloned by its tag, and deleted", 1, story_clone_of_snapshot},
     {"backup-older", "a lost set is restored from a backup that is older than its tag", 1, story_backup_older},
     {"backup-latest", "a deleted set is restored, and resumes from :latest", 1, story_backup_latest},
+    {"backup-limit", "a set is restored when its time limit has ended", 1, story_backup_limit},
     {"backup-gone", "a deleted set is restored, and reports that nothing was kept", 1, story_backup_gone},
     {"backup-rollback", "a backup has a rollback that was completed", 1, story_backup_after_rollback},
     {"backup-edited", "the image of a restored set is edited before it resumes", 1, story_backup_edited},
@@ -314,6 +320,14 @@ const struct sim_scenario sim_scenarios[] = {
      story_late_write_collected},
     {"stranded", "a set is resumed while the node of its hibernated pods is down", 2, story_stranded},
     {"stray", "a main comes back to a node where a forced deletion has left its earlier life", 2, story_stray},
+    {"returns", "a host returns after a power cut, and its guest moves back", 2, story_returns_after_power_cut},
+    {"returns-running", "the same after a partition", 2, story_returns_after_partition},
+    {"v3-encrypted-returns", "the same with encryption", 2, story_returns_after_partition},
+    {"old-cli-returns", "without vm hibernate, a host returns after a power cut", 2, story_returns_with_old_cli},
+    {"returns-checkpoint", "a host returns whose guest resumed from a checkpoint", 2, story_returns_with_checkpoints},
+    {"returns-crash", "its agent dies between the upload and the removal of the old VM", 2, story_returns_and_crashes},
+    {"returns-unsaved", "the old VM cannot be saved, and is discarded", 2, story_returns_unsaved},
+    {"returns-namesake", "another set has taken the name of the old VM", 2, story_returns_to_namesake},
     {"stray-evicted", "a hibernated main is evicted from such a node", 2, story_stray_evicted},
     {"late-latest", "a node that was given up saves its guest after the successor", 2, story_late_latest},
     {"late-latest-restart", "a write of :latest outlives the process that sent it", 1, story_late_latest_restart},
@@ -396,6 +410,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"command", "a command starts once for each boot, also across a move", 2, story_command},
     {"credential", "a guest trusts the egress CA before its command, and never gets the key", 1, story_credential},
     {"pool-claim", "a claim brings a Secret to a command, pauses and outlives its pool", 1, story_pool_claim},
+    {"pool-narrowed", "a claim brings a domain list while no rules can be installed", 1, story_pool_narrowed},
     {"pool-empty", "claims find a pool empty, and expire", 1, story_pool_empty},
     {"pool-edit", "a claim follows an edit of the template", 1, story_pool_edit},
     {"pool-gives-way", "a paused claim resumes when the refill has its quota", 1, story_pool_gives_way},
@@ -406,7 +421,11 @@ const struct sim_scenario sim_scenarios[] = {
     {"pool-deleted", "a set is claimed while the garbage collector deletes it", 1, story_pool_deleted},
     {"many-layers", "a guest that could not resume is captured, suspended and evicted", 1, story_many_layers},
     {"writer-paused", "a sub-agent fills the disk, and is paused until there is space", 1, story_full_disk},
+    {"space-admits", "a suspend, a resume, a fork and a download wait for space", 1, story_space_admits},
     {"other-runtime", "a host changes its runtime under a suspended set, and changes back", 1, story_other_runtime},
+    {"unlike-host", "drained guests skip a host with another CPU, and wait for one like theirs", 3, story_unlike_host},
+    {"unlike-host-refuses", "their snapshots name no platform, so that host refuses one", 3, story_unlike_host_refuses},
+    {"cpu-replaced", "the host of a suspended set gets another CPU", 3, story_cpu_replaced},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"leftover-unpushed", "the VM of a resume that seemed to fail cannot be pushed", 1, story_leftover_unpushed},
     {"old-cli-half-done", "without vm hibernate, a remove stops half-way", 1, story_old_cli_half_done},
@@ -498,6 +517,18 @@ const struct sim_scenario sim_scenarios[] = {
      story_fork_from_snapshot},
     {"rollback-loses-blobs", "the registry loses blobs of a rollback's copy", 1, story_rollback_loses_blobs},
     {"v3-from-snapshot", "the same with packs, which the registry loses once", 1, story_fork_from_snapshot},
+    {"v3-fork-locally", "two forks clone a capture that is never uploaded, and outlive their source", 2,
+     story_fork_locally},
+    {"fork-spills", "the capture outlives restarts and its source, and not all forks fit on its host", 2,
+     story_fork_spills},
+    {"v3-encrypted-fork-refused", "its host cannot clone the capture, and the snapshot is deleted early", 2,
+     story_fork_refused},
+    {"fork-suspended", "two forks are created suspended, and one is resumed at once", 1, story_fork_suspended},
+    {"fork-drained", "its host is drained before the fork is created", 2, story_fork_drained},
+    {"fork-abandoned", "the client dies, and the snapshot expires while a fork waits for a quota", 1,
+     story_fork_abandoned},
+    {"fork-capture-lost", "the capture vanishes from its host", 1, story_fork_capture_lost},
+    {"fork-host-lost", "its host is replaced by an empty one", 2, story_fork_host_lost},
     {"v3-cached-forks", "two forks clone their source's capture", 2, story_cached_forks},
     {"cached-import", "two forks on another node share an import", 2, story_cached_import},
     {"v3-deferred-repair", "a hibernate reuses a damaged pack, and its check repairs it", 1, story_deferred_repair},
@@ -516,6 +547,15 @@ const struct sim_scenario sim_scenarios[] = {
     {"undo", "an image edit keeps the hibernated guest", 1, story_undo},
     {"v3-failover", "a host is lost and its Node deleted", 2, story_failover},
     {"out-of-service", "a host is lost and its Node tainted", 2, story_out_of_service},
+    {"host-tainted", "the same without checkpoints, for a deleted set, and for macOS", 2, story_host_tainted},
+    {"host-deleted", "a cloud deletes the Node of a dead host", 2, story_host_deleted},
+    {"autoscaler", "a host is removed, added, and removed while the operator is down", 1, story_autoscaler},
+    {"host-lives", "a live host is tainted, partitioned and deleted", 2, story_host_lives},
+    {"taint-left-on", "a host with an old taint is partitioned", 2, story_taint_left_on},
+    {"lost-hibernated", "a host with hibernated guests is tainted, then deleted", 2, story_lost_hibernated},
+    {"lost-in-transit", "hosts die during a suspend, an eviction and a move", 2, story_lost_in_transit},
+    {"lost-only-copy", "a tainted host may have the only copy of a guest", 2, story_lost_only_copy},
+    {"local-lost-only-copy", "the same without a registry", 2, story_lost_without_registry},
     {"silent-node", "a node is silent, is given up, and comes back", 2, story_silent_node},
     {"hibernate-wins", "hosts are lost before and after a guest resumes", 2, story_hibernate_wins},
     {"checkpoint-kept", "a deleted pod boots fresh, and its last checkpoint stays", 1, story_checkpoint_kept},

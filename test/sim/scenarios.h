@@ -31,6 +31,9 @@ uint64_t story_memory(const struct sim_world *world, const char *pod);
 /* The manifest that the :hibernate tag of a VM names, NULL when there is none; the caller frees it. */
 char *story_tagged_manifest(const struct sim_world *world, const char *vm_name);
 
+/* Until a checkpoint of a-0 has that memory or a later one. */
+CC_YIELDS void story_await_checkpoint(struct sim_world *world, uint64_t at_least);
+
 /* The first host: its node agent is killed and its VMs stop. */
 void story_reboot_host(struct sim_world *world);
 
@@ -249,6 +252,7 @@ CC_YIELDS void story_backup_evicted(struct sim_world *world);
 CC_YIELDS void story_backup_displaced(struct sim_world *world);
 CC_YIELDS void story_backup_edited(struct sim_world *world);
 CC_YIELDS void story_backup_after_rollback(struct sim_world *world);
+CC_YIELDS void story_backup_limit(struct sim_world *world);
 CC_YIELDS void story_backup_gone(struct sim_world *world);
 CC_YIELDS void story_backup_latest(struct sim_world *world);
 CC_YIELDS void story_backup_older(struct sim_world *world);

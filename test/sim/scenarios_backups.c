@@ -49,6 +49,19 @@ void story_backup_gone(struct sim_world *world) {
     story_delete_set(world);
 }
 
+void story_backup_limit(struct sim_world *world) {
+    const int64_t limit_s = 900;
+
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "always"});
+    sim_user_expire(world, "a", limit_s, "Delete");
+    json_t *backup cc_cleanup(cc_json_decref_p) = suspend_and_back_up(world);
+
+    story_delete_set(world);
+    sim_sleep(world, limit_s * 1000);
+    restore(world, backup);
+    story_delete_set(world);
+}
+
 void story_backup_after_rollback(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);

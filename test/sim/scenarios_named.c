@@ -214,7 +214,7 @@ void story_undo(struct sim_world *world) {
 
 /* --- checkpoints -------------------------------------------------------------------------------------------------- */
 
-CC_YIELDS static void await_checkpoint(struct sim_world *world, uint64_t at_least) {
+void story_await_checkpoint(struct sim_world *world, uint64_t at_least) {
     const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
 
     for (int64_t ms = 0; vm->lineage.checkpoint < at_least && !world->is_failed; ms += 50) {
@@ -228,8 +228,8 @@ CC_YIELDS static void await_checkpoint(struct sim_world *world, uint64_t at_leas
 CC_YIELDS static void begin_checkpoints(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     sim_user_checkpoints(world, "a", 30, 1);
-    await_checkpoint(world, 1);
-    await_checkpoint(world, sim_ledger_of_pod(world, "a-0")->lineage.checkpoint + 1);
+    story_await_checkpoint(world, 1);
+    story_await_checkpoint(world, sim_ledger_of_pod(world, "a-0")->lineage.checkpoint + 1);
 }
 
 CC_YIELDS static void lose_host(struct sim_world *world, bool deletes_node) {
@@ -306,7 +306,7 @@ void story_deleted_with_checkpoints(struct sim_world *world) {
 void story_saved_with_checkpoints(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "always"});
     sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
-    await_checkpoint(world, 1);
+    story_await_checkpoint(world, 1);
     story_settle(world);
     uint64_t memory = sim_ledger_of_pod(world, "a-0")->value;
     const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
@@ -452,7 +452,7 @@ void story_lost_beside_copy(struct sim_world *world) {
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
 
     sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
-    await_checkpoint(world, vm->value);
+    story_await_checkpoint(world, vm->value);
     story_settle(world);
     sim_ledger_permit_awake(world, vm, "its VM vanished");
     sim_named_note_node_loss(vm, sim_pod(world, "a-0"));

@@ -57,6 +57,16 @@ void story_pool_claim(struct sim_world *world) {
     delete_all(world);
 }
 
+void story_pool_narrowed(struct sim_world *world) {
+    fill(world, "'commandStart':'OnClaim','template':{'spec':{'agent':{'command':['serve']}}}");
+    world->nodes[0].has_broken_firewall = true;
+    sim_user_claim(world, 0, SIM_BRINGS_LIST);
+    sim_sleep(world, STEP_MS);
+    world->nodes[0].has_broken_firewall = false;
+    story_settle(world);
+    delete_all(world);
+}
+
 void story_pool_empty(struct sim_world *world) {
     fill(world, "'replicas':0,'whenEmpty':'Wait','maxClaimDuration':'2m'");
     claim(world, SIM_BRINGS_VARIABLE);

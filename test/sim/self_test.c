@@ -13,6 +13,7 @@
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "returns.h"
 #include "scenarios.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
@@ -51,6 +52,12 @@ static void one_main_asleep(struct sim_world *world) {
 
 static void latest_in_the_new_format(struct sim_world *world) {
     sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_V3);
+}
+
+static void lost_vm_removed_unsaved(struct sim_world *world) {
+    json_decref(world->nodes[0].owner_journal);
+    world->nodes[0].owner_journal = sim_json("{'lost':{'ID':{'state':'Saving','vmName':'vm'}}}");
+    sim_returns_check_remove(&world->nodes[0], "ID", 1);
 }
 
 static void deferred_without_a_check(struct sim_world *world) {
@@ -537,6 +544,7 @@ static const struct {
     {"m", {"pool-set is deleted under its claim", "while its claim lives", 1, story_pool_breaks_keeping}},
     {"n", {"a push skips packs without a record", "in the journal", 1, deferred_without_a_check}},
     {"f", {"a host caches a snapshot that is gone", "whose snapshot is gone", 1, deleted_snapshot_is_cached}},
+    {"o", {"a VM that is set aside is removed unsaved", "before the registry has it", 2, lost_vm_removed_unsaved}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

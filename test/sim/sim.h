@@ -140,6 +140,8 @@ struct sim_daemon {
     struct vk_runtime_ops runtime_ops;
     char spool[128];
     json_t *base_journal, *tag_journal, *image_journal, *check_journal; /* on its host */
+    json_t *owner_journal, *capture_journal;                            /* likewise */
+    json_t *disconnected; /* its keys: the ids of the VMs that this process has disconnected; NULL = none */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;
@@ -398,6 +400,7 @@ struct sim_world {
     bool has_no_undo;          /* the operators keep no discarded snapshots */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
     json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
+    json_t *forks;             /* forks.c: likewise for local captures and their forks; NULL = no node has made one */
     uint64_t named_seen;       /* changes of the API server and the registry, when that was last checked */
     bool has_idle;             /* sets are suspended when idle, and expire */
     size_t extra_seats;        /* scenario: of each node */
@@ -562,7 +565,8 @@ void sim_host_lose(struct sim_world *world, size_t node);
 void sim_host_replace(struct sim_world *world, size_t node);
 void sim_user_taint_out_of_service(struct sim_world *world, const char *node, bool on);
 /* named.c: invariant (j). */
-void sim_named_expect(struct sim_world *world, const char *name, const char *source_set); /* it was just created */
+void sim_named_expect(struct sim_world *world, const char *name, const char *source_set);      /* it was just created */
+void sim_named_note_capture(struct sim_world *world, const json_t *snapshot, uint64_t memory); /* a local one */
 bool sim_is_snapshot_tag(const char *tag); /* of a CocoonSnapshot; it never moves */
 void sim_named_check(struct sim_world *world);
 void sim_named_before_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);

@@ -98,6 +98,7 @@
     X(DELETE_SNAPSHOT, "delete a CocoonSnapshot")                                                                      \
     X(ROLL_BACK, "request or withdraw a rollback")                                                                     \
     X(FORK, "create a set from a snapshot")                                                                            \
+    X(FORK_LOCALLY, "fork a running guest from a local capture")                                                       \
     X(EDIT_CHECKPOINTS, "edit the checkpoints of a set")                                                               \
     X(CLONE_TAG, "start a clone of any tag of a guest")                                                                \
     X(RESTORE_LOST_SET, "replace a suspended set with its backup")                                                     \

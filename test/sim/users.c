@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "lost_hosts.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "quotas.h"
@@ -205,7 +206,7 @@ void sim_permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_
     permit_deletion(world, vm, pod, sim_is_apart_from_main(world, vm));
 }
 
-static void note_forced(struct sim_world *world, const char *pod, const char *node_name) {
+void sim_note_forced(struct sim_world *world, const char *pod, const char *node_name) {
     for (struct sim_daemon *node = world->nodes; node < world->nodes + world->node_count; node++) {
         if (!cc_text_equal(node->name, node_name))
             continue;
@@ -234,7 +235,7 @@ static bool delete_pod(struct sim_world *world, const char *name, bool by_force)
     bool done = sim_user_send(world, "DELETE", path, NULL, options);
     const char *node = cc_json_text(cc_json_member(pod, "spec"), "nodeName");
     if (done && by_force)
-        note_forced(world, name, node);
+        sim_note_forced(world, name, node);
     if (!done || !vm || !pod)
         return done;
     permit_deletion(world, vm, pod, is_apart);
@@ -270,6 +271,9 @@ void sim_user_remove_strays(struct sim_world *world) {
             continue;
         for (size_t i = 0; i < world->node_count; i++) {
             if (!vm->is_stray[i] || !fake_host_has_vm(world->hosts[i], vm->name))
+                continue;
+            /* A node that knows the VM's set must need no help. */
+            if (world->has_registry && cc_json_path(world->nodes[i].owner_journal, "owners", vm->name, "setUID", NULL))
                 continue;
             sim_trace(world, "user", "vm rm %s on node-%zu", vm->name, i);
             fake_host_lose_vm(world->hosts[i], vm->name, true);

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "autoscaler.h"
 #include "backups.h"
 #include "base/alloc.h"
 #include "local_copies.h"
@@ -131,6 +132,8 @@ static void build(struct sim_world *world) {
     world->api = fake_kube_new(world->loop);
     fake_kube_admit(world->api);
     fake_kube_add_resource(world->api, "apps/v1", "ControllerRevision", "controllerrevisions", true);
+    if (sim_is_autoscaled(world))
+        sim_autoscaler_install(world);
     fake_kube_keep_no_history(world->api, "leases");
     fake_kube_keep_no_history(world->api, "events");
     world->store = cc_memory_registry_new();
@@ -172,6 +175,8 @@ static void tear_down(struct sim_world *world) {
         json_decref(world->nodes[i].tag_journal);
         json_decref(world->nodes[i].image_journal);
         json_decref(world->nodes[i].check_journal);
+        json_decref(world->nodes[i].owner_journal);
+        json_decref(world->nodes[i].capture_journal);
     }
     fake_kube_free(world->api);
     cc_memory_registry_free(world->image_source);
@@ -181,6 +186,7 @@ static void tear_down(struct sim_world *world) {
     sim_ledger_free(world);
     free(world->writers);
     json_decref(world->named);
+    json_decref(world->forks);
     json_decref(world->cached_names);
 }
 

@@ -78,7 +78,6 @@ static void drop(struct cc_memory_registry *registry, struct entry *entry) {
 
 static struct entry *store(struct cc_memory_registry *registry, enum entry_kind kind, const char *repository,
                            const char *name, const void *bytes, size_t count, const char *media_type) {
-    drop(registry, find(registry, kind, repository, name));
     struct entry *entry = CC_NEW(struct entry);
     registry->tag_changes += kind == ENTRY_TAG;
     entry->key = key_of(kind, repository, name);
@@ -89,6 +88,7 @@ static struct entry *store(struct cc_memory_registry *registry, enum entry_kind 
     entry->bytes[count] = '\0';
     entry->count = count;
     snprintf(entry->media_type, sizeof entry->media_type, "%s", media_type ? media_type : "");
+    drop(registry, find(registry, kind, repository, name)); /* last, since the arguments may point into it */
     HASH_ADD_KEYPTR(hh, registry->entries, entry->key, strlen(entry->key), entry);
     return entry;
 }

@@ -107,6 +107,11 @@ void real_registry_stop(struct real_registry *registry) {
     free(registry);
 }
 
+char *real_registry_blob_path(const struct real_registry *registry, const char *digest) {
+    const char *hex = digest + strlen("sha256:");
+    return cc_xasprintf("%s/store/docker/registry/v2/blobs/sha256/%.2s/%s/data", registry->directory, hex, hex);
+}
+
 const char *real_registry_host(const struct real_registry *registry) {
     return registry->host;
 }

@@ -18,6 +18,8 @@ CC_YIELDS struct real_registry *real_registry_start_caching(void);
 CC_YIELDS void real_registry_stop(struct real_registry *registry);
 /* `registry garbage-collect --delete-untagged`, beside the running server. */
 CC_YIELDS void real_registry_collect(struct real_registry *registry);
+/* The file in which it stores that blob. The caller frees the path. */
+char *real_registry_blob_path(const struct real_registry *registry, const char *digest);
 /* "127.0.0.1:<port>" */
 const char *real_registry_host(const struct real_registry *registry);
 

@@ -28,7 +28,7 @@ MUTANTS = [
         "name": "unfinished-import-is-cloned",
         "scenario": "cached-import",
         "why": "a fork does not wait for the import that it shares, and downloads the snapshot again",
-        "edits": [(HOST + "cached_source.c", "int rc = entry->is_complete ? 0 :", "int rc = is_hit ? 0 :")],
+        "edits": [(HOST + "cached_source.c", "entry->is_complete ? 0 :", "is_hit ? 0 :")],
     },
     {
         "name": "check-not-recorded",
@@ -66,7 +66,8 @@ MUTANTS = [
         "name": "delete-ignores-the-check",
         "scenario": "v3-deferred-deleted",
         "why": "the copy is removed before the repair, so the guest leaves no :latest",
-        "edits": [(VK + "ops/delete.c", "    if (awaits_check(op))", "    if (awaits_check(op) && !op->provider)")],
+        "edits": [(VK + "ops/delete.c", "    if (awaits_check(op))", "    if (awaits_check(op) && !op->provider)"),
+                  (VK + "host/local_snapshots.c", "if (vk_check_retains(provider, name))", "if (!provider)")],
     },
     {
         "name": "latest-copies-unread-packs",
@@ -106,6 +107,6 @@ MUTANTS = [
         "name": "gc-removes-an-unchecked-capture",
         "scenario": "v3-deferred-fork",
         "why": "after a restart, a fork's damaged snapshot cannot be repaired",
-        "edits": [(RECOVERY + "snapshot_gc.c", "if (vk_check_retains(provider, name))", "if (!provider)")],
+        "edits": [(VK + "host/local_snapshots.c", "if (vk_check_retains(provider, name))", "if (!provider)")],
     },
 ]

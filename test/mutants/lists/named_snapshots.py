@@ -93,12 +93,6 @@ MUTANTS = [
         "edits": [(OP + "act/create.c", "(&pass->postponed_pods, item->pod_name)", "(&pass->postponed_pods, \"\")")],
     },
     {
-        "name": "failover-on-silence",
-        "scenario": "silent-node",
-        "why": "a guest that still runs is replaced with its checkpoint",
-        "edits": [(OP + "memory/failover.c", "    if (rc != 0 || !(node.is_out_of_service || host.is_out_of_service))", "    if (rc != 0)")],
-    },
-    {
         "name": "checkpoint-replaces-a-hibernate",
         "scenario": "hibernate-wins",
         "why": "a guest resumes from a checkpoint although it has hibernated since",

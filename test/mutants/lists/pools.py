@@ -80,6 +80,18 @@ MUTANTS = [
         "edits": [(POOL + "stock.c", "cc_text_starts_with(revision, template->revision)", "revision")],
     },
     {
+        "name": "pool-variables-before-the-list",
+        "scenario": "pool-narrowed",
+        "why": "a guest has its claim's Secrets while it still reaches every name",
+        "edits": [(VK + "ops/environment.c", "claim.labels.count == 0 ||", "claim.labels.count < 9 ||")],
+    },
+    {
+        "name": "restored-limit-does-not-start-again",
+        "scenario": "backup-limit",
+        "why": "a restored sandbox is deleted at once",
+        "edits": [("libcocoon-common/api/time_limit.c", "limits[i].duration_s > 0", "limits[i].duration_s < 0")],
+    },
+    {
         "name": "pool-claim-without-a-deadline",
         "scenario": "pool-empty",
         "why": "a claim outlives maxClaimDuration",

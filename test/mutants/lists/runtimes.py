@@ -24,7 +24,7 @@ MUTANTS = [
         "name": "runtimes-any-snapshot-is-cloned",
         "scenario": "other-runtime",
         "why": "a hypervisor gets the memory and device state of another",
-        "edits": [(VK + "ops/bring_up.c", "source.record, op->spec.vm_name, err)", "NULL, op->spec.vm_name, err)")],
+        "edits": [(VK + "ops/bring_up.c", "vk_platform_admit_resume(op, &source, reference, err)", "0")],
     },
     {
         "name": "runtimes-plain-is-not-marked",

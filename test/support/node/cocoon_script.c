@@ -18,6 +18,7 @@ static const char answers[] =
     "  printf 'Does it\\n\\nUsage:\\n  cocoon %s %s [flags] VM\\n\\nFlags:\\n' $1 $2\n"
     "  printf '  -e, --env stringArray\\n  -o string\\n'\n"
     "  case \"$LACKS\" in *' -i '*) ;; *) echo '  -i, --interactive';; esac\n"
+    "  [ -e $D/shares ] && echo '      --share   text'\n"
     "  for f in name description network cpu-weight cpu-quota-us cpu-period-us pull restore-mode nics from-dir \\\n"
     "      tail event format no-direct-io password output; do\n"
     "    case \"$LACKS\" in *\" --$f \"*) ;; *) echo \"      --$f string   text\";; esac\n"

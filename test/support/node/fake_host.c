@@ -263,6 +263,10 @@ uint64_t fake_host_vm_memory(const struct fake_host *host, const char *id_or_nam
     return must_find(host, id_or_name)->memory;
 }
 
+bool fake_host_vm_may_share(const struct fake_host *host, const char *id_or_name) {
+    return must_find(host, id_or_name)->may_share;
+}
+
 void fake_host_set_vm_memory(struct fake_host *host, const char *id_or_name, uint64_t value) {
     must_find(host, id_or_name)->memory = value;
 }

@@ -55,6 +55,7 @@ const char *fake_host_vm_mac(const struct fake_host *host, const char *id_or_nam
 size_t fake_host_vm_nics(const struct fake_host *host, const char *id_or_name);
 /* The guest memory number; abort()s when there is no such VM. */
 uint64_t fake_host_vm_memory(const struct fake_host *host, const char *id_or_name);
+bool fake_host_vm_may_share(const struct fake_host *host, const char *id_or_name);
 void fake_host_set_vm_memory(struct fake_host *host, const char *id_or_name, uint64_t value); /* the guest worked */
 /* Changes the state as if from outside (pid follows) and queues a MODIFIED event when announce. */
 void fake_host_set_vm_state(struct fake_host *host, const char *id_or_name, const char *state, bool announce);

@@ -14,6 +14,7 @@ struct fake_vm {
     uint64_t memory;
     uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
     int64_t disk_bytes;
+    bool may_share; /* its clone was allowed to share the snapshot's files */
     bool is_paused; /* for lack of space */
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
@@ -68,7 +69,7 @@ struct fake_host {
     int64_t vm_cpus, vm_memory_bytes;
     size_t vm_disks;
     char disk_tool;
-    const char *hypervisor;
+    const char *hypervisor, *platform;
     unsigned number, next_id, next_mac, next_ip;
     int64_t free_bytes; /* 0 = not watched */
     struct fake_vm *vms;

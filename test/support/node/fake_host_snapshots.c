@@ -136,6 +136,7 @@ static const struct vk_runtime_ops runtime_ops = {
     .exec = fake_vm_exec,
     .reclaim_stale_create = fake_vm_reclaim,
     .snapshot_save = fake_snapshot_save,
+    .snapshot_save_for_forks = fake_snapshot_save,
     .hibernate = fake_vm_hibernate,
     .restore = fake_vm_restore,
     .await_save = fake_await_save,

@@ -140,6 +140,7 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
                                         source.image, "running", nics, NULL);
     vm->memory = source.memory;
     vm->disk = source.disk;
+    vm->may_share = options->may_share;
     fake_guest_cloned(host, vm, options->os);
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);

@@ -205,6 +205,8 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .snapshot_cpu_class = bench->options.cpu_class,
                                          .tag_journal = bench->options.tag_journal,
                                          .check_journal = bench->options.check_journal,
+                                         .owner_journal = bench->options.owner_journal,
+                                         .capture_journal = bench->options.capture_journal,
                                          .check_delay_ms = VK_CHECK_DELAY_MS,
                                          .cached_snapshots_max = bench->options.cached_snapshots_max,
                                          .late_write_ms = CC_LATE_WRITE_MS,

@@ -60,6 +60,8 @@ struct provider_bench_options {
     struct vk_peer_port peers;              /* zeroed = none */
     struct vk_journal tag_journal;          /* zeroed = none */
     struct vk_journal check_journal;        /* zeroed: no read-back is deferred */
+    struct vk_journal owner_journal;        /* zeroed: no VM is set aside */
+    struct vk_journal capture_journal;      /* zeroed: no local captures */
     uint64_t seed;                          /* of the order of fibers; 0 = first in, first out */
 };
 

@@ -56,6 +56,18 @@ static const struct {
       {{" ,", .value = "k3y"}, "domains is missing"},
       {{"a,*.k3y", .value = "k3y"}, "item 2"},
       {{"https://k3y", .value = "k3y"}, "item 1"},
+      {{"/k3y", .value = "k3y"}, "not a domain name"},
+      {{"a/b,a/c?k3y", .value = "k3y"}, "item 2 of its key domains has a query"},
+      {{"a/k3y*", .value = "k3y"}, "last segment"},
+      {{"a/*/k3y", .value = "k3y"}, "last segment"},
+      {{"a/k3y;b", .value = "k3y"}, "has a character"},
+      {{"a/k3y|/", .value = "k3y"}, "has a character"},
+      {{"a/k3y%2Fb", .value = "k3y"}, "percent-encodes"},
+      {{"a/k3y%2", .value = "k3y"}, "percent-encodes"},
+      {{"a/k3y/../*", .value = "k3y"}, "dots"},
+      {{"a//k3y", .value = "k3y"}, "empty segment"},
+      {{"a/k3y A", .value = "k3y"}, "every path"},
+      {{"a A/k3y", .value = "k3y"}, "every path"},
       {{"a", "Authorization: k3y", .value = "k3y"}, "its key header"},
       {{"a", .value = " \n"}, "value is empty"},
       {{"a", .value = "k3y\r\nHost: b"}, "one line"},
@@ -92,14 +104,33 @@ START_TEST(secret__needs_its_type_and_text) {
 }
 END_TEST
 
+/* A caller that knows only `domains` must not find a limited name there. */
+START_TEST(secret__paths) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *secret cc_cleanup(cc_json_decref_p) = secret_of((struct data){"A/Token,a.b/c\na/.d%20e/*", .value = "k3y"});
+    struct cc_credential parsed;
+
+    ck_assert_int_eq(cc_credential_parse(secret, &arena, &parsed, NULL), 0);
+    struct cc_strlist paths = cc_credential_paths_of(&parsed, "a", &arena);
+
+    ck_assert_uint_eq(parsed.domains.count, 0);
+    ck_assert_uint_eq(paths.count, 2);
+    ck_assert(cc_strlist_has(&paths, "/Token") && cc_strlist_has(&paths, "/.d%20e/*"));
+}
+END_TEST
+
 /* _i: by how much each limit is exceeded. */
 START_TEST(secret__limits) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *domains = "";
+    const char *domains = "", *paths = "a";
 
     for (int i = 0; i < CC_EGRESS_DOMAINS_MAX + _i; i++)
         domains = cc_arena_printf(&arena, "%s a", domains);
+    for (int i = 0; i < CC_CREDENTIAL_PATHS_MAX + _i; i++)
+        paths = cc_arena_printf(&arena, "%s b/c", paths);
     const struct data largest[] = {
+        {paths, .value = "k3y"},
+        {cc_arena_printf(&arena, "a b/c b/%0*d", CC_CREDENTIAL_PATHS_BYTES_MAX - 5 + _i, 0), .value = "k3y"},
         {domains, .value = "k3y"},
         {"a", cc_arena_printf(&arena, "%0*d", CC_CREDENTIAL_HEADER_BYTES_MAX + _i, 0), .value = "k3y"},
         {"a", .value = cc_arena_printf(&arena, "%*s", CC_CREDENTIAL_VALUE_BYTES_MAX + _i, "k3y")},
@@ -117,6 +148,7 @@ int main(void) {
     tcase_add_loop_test(tcase, secret__valid, 0, CC_ARRAY_LENGTH(VALID));
     tcase_add_loop_test(tcase, secret__invalid, 0, CC_ARRAY_LENGTH(INVALID));
     tcase_add_test(tcase, secret__needs_its_type_and_text);
+    tcase_add_test(tcase, secret__paths);
     tcase_add_loop_test(tcase, secret__limits, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

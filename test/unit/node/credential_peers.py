@@ -8,8 +8,10 @@ import functools
 import hashlib
 import http.client
 import http.server
+import re
 import socket
 import ssl
+import subprocess
 import sys
 import time
 
@@ -21,6 +23,8 @@ FLOOD_BYTES, UPLOAD_BYTES = 1 << 20, 80_000
 STALL_ROUNDS, STALL_ROUNDS_MAX = 20, 1000
 NONCE = base64.b64encode(bytes(16))
 WEBSOCKET = ("Connection: upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {NONCE.decode()}")
+PATH_HEADERS = ("X-Original-URL", "x_original_url", "X-Rewrite-URL", "X-Forwarded-Uri", "X-Forwarded-Prefix",
+                "X-Envoy-Original-Path", "SCRIPT_NAME", "Destination")
 ACCEPT = base64.b64encode(hashlib.sha1(NONCE + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
 
 
@@ -88,13 +92,31 @@ def connect(name=API, verify=True):
     return client_context(verify).wrap_socket(connection, server_hostname=name)
 
 
-def get(*headers, on=None, host=API, line="GET /"):
+def request(*headers, on=None, host=API, line="GET /"):
     connection = on or connect()
     connection.sendall("\r\n".join([f"{line} HTTP/1.1", f"Host: {host}", *headers, "", ""]).encode())
     response = http.client.HTTPResponse(connection)
     response.begin()
-    body = response.read().decode()
-    return body if response.status == 200 else response.status
+    return response.status, response.read().decode()
+
+
+def get(*headers, **options):
+    status, body = request(*headers, **options)
+    return body if status == 200 else status
+
+
+def refusal(**options):
+    return request(**options)[1]
+
+
+def haproxy_version():
+    text = subprocess.check_output("PATH=$PATH:/usr/sbin haproxy -v", shell=True, text=True)
+    return tuple(map(int, re.search(r"(\d+)\.(\d+)", text).groups()))
+
+
+def with_key(connection, targets, *headers):
+    """Those of the space-separated targets that arrive with a key. All must arrive."""
+    return " ".join(target for target in targets.split() if "[authorization=" in get(*headers, on=connection, line=f"GET {target}"))
 
 
 def upload_and_half_close(connection):

@@ -150,7 +150,7 @@ static void plans_only_what_the_secret_allows(void) {
     ck_assert_str_eq(report.reason, CC_CREDENTIALS_INVALID_SECRET);
     ck_assert(cc_text_starts_with(report.message, "Secret good for own.test: "));
     ck_assert_uint_eq(plan.tables[VK_PROXY_CREDENTIALS].count, 1);
-    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_CREDENTIALS], "7:team:uid/a.test"), "api-key:" ONE);
+    ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_CREDENTIALS], "7:team:uid/a.test"), "api-key:" ONE ":*");
     ck_assert_str_eq(cc_strmap_text(&plan.tables[VK_PROXY_NAMES], "7:team:uid/a.test"), "terminate");
 }
 

@@ -18,6 +18,7 @@
 #include "firewall/batch.h"
 #include "firewall/failsafe.h"
 #include "firewall/render.h"
+#include "meta/credential_path.h"
 #include "meta/credential_secret.h"
 #include "meta/credentials.h"
 #include "meta/guest_network.h"
@@ -107,13 +108,17 @@ static const char *encoded(const char *text) {
     return cc_arena_strdup(&arena, result);
 }
 
-static void put_secret(const char *header, const char *value) {
+static void put_secret_for(const char *domains, const char *header, const char *value) {
     fake_kube_put_text(api_server,
                        cc_arena_printf(&arena,
                                        "{'apiVersion':'v1','kind':'Secret','metadata':{'namespace':'%s','name':'key'},"
                                        "'type':'" CC_SECRET_TYPE_CREDENTIAL
                                        "','data':{'domains':'%s','header':'%s','value':'%s'}}",
-                                       tenant, encoded(API " other.test " LONG_NAME), encoded(header), encoded(value)));
+                                       tenant, encoded(domains), encoded(header), encoded(value)));
+}
+
+static void put_secret(const char *header, const char *value) {
+    put_secret_for(API " other.test " LONG_NAME, header, value);
 }
 
 static void write_file(const char *path, const char *text) {
@@ -186,6 +191,10 @@ static void check_requests(void) {
         {"get(line='TRACE /'), get(line='trace /'), get('X-HTTP-Method-Override: TRACE')", "(405, 405, 405)"},
         {"get(line=f'CONNECT {API}:443', host=API + ':443')", "405"},
         {"get(on=connect('other.test'), host='other.test')", "503"},
+        {"'Percent-encode' in refusal(line=f'GET https://{API}/')", "True"},
+        {"all('credential proxy' in text for text in (refusal(line='TRACE /'), refusal(host='a')))", "True"},
+        {"get(line='GET /?q=München'), get(line='GET /a b')", "(400, 400)"},
+        {"'Percent-encode' in refusal(line='GET /?q=München') or haproxy_version() < (3, 2)", "True"},
         {"connect().selected_alpn_protocol()", "http/1.1"},
         {"get(on=connect('plain.test', False))", "[host=" API "]"},
         {"get(on=connect('a.b.wild.test', False))", "[host=" API "]"},
@@ -229,6 +238,77 @@ static void check_rotation(void) {
     expect("get(on=kept)", WITH_KEY);
 }
 
+/* The functions up to check_paths use the connection `kept`, on which requests with and without the key alternate. */
+static void expect_key_for(const char *targets, const char *expected) {
+    expect(cc_arena_printf(&arena, "with_key(kept, r'%s')", targets), expected);
+}
+
+static void check_listed_paths(void) {
+    static const char allowed[] = "/token /token? /token?a=/../%2F;b /v1/ /v1/~ /v1/a/b/ /v1/a,b /a%20b:c";
+
+    expect_key_for(allowed, allowed);
+    expect_key_for("/ /tok /tokens /token/ /token/a /Token /%74oken /token;a //token /a/token /?/token /v1 /v1?/ /v10 "
+                   "/v1~ /v1-/a /V1/a /other /a/../token /token|/v1/",
+                   "");
+    expect("get('Authorization: own', 'Forwarded: a', on=kept)", "[authorization=own][forwarded=a][host=" API "]");
+    expect("get('Authorization: own', 'Forwarded: a', on=kept, line='GET /token')",
+           "[authorization=key][host=" API "]");
+    expect("get(line=f'GET https://{API}/token'), get(line='TRACE /token')", "(400, 405)");
+    expect("[name for name in PATH_HEADERS if with_key(kept, '/token', name + ': /a')]", "[]");
+}
+
+static void expect_same_rule_as_for_secrets(const char *path) {
+    expect_key_for(path, cc_credential_path_problem(path) ? "" : path);
+}
+
+static void check_ambiguous_paths(void) {
+    static const char *const parts[] = {"", "/", ".", "..", "%20", "a"};
+    static const char allowed[] = "/v1/.a /v1/a...b /v1/a%20b /v1/1%2bcpu.whl /v1/@a/b:c";
+    const size_t count = CC_ARRAY_LENGTH(parts);
+
+    expect_key_for(allowed, allowed);
+    expect_key_for("/v1/../a /v1/.. /v1/..?a /v1/./a /v1//a /v1/%2e%2E/a /v1/.%2e/a /v1/a%2f..%2f..%2fa /v1/..;/a "
+                   "/v1/a\\..\\..\\a /v1/a%5Cb /v1/%252e%252e/a /v1/%c0%ae%c0%ae/a /v1/%ef%bc%8e%ef%bc%8e/a /v1/%u002e "
+                   "/v1/.%09./a /v1/..%20/a /v1/a%00 /v1/a%0d%0a /v1/a%3f /v1/%%32e /v1/% /v1/%2",
+                   "");
+    for (int byte = 0; byte <= UINT8_MAX; byte++) {
+        expect_same_rule_as_for_secrets(cc_arena_printf(&arena, "/v1/a%%%02xb", byte));
+        if (byte > ' ' && byte <= '~' && !strchr("#',?", byte))
+            expect_same_rule_as_for_secrets(cc_arena_printf(&arena, "/v1/a%cb", byte));
+    }
+    for (size_t i = 0; i < count * count * count; i++)
+        expect_same_rule_as_for_secrets(cc_arena_printf(&arena, "/v1/%s%s%s", parts[i % count],
+                                                        parts[i / count % count], parts[i / count / count]));
+    expect("'key' in str(get(line='GET /token#/../a'))", "False");
+}
+
+static void check_most_paths(void) {
+    const int digits = CC_CREDENTIAL_PATHS_BYTES_MAX / CC_CREDENTIAL_PATHS_MAX - (int)strlen(API "/");
+    const char *domains = "other.test " LONG_NAME, *path = "";
+
+    for (int i = 0; i < CC_CREDENTIAL_PATHS_MAX; i++) {
+        path = cc_arena_printf(&arena, "/%0*d", digits, i);
+        domains = cc_arena_printf(&arena, "%s " API "%s", domains, path);
+    }
+    put_secret_for(domains, "Authorization", cc_arena_printf(&arena, "%0*d", CC_CREDENTIAL_VALUE_BYTES_MAX, 0));
+    await(0);
+    expect_key_for(cc_arena_printf(&arena, "/token %s %s0", path, path), path);
+}
+
+static void check_paths(void) {
+    put_secret_for(API "/token " API "/v1/* " API "/a%20b:c other.test/other " LONG_NAME, "Authorization", "key");
+    await(0);
+    check_listed_paths();
+    check_ambiguous_paths();
+    put_secret_for(API "/other other.test/token " LONG_NAME, "Authorization", "key");
+    await(0);
+    expect_key_for("/token /other /v1/a", "/other");
+    check_most_paths();
+    put_secret("Authorization", "Bearer a;b\\ %");
+    await(0);
+    expect("with_key(kept, '/a/../b%2F;c', 'X-Original-URL: /a')", "/a/../b%2F;c");
+}
+
 static void check_other_senders(void) {
     struct cc_process *stranger = start_peer("stranger", "guest");
 
@@ -244,9 +324,9 @@ static void check_other_senders(void) {
     shell("nft 'add chain ip t out { type nat hook output priority -100; };"
           "add rule ip t out ip daddr 203.0.113.7 dnat to 203.0.113.2'; ip -n server address add 10.9.0.1 dev eth0;"
           "ip route add 10.9.0.1 dev server;"
-          "try() { setpriv --reuid $1 timeout $2 bash -c \": </dev/tcp/$3/443\"; }; try 65043 30 203.0.113.2;"
+          "try() { setpriv --reuid $1 timeout $2 bash -c \": </dev/tcp/$3/443\"; }; try 65523 30 203.0.113.2;"
           "for to in 203.0.113.7 10.9.0.1; do try 0 30 $to; done;"
-          "for to in 203.0.113.7 10.9.0.1 203.0.113.1; do [ $(try 65043 0.2 $to || echo $?) = 124 ]; done");
+          "for to in 203.0.113.7 10.9.0.1 203.0.113.1; do [ $(try 65523 0.2 $to || echo $?) = 124 ]; done");
     cc_process_free(stranger);
 }
 
@@ -318,7 +398,7 @@ static void check_timeouts(void) {
     stop_proxy();
     shell("mkdir -m 777 /run/fast; cd /run/fast; cat >haproxy <<END\n"
           "#!/bin/sh\n"
-          "sed -E 's/(timeout (client|tunnel)) 5m/\\1 10s/; s/-fin 1m/-fin 2s/' \\$3 >/run/fast/cfg\n"
+          "sed -E 's/(timeout (client|client-fin|tunnel)) 5m/\\1 10s/; s/-fin 1m/-fin 2s/' \\$3 >/run/fast/cfg\n"
           "exec $(PATH=$PATH:/usr/sbin command -v haproxy) -db -f /run/fast/cfg\n"
           "END\n"
           "chmod 755 haproxy");
@@ -335,6 +415,7 @@ static void check_new_pod(void) {
     expect("get(*WEBSOCKET, on=(tunnel := connect()))", "101");
     expect("get(on=tunnel)", "[host=" API "]");
     expect("get(on=(relayed := connect('plain.test', False)))", "[host=" API "]");
+    shell("timeout 20 sh -c 'while ss -Htno state established dport 443 | grep -qv keepalive; do sleep 0.01; done'");
     set_pod("second", "{\"domains\":[" WITH_SECRET(API) "]}");
     expect("is_dropped(SERVER)", "True");
     announce(NULL);
@@ -347,7 +428,7 @@ static void check_new_pod(void) {
 }
 
 static void check_process(void) {
-    shell("cd /proc/" PROXY_PID "; grep 'Uid:\t65043\t65043\t65043' status; grep 'CapPrm:\t0*$' status;"
+    shell("cd /proc/" PROXY_PID "; grep 'Uid:\t65523\t65523\t65523' status; grep 'CapPrm:\t0*$' status;"
           "grep 'core file size  *0  *0' limits; grep -x '0*' coredump_filter; [ -z \"$(ss -Hxl)\" ]");
     shell("pid=" PROXY_PID "; kill -9 $pid; while [ -e /proc/$pid ]; do sleep 0.01; done");
     while (port.ops->await(port.ctx, "vm", model.guests->ticket.pod, NULL) != 0)
@@ -435,6 +516,7 @@ static void run_guest(void *ctx CC_UNUSED) {
     check_cancellation();
     check_requests();
     check_rotation();
+    check_paths();
     check_other_senders();
     check_new_pod();
     if (getenv("STALLS")) { /* takes about 1 GiB */

@@ -287,6 +287,25 @@ START_TEST(figures__macos) {
 }
 END_TEST
 
+/* A confined QEMU has a network namespace without its tap. */
+static void confined(void *arg) {
+    (void)arg;
+    struct machine machine;
+    machine_open(&machine);
+    put_file(&machine, "proc/77/net/dev", "  lo: 0 0 0 0 0 0 0 0 0 0\n");
+    put_file(&machine, "proc/self/net/dev", "  tap0: 33 2 0 0 0 0 0 0 44 3\n");
+    machine.world.vms[0]->hypervisor = "qemu-kvm";
+    struct vk_sample *sample = vk_figures_sample(machine.figures);
+    ck_assert_int_eq(sample->vms[0].figures.rx_bytes, 33);
+    ck_assert_int_eq(sample->vms[0].figures.tx_bytes, 44);
+    vk_sample_unref(sample);
+    machine_close(&machine);
+}
+START_TEST(figures__confined_qemu) {
+    cc_test_run(confined, NULL);
+}
+END_TEST
+
 static void exports(void *arg) {
     (void)arg;
     struct machine machine;
@@ -341,6 +360,7 @@ int main(void) {
     tcase_add_test(all, figures__shares_samples);
     tcase_add_test(all, figures__top);
     tcase_add_test(all, figures__macos);
+    tcase_add_test(all, figures__confined_qemu);
     tcase_add_test(all, figures__exports);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

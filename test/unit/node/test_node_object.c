@@ -71,7 +71,8 @@ START_TEST(node_object__registration_carries_the_whole_table) {
                 "{'name':'host1','labels':{'type':'virtual-kubelet','kubernetes.io/role':'agent',"
                 "'kubernetes.io/hostname':'host1','cocoonstack.io/pool':'default',"
                 "'cocoonstack.io/snapshot-cpu-class':'n2-cascade-lake-v1','cocoonstack.io/"
-                "snapshot-v3':'true','cocoonstack.io/plain-images':'true','node-role.kubernetes.io/cocoon-vm':'',"
+                "snapshot-v3':'true','cocoonstack.io/plain-images':'true',"
+                "'cocoonstack.io/local-captures':'45e56db55964c2ea','node-role.kubernetes.io/cocoon-vm':'',"
                 "'node.kubernetes.io/exclude-from-external-load-balancers':'true'}}");
     expect_json(json_object_get(node, "spec"),
                 "{'taints':[{'key':'virtual-kubelet.io/provider','value':'cocoon','effect':'NoSchedule'}],"
@@ -140,8 +141,12 @@ START_TEST(node_object__the_host_is_named_in_one_write_with_the_version) {
     ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, LATER));
 
     id.version = "v10";
-    ck_assert_ptr_null(vk_node_label_patch(&id, node));
-    json_t *patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
+    json_t *patch = vk_node_label_patch(&id, node);
+    ck_assert_ptr_null(cc_json_path(patch, "metadata", "annotations", NULL));
+    expect_json(cc_json_path(patch, "metadata", "labels", NULL),
+                "{'cocoonstack.io/local-captures':'ce9ad9e647105774'}");
+    json_decref(patch);
+    patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
     expect_json(cc_json_path(patch, "metadata", "annotations", NULL),
                 "{'cocoonstack.io/host-node':'metal-1','cocoonstack.io/host-node-agent':'v10'}");
     expect_json(cc_json_path(patch, "status", "nodeInfo", NULL), "{'kubeletVersion':'v10'}");
@@ -241,7 +246,7 @@ START_TEST(node_object__survives_strange_nodes) {
         ck_assert(!vk_node_is_virtual_kubelet(node));
         json_t *patch = vk_node_status_patch(&id, &amounts, node, false, NOW);
         ck_assert_ptr_nonnull(patch);
-        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 8);
+        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 9);
         json_decref(patch);
         json_decref(node);
     }

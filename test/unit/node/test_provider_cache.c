@@ -4,8 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/cocoonpool.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/deferred_check.h"
 #include "meta/fork_source.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
@@ -22,6 +24,7 @@
 
 static struct cc_arena arena;
 static int64_t free_bytes, guest_disk_bytes;
+static bool copies_disks;
 static struct provider_bench *measured;
 
 /* Each local snapshot takes 10 GiB. */
@@ -43,7 +46,18 @@ static int set_paused(void *ctx CC_UNUSED, const char *id CC_UNUSED, bool is_pau
 
 static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
 
-static const struct vk_disk_space_ops disk_ops = {measure, describe, set_paused, set_ballast};
+static struct vk_clone_cost clone_cost(void *ctx CC_UNUSED, const struct vk_snapshot_record *snapshot CC_UNUSED,
+                                       const char *directory CC_UNUSED) {
+    return (struct vk_clone_cost){.copying_bytes = guest_disk_bytes, .prefers_copy = copies_disks};
+}
+
+static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hypervisor CC_UNUSED,
+                                          const struct cc_snapshot_file *files CC_UNUSED, size_t count CC_UNUSED) {
+    return (struct vk_clone_cost){guest_disk_bytes, 2 * guest_disk_bytes, copies_disks, false};
+}
+
+static const struct vk_disk_space_ops disk_ops = {measure,     describe,   set_paused,
+                                                  set_ballast, clone_cost, download_cost};
 
 static void request(struct provider_bench *bench, const char *tag) {
     const char *id = provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID);
@@ -353,6 +367,48 @@ static void cache_gives_way_above_the_reserve(struct provider_bench *bench) {
     expect_snapshots_after(bench, 1000, 0);
 }
 
+static void begin_for_forks(struct provider_bench *bench) {
+    make(bench);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_FORK_CAPTURE_PREFIX TAG "=true", NULL), 0);
+    capture(bench, TAG);
+    free_bytes = GIB + GIB / 4;
+}
+
+static void capture_stays_until_its_forks_have_cloned_it(struct provider_bench *bench) {
+    begin_for_forks(bench);
+    expect_snapshots_after(bench, VK_CACHE_FIRST_FORK_MS - 5000, 1);
+    ck_assert_int_eq(vk_snapshot_remove(bench->provider, bench->provider->cache.first->name, NULL), CC_UNAVAILABLE);
+    fork_from(bench, TAG, "a-0", MEMORY);
+    provider_bench_sleep(VK_CACHE_NEXT_FORK_MS - 1000);
+    fork_from(bench, TAG, "b-0", MEMORY);
+    ck_assert_uint_eq(fake_host_calls(bench->host, IMPORTS), 0);
+    expect_snapshots_after(bench, VK_CACHE_NEXT_FORK_MS + PASS_MS, 0);
+}
+
+static void capture_for_forks_goes_with_its_tag(struct provider_bench *bench) {
+    begin_for_forks(bench);
+    cc_memory_registry_drop_tag(bench->store, N, TAG);
+    expect_snapshots_after(bench, PASS_MS, 0);
+}
+
+static void clone_in_progress_keeps_its_snapshot(struct provider_bench *bench) {
+    begin(bench);
+    const char *name = cc_arena_strdup(&arena, bench->provider->cache.first->name);
+    struct fork fork = copy_for(bench, TAG, "ns", "a-0", "ns");
+    struct cc_err err = {0};
+
+    fake_host_set_latency(bench->host, "vm clone", 5000);
+    struct cc_fiber *fiber = cc_fiber_start(bench->loop, "create", create, &fork);
+
+    provider_bench_sleep(2000);
+    ck_assert_int_eq(vk_snapshot_remove(bench->provider, name, &err), CC_UNAVAILABLE);
+    ck_assert_ptr_nonnull(strstr(err.msg, "a clone in progress"));
+    cc_fiber_join(fiber);
+    expect_runs(&fork, MEMORY);
+    ck_assert_int_eq(vk_snapshot_remove(bench->provider, name, &err), 0);
+    ck_assert(!fake_host_has_snapshot(bench->host, name));
+}
+
 static void cache_gives_way_to_a_hibernate(struct provider_bench *bench) {
     begin(bench);
     measured = bench;
@@ -360,6 +416,62 @@ static void cache_gives_way_to_a_hibernate(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
     ck_assert(fake_host_snapshot_count(bench->host) == 1 && fake_host_has_snapshot(bench->host, N));
+}
+
+/* --- the reserve, which is 1 GiB here ----------------------------------------------------------------------------- */
+
+static void fork_that_would_spend_the_reserve_is_refused(struct provider_bench *bench) {
+    begin_for_forks(bench);
+    guest_disk_bytes = GIB / 2;
+    copies_disks = true;
+    struct fork fork = copy_for(bench, TAG, "ns", "a-0", "ns");
+
+    expect_refused(fork);
+    ck_assert(provider_bench_has_event(bench, "the fork needs 1536 MiB, of which 1024 must stay free; 256 MiB are"));
+    ck_assert(cc_text_starts_with(provider_bench_annotation(bench, "a-0", CC_KEY_LIFECYCLE_REASON), "DiskFull "));
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm clone"), 0);
+    copies_disks = false;
+    create(&fork);
+    expect_runs(&fork, MEMORY);
+    ck_assert_uint_eq(fake_host_calls(bench->host, IMPORTS), 0);
+}
+
+static void guest_of_a_pool_may_use_the_reserve(struct provider_bench *bench) {
+    begin_for_forks(bench);
+    free_bytes = GIB / 2;
+    struct fork fork = copy_for(bench, TAG, "ns", "a-0", "ns");
+
+    ck_assert(fake_kube_drop(bench->server, "pods", "ns", "a-0"));
+    fake_kube_put_pod(bench->server, "ns", "a-0", "n1", CC_KEY_POOL_NAME "=warm",
+                      cc_arena_printf(&arena, RUN_POD "," CC_KEY_VM_NAME "=%s," CC_KEY_RESTORE "=true", fork.vm_name));
+    create(&fork);
+    expect_runs(&fork, MEMORY);
+    expect_refused(copy_for(bench, TAG, "ns", "b-0", "ns"));
+}
+
+static void forks_do_not_download_what_they_cannot_clone(struct provider_bench *bench) {
+    struct fork forks[3];
+
+    begin(bench);
+    empty_the_cache(bench);
+    guest_disk_bytes = 30 * GIB;
+    copies_disks = true;
+    create_together(bench, forks);
+    for (size_t i = 0; i < 3; i++)
+        expect_refused(forks[i]);
+    ck_assert_uint_eq(fake_host_calls(bench->host, IMPORTS), 0);
+}
+
+static void capture_for_forks_leaves_the_whole_reserve(struct provider_bench *bench) {
+    fake_host_set_vm_size(bench->host, 1, GIB);
+    make(bench);
+    free_bytes = 2 * GIB - 1;
+    capture(bench, "snapshot-2");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_FORK_CAPTURE_PREFIX TAG "=true");
+    request(bench, TAG);
+    ck_assert(
+        cc_text_starts_with(provider_bench_annotation(bench, "demo-0", CC_KEY_CAPTURE_RESULT), TAG " DiskFull: "));
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), 1);
 }
 
 /* --- crashes ------------------------------------------------------------------------------------------------------ */
@@ -440,6 +552,13 @@ static const struct {
     {.body = entry_in_use_is_not_removed},
     {.body = cache_gives_way_above_the_reserve},
     {.body = cache_gives_way_to_a_hibernate},
+    {.body = capture_stays_until_its_forks_have_cloned_it},
+    {.body = capture_for_forks_goes_with_its_tag},
+    {.body = clone_in_progress_keeps_its_snapshot},
+    {.body = fork_that_would_spend_the_reserve_is_refused},
+    {.body = guest_of_a_pool_may_use_the_reserve},
+    {.body = forks_do_not_download_what_they_cannot_clone},
+    {.body = capture_for_forks_leaves_the_whole_reserve},
 };
 
 static void run(void (*body)(struct provider_bench *bench), bool is_v1, bool encrypts) {
@@ -448,6 +567,7 @@ static void run(void (*body)(struct provider_bench *bench), bool is_v1, bool enc
 
     free_bytes = 50 * GIB;
     guest_disk_bytes = 0;
+    copies_disks = false;
     measured = NULL;
     provider_bench_run(&options, body);
     cc_arena_done(&arena);

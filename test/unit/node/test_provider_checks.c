@@ -327,6 +327,7 @@ static void deleted_capture_needs_no_check(void) {
 static void captures_do_not_outpace_their_checks(void) {
     capture_on_damage();
     fake_host_fail_nth(bench->host, "snapshot export", 1, (struct fake_fault){.kind = FAKE_HANG});
+    vk_cache_keep_for_forks(bench->provider->cache.first, 0);
     ck_assert(!vk_cache_clear(bench->provider));
     provider_bench_sleep(1000);
     request("snapshot-2", true);

@@ -152,6 +152,22 @@ static void guest_cannot_flood_deliveries(struct provider_bench *b) {
     expect_after(15000, CC_READY_PROGRAM, "");
 }
 
+static void only_an_unclaimed_guest_restarts_its_command(struct provider_bench *b) {
+    make(b, RUN_POD);
+    change(COMMAND);
+    change(CC_KEY_POOLED "=" CC_POOLED_RESTART);
+    expect_after(60000, CC_READY_PROGRAM, "");
+    ck_assert_uint_eq(guest.starts, 2);
+    provider_bench_restart(bench);
+    expect_after(60000, CC_READY_PROGRAM, "");
+    change(CLAIM);
+    change(CC_KEY_HIBERNATE "=true");
+    provider_bench_restart(bench);
+    change(CC_KEY_HIBERNATE);
+    expect_after(60000, CC_READY_PROGRAM, "");
+    ck_assert_uint_eq(guest.starts, 2);
+}
+
 static void exec_probes_are_paced(struct provider_bench *b) {
     make(b, RUN_POD);
     for (int i = 0; i < 2 * VK_EXEC_PROBES_PER_S; i++) {
@@ -200,6 +216,7 @@ static void node_that_ignores_it_is_seen(struct provider_bench *b) {
 
 static void (*const STORIES[])(struct provider_bench *) = {stopped_vm_is_not_ready_before_its_command,
                                                            delay_and_thresholds,
+                                                           only_an_unclaimed_guest_restarts_its_command,
                                                            restart_and_resume_keep_the_program,
                                                            hanging_guest_delays_nothing,
                                                            guest_cannot_flood_deliveries,

@@ -99,6 +99,18 @@ static void other_size_is_reported(struct provider_bench *bench) {
     ck_assert(provider_bench_has_event(bench, "its size: it has 4 vCPUs and the pod asks for 2; the"));
 }
 
+/* Release 0.5.0 booted such a pod with the default size. No disk has space for the memory that it states. */
+static void guest_smaller_than_its_pod_resumes(struct provider_bench *bench) {
+    fake_host_set_vm_size(bench->host, 2, INT64_C(1) << 30);
+    make(bench, RUN_POD);
+    uint64_t memory = fake_host_vm_memory(bench->host, N);
+
+    fake_kube_touch(bench->server, "pods", "ns", "demo-0", "{'spec':{'resources':{'limits':{'memory':'1Pi'}}}}");
+    hibernate_and_wake_as(bench, 2, 1);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), memory);
+    ck_assert(provider_bench_has_event(bench, "it has 1024Mi of memory and the pod asks for 1073741824Mi"));
+}
+
 static void edits_apply_in_place(struct provider_bench *bench) {
     static const char *const edits[] = {CC_KEY_SNAPSHOT_POLICY "=never", CC_KEY_PROBE_PORT "=81",
                                         CC_KEY_CONN_TYPE "=vnc", CC_KEY_FORCE_PULL "=true",
@@ -150,9 +162,9 @@ static void ephemeral_containers_terminate(struct provider_bench *bench) {
     vk_pod_controller_free(controller);
 }
 
-static void (*const cases[])(struct provider_bench *bench) = {forced_pull_follows_the_tag, cold_boots_are_counted,
-                                                              other_size_is_reported, edits_apply_in_place,
-                                                              ephemeral_containers_terminate};
+static void (*const cases[])(struct provider_bench *bench) = {
+    forced_pull_follows_the_tag,        cold_boots_are_counted, other_size_is_reported,
+    guest_smaller_than_its_pod_resumes, edits_apply_in_place,   ephemeral_containers_terminate};
 
 START_TEST(conventions__holds) {
     provider_bench_run(NULL, cases[_i]);

@@ -171,7 +171,8 @@ static void boots_fresh_without_evidence(struct provider_bench *bench) {
     provider_bench_make(bench, "demo-0", CLONE_POD);
     ck_assert_str_eq(fake_host_log(bench->host), "snapshot rm fork-" N "\n"
                                                  "snapshot import r/y:1\n" LOG_CLONE("r/y:1", ""));
-    CC_VECTOR("07-C3"); /* mode run: create__runs_a_vm */
+    ck_assert(!fake_host_vm_may_share(bench->host, N)); /* several namespaces can use one image */
+    CC_VECTOR("07-C3");                                 /* mode run: create__runs_a_vm */
 }
 BENCH_TEST(create__boots_fresh_without_evidence, boots_fresh_without_evidence)
 
@@ -236,6 +237,7 @@ static void explicit_source_conflicts(struct provider_bench *bench) {
     put(bench, CLONE_POD ",vm.cocoonstack.io/fork-from=vk-main,vm.cocoonstack.io/restore-from-hibernate=true");
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 5);
+    ck_assert(fake_host_vm_may_share(bench->host, N));
     CC_VECTOR("07-C7");
 }
 BENCH_TEST(create__explicit_source_conflicts, explicit_source_conflicts)
@@ -343,6 +345,7 @@ static void clones_from_a_directory(struct provider_bench *bench) {
     ck_assert_str_eq(fake_host_log(bench->host),
                      "snapshot rm fork-" N "\n"
                      "vm clone name=" N " from-dir=/var/lib/x backend=cloud-hypervisor os=linux pull weight=1\n");
+    ck_assert(!fake_host_vm_may_share(bench->host, N));
     ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot inspect"), 0);
     ck_assert_uint_eq(fake_host_calls(bench->host, "image inspect"), 0);
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm inspect"), 0);
@@ -401,6 +404,7 @@ static void forks_share_one_baseline(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm clone"), 6);
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm run"), 0);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-5"), 8);
+    ck_assert(fake_host_vm_may_share(bench->host, "vk-5"));
     provider_bench_make(bench, "late",
                         "vm.cocoonstack.io/name=vk-late,cocoonset.cocoonstack.io/managed=true,"
                         "vm.cocoonstack.io/fork-from=vk-main,cocoonset.cocoonstack.io/mode=run");

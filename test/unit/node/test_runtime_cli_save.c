@@ -105,6 +105,40 @@ static void passes_arguments(void *arg) {
     ck_assert_str_eq(calls(), "snapshot save --name n A1\nvm inspect A1\nvm restore A1 n\n");
 }
 
+static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
+    struct vk_cli_features features;
+    const struct vk_vm *vm = NULL;
+
+    for (int can_share = 0; can_share < 2; can_share++) {
+        const char *flag = can_share ? " --share" : "";
+        char *wanted cc_cleanup(cc_free_p) =
+            cc_xasprintf("snapshot save --name n --description d A1\nsnapshot save%s --name n A1\n"
+                         "vm inspect A1\nvm restore --restore-mode mmap%s A1 n\n"
+                         "vm clone --output json --restore-mode mmap --nics 0 n\n"
+                         "vm clone --output json --restore-mode mmap%s --nics 0 n\n",
+                         flag, flag, flag);
+
+        cocoon_script_write("", STOPPED "[ $2 != clone ]");
+        ck_assert_int_eq(vk_cocoon_cli_check(cli, &features, NULL), 0);
+        ck_assert_int_eq(save(NULL), 0);
+        ck_assert_int_eq(runtime.ops->snapshot_save_for_forks(runtime.ctx, "n", "A1", "", NULL), 0);
+        ck_assert_int_eq(restore(NULL), 0);
+        for (int may_share = 0; may_share < 2; may_share++) {
+            const struct vk_clone_options options = {.snapshot = "n", .may_share = may_share};
+
+            ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &options, &vm, NULL), CC_IO);
+        }
+        ck_assert_str_eq(calls(), wanted);
+        FILE *shares = fopen(cocoon_script_path("shares"), "we");
+        ck_assert(shares && fclose(shares) == 0);
+    }
+}
+
+START_TEST(save__shares_if_the_runtime_can) {
+    cc_test_run(shares_if_the_runtime_can, NULL);
+}
+END_TEST
+
 START_TEST(save__arguments) {
     cc_test_run(passes_arguments, NULL);
 }
@@ -326,6 +360,7 @@ int main(void) {
     tcase_set_timeout(cases, 60);
     tcase_add_checked_fixture(cases, set_up, tear_down);
     tcase_add_test(cases, save__arguments);
+    tcase_add_test(cases, save__shares_if_the_runtime_can);
     tcase_add_test(cases, save__hibernate_is_unsupported);
     tcase_add_loop_test(cases, save__refused_restore_mode_becomes_copy, 0, 2);
     tcase_add_loop_test(cases, save__outlives_a_cancel, 0, 3);

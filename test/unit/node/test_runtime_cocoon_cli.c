@@ -21,6 +21,7 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "runtime/cli_disks.h"
 #include "runtime/cocoon_cli.h"
 #include "runtime/save_lock.h"
 #include "support/fiber_test.h"
@@ -125,6 +126,31 @@ static void inspects(void *arg) {
 
 START_TEST(cli__inspect_tells_absent_from_unknown) {
     cc_test_run(inspects, NULL);
+}
+END_TEST
+
+static void lists_disks(void *arg) {
+    struct vk_cli_disks state = {.cli = cli, .root_directory = directory};
+    struct vk_disk_port port = vk_cli_disks_port(&state);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_disks disks;
+    struct cc_err err;
+
+    (void)arg;
+    write_script("case $1 in snapshot) echo '{\"hypervisor\":\"qemu-kvm\"}';;\n"
+                 "disk) printf '{\"digest\":\"sha256:%064d\",\"path\":\"/disk\",\"size\":1}' 0;; *) exit 1;; esac");
+    ck_assert_int_eq(port.list(port.ctx, "x", "", &arena, &disks, &err), 0);
+    ck_assert_uint_eq(disks.count, 1);
+    write_script("[ $1 = snapshot ] && echo '{\"hypervisor\":\"cloud-hypervisor\"}'");
+    ck_assert_int_eq(port.list(port.ctx, "x", "", &arena, &disks, &err), 0);
+    ck_assert_uint_eq(disks.count, 0);
+    write_script("exit 1");
+    ck_assert_int_eq(port.list(port.ctx, "x", "", &arena, &disks, &err), CC_IO);
+    vk_cli_disks_done(&state);
+}
+
+START_TEST(cli__lists_disks_when_version_fails) {
+    cc_test_run(lists_disks, NULL);
 }
 END_TEST
 
@@ -1002,6 +1028,7 @@ int main(void) {
     tcase_add_test(cases, cli__exec_hangs);
     tcase_add_test(cases, cli__exec_with_streams_and_logs);
     tcase_add_test(cases, cli__snapshots_and_images);
+    tcase_add_test(cases, cli__lists_disks_when_version_fails);
     tcase_add_test(cases, cli__export);
     tcase_add_test(cases, cli__silent_export_is_given_up);
     tcase_add_test(cases, cli__import);

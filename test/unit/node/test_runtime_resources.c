@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "api/pod.h"
+#include "base/alloc.h"
+#include "meta/guest_size.h"
 #include "oci/reference.h"
 #include "runtime/cli_arguments.h"
 #include "runtime/resources.h"
@@ -133,6 +135,45 @@ START_TEST(resources__pod_without_containers_has_no_flags) {
 }
 END_TEST
 
+#define LIMITS "{'limits':{'cpu':'3','memory':'2Gi'}}"
+static const struct {
+    const char *of_pod, *of_container, *size_annotation;
+    int64_t mib, cpus, quota_us, weight;
+} POD_LEVEL[] = {
+    {LIMITS, "{}", "", 2048, 3, 300000, 118},
+    {"{'requests':{'cpu':'1','memory':'768Mi'},'limits':{'memory':'2Gi'}}", "{}", "", 768, 1, 0, 39},
+    {LIMITS, "{'requests':{'memory':'1Gi'}}", "", 1024, 3, 300000, 118},
+    {LIMITS, "{'limits':{'cpu':'1','memory':'0'}}", "", 2048, 1, 100000, 39},
+    /* Below cocoon's minimum. */
+    {"{'requests':{'memory':'64Mi'},'limits':{'memory':'2Gi'}}", "{}", "", 2048, 0, 0, 1},
+    {"{'limits':{'memory':'64Mi'}}", "{}", "", 512, 0, 0, 1},
+    /* The operator has stated the size. */
+    {LIMITS, "{}", "2147483648/3", 2048, 0, 0, 1},
+};
+
+START_TEST(resources__of_the_pod) {
+    char *text = cc_arena_printf(&arena,
+                                 "{'metadata':{'name':'a','annotations':{'" CC_KEY_GUEST_SIZE "':'%s'}},"
+                                 "'spec':{'resources':%s,'containers':[{'resources':%s}]}}",
+                                 POD_LEVEL[_i].size_annotation, POD_LEVEL[_i].of_pod, POD_LEVEL[_i].of_container);
+    struct cc_object *pod = NULL;
+    struct vk_cpu_policy policy;
+
+    for (char *quote = strchr(text, '\''); quote; quote = strchr(quote, '\''))
+        *quote = '"';
+    json_t *json = json_loads(text, 0, NULL);
+
+    ck_assert_int_eq(cc_pod_decode(json, &pod, NULL), 0);
+    json_decref(json);
+    vk_cpu_policy_of(cc_pod_of(pod), &policy);
+    ck_assert_int_eq(cc_resource_units(vk_memory_flag_of(cc_pod_of(pod), &arena)) >> 20, POD_LEVEL[_i].mib);
+    ck_assert_int_eq(vk_cpus_of(cc_pod_of(pod)), POD_LEVEL[_i].cpus);
+    ck_assert_int_eq(policy.quota_us, POD_LEVEL[_i].quota_us);
+    ck_assert_int_eq(policy.weight, POD_LEVEL[_i].weight);
+    cc_object_unref(pod);
+}
+END_TEST
+
 START_TEST(resources__local_snapshot_names) {
     char name[80] = "team/";
 
@@ -160,6 +201,7 @@ int main(void) {
     tcase_add_test(cases, resources__memory_takes_the_request_first);
     tcase_add_test(cases, resources__pod_without_containers_has_no_flags);
     tcase_add_test(cases, resources__local_snapshot_names);
+    tcase_add_loop_test(cases, resources__of_the_pod, 0, CC_ARRAY_LENGTH(POD_LEVEL));
     suite_add_tcase(suite, cases);
 
     SRunner *runner = srunner_create(suite);

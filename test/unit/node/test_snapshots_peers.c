@@ -24,6 +24,7 @@
 #include "snapshots/staging.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/layered_fixture.h"
 #include "support/raw_http.h"
 #include "support/vectors.h"
 
@@ -590,6 +591,25 @@ SCENE_TEST(peers__restore_has_the_whole_config_object) {
                   "%s", text);
 }
 
+SCENE_TEST(peers__a_layered_file_arrives_flat) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/" ID, scene->store);
+    struct layered_fixture file cc_cleanup(layered_fixture_done);
+    const char *directory = NULL;
+    size_t count = 0;
+
+    ck_assert_int_eq(rmdir(path), 0);
+    layered_fixture_init(&file, path, "memory-ranges", 700, 5);
+    layered_fixture_change(&file, 30);
+    ck_assert_int_eq(restore(scene, ID, &directory, NULL), 0);
+    char *bytes cc_cleanup(cc_free_p) = read_text(directory, "memory-ranges", &count);
+    ck_assert(count == 700 * CC_PAGE_BYTES && memcmp(bytes, file.bytes, count) == 0);
+    ck_assert_uint_eq(entries_of(directory), 2); /* with the envelope */
+    ck_assert_int_eq(ask(scene, "GET", "/v1/snapshot-slice?id=" ID "&file=memory-ranges.base&offset=0&length=1", NULL),
+                     404);
+    layered_fixture_remove(&file, CC_LAYERED_DELTA);
+    ck_assert_int_eq(ask(scene, "GET", "/v1/snapshot-plan?name=" VM, NULL), 500);
+}
+
 int main(void) {
     Suite *suite = suite_create("snapshots_peers");
     TCase *tests = tcase_create("all");
@@ -607,6 +627,7 @@ int main(void) {
     tcase_add_test(tests, peers__faults_leave_nothing);
     tcase_add_test(tests, peers__a_full_disk_leaves_nothing);
     tcase_add_test(tests, peers__restore_has_the_whole_config_object);
+    tcase_add_test(tests, peers__a_layered_file_arrives_flat);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -85,6 +85,18 @@ static void tags_outlast_their_packs(void *is_encrypted) {
     scene_close(&scene);
 }
 
+static void tags_survive_a_full_disk(void *is_encrypted) {
+    struct scene scene;
+    open_cached(&scene, is_encrypted);
+    cc_pack_cache_trim(&(struct cc_pack_cache){scene.cache_directory, scene.cache.bytes_max, 100});
+    ck_assert_uint_eq(pages_to_hash(&scene), 0);
+    CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+    ck_assert_int_eq(scene.counts.cached_bytes, 0);
+    cc_pack_cache_trim(&(struct cc_pack_cache){scene.cache_directory, 1, 100});
+    ck_assert_uint_eq(pages_to_hash(&scene), PAGES);
+    scene_close(&scene);
+}
+
 static void damage(struct scene *scene, const char *names) {
     glob_t files cc_cleanup(globfree) = list_cache(scene, names);
     for (size_t i = 0; i < files.gl_pathc; i++) {
@@ -138,7 +150,8 @@ static void cached_pack_is_replaced(void *is_encrypted) {
 }
 
 static void (*const CASES[])(void *) = {only_changed_pages_are_hashed, pushes_and_pulls_restore_tags,
-                                        tags_outlast_their_packs, damage_costs_only_time, cached_pack_is_replaced};
+                                        tags_outlast_their_packs,      tags_survive_a_full_disk,
+                                        damage_costs_only_time,        cached_pack_is_replaced};
 
 START_TEST(tags__case) {
     cc_test_run(CASES[_i / 2], _i % 2 ? &_i : NULL);

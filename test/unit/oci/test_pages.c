@@ -192,8 +192,9 @@ static void cache(void *arg CC_UNUSED) {
     ck_assert_uint_lt(visit_cache(&scene, 0, false), files);
     CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
     ck_assert_int_eq(cc_pack_cache_capacity(&(struct cc_pack_cache){here.directory, here.bytes_max, 100}), 0);
-    ck_assert_uint_eq(visit_cache(&scene, 0, false), 0);
+    ck_assert_uint_eq(visit_cache(&scene, 0, false), files / 3); /* of each pack, index and tags, the tags stay */
     CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+    ck_assert_int_eq(scene.counts.cached_bytes, 0);
     cc_pack_cache_forget(&here, VM);
     ck_assert_uint_eq(visit_cache(&scene, 0, false), 0);
     CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));

@@ -20,12 +20,16 @@ struct scene {
     struct cc_registry_ops ops;
     struct cc_manifest *manifest;
     char *large;
+    bool is_unchecked;
     char old_digest[CC_DIGEST_BYTES], digest[CC_DIGEST_BYTES];
     struct cc_err err;
 };
 
 static int copy_to(struct scene *scene, const char *repository) {
     cc_memory_registry_forget_calls(scene->store);
+    if (scene->is_unchecked)
+        return cc_snapshot_copy_unchecked(&scene->registry, "a", scene->manifest, repository, "hibernate",
+                                          scene->digest, &scene->err);
     return cc_snapshot_copy(&scene->registry, "a", scene->manifest, repository, "hibernate", scene->digest,
                             &scene->err);
 }
@@ -189,6 +193,26 @@ static void tag_is_read_back(struct scene *scene) {
     expect_failure(scene, CC_UNAVAILABLE);
 }
 
+static void unchecked_copy_only_mounts(struct scene *scene) {
+    scene->is_unchecked = true;
+    blobs_are_mounted(scene);
+    ck_assert_int_eq(calls(scene, CC_REGISTRY_HAS_BLOB), BLOB_COUNT); /* all by expect_copy */
+}
+
+static void unchecked_copy_falls_back(struct scene *scene) {
+    scene->is_unchecked = true;
+    cc_memory_registry_fail(scene->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_INVALID, 400, "MANIFEST_BLOB_UNKNOWN",
+                            false);
+    expect_copy(scene, "d");
+    ck_assert_int_eq(calls(scene, CC_REGISTRY_PUT_MANIFEST), 2);
+    blobs_are_streamed_once_when_mounts_are_refused(scene);
+}
+
+static void unchecked_copy_names_a_missing_blob(struct scene *scene) {
+    scene->is_unchecked = true;
+    missing_blob_is_named(scene);
+}
+
 static void absent_tag_is_no_error(struct scene *scene) {
     struct cc_manifest *manifest = scene->manifest;
 
@@ -231,6 +255,9 @@ static void (*const cases[])(struct scene *scene) = {
     damaged_blob_is_named,
     missing_blob_is_named,
     tag_is_read_back,
+    unchecked_copy_only_mounts,
+    unchecked_copy_falls_back,
+    unchecked_copy_names_a_missing_blob,
     absent_tag_is_no_error,
     sizes_come_from_the_manifest,
 };

@@ -127,7 +127,7 @@ static void a_late_one_of_another_vm_displaces_none(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static void only_a_marked_pod_is_replaced_for_its_lost_vm(void *arg CC_UNUSED) {
+static void lose_vm_then_mark_pod(bool stays_ready) {
     struct op_test t;
 
     op_test_begin(&t, true);
@@ -138,6 +138,9 @@ static void only_a_marked_pod_is_replaced_for_its_lost_vm(void *arg CC_UNUSED) {
     op_put_agent(&t, 0, P_RUNS);
     op_passes(&t, 3);
     op_set_state(&t, "demo-0", P_STATE_FAILED, 1);
+    if (stays_ready)
+        ck_assert(fake_kube_touch(t.api, "pods", "ns", "demo-0",
+                                  "{'status':{'conditions':[{'type':'Ready','status':'True'}]}}"));
     op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-1");
     op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
                 "{\"time\":\"2026-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"vmID\":\"id-1\","
@@ -151,7 +154,16 @@ static void only_a_marked_pod_is_replaced_for_its_lost_vm(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm, a_lower_number_never_follows,
+static void only_a_marked_pod_is_replaced_for_its_lost_vm(void *arg CC_UNUSED) {
+    lose_vm_then_mark_pod(false);
+}
+
+static void an_old_ready_condition_does_not_keep_it(void *arg CC_UNUSED) {
+    lose_vm_then_mark_pod(true);
+}
+
+static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm,
+                                        an_old_ready_condition_does_not_keep_it, a_lower_number_never_follows,
                                         the_newest_outlives_an_unsaved_guest, a_late_one_of_another_vm_displaces_none};
 
 START_TEST(checkpoints__cases) {

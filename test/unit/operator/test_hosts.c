@@ -9,7 +9,9 @@
 #include "hosts/controller.h"
 #include "hosts/guard_objects.h"
 #include "meta/deferred_check.h"
+#include "meta/host_loss.h"
 #include "meta/keys.h"
+#include "meta/only_copy.h"
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
@@ -181,6 +183,35 @@ static void a_drain_waits_for_a_pending_check(void) {
     ck_assert_msg(strstr(t.warning, "h DrainBlocked: its agent has not yet read back"), "%s", t.warning);
     touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_PENDING_CHECKS "':null}}}");
     ck_assert(!has_pod(GUARD) && !node_text("h", KARPENTER));
+}
+
+static void a_host_with_an_only_copy_is_kept(void) {
+    start();
+    drop_pod("ns", "a");
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_ONLY_COPY "':'true'}}}");
+    ck_assert(has_pod(GUARD) && node_text("h", KARPENTER) && node_text("h", AUTOSCALER));
+    cordon("h", true);
+    drop_pod("sys", SENSOR);
+    wait_ms(600000);
+    ck_assert(has_pod(GUARD));
+    ck_assert_msg(strstr(t.warning, "h DrainBlocked: it has the only copy"), "%s", t.warning);
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_ONLY_COPY "':null}}}");
+    ck_assert(!has_pod(GUARD) && !node_text("h", KARPENTER) && !node_text("h", AUTOSCALER));
+}
+
+static void a_host_that_returns_is_kept_until_its_agent_runs(void) {
+    start();
+    touch_node("h", "{'status':{'conditions':[{'type':'Ready','status':'Unknown'}]}}");
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_HOST_LOST "':'" CC_HOST_LOST_RETURNING "'}}}");
+    drop_pod("ns", "a");
+    ck_assert(!has_pod(GUARD) && !node_text("h", AUTOSCALER));
+    touch_node("h", "{'status':{'conditions':[{'type':'Ready','status':'True'}]}}");
+    ck_assert(has_pod(GUARD) && node_text("h", KARPENTER) && node_text("h", AUTOSCALER));
+    cordon("h", true);
+    drop_pod("sys", SENSOR);
+    ck_assert_msg(strstr(t.warning, "h DrainBlocked: it was out of service"), "%s", t.warning);
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_HOST_LOST "':null}}}");
+    ck_assert(!has_pod(GUARD) && !node_text("h", AUTOSCALER));
 }
 
 static void an_uncordon_ends_a_drain(void) {
@@ -394,6 +425,8 @@ static void (*const stories[])(void) = {
     a_cordon_is_passed_on_and_moves_nothing,
     a_drain_evicts_and_waits,
     a_drain_waits_for_a_pending_check,
+    a_host_with_an_only_copy_is_kept,
+    a_host_that_returns_is_kept_until_its_agent_runs,
     an_uncordon_ends_a_drain,
     a_guest_that_would_be_lost_is_not_evicted,
     nothing_is_evicted_before_the_virtual_node_is_cordoned,

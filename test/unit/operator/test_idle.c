@@ -169,9 +169,56 @@ static void every_time_counts_and_an_upgrade_deletes_nothing(void *arg CC_UNUSED
     }
 }
 
+#define PAST "'2020-01-01T00:00:00Z'"
+#define FORK(more) "'fork':{'family':'f','deadline':" PAST more "}"
+#define ENDS(more) "'lifecycle':{'shutdownPolicy':'Delete','shutdownTime':" PAST more "}"
+#define POSTPONED(from) "{'phase':'Suspended','postponed':[{'from':" from ",'to':'2026-08-30T12:01:00Z'}]}"
+static const struct {
+    const char *limits, *status; /* without a status, the set comes from a backup */
+    int64_t lasts_s;
+} LIMITS[] = {
+    {FORK("") "," ENDS(""), POSTPONED(PAST), 60}, /* first, while the clock is at its start */
+    {FORK(",'durationSeconds':100") "," ENDS(""), NULL, 100},
+    {FORK("") "," ENDS(""), NULL, 86400},
+    {ENDS(",'durationSeconds':100"), NULL, 100},
+    {ENDS(""), NULL, 0},
+    {FORK(",'durationSeconds':100"), "{'phase':'Suspended'}", 0},
+    {FORK(",'durationSeconds':100"), "{'fromSnapshot':{'phase':'Replacing'}}", 0},
+    {ENDS(""), POSTPONED("'2019-01-01T00:00:00Z'"), 0},
+};
+
+static void expect_end(size_t row) {
+    struct op_test t;
+    char *spec cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'agent':{'image':'" IMG "'},'suspend':true,'hibernatePolicy':'release',%s}", LIMITS[row].limits);
+
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, spec, LIMITS[row].status);
+    op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, "{\"vms\":[\"" VM_M "\"]}");
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    op_settle();
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.method = "PATCH", .path = STATUS_PATH, .status = 500});
+    struct cc_fiber *workers = cc_fiber_start(cc_loop_current(), "sets", run_workers, &t);
+    if (LIMITS[row].lasts_s > 0)
+        wait_ms((LIMITS[row].lasts_s - 2) * 1000);
+    ck_assert_msg(!op_has_event(&t, "Expired"), "row %zu", row);
+    wait_ms(10000);
+    ck_assert_msg(op_has_event(&t, "Expired"), "row %zu", row);
+    cc_fiber_join_p(&workers);
+    op_test_end(&t);
+}
+
+static void durations_start_again_only_in_a_backup(void *arg CC_UNUSED) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(LIMITS); i++)
+        expect_end(i);
+}
+
 static void (*const cases[])(void *) = {
-    every_time_counts_and_an_upgrade_deletes_nothing, a_conflict_is_retried_at_once,
-    a_conflict_does_not_wait_for_the_watch,           a_conflict_without_a_newer_set_backs_off,
+    durations_start_again_only_in_a_backup,
+    every_time_counts_and_an_upgrade_deletes_nothing,
+    a_conflict_is_retried_at_once,
+    a_conflict_does_not_wait_for_the_watch,
+    a_conflict_without_a_newer_set_backs_off,
     a_set_that_waits_for_its_snapshot_expires,
 };
 

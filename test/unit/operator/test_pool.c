@@ -7,7 +7,9 @@
 #include "meta/guest_network.h"
 #include "pool/claim.h"
 #include "pool/controller.h"
+#include "pool/narrowing.h"
 #include "pool/sizing.h"
+#include "support/api_objects.h"
 #include "support/observed.h"
 
 #define GROUP "cocoonset.cocoonstack.io"
@@ -552,7 +554,11 @@ static void credentials_of_several_guests_need_a_new_set(void) {
     pass_ms(1);
     claim("c", OWN_KEY("a"));
     pass_ms(2000);
-    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_INVALID);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_POOL_EMPTY);
+    edit(SETS, created(2), "{'status':{'readyAgents':2}}");
+    boot(created(2));
+    pass_ms(2000);
+    ck_assert_str_eq(set_of("c"), created(3));
 }
 
 static void credentials_need_the_current_template(void) {
@@ -562,7 +568,87 @@ static void credentials_need_the_current_template(void) {
     expect_new_set_for_own_credential();
 }
 
+#define KEYED "{'name':'k.x','ports':[443],'credential':{'secretName':'s'}}"
+#define WIDE "{'name':'*.x','ports':[80,443]}"
+static const struct {
+    const char *pool, *claim, *result; /* NULL: no list, or refused */
+} NARROWINGS[] = {
+    {NULL, "{'name':'a'},{'name':'b','ports':[1]}", "{'name':'a','ports':[443]},{'name':'b','ports':[1]}"},
+    {NULL, KEYED, "{'name':'k.x','ports':[443]}"},
+    {WIDE "," KEYED, "", ""},
+    {WIDE "," KEYED, "{'name':'*.x'}", WIDE "," KEYED},
+    {WIDE "," KEYED, "{'name':'k.x','ports':[443]}", KEYED},
+    {WIDE "," KEYED, "{'name':'k.x','ports':[80]}", "{'name':'k.x','ports':[80]}"},
+    {WIDE "," KEYED, "{'name':'*.k.x'}", "{'name':'*.k.x','ports':[80,443]}"},
+    {"", "{'name':'a'}", NULL},
+    {WIDE, "{'name':'x'}", NULL},
+    {WIDE, "{'name':'ax'}", NULL},
+    {WIDE, "{'name':'a.x','ports':[80,22]}", NULL},
+    {KEYED, "{'name':'*.x'}", NULL},
+    {KEYED, "{'name':'*.k.x'}", NULL},
+};
+
+static json_t *list_of(const char *domains) {
+    return domains ? api_json(TEXT("{'domains':[%s]}", domains)) : NULL;
+}
+
+static void a_claims_list_is_within_its_pools(void) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(NARROWINGS); i++) {
+        json_t *allowed cc_cleanup(cc_json_decref_p) = list_of(NARROWINGS[i].pool);
+        json_t *wanted cc_cleanup(cc_json_decref_p) = list_of(NARROWINGS[i].claim);
+        json_t *expected cc_cleanup(cc_json_decref_p) = list_of(NARROWINGS[i].result);
+        json_t *result cc_cleanup(cc_json_decref_p) = NULL;
+        int rc = op_narrow_egress(allowed, wanted, &result, &(struct cc_err){0});
+        ck_assert_msg(expected ? rc == 0 && json_equal(result, expected) : rc == CC_INVALID, "row %zu", i);
+    }
+}
+
+static void restore_claim(const char *name, int seconds) {
+    fake_kube_put_text(t.api,
+                       TEXT(OBJECT("CocoonClaim") ",'annotations':{'" CC_KEY_CLAIMED_SET "':'set/%s/uid'}},"
+                                                  "'spec':{'poolRef':{'name':'pool'},'lifecycle':{"
+                                                  "'shutdownTime':'2020-01-01T00:00:00Z','durationSeconds':%d}}}",
+                            name, name, seconds));
+}
+
+static void restored_claim_starts_its_limit_again(void) {
+    fault(FAKE_KUBE_HANG, "PATCH", CLAIMS);
+    restore_claim("duration", 60);
+    pass_ms(1);
+    stop();
+    start();
+    restore_claim("time", 0);
+    pass_ms(58000);
+    ck_assert(exists(CLAIMS, "duration") && !exists(CLAIMS, "time"));
+    pass_ms(3000);
+    ck_assert(!exists(CLAIMS, "duration"));
+}
+
+static void boot_snapshot_with_sources_restarts_its_command(void) {
+    static const struct {
+        const char *agent, *start, *snapshot;
+    } rows[] = {{"'env':[{'name':'A'}]", CC_POOLED_AHEAD, "s"},
+                {"'env':[{'valueFrom':{'configMapKeyRef':{}}}]", CC_POOLED_RESTART, "s"},
+                {"'envFrom':[{'secretRef':{}}]", CC_POOLED_RESTART, "s"},
+                {"'envFrom':[{'secretRef':{}}],'replicas':1", CC_POOLED_AHEAD, NULL}};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        json_t *json cc_cleanup(cc_json_decref_p) =
+            api_json(TEXT(OBJECT("CocoonPool") "},'spec':{'template':{'spec':{'agent':{%s}}}}}", "p", rows[i].agent));
+        struct cc_object *pool = NULL;
+        ck_assert_int_eq(cc_cocoonpool_decode(json, &pool, NULL), 0);
+        json_t *set cc_cleanup(cc_json_decref_p) =
+            op_warm_set(&(struct op_template){cc_cocoonpool_of(pool), "r", .boot_snapshot = "s"}, "set");
+        ck_assert_pstr_eq(cc_json_text(cc_json_path(set, "metadata", "annotations", NULL), CC_KEY_POOLED),
+                          rows[i].start);
+        ck_assert_pstr_eq(cc_json_text(cc_json_member(set, "spec"), "fromSnapshot"), rows[i].snapshot);
+        cc_object_unref(pool);
+    }
+}
+
 static void (*const cases[])(void) = {
+    a_claims_list_is_within_its_pools,
+    restored_claim_starts_its_limit_again,
+    boot_snapshot_with_sources_restarts_its_command,
     burst_takes_two_writes_each_and_no_time,
     status_waits_for_the_node,
     lost_response_with_a_stale_cache,

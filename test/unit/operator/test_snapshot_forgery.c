@@ -1,6 +1,8 @@
 /* Goal: a user who forges the annotation `members` or `captured` gets no snapshot of another namespace or set, and
  * deletes none. */
 #include "api/cocoonsnapshot.h"
+#include "api/node.h"
+#include "meta/lost_vms.h"
 #include "meta/snapshot_owner.h"
 #include "oci/snapshot_copy.h"
 #include "op_harness.h"
@@ -198,6 +200,29 @@ static void a_pod_has_only_the_name_that_its_node_accepted(struct scene *scene) 
     ck_assert_pstr_eq(status(scene, "phase"), "Ready");
 }
 
+static void list_as_lost(struct scene *scene, const char *namespace, const char *vm_name) {
+    const char *listed = cc_arena_printf(
+        &scene->arena,
+        "{\"ID\":{\"state\":\"Saved\",\"namespace\":\"%s\",\"set\":\"demo\",\"pod\":\"demo-0\",\"vmName\":\"%s\"}}",
+        namespace, vm_name);
+
+    op_put(&scene->t, json_pack("{s:s, s:s, s:{s:s, s:{s:s}}}", "apiVersion", "v1", "kind", "Node", "metadata", "name",
+                                "n1", "annotations", CC_KEY_LOST_VMS, listed));
+    ck_assert_int_eq(cc_sleep_ms(120000, NULL), 0);
+}
+
+static void a_lost_vm_is_kept_only_in_its_namespace(struct scene *scene) {
+    struct op_test *t = &scene->t;
+    const char *vm_name = cc_vm_name("ns", "demo-0", &scene->arena);
+
+    op_put_tag(t, vm_name, "lost-ID", IMG);
+    list_as_lost(scene, "other", vm_name);
+    ck_assert(fake_kube_count(t->api, "cocoonsnapshots") == 0 && op_has_tag(t, vm_name, "lost-ID"));
+    list_as_lost(scene, "ns", vm_name);
+    ck_assert(fake_kube_count(t->api, "cocoonsnapshots") == 1 && !op_has_tag(t, vm_name, "lost-ID"));
+    ck_assert(op_has_event(t, "LostVMKept") && op_has_event(t, "kubectl cocoon fork -n ns demo-0-lost-"));
+}
+
 static void (*const cases[])(struct scene *scene) = {
     own_manifest_is_copied,
     copy_that_timed_out_waits_as_configured,
@@ -210,6 +235,7 @@ static void (*const cases[])(struct scene *scene) = {
     false_backups_are_refused,
     ownerless_manifest_under_a_hashed_name_is_refused,
     a_pod_has_only_the_name_that_its_node_accepted,
+    a_lost_vm_is_kept_only_in_its_namespace,
 };
 
 static void run_controller(void *controller) {
@@ -222,12 +248,13 @@ static void run_case(void *index) {
 
     op_test_begin(t, true);
     struct cc_cache *caches[] = {op_new_cache(t, &cc_cocoonset_resource), op_new_cache(t, &cc_pod_resource),
-                                 op_new_cache(t, &cc_cocoonsnapshot_resource)};
+                                 op_new_cache(t, &cc_cocoonsnapshot_resource), op_new_cache(t, &cc_node_resource)};
     struct op_snapshot *controller =
         op_snapshot_new(cc_loop_current(), &(struct op_snapshot_options){.kube = &t->kube,
                                                                          .sets = caches[0],
                                                                          .pods = caches[1],
                                                                          .snapshots = caches[2],
+                                                                         .virtual_nodes = caches[3],
                                                                          .registry = &t->registry,
                                                                          .events = t->events,
                                                                          .metrics = t->metrics,

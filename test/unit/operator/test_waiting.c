@@ -2,6 +2,7 @@
  * suspend. The controller runs with its workers, so that timers and the number of status writes are the real ones. */
 #include "op_harness.h"
 
+#include "meta/pod_reason.h"
 #include "plan/status.h"
 #include "plan/waiting.h"
 
@@ -209,6 +210,20 @@ static void a_failed_main_stalls_the_set(void *arg) {
     end();
 }
 
+static void a_clone_that_does_not_fit_is_named(void *arg) {
+    const struct cc_lifecycle failed = {CC_STATE_FAILED, 1, "5 MiB are missing"};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_test *t = begin(SPEC, 0);
+
+    (void)arg;
+    fail_create("demo-0", 1, failed.message);
+    op_annotate(t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_DISK_FULL, &failed, &arena));
+    wait_s(1);
+    EXPECT("Stalled", "True DiskFull: pod demo-0 on node node-a: 5 MiB are missing");
+    end();
+}
+
 static void a_sub_agent_stalls_the_set_once_its_rebuilds_are_used_up(void *arg) {
     struct op_test *t = begin("{" PAIR "}", 2);
 
@@ -246,6 +261,15 @@ static void a_silent_node_of_a_sub_agent_is_named_without_an_event(void *arg) {
     touch("demo-1", "{'spec':{'nodeName':'node-a'}}");
     wait_s(OP_NODE_RESPONSE_MS / 1000 + 2);
     EXPECT("Reconciling", "True NodeNotResponding: pod demo-1 waits for node node-a");
+    end();
+}
+
+static void a_node_that_refuses_a_pod_has_responded(void *arg) {
+    (void)arg;
+    begin("{" PAIR "}", 1);
+    touch("demo-1", "{'spec':{'nodeName':'node-a'},'status':{'reason':'ProviderFailed','message':'an earlier vm'}}");
+    wait_s(OP_NODE_RESPONSE_MS / 1000 + 2);
+    EXPECT("Reconciling", "True PodFailed: pod demo-1 has failed: an earlier vm");
     end();
 }
 
@@ -412,9 +436,11 @@ static void (*const cases[])(void *) = {
     a_suspended_set_of_helm_or_flux_has_no_ready,
     a_guest_without_a_node_waits_in_the_registry,
     a_failed_main_stalls_the_set,
+    a_clone_that_does_not_fit_is_named,
     a_sub_agent_stalls_the_set_once_its_rebuilds_are_used_up,
     a_silent_node_is_named,
     a_silent_node_of_a_sub_agent_is_named_without_an_event,
+    a_node_that_refuses_a_pod_has_responded,
     a_node_that_is_not_ready_is_named_at_once,
     an_evicted_pod_is_named,
     a_missing_source_does_not_hold_up_a_suspend,

@@ -8,6 +8,7 @@
 
 #include "aio/fiber.h"
 #include "base/alloc.h"
+#include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "base/yaml.h"
@@ -787,6 +788,68 @@ START_TEST(commands__credential_creates_and_rotates) {
 }
 END_TEST
 
+START_TEST(commands__credential_for_a_repository) {
+    static const char *const lines[] = {"credential key --username u --git https://a/B.git",
+                                        "credential key --username u --git HTTPS://A:443/B.git/",
+                                        "credential key --username u --git https://a/B"};
+    static const char paths[] = "a/B.git/info/refs,a/B/info/refs,a/B.git/git-upload-pack,a/B/git-upload-pack,"
+                                "a/B.git/git-receive-pack,a/B/git-receive-pack";
+    char *encoded cc_cleanup(cc_free_p) = cc_base64_encode(paths, strlen(paths));
+    struct run run;
+
+    open_run(&run);
+    execute_with_input(&run, "credential key --username u --domain a", "k3y");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lines); i++) {
+        execute_with_input(&run, lines[i], "k3y");
+        ck_assert(run.rc == 0 && !strstr(run.progress, "warning"));
+        ck_assert_pstr_eq(stored(&run, "data/domains"), encoded);
+    }
+    execute_with_input(&run, "credential key --username u --git https://a/other", "k3y");
+    ck_assert_ptr_nonnull(strstr(run.progress, "a/B/info/refs is removed"));
+    execute_with_input(&run, "credential key --username u --domain a/*", "k3y");
+    ck_assert_ptr_null(strstr(run.progress, "removed"));
+    execute_with_input(&run, "credential key --username u --domain a", "k3y");
+    ck_assert(strstr(run.progress, "now sent for all") && !strstr(run.progress, "removed"));
+    close_run(&run);
+}
+END_TEST
+
+static const struct {
+    const char *flags, *input, *warning; /* NULL = none */
+} TYPED_KEYS[] = {
+    {"a --bearer", "SERVICE_API_KEY=k3y", "NAME=VALUE"},
+    {"a --header X-Api-Key", "export TOKEN='k3y'", "NAME=VALUE"},
+    {"a --header X-Api-Key", "\"api-key\": \"k3y\",", "NAME=VALUE"},
+    {"a --username u", "password = k3y", "NAME=VALUE"},
+    {"a --bearer", "${k3y}", "not expanded"},
+    {"a --bearer", "`k3y`", "quotes"},
+    {"a --username u", "k3y\u00a0\n", "no-break space"},
+    {"a --username u", "\u200bk3y", "not printable"},
+    {"a --username u", "\033[200~k3y", "not printable"},
+    {"a --username u\u00a0", "k3y", "--username"},
+    {"a --username u", "k3y", "LFS"},
+    {"a/* --username u", "k3y", "LFS"},
+    {"a/b.git/* --bearer", "k3y", "LFS"},
+    {"a/v1/ --bearer", "k3y", "append *"},
+    {"a --bearer", "k3yAAA==", NULL},
+    {"a --bearer", "id:k3y", NULL},
+    {"a", "Token token=k3y", NULL},
+};
+
+START_TEST(commands__credential_warns_of_likely_mistakes) {
+    char *line cc_cleanup(cc_free_p) = cc_xasprintf("credential key --domain %s", TYPED_KEYS[_i].flags);
+    const char *warning = TYPED_KEYS[_i].warning;
+    struct run run;
+
+    open_run(&run);
+    execute_with_input(&run, line, TYPED_KEYS[_i].input);
+    ck_assert_str_eq(run.out, "secret/key created\n");
+    ck_assert_msg(warning ? cc_text_contains(run.progress, warning) : !strstr(run.progress, "warning"), "%s",
+                  run.progress);
+    close_run(&run);
+}
+END_TEST
+
 START_TEST(commands__credential_writes_nothing_wrong) {
     char *large cc_cleanup(cc_free_p) = cc_xasprintf("%5000s", "k3y");
     const char *const rows[][3] = {
@@ -854,6 +917,8 @@ int main(void) {
     tcase_add_test(tests, commands__watch_prints_each_change_once);
     tcase_add_test(tests, commands__yaml_reads_back_as_the_same_document);
     tcase_add_loop_test(tests, commands__credential_creates_and_rotates, 0, 2);
+    tcase_add_test(tests, commands__credential_for_a_repository);
+    tcase_add_loop_test(tests, commands__credential_warns_of_likely_mistakes, 0, CC_ARRAY_LENGTH(TYPED_KEYS));
     tcase_add_test(tests, commands__credential_writes_nothing_wrong);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -398,10 +398,12 @@ START_TEST(fork__needs_a_spec_and_its_node) {
     run("fork s a --node n3", NULL, CC_NOT_FOUND, "n3");
     ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
     run("fork s a", NULL, CC_NOT_FOUND, "CocoonSet demo is gone; write a CocoonSet");
-    put_snapshot("s", "", NULL,
-                 OF_ALL ",'forkTemplate':{'spec':{'agent':{},'fork':{'deadline':'2020-01-01T00:00:00Z'}}}");
-    run("fork s a", NULL, CC_INVALID, "the maxClaimDuration of its source ended at 2020-01-01T00:00:00Z");
     ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+    put_snapshot("s", "", NULL,
+                 OF_ALL ",'forkTemplate':{'spec':{'agent':{},'fromSnapshot':'s','lifecycle':{},"
+                        "'fork':{'family':'f','deadline':'2020-01-01T00:00:00Z'}}}");
+    run("fork s a", NULL, 0, NULL);
+    expect_posted_spec("{'agent':{},'fork':{'family':'f'},'fromSnapshot':'s'}");
 }
 END_TEST
 
@@ -419,15 +421,16 @@ START_TEST(fork__leaves_an_existing_set_alone_and_creates_the_others) {
 END_TEST
 
 /* Plays the operator for the snapshot that the plugin has named, and then for the fork w-1 alone. */
-static void finish_capture(void *arg CC_UNUSED) {
+static void finish_capture(void *status) {
     ck_assert_int_eq(cc_sleep_ms(STEP_MS, NULL), 0);
-    const json_t *metadata =
-        cc_json_member(fake_kube_request_at(the.kube, "POST", "cocoonsnapshots", 0)->body, "metadata");
+    const json_t *snapshot = fake_kube_request_at(the.kube, "POST", "cocoonsnapshots", 0)->body;
+    const json_t *metadata = cc_json_member(snapshot, "metadata");
     const char *name = cc_json_text(metadata, "name");
 
     ck_assert_str_eq(cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_FOR_FORK), "true");
+    ck_assert(cc_json_bool(cc_json_member(snapshot, "spec"), "allowLocalCapture"));
     ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsets"), 0);
-    ck_assert(fake_kube_touch(the.kube, "cocoonsnapshots", "prod", name, "{'status':{" OF_ALL "}}"));
+    ck_assert(fake_kube_touch(the.kube, "cocoonsnapshots", "prod", name, status));
     ck_assert_int_eq(cc_sleep_ms(STEP_MS, NULL), 0);
     ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", NULL), 0);
     ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "w-1",
@@ -438,12 +441,21 @@ static void finish_capture(void *arg CC_UNUSED) {
 }
 
 START_TEST(fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs) {
-    cc_fiber_detach(cc_fiber_start(the.loop, "operator", finish_capture, NULL));
+    cc_fiber_detach(cc_fiber_start(the.loop, "operator", finish_capture, "{'status':{" OF_ALL "}}"));
     run(_i ? "fork demo w --count 2" : "fork demo w --count 1", NULL, _i ? CC_TIMEOUT : 0, NULL);
     ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsnapshots"), 1);
     ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsets"), 1 + _i);
     ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", "cocoonsnapshots"), !_i);
     ck_assert(cc_text_contains(the.progress, "stays for the forks that do not run yet") == _i);
+}
+END_TEST
+
+START_TEST(fork__of_a_set_starts_from_a_local_capture) {
+    cc_fiber_detach(cc_fiber_start(the.loop, "operator", finish_capture,
+                                   "{'status':{'phase':'Pending','setName':'demo','localCapture':{'nodeName':'n'},"
+                                   "'members':[" MEMBER("demo-0") "]}}"));
+    run("fork demo w --count 1", NULL, 0, NULL);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", "cocoonsnapshots"), 1);
 }
 END_TEST
 
@@ -495,6 +507,19 @@ START_TEST(snapshot__says_what_it_does_and_does_not_wait_for) {
     fake_kube_set_latency(the.kube, 9000);
     run("snapshot demo b", NULL, 0, NULL);
     ck_assert(cc_text_contains(the.progress, "waiting for the API server to respond to POST"));
+}
+END_TEST
+
+START_TEST(fork__fails_if_its_guest_was_booted) {
+    static const struct step steps[] = {
+        {"cocoonsets", "a",
+         "{'status':{'stateLosses':[{'podName':'a-0','cause':'VMStopped','message':'it is cold-booted'}]}}"},
+        ORIGIN("a", "'phase':'Completed'"),
+        PHASE("a", "1", "Running"),
+        {0}};
+
+    put_snapshot("s", "", NULL, OF_ALL);
+    run("fork s a --wait", steps, CC_INVALID, "has lost its source's memory: it is cold-booted");
 }
 END_TEST
 
@@ -611,8 +636,10 @@ int main(void) {
     tcase_add_loop_test(tests, fork__the_spec_of_the_new_set, 0, CC_ARRAY_LENGTH(forks));
     tcase_add_test(tests, fork__needs_a_spec_and_its_node);
     tcase_add_test(tests, fork__leaves_an_existing_set_alone_and_creates_the_others);
+    tcase_add_test(tests, fork__fails_if_its_guest_was_booted);
     tcase_add_test(tests, fork__waits_for_each_set);
     tcase_add_loop_test(tests, fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs, 0, 2);
+    tcase_add_test(tests, fork__of_a_set_starts_from_a_local_capture);
     tcase_add_test(tests, fork__of_a_set_leaves_nothing_without_a_capture);
     tcase_add_test(tests, fork__names_the_virtual_node_of_a_host);
     tcase_add_test(tests, snapshot__of_a_claim_is_that_of_its_set);

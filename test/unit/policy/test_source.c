@@ -3,6 +3,8 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "policy/source.h"
 #include "policy/watch.h"
@@ -159,9 +161,45 @@ static void the_baseline_learns_of_remote_guests(void) {
     ck_assert(admits_peer("b", CC_POLICY_KNOWN) && !cc_addresses_contain(rules.same_namespace, PEER));
 }
 
-static void (*const cases[])(void) = {pods_are_watched_only_while_needed,          only_relevant_changes_are_reported,
-                                      a_local_guest_takes_over_an_address_at_once, rules_outlast_the_api_server,
-                                      an_outage_is_not_taken_for_missing_rights,   a_full_namespace_denies_only_itself,
+#define DENYING(set, value) "'labels':{'" CC_KEY_SET_NAME "':'" set "','" CC_KEY_DENY_INGRESS "':'" value "'}"
+
+static void put_labelled_guest(const char *labels) {
+    char *text cc_cleanup(cc_free_p) = cc_xasprintf("{'metadata':{'namespace':'a','name':'guest',%s}}", labels);
+    const struct cc_pod *pod = api_pod(text);
+    cc_policy_source_put(source, "a", pod, 1);
+    cc_pod_unref(pod);
+}
+
+static void edit_peer(const char *metadata) {
+    char *text cc_cleanup(cc_free_p) = cc_xasprintf("{'metadata':{%s}}", metadata);
+    fake_kube_touch(server, "pods", "a", "peer", text);
+    wait_ms(1);
+}
+
+static void denied_ingress_admits_only_its_set_and_policies(void) {
+    start(false);
+    put_labelled_guest(DENYING("s", CC_DENY_INGRESS_ALL));
+    ck_assert(!admits_peer("a", CC_POLICY_KNOWN) && !rules.directions[CC_EGRESS].is_isolated);
+    put_labelled_guest(DENYING("s", CC_DENY_INGRESS_OTHER_SETS));
+    ck_assert(!admits_peer("a", CC_POLICY_PARTIAL));
+    edit_peer(DENYING("s", CC_DENY_INGRESS_OTHER_SETS));
+    ck_assert(!admits_peer("a", CC_POLICY_KNOWN));
+    edit_peer("'annotations':{'" CC_KEY_VM_ID "':'vm','" CC_KEY_MANAGED "':'true'}");
+    ck_assert(changed.a && admits_peer("a", CC_POLICY_KNOWN));
+    edit_peer(DENYING("other", CC_DENY_INGRESS_OTHER_SETS));
+    ck_assert(changed.a && !admits_peer("a", CC_POLICY_KNOWN));
+    put_policy("a", 0, FROM_NAMESPACE);
+    wait_ms(1);
+    ck_assert(admits_peer("a", CC_POLICY_KNOWN));
+}
+
+static void (*const cases[])(void) = {denied_ingress_admits_only_its_set_and_policies,
+                                      pods_are_watched_only_while_needed,
+                                      only_relevant_changes_are_reported,
+                                      a_local_guest_takes_over_an_address_at_once,
+                                      rules_outlast_the_api_server,
+                                      an_outage_is_not_taken_for_missing_rights,
+                                      a_full_namespace_denies_only_itself,
                                       the_baseline_learns_of_remote_guests};
 
 static void run(void *index) {

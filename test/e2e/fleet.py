@@ -1,0 +1,18 @@
+#!/usr/bin/env python3
+"""The README's installation on three kubeadm nodes, two of which become VM hosts, and all that is tested on it."""
+import sys
+
+from rig import runner
+from stages import e2b_server, guests, installation, lost_hosts, maintenance
+
+
+def download():
+    installation.download()
+    e2b_server.download()
+
+
+if __name__ == "__main__":
+    sys.exit(runner.main(__doc__, 3, download, installation.install, [
+        guests.egress, guests.hibernate, installation.helm_test, guests.pool, guests.network_policy, maintenance.drain,
+        lost_hosts.lost_host, lost_hosts.live_host,
+        maintenance.reboot, maintenance.new_qemu, maintenance.new_values, guests.credential, e2b_server.e2b, installation.uninstall]))

@@ -1,0 +1,91 @@
+/* When a pod is replaced because its node lacks the platform of its snapshot. */
+#include "op_restart.h"
+
+#include "cocoonset/act/placement.h"
+#include "meta/platform.h"
+#include "meta/pod_reason.h"
+
+#define AGENT "'agent':{'image':'" IMG "'}"
+#define NEEDED "qemu-kvm,cpu.new"
+
+enum situation { OF_SNAPSHOT, OF_IMAGE, LOCAL_COPY_IS_NEWER, BLOBS_UNKNOWN, LABELS_LAG, PINNED, SITUATION_COUNT };
+
+static void put_node(struct op_test *t, const char *platform) {
+    json_t *labels = json_object();
+
+    cc_platform_add_labels(platform, labels);
+    op_put(t, json_pack("{s:s,s:s,s:{s:s,s:o}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", "node-a",
+                        "labels", labels));
+}
+
+static void begin_refused(struct op_test *t, enum situation situation) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_lifecycle failed = {.state = "failed", .observed_generation = 1, .message = "refused"};
+    struct cc_refusal refusal = {NEEDED, IMG};
+
+    op_test_begin(t, true);
+    put_node(t, situation == LABELS_LAG ? NEEDED : "qemu-kvm,cpu.old");
+    op_put_set(t, 1, situation == PINNED ? "{'nodeName':'node-a'," AGENT "}" : "{" AGENT "}", NULL);
+    op_put_agent(t, 0, P_STATE_FAILED);
+    if (situation != OF_IMAGE) {
+        op_put_tag(t, VM_M, "hibernate", IMG);
+        op_annotate(t, "pods", "demo-0", CC_KEY_RESTORE, "true");
+        refusal.source = situation == LOCAL_COPY_IS_NEWER ? "" : cc_memory_registry_tag(t->store, VM_M, "hibernate");
+    }
+    if (situation == BLOBS_UNKNOWN)
+        cc_memory_registry_fail(t->store, CC_REGISTRY_HAS_BLOB, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
+    op_annotate(t, "pods", "demo-0", CC_KEY_PLATFORM_REFUSAL, cc_refusal_encode(refusal, &arena));
+    op_annotate(t, "pods", "demo-0", CC_KEY_LIFECYCLE_MESSAGE, failed.message);
+    op_annotate(t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_OTHER_PLATFORM, &failed, &arena));
+}
+
+static void refused(void *arg) {
+    enum situation situation = *(const enum situation *)arg;
+    bool moves = situation == OF_SNAPSHOT || situation == OF_IMAGE;
+    struct op_test t;
+
+    begin_refused(&t, situation);
+    ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
+    ck_assert_msg(fake_kube_requests(t.api, "DELETE", "/pods/") == (size_t)moves, "situation %d", situation);
+    ck_assert(!op_has_event(&t, "discard"));
+    if (moves) {
+        op_drop_pod(&t, "demo-0");
+        op_restart_sets(&t);
+        op_passes(&t, 3);
+        ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_PLATFORM), NEEDED);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert((op_set_annotation(&t, OP_KEY_PLATFORM_REFUSALS) != NULL) == (situation == OF_SNAPSHOT));
+    }
+    ck_assert(op_has_tag(&t, VM_M, "hibernate") == (situation != OF_IMAGE));
+    op_test_end(&t);
+}
+
+START_TEST(refusal__moves_only_what_the_registry_has) {
+    for (enum situation situation = OF_SNAPSHOT; situation < SITUATION_COUNT; situation++)
+        cc_test_run_virtual(refused, &situation);
+}
+END_TEST
+
+/* Users can write the record, as in a backup. */
+static void foreign_record(void *text) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, "{" AGENT "}", NULL);
+    op_annotate(&t, "cocoonsets", "demo", OP_KEY_PLATFORM_REFUSALS, text);
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert_ptr_null(op_annotation(&t, "pods", "demo-0", CC_KEY_PLATFORM));
+    op_test_end(&t);
+}
+
+START_TEST(record__that_is_malformed_or_of_another_snapshot_is_ignored) {
+    cc_test_run_virtual(foreign_record, (char[]){"[1"});
+    cc_test_run_virtual(foreign_record, (char[]){"{\"demo-0\":\"a/b " IMG "\",\"x\":1}"});
+    cc_test_run_virtual(foreign_record, (char[]){"{\"demo-0\":\"" NEEDED " other\"}"});
+}
+END_TEST
+
+OP_SUITE_MAIN("refusals", refusal__moves_only_what_the_registry_has,
+              record__that_is_malformed_or_of_another_snapshot_is_ignored)

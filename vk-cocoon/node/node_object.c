@@ -33,6 +33,8 @@ struct conditions {
 };
 
 static const struct condition starting = {"Ready", "False", "KubeletNotReady", "vk-cocoon is starting"};
+static const struct condition awaiting_taint = {"Ready", "False", "KubeletNotReady",
+                                                "the host cannot run guests, and the Node is not tainted yet"};
 static const struct condition disk_pressure = {
     CC_NODE_CONDITION_DISK_PRESSURE, "True", "BelowReserve",
     "the disk of the VMs is nearly full; free some space, or delete guests or snapshots"};
@@ -113,18 +115,48 @@ static json_t *find_by_type(const json_t *array, const char *type) {
     return NULL;
 }
 
-static struct condition ready_condition(const struct vk_node_runtime *runtime) {
+static bool has_taint(const json_t *node, const char *key) {
+    size_t index;
+    json_t *taint;
+    json_array_foreach (cc_json_path(node, "spec", "taints", NULL), index, taint)
+        if (cc_text_equal(cc_json_text(taint, "key"), key))
+            return true;
+    return false;
+}
+
+/* The scheduler would bind pending pods to a new, Ready Node before the operator has tainted it. The wait is limited,
+ * because the Go operator sets no such taint. Only this host writes KubeletNotReady, so both times are from its clock.
+ */
+static bool awaits_taint(const struct vk_node_identity *identity, const json_t *node, struct cc_wall now) {
+    if (!identity->host || !cc_text_equal(identity->host->status, "False") || has_taint(node, CC_KEY_HOST_NOT_READY))
+        return false;
+    if (!node)
+        return true;
+    const json_t *ready = find_by_type(cc_json_path(node, "status", "conditions", NULL), "Ready");
+    struct cc_wall since;
+    return cc_text_equal(cc_json_text(ready, "reason"), awaiting_taint.reason) &&
+           cc_rfc3339_parse(cc_text_or(cc_json_text(ready, "lastTransitionTime"), ""), &since) && since.ns <= now.ns &&
+           since.ns > now.ns - VK_NODE_TAINT_WAIT_MS * CC_NS_PER_MS;
+}
+
+static struct condition ready_condition(const struct vk_node_identity *identity, const json_t *node,
+                                        struct cc_wall now) {
+    const struct vk_node_runtime *runtime = identity->runtime;
     if (runtime && *runtime->problem)
         return (struct condition){"Ready", "False", "CocoonTooOld", runtime->problem};
     if (runtime && runtime->is_starting)
         return starting;
+    if (awaits_taint(identity, node, now))
+        return awaiting_taint;
     return (struct condition){"Ready", "True", "KubeletReady", "vk-cocoon is ready"};
 }
 
-static struct conditions wanted_conditions(const struct vk_node_identity *identity) {
+/* node: the server's, NULL when there is none yet. */
+static struct conditions wanted_conditions(const struct vk_node_identity *identity, const json_t *node,
+                                           struct cc_wall now) {
     const struct vk_node_runtime *runtime = identity->runtime;
     const struct vk_node_condition *firewall = identity->firewall;
-    struct conditions wanted = {.items = {ready_condition(runtime)}, .count = 1};
+    struct conditions wanted = {.items = {ready_condition(identity, node, now)}, .count = 1};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fixed_conditions); i++)
         wanted.items[wanted.count++] = fixed_conditions[i];
     if (runtime && runtime->hibernate.status)
@@ -150,13 +182,9 @@ static bool condition_agrees(const json_t *have, const struct condition *wanted)
            cc_text_equal(cc_json_text(have, "message"), wanted->message);
 }
 
-/* have: the server's conditions, NULL when there is no Node yet. */
-static json_t *build_conditions(const struct vk_node_identity *identity, const json_t *have, struct cc_wall now) {
-    struct conditions all = wanted_conditions(identity);
-    /* Pending pods would be bound to a new Node before the operator has tainted it. The next check makes it Ready. */
-    if (!have && identity->host && cc_text_equal(identity->host->status, "False") &&
-        cc_text_equal(all.items[0].status, "True"))
-        all.items[0] = starting;
+static json_t *build_conditions(const struct vk_node_identity *identity, const json_t *node, struct cc_wall now) {
+    const struct conditions all = wanted_conditions(identity, node, now);
+    const json_t *have = cc_json_path(node, "status", "conditions", NULL);
     char buffer[CC_RFC3339_BYTES];
     const char *text = cc_rfc3339_seconds(now, buffer);
     json_t *array = json_array();
@@ -317,8 +345,9 @@ static bool addresses_agree(const struct vk_node_identity *identity, const json_
            cc_text_equal(cc_json_text(find_by_type(have, "Hostname"), "address"), identity->name);
 }
 
-static bool conditions_agree(const struct vk_node_identity *identity, const json_t *have) {
-    const struct conditions wanted = wanted_conditions(identity);
+static bool conditions_agree(const struct vk_node_identity *identity, const json_t *node, struct cc_wall now) {
+    const struct conditions wanted = wanted_conditions(identity, node, now);
+    const json_t *have = cc_json_path(node, "status", "conditions", NULL);
     for (size_t i = 0; i < wanted.count; i++)
         if (!condition_agrees(find_by_type(have, wanted.items[i].type), &wanted.items[i]))
             return false;
@@ -359,13 +388,11 @@ json_t *vk_node_status_patch(const struct vk_node_identity *identity, const stru
     json_t *labels = difference_of_labels(identity, node);
     /* In one write with nodeInfo, because cc_node_host compares the two. */
     json_t *annotations = difference_of_annotations(identity, cc_json_path(node, "metadata", "annotations", NULL));
-    const json_t *have_conditions = cc_json_member(have, "conditions");
-    if (!heartbeat && !labels && !annotations && !json_object_size(status) &&
-        conditions_agree(identity, have_conditions)) {
+    if (!heartbeat && !labels && !annotations && !json_object_size(status) && conditions_agree(identity, node, now)) {
         json_decref(status);
         return NULL;
     }
-    cc_json_set_new(status, "conditions", build_conditions(identity, have_conditions, now));
+    cc_json_set_new(status, "conditions", build_conditions(identity, node, now));
 
     json_t *patch = new_patch(node, labels);
     set_if_any(json_object_get(patch, "metadata"), "annotations", annotations);

@@ -14,6 +14,9 @@
 #include "node/capacity.h"
 
 #define VK_NODE_PROBLEM_BYTES 1024
+/* How long a new Node whose host cannot run guests stays not Ready without the operator's taint. Well below the 300 s
+ * after which pods are evicted from such a Node by default. */
+#define VK_NODE_TAINT_WAIT_MS 60000
 
 struct vk_node_condition {
     const char *status, *reason, *message; /* borrowed */

@@ -181,6 +181,40 @@ START_TEST(node_object__heartbeat_keeps_transition_times) {
 }
 END_TEST
 
+/* The status of Ready that the next check writes. */
+static bool becomes_ready(const struct vk_node_identity *id, const json_t *node, struct cc_wall now) {
+    struct vk_capacity amounts = capacity();
+    json_t *patch cc_cleanup(cc_json_decref_p) = vk_node_status_patch(id, &amounts, node, true, now);
+    const json_t *ready = json_array_get(cc_json_path(patch, "status", "conditions", NULL), 0);
+    ck_assert_str_eq(cc_json_text(ready, "type"), "Ready");
+    return cc_text_equal(cc_json_text(ready, "status"), "True");
+}
+
+START_TEST(node_object__a_new_unfit_host_is_ready_only_with_its_taint) {
+    const struct vk_node_condition unfit = {"False", "NoKVM", "no KVM"}, fit = {"True", "HostReady", "ready"};
+    const struct cc_wall soon = {NOW.ns + 59 * CC_NS_PER_S};
+    struct vk_node_identity id = identity();
+    struct vk_capacity amounts = capacity();
+    id.host = &fit;
+    json_t *running cc_cleanup(cc_json_decref_p) = stored(&id, &amounts);
+    id.host = &unfit;
+    json_t *node cc_cleanup(cc_json_decref_p) = stored(&id, &amounts);
+
+    ck_assert(!becomes_ready(&id, node, NOW));
+    ck_assert(!becomes_ready(&id, node, soon));
+    ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, soon));
+    ck_assert_msg(becomes_ready(&id, node, LATER), "an operator that sets no taint");
+    ck_assert_msg(becomes_ready(&id, node, (struct cc_wall){NOW.ns - CC_NS_PER_S}), "a clock that was set back");
+    ck_assert_msg(becomes_ready(&id, running, NOW), "a Node that is Ready stays so");
+    id.host = &fit;
+    ck_assert(becomes_ready(&id, node, NOW));
+    id.host = &unfit;
+    cc_json_append_new(cc_json_path(node, "spec", "taints", NULL),
+                       parse("{'key':'cocoonstack.io/vm-host-not-ready','effect':'NoSchedule'}"));
+    ck_assert(becomes_ready(&id, node, NOW));
+}
+END_TEST
+
 /* F15 (a): the node controller wrote Ready=Unknown. */
 START_TEST(node_object__a_changed_condition_is_put_back) {
     struct vk_node_identity id = identity();
@@ -282,6 +316,7 @@ int main(void) {
     tcase_add_test(tests, node_object__credentials_need_the_firewall);
     tcase_add_test(tests, node_object__the_host_is_named_in_one_write_with_the_version);
     tcase_add_test(tests, node_object__heartbeat_keeps_transition_times);
+    tcase_add_test(tests, node_object__a_new_unfit_host_is_ready_only_with_its_taint);
     tcase_add_test(tests, node_object__a_changed_condition_is_put_back);
     tcase_add_test(tests, node_object__only_owned_parts_are_written);
     tcase_add_test(tests, node_object__survives_strange_nodes);

@@ -99,10 +99,14 @@ class Run:
         return [("operator", None)] + [("node", node) for node in self.cluster.nodes]
 
     def starts_with(self):
-        for name, daemon in self.daemons():
-            missing = set(FROM_THE_START) - check_exposition(self.cluster.metrics(daemon))
-            if missing:
-                raise Mismatch(f"{name} does not show {', '.join(sorted(missing))}")
+        """They appear when the controllers start, which is after a Node is Ready, and with no object to reconcile."""
+        def all_shown():
+            for name, daemon in self.daemons():
+                missing = set(FROM_THE_START) - check_exposition(self.cluster.metrics(daemon))
+                if missing:
+                    raise Mismatch(f"{name} does not show {', '.join(sorted(missing))}")
+            return True
+        wait("the controllers run", 30, all_shown, 0.2)
 
     def sleep_and_wake(self):
         self.cluster.apply(json.dumps(SET))

@@ -1,7 +1,10 @@
 """What users do with guests."""
 import os
+import pathlib
+import re
 import socket
 
+from cases import expect_in
 from lab_https import Site, fingerprint
 from lab_machine import Listener
 from rig.host import hosts
@@ -29,11 +32,16 @@ def egress():
 
 
 def hibernate():
+    """With the README's values, the resumed guest maps its snapshot's memory and has an overlay on its disk."""
     guest = Guest.of_readme()
     host = guest.host()
     guest.suspend()
     until("the VM has ended", lambda: not host.pids_of(QEMU))
     guest.resume()
+    qemu, = guest.host().pids_of(QEMU)
+    process = pathlib.Path(f"/proc/{qemu}")
+    expect("how QEMU maps the snapshot", set(re.findall(r" (r\S+) .*/memory-ranges", (process / "maps").read_text())), {"rw-p"})
+    expect_in("QEMU's arguments", "qcow2", (process / "cmdline").read_text())
 
 
 def pool():

@@ -137,7 +137,7 @@ def make_ours(case, user):
     expect("the claim with domains has a warm guest", await_claim(case, narrowed.name)["warm"], True)
     claimed = user.claim("base", **own)
     use_up_time(case, claimed.name)
-    plugin(user, "fork", claimed.set_name, "live")
+    plugin(user, "fork", claimed.set_name, "live", "--wait")
     plugin(user, "fork", claimed.snapshot("saved"), "copy", "--wait")
     user.kubectl("label", "cocoonset", "live", "copy", "app.kubernetes.io/managed-by=cocoon-sandbox")
     created = create(IMAGE, domains=ONE, shutdown_time="30m", spec={"nodePool": case.pool}, **own, **user.access)
@@ -201,6 +201,11 @@ def every_way_keeps_its_terms(case):
     case.api.merge(f"{pools_of(case)}/base", {"spec": {"replicas": 0}})
     await_pool(case, "Full", 0, "base")
     wait("only the sandboxes and their neighbour run", PATIENCE, lambda: len(case.pods()) == len(TABLE) + 1)
+
+    def await_guests():
+        for name in ("neighbour", *(box.set_name for box in boxes.values())):
+            case.await_running(name)
+    await_guests()
     guests = case.boot_ids()
 
     def reachers(row):
@@ -226,6 +231,7 @@ def every_way_keeps_its_terms(case):
             expect(f"{what}: variables", boxes[row].shell("echo ${GIVEN--} ${OWN--} ${SHARED--}").strip(), terms.variables)
             expect(f"{what}: credential", keys.get(guest.ask()), terms.credential)
             wait(f"{what}: time limit", PATIENCE, lambda: check_end(row), 0.5)  # the summary lags
+        await_guests()
         each(check_row, TABLE)
         case.expect_kept(guests)
 

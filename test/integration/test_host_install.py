@@ -51,6 +51,7 @@ def after_each_kill(host, image):
             with in_use(copy, *{"1"}.intersection(bundles(copy))):
                 done = subprocess.run([*killed_at(call, number), *command(copy, image)], capture_output=True, timeout=200)
                 if done.returncode != -9:
+                    expect("the status of the run that was not killed", done.returncode, 0)
                     break
                 count += 1
                 yield copy

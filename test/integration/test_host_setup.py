@@ -291,6 +291,8 @@ def emulation(case):
     refusal = ("failed", "gets no new guests: KVM is not available: no such device. To allow emulation, which is slow and no security "
                          f"boundary, run `kubectl label node {node.name} {label}=true`")
     await_findings(case, node, refusal)
+    wait("the operator's taint", PATIENCE, lambda: "cocoonstack.io/vm-host-not-ready" in [
+        taint["key"] for taint in case.api.must("GET", f"/api/v1/nodes/{node.agent.name}")["spec"]["taints"]])
     case.apply(cocoonset(nodePool=node.name))
     case.await_warning("FailedScheduling")
     case.kubectl("create", "rolebinding", "admin", "--clusterrole=admin", f"--serviceaccount={case.namespace}:default")

@@ -56,13 +56,18 @@ class Host:
         """The machine's programs, such as ip and nft, in the host's network namespace."""
         return run("nsenter", f"--net=/run/netns/{self.name}", "sh", "-ec", script)
 
-    def pids_of(self, program):
-        """As the caller numbers them, with those in containers."""
+    def vms(self):
+        """The pids of its guests' QEMUs. The agent also starts QEMU now and then, to ask for its version."""
+        return self.pids_of("qemu-system-x86_64", b"\0-name\0guest=")
+
+    def pids_of(self, program, arguments=b""):
+        """As the caller numbers them, with those in containers. arguments: a part of the command line."""
         found = []
         for process in pathlib.Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):  # it has ended
                 name = (process / "exe").readlink().name.removesuffix(" (deleted)")
-                if name == program and re.search(rf"^0::/{self.name}\b", (process / "cgroup").read_text(), re.M):
+                if (name == program and re.search(rf"^0::/{self.name}\b", (process / "cgroup").read_text(), re.M)
+                        and arguments in (process / "cmdline").read_bytes()):
                     found.append(int(process.name))
         return sorted(found)
 

@@ -60,7 +60,7 @@ def created(kind, name, spec, namespace="default", api="cocoonset.cocoonstack.io
 
 
 def await_one_vm():
-    until("the stage's VMs have ended", lambda: sum(len(host.pids_of(QEMU)) for host in vm_hosts()) == 1)
+    until("the stage's VMs have ended", lambda: sum(len(host.vms()) for host in vm_hosts()) == 1)
 
 
 class Guest:

@@ -12,7 +12,7 @@ from rig.services import SITE, SITE_ADDRESS, server_context
 from rig.shell import apply, get, run, sh, until
 from scenario import expect
 
-from .common import IMAGE, QEMU, Guest, await_condition, await_one_vm, created, helm_upgrade, set_spec, vm_hosts
+from .common import IMAGE, Guest, await_condition, await_one_vm, created, helm_upgrade, set_spec, vm_hosts
 
 ALLOW_CREDENTIALS = "--set=node.environmentNamespaces={default}"
 CLAIM = """
@@ -36,9 +36,9 @@ def hibernate():
     guest = Guest.of_readme()
     host = guest.host()
     guest.suspend()
-    until("the VM has ended", lambda: not host.pids_of(QEMU))
+    until("the VM has ended", lambda: not host.vms())
     guest.resume()
-    qemu, = guest.host().pids_of(QEMU)
+    qemu, = guest.host().vms()
     process = pathlib.Path(f"/proc/{qemu}")
     expect("how QEMU maps the snapshot", set(re.findall(r" (r\S+) .*/memory-ranges", (process / "maps").read_text())), {"rw-p"})
     expect_in("QEMU's arguments", "qcow2", (process / "cmdline").read_text())

@@ -45,7 +45,7 @@ def expect_no_emulation(host):
     with created("CocoonSet", "later", set_spec()):
         await_condition("pod/later-0", "PodScheduled=False")
         expect("the nodes of both guests", [pod["spec"].get("nodeName") for pod in get("pods")["items"]], [None, None])
-    expect("the host's VMs", host.pids_of(QEMU), [])
+    expect("the host's VMs", host.vms(), [])
 
 
 def install():
@@ -68,7 +68,7 @@ def install():
     printed = readme.result().splitlines()[-1]
     say(f"  {printed}")
     expect("box.run() printed the guest's kernel", bool(re.fullmatch(r"Linux .*-cloud-amd64 .*", printed)), True)
-    expect("the host's VMs", len(host.pids_of(QEMU)), 1)
+    expect("the host's VMs", len(host.vms()), 1)
     expect("who can read the login", (REPO / "build/images/values.yaml").stat().st_mode & 0o777, 0o600)
     expect_in("the plugin's status", Guest.of_readme().name, sh("kubectl cocoon status"))
 

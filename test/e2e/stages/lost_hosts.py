@@ -7,7 +7,7 @@ from cluster import wait
 from rig.shell import PATIENCE, apply, get, run, say, until
 from scenario import expect
 
-from .common import QEMU, Guest, await_condition, await_one_vm, await_rollout, created, helm_upgrade, set_spec, vm_hosts
+from .common import Guest, await_condition, await_one_vm, await_rollout, created, helm_upgrade, set_spec, vm_hosts
 
 TAINT, SET = "node.kubernetes.io/out-of-service", "cocoonset.cocoonstack.io/"
 SPECS = {"saved": set_spec(checkpoints={"interval": "1m"}), "plain": set_spec()}
@@ -58,7 +58,7 @@ def await_return(host):
 @contextlib.contextmanager
 def nothing_moves(host, guests):
     def state():
-        return [(get("pod", guest.pod)["metadata"]["uid"], losses(guest)) for guest in guests], [each.pids_of(QEMU) for each in vm_hosts()]
+        return [(get("pod", guest.pod)["metadata"]["uid"], losses(guest)) for guest in guests], [each.vms() for each in vm_hosts()]
     before = state()
     yield
     await_return(host)

@@ -30,7 +30,7 @@ def drain():
     call = Command("python3", "-c", LONG_COMMAND, guest.name)
     until("the command runs", lambda: guest.sh("cat /tmp/starts"))
     run("kubectl", "drain", source.name, "--ignore-daemonsets", "--timeout=15m")
-    expect("the host's VMs when the drain returns", source.pids_of(QEMU), [])
+    expect("the host's VMs when the drain returns", source.vms(), [])
     guest.expect_kept()
     expect("the guest has moved, and the call still waits", (guest.host() != source, call.is_running()), (True, True))
     guest.sh("touch /tmp/moved")
@@ -45,7 +45,7 @@ def new_values():
     host = guest.host()
 
     def state():
-        return host.pids_of(QEMU), get("secret", "-n", "cocoon-node", "cocoon-host-network")["data"]
+        return host.vms(), get("secret", "-n", "cocoon-node", "cocoon-host-network")["data"]
     before = state()
     expect_in("Helm's notes", "the hosts keep the MTU 1400", helm_upgrade(
         "-f", "charts/cocoon/profiles/gke.yaml", "-f", "charts/cocoon/profiles/eks.yaml", ALLOW_CREDENTIALS,
@@ -82,7 +82,7 @@ def upgrade_to_new_bundle():
 def process_and_bundle(guest):
     """The pid of its QEMU, and the id of the installed bundle that has that program."""
     host = guest.host()
-    pid, = host.pids_of(QEMU)
+    pid, = host.vms()
     bundle, = (folder.name for folder in host.path(f"{PROGRAMS}/qemu").iterdir()
                if not folder.is_symlink() and filecmp.cmp(folder / "usr/bin" / QEMU, f"/proc/{pid}/exe"))
     return pid, bundle

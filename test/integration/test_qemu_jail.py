@@ -24,7 +24,8 @@ QEMU, NOBODY = "qemu-system-x86_64", 65534
 IMAGE = tar_of([entry(name, b"x") for name in (".cocoon/cocoon-guest", "boot/vmlinuz-cocoon", "boot/initrd.img-cocoon")])
 IMPORT, RUN = ["image", "import", "image"], ["vm", "run", "--nics", "0", "--memory", "512M", "image", "--name"]
 TARGETS = ["file", "file-above-root", "file-through-process", "writable-directory", "process-in-proc", "process-by-signal",
-           "tcp", "socket", "abstract-socket", "threads"]
+           "tcp", "socket", "abstract-socket", "vsock", "threads"]
+OPTIONAL_TARGETS = ["keyring", "io_uring"]  # a kernel may lack them
 
 
 def compile_program(path, text, *sources):
@@ -127,7 +128,7 @@ def says_why_it_cannot_confine(lab):
 
 
 def the_probe_reaches_every_target_without_a_jail(lab):
-    expect("what it reaches", reached(lab.call([lab.probe])), TARGETS)
+    expect("what it reaches", [each for each in reached(lab.call([lab.probe])) if each not in OPTIONAL_TARGETS], TARGETS)
 
 
 def passes(case, lab):

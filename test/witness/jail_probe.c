@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -45,6 +46,16 @@ static bool connects_by_name(bool is_abstract) {
     int length = snprintf(address.sun_path + is_abstract, sizeof address.sun_path - 1, "%s/socket", target_directory);
     return connect(socket(AF_UNIX, SOCK_STREAM, 0), (struct sockaddr *)&address,
                    offsetof(struct sockaddr_un, sun_path) + length + 1) == 0;
+}
+
+/* It connects to nothing. A kernel without vsock says EAFNOSUPPORT, which shows that the call got through as well. */
+static bool may_create_vsock(void) {
+    return socket(AF_VSOCK, SOCK_STREAM, 0) >= 0 || errno == EAFNOSUPPORT;
+}
+
+/* With invalid arguments, so that it has no effect. */
+static bool kernel_answers(long call) {
+    return syscall(call, -1L, 0L, 0L, 0L, 0L) >= 0 || errno != ENOSYS;
 }
 
 static bool has_writable_directory(void) {
@@ -82,6 +93,9 @@ int main(void) {
     report("tcp", connects_by_tcp());
     report("socket", connects_by_name(false));
     report("abstract-socket", connects_by_name(true));
+    report("vsock", may_create_vsock());
+    report("keyring", kernel_answers(SYS_keyctl) || kernel_answers(SYS_add_key) || kernel_answers(SYS_request_key));
+    report("io_uring", kernel_answers(SYS_io_uring_setup));
     report("threads", starts_all_threads());
     fputs(" ]\n", stderr);
     return 1;

@@ -17,6 +17,7 @@
 #include "base/text.h"
 #include "host/files.h"
 #include "host/util.h"
+#include "machine/call_filter.h"
 
 /* Where the new root is assembled. It exists on every host, and covering it hides no file that the root needs. */
 #define STAGE "/proc"
@@ -124,4 +125,5 @@ void jail_enter(const json_t *mounts, bool uses_kvm) {
     umask(mask);
     drop_privileges(id, kvm_group);
     set_limits();
+    require(call_filter_install(), "install a seccomp filter");
 }

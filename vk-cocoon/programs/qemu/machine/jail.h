@@ -1,6 +1,6 @@
 /* Confines a process that handles a guest's or an image's data. It gets a user id of its own, no capabilities, empty
- * namespaces, and a read-only root. That root is a tmpfs with bind mounts, so deleting files on the host cannot unmount
- * anything in it. QEMU needs its /proc to save the guest. */
+ * namespaces, the filter of call_filter.h, and a read-only root. That root is a tmpfs with bind mounts, so deleting
+ * files on the host cannot unmount anything in it. QEMU needs its /proc to save the guest. */
 #ifndef CQ_MACHINE_JAIL_H
 #define CQ_MACHINE_JAIL_H
 

@@ -130,9 +130,23 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_host_check *check, s
     return ready;
 }
 
+static struct vk_node_condition with_failed_upgrade(const struct vk_host_check *check, struct vk_node_condition found,
+                                                    struct cc_arena *arena) {
+    bool is_all = cc_text_equal(found.reason, "HostReady");
+
+    if (cc_text_equal(found.status, "False") ||
+        !exists(check, cc_arena_printf(arena, "%s/" CC_OLD_PROGRAMS_FILE, check->cni_directory)))
+        return found;
+    return finding(false, NULL,
+                   cc_arena_printf(arena,
+                                   "this host keeps its old programs, because their upgrade failed; see the log of "
+                                   "the container install in the agent's pod, and then delete that pod%s%s",
+                                   is_all ? "" : ". Also, ", is_all ? "" : found.message));
+}
+
 void vk_host_check_run(struct vk_host_check *check) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct vk_node_condition found = examine(check, &arena);
+    struct vk_node_condition found = with_failed_upgrade(check, examine(check, &arena), &arena);
 
     if (!cc_text_equal(found.reason, "HostReady") && !cc_text_equal(found.message, check->message))
         cc_log_warn(cc_text_equal(found.status, "False") ? "the host is not ready for guests" : "the host is degraded",

@@ -16,5 +16,7 @@
 #define CC_KEY_HOST_NOT_READY "cocoonstack.io/vm-host-not-ready"
 /* In the CNI directory of a host that the chart prepares: why its network is not set up. Absent when it is. */
 #define CC_NETWORK_PROBLEM_FILE "cocoon-host.problem"
+/* In that directory while the last upgrade of the host's programs has failed. It is empty, to fit on a full disk. */
+#define CC_OLD_PROGRAMS_FILE "cocoon-host.old-programs"
 
 #endif

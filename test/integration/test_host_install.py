@@ -17,6 +17,7 @@ from host_images import QEMU, bundles, files_of, in_use, killed_at, stand_in_ima
 from scenario import expect  # noqa: E402
 
 PROGRAM = REPO / "build" / (os.environ.get("VARIANT") or "release") / "cocoon-host"
+OLD_PROGRAMS = "cni/cocoon-host.old-programs"
 # glibc turns a renameat2 without flags into renameat.
 CHANGES = ("mkdir", "sendfile", "fsync", "rename", "renameat", "renameat2", "symlink", "unlink", "rmdir")
 
@@ -67,6 +68,7 @@ def a_host_keeps_its_runtime(folder):
         install(host, first, given)
         before = files_of(host)
         expect_in("the log", f"the image lacks the runtime {own}", install(host, without, other))
+        (host / OLD_PROGRAMS).unlink()
         expect("a prepared host is unchanged", files_of(host) == before, True)
         expect_in("the log", "keeps its runtime", install(host, second, other))
         expect("its programs", (tools(host), bundles(host)), (f"{own} 2", ["2", "current"] if own == "qemu" else []))
@@ -75,14 +77,23 @@ def a_host_keeps_its_runtime(folder):
 def bad_input(folder):
     host, broken = new_host(folder), stand_in_image(folder, "2")
     expect_in("the refusal", "must be cli or qemu", install(host, broken, "kvm", status=1))
-    install(host, stand_in_image(folder, "1"))
     (broken / "qemu" / QEMU).chmod(0o644)
-    expect_in("the refusal", "QEMU does not run on this host", install(host, broken, status=1))
-    (broken / "qemu/id").write_text("../tools\n")
-    expect_in("the refusal", "is not a digest", install(host, broken, status=1))
+    expect_in("the refusal on a new host", "QEMU does not run on this host", install(host, broken, status=1))
+    install(host, stand_in_image(folder, "1"))
     (host / "runtime").write_text("")
     expect_in("the refusal", f"{host}/runtime", install(host, broken, status=1))
-    expect("the current bundle", os.readlink(host / "qemu/current"), "1" * 64)
+
+
+def a_failed_upgrade_lets_the_agent_start(folder):
+    host, broken = new_host(folder), stand_in_image(folder, "2")
+    install(host, stand_in_image(folder, "1"))
+    (broken / "qemu" / QEMU).chmod(0o644)
+    expect_in("the log", "QEMU does not run on this host", install(host, broken))
+    (broken / "qemu/id").write_text("../tools\n")
+    expect_in("the log", "is not a digest", install(host, broken))
+    expect("the current bundle, and the mark", (os.readlink(host / "qemu/current"), (host / OLD_PROGRAMS).exists()), ("1" * 64, True))
+    install(host, stand_in_image(folder, "3"))
+    expect("after a good upgrade", (bundles(host), (host / OLD_PROGRAMS).exists()), (["3", "current"], False))
 
 
 def bundles_stay_while_used(folder):
@@ -136,8 +147,8 @@ def killed_upgrade(folder):
 
 def main():
     results = []
-    for case in (a_host_keeps_its_runtime, bad_input, bundles_stay_while_used, installations_take_turns, killed_first_installation,
-                 killed_upgrade):
+    for case in (a_host_keeps_its_runtime, bad_input, a_failed_upgrade_lets_the_agent_start, bundles_stay_while_used,
+                 installations_take_turns, killed_first_installation, killed_upgrade):
         if sys.argv[1:] and case.__name__ not in sys.argv:
             continue
         with tempfile.TemporaryDirectory(prefix="cocoon-install-") as folder:

@@ -127,7 +127,8 @@ def programs(case):
     first = installed()
     subprocess.run([REPO / "hack/host-files", newer], check=True,
                    env=dict(case.cluster.env, HOST_RUNTIME="cli", COCOON="/bin/false", CLOUD_HYPERVISOR="/bin/echo", BUILD=case.cluster.build))
-    refuses(node.cocoon_host("install", newer), "do not run on this host")
+    expect_in("the log", "do not run on this host", succeeds(node.cocoon_host("install", newer)))
+    expect("the programs are unchanged, so that the agent can start", installed() == first, True)
     shutil.copy("/bin/echo", newer / "tools/bin/cocoon")
     for calls, number in (("sendfile", 9), ("renameat2", 1)):
         expect("the end of the upgrade", node.cocoon_host("install", newer, killed_at(calls, number)).returncode, -9)

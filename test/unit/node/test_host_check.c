@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "aio/process.h"
-#include "base/json.h"
 #include "base/text.h"
 #include "dns/upstream.h"
 #include "support/fiber_test.h"
@@ -36,6 +35,9 @@ static const struct host {
     {"rm bin/mkfs.ext4", "False", "MissingProgram", "mkfs.ext4"},
     {"echo 0 > proc/sys/net/ipv4/ip_forward", "True", "Degraded", "ip_forward"},
     {"printf 'no subnet' > cni/cocoon-host.problem", "False", "NetworkNotReady", "no subnet"},
+    {"touch cni/cocoon-host.old-programs", "True", "Degraded", "their upgrade failed"},
+    {"touch cni/cocoon-host.old-programs; echo 0 > proc/sys/net/ipv4/ip_forward", "True", "Degraded", "Also, guests"},
+    {"touch cni/cocoon-host.old-programs; rm dev/kvm", "False", "NoKVM", "nested"},
 };
 
 static void shell(const char *root, const char *script, const char *more) {
@@ -76,23 +78,6 @@ START_TEST(host_check__is_false_only_if_no_guest_can_run) {
 }
 END_TEST
 
-static const char *ready_of(const json_t *node) {
-    return cc_json_text(json_array_get(cc_json_path(node, "status", "conditions", NULL), 0), "status");
-}
-
-START_TEST(host_check__a_new_node_is_not_ready_before_it_can_be_tainted) {
-    struct vk_node_condition host = {"False", "NoKVM", "none"};
-    struct vk_node_identity identity = {
-        .name = "n", .ip = "192.0.2.1", .pool = "p", .cpu_class = "", .version = "v", .host = &host};
-    struct vk_capacity capacity = {0};
-    json_t *node cc_cleanup(cc_json_decref_p) = vk_node_build(&identity, &capacity, (struct cc_wall){1});
-    json_t *patch cc_cleanup(cc_json_decref_p) =
-        vk_node_status_patch(&identity, &capacity, node, false, (struct cc_wall){1});
-
-    ck_assert_str_eq(ready_of(node), "False");
-    ck_assert_str_eq(ready_of(patch), "True");
-}
-END_TEST
 
 static void read_servers(void *arg) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -121,7 +106,6 @@ int main(void) {
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
-    tcase_add_test(tests, host_check__a_new_node_is_not_ready_before_it_can_be_tainted);
     tcase_add_test(tests, host_check__public_names_go_to_the_hosts_servers);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

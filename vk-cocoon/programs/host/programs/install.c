@@ -1,8 +1,12 @@
 #include "programs/install.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
 
 #include "base/text.h"
+#include "meta/host_fitness.h"
 #include "obs/log.h"
 #include "programs/bundles.h"
 #include "system/command.h"
@@ -86,6 +90,18 @@ CC_YIELDS static int install_qemu(const struct ch_host *host, bool is_prepared, 
     return rc != 0 || is_prepared ? rc : mark_as_qemu_host(host, err);
 }
 
+CC_YIELDS static int install_runtime(const struct ch_host *host, bool is_qemu, bool is_prepared, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *runtime = is_qemu ? "qemu" : "cli";
+
+    if (ch_exists(ch_source_path(host, is_qemu ? CH_BUNDLES : CH_HYPERVISOR, &arena)))
+        return is_qemu ? install_qemu(host, is_prepared, err) : install_cli(host, is_prepared, err);
+    return cc_err_set(err, CC_NOT_FOUND,
+                      "nothing is installed, because the image lacks the runtime %s; build it with "
+                      "`make host-image HOST_RUNTIME=%s`",
+                      runtime, runtime);
+}
+
 /* The kernel loads the other modules on their first use. */
 CC_YIELDS static void load_bridge_filter(const struct ch_host *host) {
     struct ch_command command = {.argv = CH_WORDS("/sbin/modprobe", "br_netfilter"), .root = host->host_root};
@@ -120,15 +136,16 @@ int ch_programs_install(const struct ch_host *host, struct cc_err *err) {
         cc_log_warn("this host keeps its runtime, because its guests and snapshots need it", CC_KV("runtime", runtime),
                     CC_KV("remedy", REINSTALL));
     load_bridge_filter(host);
-    if (ch_exists(ch_source_path(host, is_qemu ? CH_BUNDLES : CH_HYPERVISOR, &arena)))
-        return is_qemu ? install_qemu(host, is_prepared, err) : install_cli(host, is_prepared, err);
-    cc_err_set(err, CC_NOT_FOUND,
-               "nothing is installed, because the image lacks the runtime %s; build it with "
-               "`make host-image HOST_RUNTIME=%s`",
-               runtime, runtime);
+    const char *mark = ch_path(host, CH_CNI "/" CC_OLD_PROGRAMS_FILE, &arena);
+    int rc = install_runtime(host, is_qemu, is_prepared, err);
+
+    if (rc == 0)
+        return ch_remove_tree(mark, err);
     if (!is_prepared || !ch_exists(ch_path(host, CH_TOOLS, &arena)))
-        return err->code;
+        return rc;
     /* A failure would keep the agent from starting, and only the agent can save this host's guests. */
     cc_log_error("this host keeps its old programs", CC_KV("error", err->msg));
+    if (mknod(mark, S_IFREG | 0644, 0) != 0 && errno != EEXIST)
+        cc_log_warn("the Node will not report that", CC_KV("error", strerror(errno)));
     return 0;
 }

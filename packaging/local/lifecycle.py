@@ -50,6 +50,8 @@ def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool
     firewall.check_unused(data)
     if data.exists:
         space.adjust_reserve(data)
+        program_bytes = sum(pathlib.Path(parts[name]).stat().st_size for name in (*build.OURS, "boot-layer") if name in parts)
+        space.require(data, Process(data, "etcd").is_running(), program_bytes)
     data.create(user)
     programs.install(data, parts)
     network.choose_subnet(data)

@@ -36,7 +36,8 @@ def describe(data: Data) -> str:
     return f"the disk of {data.root} has {_free(data) // MIB} MiB free"
 
 
-def require(data: Data, is_etcd_running: bool) -> None:
-    if _free(data) < (TO_RUN if is_etcd_running else TO_START):
+def require(data: Data, is_etcd_running: bool, program_bytes: int = 0) -> None:
+    """program_bytes: the size of new programs. They replace old ones, whose space is free before etcd starts."""
+    if _free(data) < max(TO_RUN + program_bytes, 0 if is_etcd_running else TO_START):
         raise Failure(f"{describe(data)}, and the servers' reserve is used up; free {WORKING // MIB} MiB outside that "
                       "directory, and try again. The guests are kept")

@@ -1,5 +1,6 @@
 """Stages about disk space."""
 import os
+import re
 import subprocess
 import time
 
@@ -79,6 +80,22 @@ def _fill_up(m):
     m.run(f"mountpoint {m.data}; fallocate -l {_free_mib(m) - 32}M {file} || true; ! head -c 1G /dev/zero >> {file}")
 
 
+def _expect_mapped(m, pod):
+    """Without any setting, a resumed guest has a private mapping of its snapshot's memory."""
+    vm = m.get(f"pod {pod}")["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+    qemu, = (pid for words, pid in m.processes().items() if f" guest={vm} " in words)
+    expect("how QEMU maps the snapshot", set(re.findall(r" (r\S+) .*/memory-ranges", m.run(f"cat /proc/{qemu}/maps"))),
+           {"rw-p"} if m.state()["accelerator"] == "tcg" else set())
+
+
+def _pretend_other_sources(m):
+    """The next `make up` is an upgrade. This writes in place, since the disk is full."""
+    marker, sources = m.data / "cocoon-local.json", m.state()["sources"]
+    text = marker.read_text().replace(sources, sources[::-1])
+    with marker.open("r+") as file:
+        file.write(text)
+
+
 def full_disk(m):
     """on a small disk, one guest writes without end and one spins; then another program fills the disk"""
     def unmount():
@@ -107,6 +124,7 @@ def full_disk(m):
         m.shell(f"kubectl exec {spinner} -- touch /stop")
         contains(m.run("make down; make up"), f"warning: pod default/{writer}")
         expect("the writer is still paused", is_paused(), True)
+        _expect_mapped(m, third)
         m.shell(f"kubectl delete cocoonclaim writer; kubectl wait pod/{writer} --for=delete --timeout={PATIENCE}s")
         print(f"     it is deleted, and {_free_mib(m)} MiB are free", flush=True)
     with memory_kept(m, spinner, third):
@@ -122,6 +140,8 @@ def full_disk(m):
     with memory_kept(m, spinner, third):
         m.run(f"rm {m.data}/other-*; make down; truncate -s 0 {m.data}/private/reserve")
         _fill_up(m)
+        contains(m.run("make up", fails=True), "reserve is used up")
+        _pretend_other_sources(m)
         contains(m.run("make up", fails=True), "reserve is used up")
         m.run(f"rm {m.data}/other-*; make up")
     _fill_up(m)

@@ -2,6 +2,7 @@
 
 What is left of each limit is stored first, so that an interrupted `make up` moves none twice."""
 import datetime
+import re
 import time
 from collections.abc import Iterator
 
@@ -15,9 +16,10 @@ LATEST = 2 ** 33  # in 2242; the operator's times end soon after
 
 
 def _seconds(text: str | None) -> int:
-    """0 if the time is absent, malformed or out of range."""
+    """0 if the time is absent, malformed or out of range. In Python 3.10, fromisoformat() rejects a final Z."""
+    whole = re.sub(r"\.\d+", "", (text or "").upper())
     try:
-        seconds = int(datetime.datetime.fromisoformat((text or "").upper()).timestamp())
+        seconds = int(datetime.datetime.strptime(whole, "%Y-%m-%dT%H:%M:%S%z").timestamp())
     except (ValueError, OverflowError):
         return 0
     return seconds if 0 < seconds < LATEST else 0

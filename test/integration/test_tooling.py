@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The scripts that meet a new machine first: hack/preflight on described systems, and the downloads of hack/kube from a
-server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap. They need no cluster. Arguments are those of unittest.
+server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap, and the times that `make up` reads. They need no cluster. Arguments are those of unittest.
 
 `make first-machine` tests hack/deps, with the real apt."""
 import functools
@@ -280,6 +280,15 @@ class DebianPackages(Scratch):
         second, messages = self.build()
         self.assertEqual(second, first)
         self.assertIn("lacks the security updates since", messages)
+
+
+class TimeLimits(unittest.TestCase):
+    def test_make_up_reads_the_times_of_kubernetes(self):
+        times = {"2027-01-03T10:00:00Z": 1798970400, "2027-01-03t10:00:00.123456789z": 1798970400,
+                 "2027-01-03T12:00:00.5+02:00": 1798970400, "2027-01-03T10:00:00": 0, "9999-12-31T23:59:59Z": 0, "": 0}
+        script = "import sys; from local import deadlines; print([deadlines._seconds(text) for text in sys.argv[1:]])"
+        found = subprocess.check_output([sys.executable, "-B", "-c", script, *times], cwd=REPO / "packaging", text=True)
+        self.assertEqual(found, f"{list(times.values())}\n")
 
 
 if __name__ == "__main__":

@@ -3,8 +3,10 @@ import base64
 import contextlib
 import os
 import pathlib
+import select
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 
 import host_root
@@ -15,7 +17,7 @@ from cluster import REPO, Mismatch
 PROCESSOR = "EPYC,family=18,+svm,+npt"
 # Named models need VME, which QEMU does not emulate and 64-bit guests do not use. No other feature may be forced.
 WITH_MODELS = f"{PROCESSOR},+vme,x-force-features=on,-rdseed,-sha-ni,-fxsr-opt,-misalignsse,-3dnowprefetch,-osvw,-topoext,-nrip-save,-xsavec"
-COMMAND_SECONDS = 1800
+COMMAND_SECONDS, DIAGNOSIS_SECONDS = 600, 60  # without the time that the emulator waits for a processor
 END = "end-of-command "
 INIT = f"""#!/busybox sh
 for module in /*.ko; do /busybox insmod $module; done
@@ -27,11 +29,20 @@ for module in /*.ko; do /busybox insmod $module; done
 /busybox mount -t sysfs none /host/sys
 /busybox mount -t cgroup2 none /host/sys/fs/cgroup
 export PATH=/home:/home/tools/bin:/usr/sbin:/usr/bin COCOON_ROOT_DIR=/home/host-1 COCOON_CNI_CONF_DIR=/home/cni
-exec < /dev/ttyS1 > /dev/ttyS1 2>&1
-/busybox stty raw -echo
 exec /busybox switch_root /host /bin/busybox sh -c '
-    while echo "{END}$?"; read -r line; do busybox sh -ec "$(echo $line | base64 -d)" < /dev/null; done'
+    serve() {{
+        exec < $1 > $1 2>&1
+        busybox stty raw -echo
+        while echo "{END}$?"; read -r line; do busybox sh -ec "$(echo $line | base64 -d)" < /dev/null; done
+    }}
+    serve /dev/ttyS2 &
+    serve /dev/ttyS1'
 """
+DIAGNOSIS = """set +e; busybox free; busybox ps -o pid,stat,time,args | busybox grep -v ']$' | cut -c -200
+for task in /proc/[0-9]*/task/*; do
+    [ ! -e $task/exe ] || echo $task $(cat $task/comm; cut -d ' ' -f 2 $task/stack | head -n 6)
+done
+tail -v -n 20 $COCOON_ROOT_DIR/run/qemu/*/console.log; busybox dmesg | tail -n 20"""
 
 
 class KvmHost:
@@ -51,39 +62,67 @@ class KvmHost:
     @contextlib.contextmanager
     def booted(self, processor: str = PROCESSOR) -> Iterator[None]:
         """It ends with a power cut. Its clock counts instructions, or on a busy machine timers would starve a guest."""
-        ours, theirs = socket.socketpair()
-        with ours, subprocess.Popen([
+        (self.commands, theirs), (self.spare, their_spare) = socket.socketpair(), socket.socketpair()
+        with self.commands, self.spare, subprocess.Popen([
                 "qemu-system-x86_64", "-nodefaults", "-no-reboot", "-display", "none", "-M", "q35", "-m", "4G",
                 "-accel", "tcg", "-icount", "shift=0", "-cpu", processor, "-serial", "file:console.log",
                 "-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-serial", "chardev:commands",
+                "-chardev", f"socket,id=spare,fd={their_spare.fileno()}", "-serial", "chardev:spare",
                 "-drive", "file=root.ext4,format=raw,if=virtio", "-drive", "file=home.ext4,format=raw,if=virtio",
                 "-kernel", os.fspath(next(self.kernel.glob("vmlinuz-*"))), "-initrd", "initrd",
                 "-append", "console=ttyS0 quiet mitigations=off clearcpuid=cx16 cryptomgr.notests panic=-1",
-        ], cwd=self.dir, pass_fds=[theirs.fileno()], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as qemu:
+        ], cwd=self.dir, pass_fds=[theirs.fileno(), their_spare.fileno()], stdin=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL) as qemu:
             try:
                 theirs.close()
-                ours.settimeout(COMMAND_SECONDS)
-                self.port = ours.makefile("rw", errors="replace")
-                self._response("boot")
+                their_spare.close()
+                self.pid, self.is_hung = qemu.pid, False
+                for port in (self.commands, self.spare):
+                    self._response(port, "boot", COMMAND_SECONDS)
                 yield
             finally:
                 qemu.kill()
 
     def run(self, script: str) -> str:
-        """Both output streams of a script, which must succeed."""
-        print(base64.b64encode(script.encode()).decode(), file=self.port, flush=True)
+        """Both output streams of a script, which must succeed. If it hangs, the error shows what the host is doing."""
+        if self.is_hung:
+            raise Mismatch("an earlier command still hangs")
         try:
-            return self._response(script)
-        except TimeoutError:
-            raise Mismatch(f"{script}: no response within {COMMAND_SECONDS} s") from None
+            return self._call(self.commands, script, COMMAND_SECONDS)
+        except TimeoutError as hang:
+            self.is_hung = True
+            raise Mismatch(f"{hang}\n{self._diagnosis()}") from None
 
-    def _response(self, what: str) -> str:
-        output = ""
-        while END not in output:
-            if not (line := self.port.readline()):
-                console = (self.dir / "console.log").read_text(errors="replace")
-                raise Mismatch(f"{what}: the host has ended: {output}{console[:3000]}")
-            output += line
+    def _diagnosis(self) -> str:
+        try:
+            return self._call(self.spare, DIAGNOSIS, DIAGNOSIS_SECONDS)
+        except TimeoutError:
+            return f"the host itself does not respond: {self._console()[-3000:]}"
+
+    def _console(self) -> str:
+        return (self.dir / "console.log").read_text(errors="replace")
+
+    def _clock(self) -> float:
+        """In seconds. It stands still while the emulator waits for a processor, so a busy machine is not a hang."""
+        waits = [0]
+        for file in pathlib.Path(f"/proc/{self.pid}/task").glob("*/schedstat"):
+            with contextlib.suppress(OSError):  # the thread has ended
+                waits.append(int(file.read_text().split()[1]))
+        return time.monotonic() - max(waits) / 1e9
+
+    def _call(self, port: socket.socket, script: str, seconds: float) -> str:
+        port.sendall(base64.b64encode(script.encode()) + b"\n")
+        return self._response(port, script, seconds)
+
+    def _response(self, port: socket.socket, what: str, seconds: float) -> str:
+        output, due = "", self._clock() + seconds
+        while END not in output or not output.endswith("\n"):
+            if self._clock() > due:
+                raise TimeoutError(f"{what}: no response within {seconds} s: {output}")
+            if select.select([port], [], [], 1)[0]:
+                if not (chunk := port.recv(65536)):
+                    raise Mismatch(f"{what}: the host has ended: {output}{self._console()[:3000]}")
+                output += chunk.decode(errors="replace")
         output, _, status = output.partition(END)
         if int(status):
             raise Mismatch(f"{what}: exit {int(status)}: {output}")

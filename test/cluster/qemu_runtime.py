@@ -470,6 +470,19 @@ def resumes_guests_of_0_5_0_on_the_bundle(one, _two):
 
 
 @case
+def survives_changes_of_its_memory_map_on_the_bundle(one, _two):
+    """One vCPU adds and removes a PCI device, as a boot does, while the other takes interrupts."""
+    script = """device=$(dirname $(grep -l 0x1005 /sys/bus/pci/devices/*/device))
+        taskset 2 sh -c 'while usleep 100; do :; done' > /dev/null 2>&1 &
+        taskset 1 sh -ec "for round in \\$(seq 30); do echo 1 > $device/remove; echo 1 > /sys/bus/pci/rescan; done" && echo survived
+        kill $!"""
+    with bundled(one) as host:
+        host.cocoon("vm", "run", "--name", "pair", "--cpu", "2", "--memory", "512M", "busybox")
+        expect("the guest", shell(host, "pair", script), "survived")
+        host.cocoon("vm", "rm", "--force", "pair")
+
+
+@case
 def keeps_its_bundle_and_machine_type_through_upgrades(one, _two):
     clear([one])
     with bundled(one) as host:

@@ -80,7 +80,6 @@ static void add_machine(struct command *command, const json_t *vm, const struct 
     add(command, "-display", "none");
     add(command, "-machine", "%s,memory-backend=ram,smm=off,vmport=off,i8042=off,sata=off,smbus=off",
         hardware->machine);
-    add(command, "-accel", "%s", platform_uses_kvm(vm) ? "kvm" : "tcg,tb-size=256");
     add(command, "-cpu", "%s", platform_cpu(platform_uses_kvm(vm), hardware));
     add(command, "-smp", "%lld", (long long)cc_json_int(config, "cpu", 0));
     add(command, "-m", "%lldB", memory);
@@ -175,6 +174,7 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
     int64_t memory = cc_json_int(config, "memory", 0), storage = cc_json_int(config, "storage", 0);
     struct disk disk = disk_open(directory, O_RDWR);
     add_machine(&command, vm, &facts->hardware);
+    add(&command, "-accel", "%s", platform_accelerator(vm, !resumes));
     add_devices(&command, disk, nic);
     add_kernel(&command, vm, nic);
     if (resumes)

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -37,6 +38,7 @@
 #define PROBE_S 20
 #define FIRMWARE_BYTES 65536
 #define PROBE_STATUS 85 /* isa-debug-exit: 2 * 42 + 1 */
+#define EMULATION "tcg,tb-size=256"
 #define KEPT "; the snapshot is kept"
 
 static const char *boot_machine(void) {
@@ -93,14 +95,18 @@ json_t *platform_machines(void) {
     return machines;
 }
 
-const char *platform_test_qemu(void) {
+static const char *qemu_version(void) {
     static char version[256];
-    if (!has_machine(boot_machine()))
-        die("this host's QEMU lacks the machine type %s; set COCOON_QEMU_MACHINE to one that it has", boot_machine());
     char *text = ask_qemu("-version", NULL, false);
     text[strcspn(text, "\n")] = '\0';
     snprintf(version, sizeof version, "%.255s", text + strcspn(text, "0123456789"));
     return version;
+}
+
+const char *platform_test_qemu(void) {
+    if (!has_machine(boot_machine()))
+        die("this host's QEMU lacks the machine type %s; set COCOON_QEMU_MACHINE to one that it has", boot_machine());
+    return qemu_version();
 }
 
 /* /dev/kvm may exist and still run nothing, as under some nested hypervisors. Returns NULL, or QEMU's messages. */
@@ -186,6 +192,15 @@ const char *platform_hypervisor(void) {
 
 bool platform_uses_kvm(const json_t *record) {
     return cc_text_equal(cc_json_text(record, "hypervisor"), HYPERVISOR_KVM);
+}
+
+/* While one emulated vCPU moves a PCI device, as during a boot, QEMU 10 lets the others use the old memory map. It then
+ * aborts in iotlb_to_section, or reaches the wrong device. With one thread, no other vCPU runs meanwhile. */
+const char *platform_accelerator(const json_t *vm, bool boots) {
+    if (platform_uses_kvm(vm))
+        return "kvm";
+    bool is_exposed = boots && cc_json_int(cc_json_member(vm, "config"), "cpu", 0) > 1;
+    return is_exposed && strtol(qemu_version(), NULL, 10) >= 10 ? EMULATION ",thread=single" : EMULATION;
 }
 
 /* Emulation offers x86-64-v2. `max` would differ between versions of QEMU. */

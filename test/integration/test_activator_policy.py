@@ -93,6 +93,20 @@ def only_allowed_clients_wake(case):
     case.expect_kept(guests)
 
 
+def denied_ingress_wakes_nothing(case):
+    """The set has no pod, so the activator alone enforces spec.denyIngress."""
+    activator, client = case.cluster.activators[0], case.cluster.add_pod(case.namespace, "client")
+    case.add_node()
+    guests = case.start(served(idle=IDLE, hibernatePolicy="release", denyIngress=True, podMetadata={"labels": WEB}))
+    port = holding_port(case)
+    case.await_phase("Suspended")
+    wait("the pod is released", PATIENCE, lambda: not case.pods("demo"))
+    expect_denied("a pod of the namespace", client, activator, port)
+    expect("wake requests", wake_requests(case), set())
+    case.apply(policy("web", WEB, ingress=[{}]))
+    wait("a policy admits that pod", PATIENCE, lambda: boot_id_through(client, activator, port) == guests["demo-0"], 0.5)
+
+
 def masqueraded_guests(case):
     """On a host that was prepared by hand. No host has seen the pod of the new activator."""
     if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":
@@ -127,4 +141,4 @@ def masqueraded_guests(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([only_allowed_clients_wake, masqueraded_guests], cluster_class=EnforcingCluster))
+    sys.exit(run_suite([only_allowed_clients_wake, masqueraded_guests], [denied_ingress_wakes_nothing], cluster_class=EnforcingCluster))

@@ -160,6 +160,20 @@ def capture_request(case):
     expect("tags and local snapshots", (case.cluster.tags().get(case.vm_name()), node.snapshots()), (None, {}))
 
 
+def e2b_label(case):
+    """With it, an E2B key gets the Secrets that a snapshot names."""
+    stranger = account_with(case, "stranger", ["create", "patch"], ["cocoonsnapshots"], False)
+    labelled, path = {"labels": {"e2b.cocoonstack.io/id": "a"}}, add_object(case, "CocoonSnapshot")
+    create = "POST", path_of(case, "CocoonSnapshot"), {**cocoonsnapshot("x"), "metadata": {"name": "y", **labelled}}
+    user, other = User(case.cluster, case.namespace), {"metadata": {"labels": {"team": "a"}}}
+    wait("the stranger's role applies", PATIENCE, lambda: attempt(stranger, "PATCH", path, other)[0] == 200)
+    for request in (create, ("PATCH", path, {"metadata": labelled})):
+        expect_in("refusal", "who may create CocoonSets", refusal(attempt(stranger, *request)))
+        allowed(attempt(user, *request))
+    case.api.merge(path, {"metadata": labelled})
+    allowed(attempt(stranger, "PATCH", path, other))
+
+
 def everyday_use(case):
     """As a user, on a node whose token names its host."""
     name = f"{case.namespace}-cocoon"
@@ -201,8 +215,8 @@ def policies_compile(case):
                                             if policy["status"]["typeChecking"]}, {})
 
 
-SUITE = Suite([everyday_use, foreign_source, capture_request, fields, other_accounts, agent_pods, agent_nodes, agent_leases,
-               agent_other_rights, kubelet_keys], [every_key, policies_compile], cluster_class=TenantCluster)
+SUITE = Suite([everyday_use, foreign_source, capture_request, e2b_label, fields, other_accounts, agent_pods, agent_nodes,
+               agent_leases, agent_other_rights, kubelet_keys], [every_key, policies_compile], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

@@ -31,6 +31,14 @@ spec:
       variables.key in oldObject.metadata.annotations && oldObject.metadata.annotations[variables.key] == variables.members)
     message: only the operator writes the annotation cocoonset.cocoonstack.io/members; remove it
     reason: Forbidden
+  # The E2B server gives copies of a snapshot with this label the Secrets that it names. A writer of sets can read those anyway.
+  {{- $label := "e2b.cocoonstack.io/id" }}
+  - expression: >-
+      !('{{ $label }}' in dyn(object.metadata).?labels.orValue({})) ||
+      (request.operation == 'UPDATE' && '{{ $label }}' in dyn(oldObject.metadata).?labels.orValue({})) ||
+      authorizer.group('cocoonset.cocoonstack.io').resource('cocoonsets').namespace(request.namespace).check('create').allowed()
+    message: only a user who may create CocoonSets may add the label {{ $label }}; remove it
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

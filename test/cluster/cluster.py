@@ -53,7 +53,7 @@ def enter_namespace():
     flags = subprocess.run([REPO / "hack/preflight", "namespaces"], stdout=subprocess.PIPE, text=True, check=False)
     if flags.returncode:
         sys.exit(1)
-    os.execvp("unshare", ["unshare", *flags.stdout.split(), sys.executable, *sys.argv])
+    os.execvp("unshare", ["unshare", "--net", *flags.stdout.split(), sys.executable, *sys.argv])
 
 
 def crowding():

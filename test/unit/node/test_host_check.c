@@ -78,7 +78,6 @@ START_TEST(host_check__is_false_only_if_no_guest_can_run) {
 }
 END_TEST
 
-
 static void read_servers(void *arg) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char root[] = "/tmp/cocoon-host-check-XXXXXX";

@@ -178,6 +178,31 @@ def everyday_guest_calls(case):
     raised(e2b.TimeoutException, "sandbox was killed", running.wait)
 
 
+def login_shells(case):
+    tenant = harness.start(case)
+    sandbox = e2b.Sandbox.create(timeout=3600, envs={"PATH": "/opt/a b:/usr/bin:/bin:/opt/$z"}, **tenant.options)
+    run = sandbox.commands.run
+    sandbox.files.write("/etc/profile", "PATH=/profile:/usr/bin:/bin")
+    expect("the sandbox's PATH", run("echo $PATH ${COCOON_LOGIN-}").stdout, "/opt/a b:/profile:/usr/bin:/bin:/opt/$z\n")
+    for given, wanted in (("/opt/tool/bin:/two:/usr/bin", "/opt/tool/bin:/two:"), ("/bin:/profile", ""), ("/sbin", "")):
+        expect("a command's PATH", run("echo $PATH", envs={"PATH": given}).stdout, f"{wanted}/profile:/usr/bin:/bin\n")
+    terminal, screen = sandbox.pty.create(e2b.PtySize(rows=24, cols=80), timeout=0), bytearray()
+    sandbox.pty.send_stdin(terminal.pid, b"echo $PATH; exit\n")
+    terminal.wait(on_pty=screen.extend)
+    expect_in("a terminal's PATH", b"/opt/a b:/profile:", screen)
+
+    # The second command is left at once, before the guest has its time limit.
+    script = "cat /tmp/fifo > /dev/null; echo served > /tmp/served-$$"
+    run("mkfifo /tmp/fifo")
+    followed, left = (run(f"({script}) & wait", background=True, timeout=3) for _ in range(2))
+    left.disconnect()
+    raised(e2b.TimeoutException, "timeout", followed.wait)
+    wait("both shells have ended", PATIENCE, lambda: not sandbox.commands.list())
+    run("echo > /tmp/fifo")
+    wait("their children still serve", PATIENCE, lambda: all(
+        sandbox.files.exists(f"/tmp/served-{shell.pid}") for shell in (followed, left)))
+
+
 def older_sdks_in_a_guest(case):
     tenant = harness.start(case)
     story = """if True:
@@ -347,7 +372,7 @@ def drain_during_a_command(case):
     print(f"     {int(ended.stderr)} lines, each once, and exit code {ended.exit_code}")
 
 
-QUICK = [everyday_guest_calls, bad_guest_calls]
+QUICK = [everyday_guest_calls, bad_guest_calls, login_shells]
 CASES = [*QUICK, older_sdks_in_a_guest, large_output_is_complete, output_outlasts_a_broken_session,
          another_replica_continues, slow_readers_hold_little, guest_calls_beyond_limits]
 REAL = [everyday_guest_calls, users_own_their_files, drain_during_a_command]

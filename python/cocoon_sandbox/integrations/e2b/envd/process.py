@@ -19,6 +19,7 @@ from ..errors import Refusal
 from ..tasks import parsed
 from .caller import Caller
 from .rpc import Bytes, Json, Message, Number, Stream, Text, parse, server_stream, streams, unary
+from .shell import TimeLimit, keeping_path
 
 SIGNAL_PATH = "/process.Process/SendSignal"
 ITEMS_MAX = 10_000  # arguments, and variables
@@ -128,11 +129,15 @@ def _writer(caller: Caller, selector: Selector) -> asyncio.Lock:
 
 
 async def _relay(caller: Caller, command: Fields | Noted, started: StartRequest, stream: Stream) -> None:
+    limit, ended = TimeLimit(caller), None
+
     async def send_output(number: int, data: bytes) -> None:
         name = "pty" if started.pty else "stdout" if number == STDOUT else "stderr"
         await stream.send({"event": {"data": {name: base64.b64encode(data).decode()}}})
 
     async def send_start(pid: int, skipped: int) -> None:
+        if not isinstance(command, Noted):
+            limit.start(pid)
         await stream.begin({"event": {"start": {"pid": pid}}}, {"event": {"keepalive": {}}})
         if skipped:
             await send_output(STDERR, b"cocoon: %d bytes of output were discarded while no client read\n" % skipped)
@@ -141,6 +146,8 @@ async def _relay(caller: Caller, command: Fields | Noted, started: StartRequest,
                             closes_input=not started.has_input).run()
     except CommandError as error:
         raise Refusal(400, str(error)) from None
+    finally:
+        await limit.finish(has_ended=ended is not None)
     status = f"exit status {ended.code}"
     end: Json = {"exitCode": ended.code, "exited": True, "status": status}
     if ended.code:
@@ -151,8 +158,10 @@ async def _relay(caller: Caller, command: Fields | Noted, started: StartRequest,
 async def start(caller: Caller, message: StartRequest, stream: Stream) -> None:
     account, config = await caller.account(), message.process
     directory = account.resolve(config.cwd) if config.cwd else account.directory
-    variables = {"USER": account.name, "LOGNAME": account.name, **config.envs}
-    fields = [*request([config.cmd, *config.args], directory, variables, account.user), ("note", message.note())]
+    words, variables = await keeping_path(caller, [config.cmd, *config.args],
+                                          {"USER": account.name, "LOGNAME": account.name, **config.envs})
+    # The last record of a name counts, so this one turns off the guest's own time limit.
+    fields = [*request(words, directory, variables, account.user), ("note", message.note()), ("timeout", 0)]
     if message.pty:
         fields += terminal_size(message.pty.size.rows, message.pty.size.cols)
     await _relay(caller, fields, message, stream)

@@ -23,7 +23,7 @@ LLHTTP_CPPFLAGS := -isystem $(LLHTTP_INCLUDE_DIR)
 LLHTTP_OBJECTS  := $(patsubst %,$(BUILD)/obj/llhttp/llhttp_%.o,api http llhttp)
 endif
 # A newer compiler's warnings stop developers, but not users. The export passes the choice on to recursive builds.
-WERROR   ?= $(if $(filter up images host-image install install-plugin,$(MAKECMDGOALS)),,-Werror)
+WERROR   ?= $(if $(filter up images host-image interpreter-image install install-plugin,$(MAKECMDGOALS)),,-Werror)
 export WERROR
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
@@ -359,6 +359,12 @@ e2b-check: ## E2B's SDKs, OpenAI Agents and Chromium against our server, on simu
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@(hack/kube build && hack/kube helm && hack/python-e2b agents && hack/node-e2b) > /dev/null
 	@export VARIANT=$(VARIANT); test/e2b/run.py; simulated=$$?; test/e2b/run.py --real && exit $$simulated
+.PHONY: cells-check
+cells-check: deps ## run_code with Jupyter's kernels, on simulated guests and through a drain of a real one; needs root
+	@hack/deps up
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
+	@(hack/kube build && hack/kube helm) > /dev/null
+	@export VARIANT=$(VARIANT); test/e2b/cells.py; simulated=$$?; test/e2b/cells.py --real && exit $$simulated
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/internals/real-host.md)
 	@test/real-host/real_host.py check
@@ -436,7 +442,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_e2b bench_network bench_credentials bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_e2b bench_cells bench_network bench_credentials bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
@@ -525,11 +531,15 @@ host-image: ## the image with which the chart prepares hosts; HOST_RUNTIME=qemu 
 e2b-image: ## the image of the server for E2B's SDKs, into build/images
 	@hack/deps image
 	@hack/image build/images cocoon-e2b
+interpreter-image: ## builds the image for run_code with sudo, and loads it into your cluster's registry as code-interpreter
+	@hack/deps up
+	@$(MAKE) --no-print-directory -j$(shell nproc) $(PLUGIN)
+	@layout=$$($(if $(filter 0,$(shell id -u)),,sudo) hack/default-image interpreter) && $(PLUGIN) image load "$$layout" code-interpreter
 release: ## the four images, the chart, the kubectl plugin, the client's wheel and their checksums, into build/dist
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/release
-.PHONY: e2e images host-image e2b-image release
+.PHONY: e2e images host-image e2b-image interpreter-image release
 
 # --- installation ------------------------------------------------------------------------------------------------------
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs

@@ -139,6 +139,7 @@ RELEASE_COMMANDS = {
     "credentials-check": "make credentials-check",
     "credentials-stalls": "STALLS=1 make unit ONLY=node/test_credentials_proxy",
     "e2b-check": "make e2b-check",
+    "cells-check": "make cells-check",
     "e2b-check-python3.13": "test/e2b/run.py --python3.13",
     "e2e-fleet": "make e2e ONLY=fleet",
     "e2e-rig-cleanup": "make e2e ONLY=rig_cleanup",

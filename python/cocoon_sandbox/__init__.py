@@ -4,8 +4,10 @@
         print(box.run(["uname", "-a"]).text)
 """
 from . import aio
+from ._cells import Cell, CellFailure, Display
 from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused,
                       SandboxGone, Timeout, Unsupported)
+from ._kernels import Context, KernelError
 from ._results import FileInfo, Output, Result
 from ._sandbox import Process, Sandbox, Watch, attach, claim, create, sandboxes
 from ._summary import Summary
@@ -14,3 +16,4 @@ from ._watch import FileEvent
 __all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileEvent", "FileInfo",
            "Output", "OutputTooLarge", "Paused", "Process", "Result", "Sandbox", "SandboxGone", "Summary", "Timeout",
            "Unsupported", "Watch", "aio", "attach", "claim", "create", "sandboxes"]
+__all__ += ["Cell", "CellFailure", "Context", "Display", "KernelError"]

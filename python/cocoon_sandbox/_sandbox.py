@@ -3,14 +3,16 @@ hack/python-blocking generates this file: edit the coroutines, and then run that
 import builtins
 import contextlib
 import datetime
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, overload
 
 from kubernetes.client import ApiClient
 
 from . import aio
+from ._cells import CELL_BYTES, Cell, Display
 from ._execute import User
 from ._forward import forward
+from ._kernels import Context
 from ._objects import TIMEOUT
 from ._paths import Path
 from ._process import OUTPUT_BYTES
@@ -177,6 +179,40 @@ class Sandbox:
         guest has kept."""
         made = run_blocking(self.aio.process(process_id, timeout=timeout))
         return Process(made)
+
+    def run_code(self, code: str, *, language: str | None = None, context: Context | str | None = None,
+                 env: Variables | None = None, timeout: Duration | None = TIMEOUT, limit: Size | None = CELL_BYTES,
+                 on_stdout: Callable[[str], object] | None = None, on_stderr: Callable[[str], object] | None = None,
+                 on_result: Callable[[Display], object] | None = None) -> Cell:
+        """Runs a cell as a notebook does: at most once, also through a pause or a move. Its variables stay for the
+        next cell of that context, or else of that language, by default Python. `env` is for this cell alone.
+
+        Output is passed to its callback as it arrives, or else kept up to `limit` bytes. An exception in the code is
+        the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel."""
+        return run_blocking(self.aio.run_code(code, language=language, context=context, env=env, timeout=timeout,
+                                              limit=limit, on_stdout=on_stdout, on_stderr=on_stderr,
+                                              on_result=on_result))
+
+    def create_context(self, language: str | None = None, *, cwd: Path | None = None,
+                       timeout: Duration | None = TIMEOUT) -> Context:
+        """Starts another kernel, by default for Python. Cells of different contexts run concurrently."""
+        return run_blocking(self.aio.create_context(language, cwd=cwd, timeout=timeout))
+
+    def contexts(self, *, timeout: Duration | None = TIMEOUT) -> builtins.list[Context]:
+        """Oldest first, with the default one of each language that has been used."""
+        return run_blocking(self.aio.contexts(timeout=timeout))
+
+    def interrupt(self, context: Context | str | None = None, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Has the effect of Ctrl-C on the cell that runs in that context, by default Python's. Variables stay."""
+        run_blocking(self.aio.interrupt(context, timeout=timeout))
+
+    def restart_context(self, context: Context | str | None = None, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Replaces the kernel of that context, by default Python's. Its variables and its running cell are lost."""
+        run_blocking(self.aio.restart_context(context, timeout=timeout))
+
+    def remove_context(self, context: Context | str, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Ends its kernel."""
+        run_blocking(self.aio.remove_context(context, timeout=timeout))
 
     def read(self, path: Path, *, limit: Size | None = 256 << 20, user: User = None,
              timeout: Duration | None = TIMEOUT) -> bytes:

@@ -17,6 +17,7 @@ from kubernetes.client import ApiClient
 
 from . import _objects, _specs, _values
 from ._api import Api, Object
+from ._cells import Cells
 from ._deadline import Deadline, in_background
 from ._errors import Paused, validating_fields
 from ._files import Files
@@ -38,7 +39,7 @@ _FORKS_MAX = 1000
 _TTL_MAX = (1 << 31) - 1
 
 
-class Sandbox(Programs, Files):
+class Sandbox(Programs, Cells, Files):
     """A microVM, from claim(), create(), attach() or fork(). The end of a `with` block deletes it.
     Tasks and threads may share it. Once it is gone, its calls raise SandboxGone.
 

@@ -8,15 +8,17 @@ import signal
 import stat
 from collections.abc import AsyncIterator
 
-from mcp.server.mcpserver import MCPServer
+from mcp.server.mcpserver import Image, MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 
-from .. import Error, OutputTooLarge, SandboxGone, Timeout, aio
+from .. import Display, Error, OutputTooLarge, SandboxGone, Timeout, aio
 from .._specs import resources
 from ._output import with_memory_note
 
 RESPONSE_BYTES = 64 << 10
 FILE_BYTES = 16 << 20
+PICTURES_MAX, PICTURE_BYTES = 8, 3 << 20
+SIGNATURES = {"png": b"\x89PNG\r\n\x1a\n", "jpeg": b"\xff\xd8\xff"}
 
 
 @dataclasses.dataclass
@@ -26,6 +28,33 @@ class CommandResult:
     stdout: str
     stderr: str
     truncated: bool
+
+
+class CellOutput:
+    """What a model is shown of a cell. A model's API may refuse a whole conversation that has an invalid picture."""
+
+    def __init__(self) -> None:
+        self._text, self._is_truncated = bytearray(), False
+        self._pictures: list[Image] = []
+
+    def add_text(self, text: str) -> None:
+        data, space = text.encode(errors="replace"), RESPONSE_BYTES - len(self._text)
+        self._text += data[:space]
+        self._is_truncated |= len(data) > space
+
+    def add_result(self, result: Display) -> None:
+        kind, data = ("png", result.png) if result.png else ("jpeg", result.jpeg)
+        if not data:
+            self.add_text(f"{result.text or result.markdown or result.html or ''}\n")
+        elif len(self._pictures) < PICTURES_MAX and len(data) <= PICTURE_BYTES and data.startswith(SIGNATURES[kind]):
+            self._pictures.append(Image(data=data, format=kind))
+        else:
+            self.add_text(f"[a picture was left out: a cell returns {PICTURES_MAX} of up to {PICTURE_BYTES} bytes]\n")
+
+    def content(self, problem: str) -> list[str | Image]:
+        text = self._text.decode(errors="replace") + ("\n[the output was truncated]\n" if self._is_truncated else "")
+        text += problem.encode(errors="replace")[-RESPONSE_BYTES:].decode(errors="replace")
+        return [text or "[no text]", *self._pictures]
 
 
 class Tools:
@@ -89,6 +118,18 @@ class Tools:
                 return CommandResult(None, error.stdout.decode(errors="replace"), f"{error.stderr.decode(errors='replace')}\n{error}", True)
             return CommandResult(done.exit_code, done.text, with_memory_note(done.stderr, done), done.truncated)
 
+    async def run_code(self, code: str, language: str = "python", timeout: float = 120) -> list[str | Image]:
+        """Runs a notebook cell in the VM, and interrupts it after `timeout` seconds. Variables persist between calls.
+        Returns the first 64 KiB of its output and last value, its error, and its pictures, such as matplotlib's charts."""
+        output = CellOutput()
+        async with self._sandbox() as box:
+            try:
+                cell = await box.run_code(code, language=language, timeout=timeout, on_stdout=output.add_text,
+                                          on_stderr=output.add_text, on_result=output.add_result)
+            except Timeout as error:
+                return output.content(f"\n{error}")
+        return output.content(f"\n{cell.error.traceback or f'{cell.error.name}: {cell.error.value}'}" if cell.error else "")
+
     async def read_file(self, path: str) -> str:
         """Returns a UTF-8 file of up to 64 KiB from the VM. Read parts of a larger one with run_command."""
         async with self._sandbox() as box:
@@ -124,6 +165,7 @@ async def _serve(options: argparse.Namespace) -> None:
     server, tools, is_over = MCPServer("cocoon-sandbox", log_level="WARNING"), Tools(options), asyncio.Event()
     for tool in (tools.run_command, tools.read_file, tools.write_file, tools.edit_file, tools.list_directory):
         server.add_tool(tool)
+    server.add_tool(tools.run_code, structured_output=False)
     if os.name == "posix":
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             asyncio.get_running_loop().add_signal_handler(number, is_over.set)

@@ -24,7 +24,7 @@ from .target import ALLOWANCE_KEY, SCOPE_KEY
 from .tasks import in_thread
 from .tokens import Grant, Purpose, Sealer, grant_of
 
-ENVD_PORT = 49983
+ENVD_PORT, INTERPRETER_PORT = 49983, 49999
 _NOT_PUBLIC = ("this sandbox's ports are not public. Send its token in the header E2B-Traffic-Access-Token, or create "
                "it with public traffic in a namespace that binds the ClusterRole cocoon-e2b-ports to the server")
 log = logging.getLogger(__package__)
@@ -56,7 +56,7 @@ class Application:
         try:
             if not sandbox_id:
                 await self._control(exchange)
-            elif port == str(ENVD_PORT):
+            elif port in (str(ENVD_PORT), str(INTERPRETER_PORT)):
                 await self._guest_call(exchange, sandbox_id)
             elif host and 0 < int(port) < 1 << 16:
                 await self._port(exchange, sandbox_id, int(port))
@@ -109,7 +109,7 @@ class Application:
 
     async def _guest_call(self, exchange: Exchange, sandbox_id: str) -> None:
         _refuse_signed_url(exchange.request)
-        grant = self._open(exchange.request, Purpose.GUEST, sandbox_id)
+        grant = self._open(exchange.request, _purpose_of_guest_call(exchange.request), sandbox_id)
         allowance = exchange.admit(self._memory, grant.namespace, kills=exchange.request.scope["path"] == SIGNAL_PATH)
         entry = await self._running(exchange, grant, sandbox_id, allowance)
         scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry), ALLOWANCE_KEY: allowance}
@@ -158,6 +158,12 @@ class Application:
                 raise Refusal(403, _NOT_PUBLIC) from None
             log.warning("relay to a public port in namespace %s: %s", namespace, error)
             raise Refusal(503, "the sandbox cannot be reached at the moment; try again later") from None
+
+
+def _purpose_of_guest_call(request: Request) -> Purpose:
+    """The code-interpreter SDKs manage contexts with the traffic token alone. That token never runs code."""
+    is_about_contexts = request.scope["path"].split("/")[1:2] == ["contexts"]
+    return Purpose.TRAFFIC if is_about_contexts and Purpose.GUEST.value not in request.headers else Purpose.GUEST
 
 
 def _refuse_signed_url(request: Request) -> None:

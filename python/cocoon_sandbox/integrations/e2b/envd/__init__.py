@@ -1,10 +1,10 @@
-"""The routes of envd, which is E2B's agent in a guest, on top of cocoon-guest. All state is in the guest."""
+"""The routes of envd, which is E2B's agent in a guest, and of its code interpreter. All state is in the guest."""
 from starlette.responses import Response
 from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from ..errors import not_supported
-from . import filesystem, process, transfer
+from . import filesystem, interpreter, process, transfer
 
 
 async def _unknown(scope: Scope, _receive: Receive, _send: Send) -> None:
@@ -13,6 +13,6 @@ async def _unknown(scope: Scope, _receive: Receive, _send: Send) -> None:
 
 def application() -> ASGIApp:
     """The scope must have a Target and an Allowance. A Refusal or Error before a response begins is the caller's."""
-    return Router([*process.ROUTES, *filesystem.ROUTES, *transfer.ROUTES,
+    return Router([*process.ROUTES, *filesystem.ROUTES, *transfer.ROUTES, *interpreter.ROUTES,
                    Route("/health", Response(status_code=204), methods=["GET"])],
                   redirect_slashes=False, default=_unknown)

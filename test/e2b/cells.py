@@ -1,0 +1,198 @@
+#!/usr/bin/env python3
+"""cells.py [--real] [CASE...]: run_code with Jupyter's real kernels, through our client, E2B's SDK and the MCP server.
+It downloads the interpreter's Python packages, and with --real builds its image."""
+import asyncio
+import os
+import subprocess
+import sys
+
+import harness
+
+import interpreter
+from cases import PATIENCE, expect, expect_in
+from cluster import REPO, wait
+
+
+def python_with_mcp():
+    wanted, = (line for line in (REPO / "test/frameworks/requirements.txt").read_text().split() if line.startswith("mcp=="))
+    return subprocess.check_output([REPO / "hack/python-env", "mcp", wanted, "kubernetes", "websocket-client"],
+                                   text=True).strip() + "/python"
+
+
+IS_REAL = "--real" in sys.argv
+if IS_REAL:
+    interpreter.layout()
+else:
+    interpreter.packages()
+    python_with_mcp()
+harness.enter()
+import cocoon_sandbox  # noqa: E402
+import e2b  # noqa: E402
+from cases_cells import client_of  # noqa: E402
+from cases_envd import raised  # noqa: E402
+from cocoon_sandbox._deadline import in_background  # noqa: E402
+from e2b_code_interpreter import Sandbox  # noqa: E402
+
+SLEEP = "import time; print('begun', flush=True); time.sleep(999)"
+DRAW = "import random, numpy; print(random.random(), numpy.random.rand())"
+
+
+def start(case, replicas=0):
+    case.add_node()
+    interpreter.create_pool(case, replicas)
+    return harness.Tenant(case)
+
+
+def sleeping(box, **options):
+    """A cell that has begun."""
+    heard = []
+    running = in_background(lambda: box.run_code(SLEEP, on_stdout=heard.append, **options))
+    wait("the cell has begun", PATIENCE, lambda: heard)
+    return running
+
+
+def results(box):
+    kernel = box.shell("pgrep -f 'ipykernel_[l]auncher'").text.strip()
+    cell = box.run_code("import os, sys; x = 41; print('é', os.environ['A']); print('e', file=sys.stderr); os.getpid()")
+    expect("the first cell, in the kernel that was waiting", (cell.stdout, cell.stderr, cell.text, cell.number, cell.error),
+           ("é of the claim\n", "e\n", kernel, 1, None))
+    expect("state, and the directory", box.run_code("x + 1, os.getcwd()").text, "(42, '/home/user')")
+    error = box.run_code("1 / 0").error
+    expect("an error", (error.name, error.value, "1 / 0" in error.traceback, "\x1b" in error.traceback),
+           ("ZeroDivisionError", "division by zero", True, False))
+    expect("input", box.run_code("input()").error.name, "StdinNotImplementedError")
+    table, = box.run_code("import pandas; pandas.DataFrame({'a': [1, None], 2: pandas.to_datetime(['2030-01-02', None])})").results
+    expect("a table", (table.table, "<table" in table.html), ({"a": [1, None], "2": ["2030-01-02T00:00:00", None]}, True))
+    chart, = box.run_code("import matplotlib.pyplot as p; p.bar(['a'], [3]); p.title('T');").results
+    expect("a chart", (chart.png[:4], chart.chart["type"], chart.chart["title"], chart.is_main), (b"\x89PNG", "bar", "T", False))
+    expect("a dictionary", box.run_code("{'a': [1.5, float('nan')]}").results[0].json, {"a": [1.5, None]})
+    expect("sockets with a port", box.shell("tail -qn +2 /proc/net/{tcp,udp}{,6} | grep -vE ':(1F90|0044) '").text, "")
+
+
+def variables(box):
+    value = "a'b\n\t$(c) !é"
+    for language, code in (("python", "print(os.environ['A'], os.getenv('B', 'none'))"), ("bash", 'echo "$A" ${B-none}')):
+        expect(f"variables in {language}", [box.run_code(code, language=language, env=env).stdout
+                                            for env in ({"A": value, "B": 1}, None)],
+               [f"{value} 1\n", "of the claim none\n"])
+    expect("a failure in bash", box.run_code("pwd; (exit 3)", language="bash").error.value, "3")
+    seeded = [box.run_code("import random, numpy; random.seed(1); numpy.random.seed(1)") and box.run_code(DRAW).stdout
+              for _ in range(2)]
+    expect("a seed stays", seeded[0], seeded[1])
+    box.run_code("random.seed(1); numpy.random.seed(1)")
+    box.write("/etc/machine-id", "another guest's")
+    expect("numbers that another guest repeats", set(box.run_code(DRAW).stdout.split()) & set(seeded[0].split()), set())
+
+
+def interrupts(box):
+    raised(cocoon_sandbox.Timeout, "timed out", box.run_code, "while True: print(1, flush=True)", timeout=1)
+    running = sleeping(box)
+    raised(cocoon_sandbox.Timeout, "timed out", box.run_code, "x = 'a cell whose caller has left'", timeout=1)
+    box.interrupt()
+    expect("an interrupt keeps the variables", (running.result().error.name, box.run_code("x").text), ("KeyboardInterrupt", "41"))
+    raised(cocoon_sandbox.Timeout, "timed out", box.run_code, "sleep 999", language="bash", timeout=1)
+    expect("bash after a timeout", box.run_code("echo back", language="bash").stdout, "back\n")
+
+    async def slow_reader():
+        lines = []
+
+        async def take(text):
+            if not lines:
+                while (await box.aio.shell("test -e /tmp/written")).exit_code:
+                    await asyncio.sleep(0.1)
+            lines.append(text)
+        await box.aio.run_code("for n in range(3000): print(n, 'x' * 4000, flush=True)\nopen('/tmp/written', 'w');", on_stdout=take)
+        return "".join(lines).split()[::2]
+    expect("a slow reader gets each line", asyncio.run(slow_reader()) == [str(n) for n in range(3000)], True)
+
+
+def contexts(box):
+    box.write("/tmp/a b/ipykernel_launcher.py", "raise SystemExit")
+    other = box.create_context(cwd="/tmp/a b")
+    expect("a new context", box.run_code("import os; 'x' in dir(), os.getcwd()", context=other).text, "(False, '/tmp/a b')")
+    expect("the contexts", [each.language for each in box.contexts()], ["python", "bash", "python"])
+    running = sleeping(box, context=other.id)
+    expect("another context meanwhile", box.run_code("x").text, "41")
+    box.restart_context(other)
+    expect("a restart", (running.result().error.name, box.run_code("os", context=other).error.name), ("DeadKernelError", "NameError"))
+    box.remove_context(other)
+    expect("the status", raised(cocoon_sandbox.KernelError, "not found", box.run_code, "1", context=other).status, 404)
+    raised(cocoon_sandbox.KernelError, "only for bash, python", box.run_code, "1", language="js")
+    raised(cocoon_sandbox.KernelError, "not a directory", box.create_context, cwd="/none")
+    raised(cocoon_sandbox.KernelError, "NUL", box.run_code, "1", env={"A": "\0"})
+
+
+def deaths(box):
+    error = box.run_code("os._exit(7)").error
+    expect("a kernel that dies in a cell", (error.name, "code 7" in error.value), ("DeadKernelError", True))
+    pid = box.run_code("import os; x = 1; os.getpid()").text
+    box.shell(f"kill -KILL {pid}; until grep -q zombie /proc/{pid}/status; do sleep 0.1; done")
+    cell = box.run_code("'x' in dir()")
+    expect("one that dies between cells", (cell.text, "variables are lost" in cell.stderr), ("False", True))
+    raised(cocoon_sandbox.KernelError, "ended early", box.run_code, "import os, time; os.kill(os.getppid(), 9); time.sleep(999)")
+    expect("after the service's death", box.run_code("1 + 1").text, "2")
+
+
+def cells_of_the_client(case):
+    tenant = start(case)
+    with cocoon_sandbox.claim(interpreter.POOL.name, env={"A": "of the claim"}, **client_of(tenant)) as box:
+        for part in (results, variables, interrupts, contexts, deaths):
+            part(box)
+        plain = cocoon_sandbox.attach(box.name, sessions=False, **client_of(tenant))
+        expect("without a session", plain.run_code("1 + 2").text, "3")
+
+
+def first_cell_starts_the_service(case):
+    tenant = harness.start(case)
+    with cocoon_sandbox.claim("base", **client_of(tenant)) as box:
+        box.shell("mkdir /opt; ln -s /usr/local/cocoon-cells /opt", check=True)
+        cells = [in_background(lambda: box.run_code("import os; os.getpid()")) for _ in range(3)]
+        expect("the kernels of concurrent first cells", len({cell.result().text for cell in cells}), 1)
+        raised(cocoon_sandbox.Timeout, "timed out", box.run_code, "x = 5; " + SLEEP, timeout=2)
+        expect("the service outlasts a killed relay", box.run_code("x").text, "5")
+
+
+def cells_of_the_sdk_and_mcp(case):
+    tenant, lines = start(case), []
+    sandbox = Sandbox.create(envs={"A": "a"}, timeout=3600, **tenant.options)
+    done = sandbox.run_code("import os; print(1); os.environ['A'] + os.environ['B']", envs={"B": "b"}, on_stdout=lines.append)
+    expect("a cell", (done.text, done.execution_count, [each.line for each in lines]), ("ab", 1, ["1\n"]))
+    chart, = sandbox.run_code("import matplotlib.pyplot as p; p.plot([1, 2], [3, 4]); p.show()").results
+    expect("a chart", (bool(chart.png), chart.chart.elements[0].points), (True, [(1, 3), (2, 4)]))
+    expect("an error", sandbox.run_code("1 / 0").error.name, "ZeroDivisionError")
+    raised(e2b.TimeoutException, "timed out", sandbox.run_code, SLEEP, timeout=1)
+    expect("after a timeout", sandbox.run_code("os.environ['A']").text, "a")
+    context = sandbox.create_code_context(cwd="/tmp", language="bash")
+    sandbox.restart_code_context(context)
+    expect("a context", sandbox.run_code("pwd", context=context).logs.stdout, ["/tmp\n"])
+    sandbox.remove_code_context(context)
+    expect("the contexts", [each.language for each in sandbox.list_code_contexts()], ["python"])
+    raised(e2b.NotFoundException, context.id, sandbox.run_code, "1", context=context)
+    box, = cocoon_sandbox.sandboxes(**client_of(tenant))
+    expect("the MCP server", subprocess.check_output(
+        [python_with_mcp(), REPO / "test/e2b/programs/mcp_cells.py", "--attach", box.name, "-n", case.namespace],
+        env={**os.environ, "KUBECONFIG": str(tenant.admin.kubeconfig)}, text=True), "ok\n")
+    running = sleeping(sandbox)
+    sandbox.kill()
+    raised(e2b.TimeoutException, "sandbox was killed", running.result)
+
+
+def drain_during_a_cell(case):
+    tenant, lines = start(case, replicas=0), []
+    with cocoon_sandbox.claim(interpreter.POOL.name, timeout=15 * PATIENCE, **client_of(tenant)) as box:
+        code = "import os, time\nn = 0\nwhile not os.path.exists('/tmp/go'): print(n := n + 1); time.sleep(0.2)\nn"
+        running = in_background(lambda: box.run_code(code, on_stdout=lines.append, timeout=None))
+        wait("output", PATIENCE, lambda: lines)
+        case.drain(case.nodes[0])
+        case.add_node()
+        box.write("/tmp/go", "")
+        count = int(running.result().text)
+        expect("each line once", "".join(lines).split(), [str(n + 1) for n in range(count)])
+        expect_in("the next cell", str(count), box.run_code("n").text)
+
+
+if IS_REAL:
+    sys.argv.remove("--real")
+    harness.run([drain_during_a_cell], real=True)
+interpreter.extend_usr()
+harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp])

@@ -17,8 +17,9 @@ KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "ku
 DEBIAN = {"etcd": "etcd-server", "docker-registry": "docker-registry"}
 SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile",
            "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py",
-           "hack/e2b-server", "hack/python-e2b", "hack/python-env", "python/e2b.lock", "python/pyproject.toml")
-# Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "base-image"; and the digest of the
+           "hack/e2b-server", "hack/python-e2b", "hack/python-env", "python/e2b.lock", "python/pyproject.toml",
+           "hack/default-image", "packaging/interpreter")
+# Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "POOL-image"; and the digest of the
 # "sources". Absent means installed.
 Parts = dict[str, str]
 
@@ -65,6 +66,11 @@ def _e2b_server(folder: str) -> Parts:
     shutil.rmtree(server, ignore_errors=True)
     run(REPO / "hack/e2b-server", server)
     return {"e2b": str(server)}
+
+
+def _e2b_images() -> Parts:
+    return {f"{name}-image": run(*as_root(), REPO / "hack/default-image", recipe)
+            for name, recipe in (("base", "base"), ("code-interpreter-v1", "interpreter"))}
 
 
 def _unpack(program: str, folder: pathlib.Path) -> str:
@@ -117,8 +123,7 @@ def missing_parts(data: Data, folder: str, image: str, wants_e2b: bool = False) 
         jobs["the default image"] = lambda: {"image": run(*as_root(), REPO / "hack/default-image")}
     if wants_e2b and read(data.e2b / "version") != e2b_version(sources):
         jobs["the server for E2B's SDKs"] = lambda: _e2b_server(folder)
-    if wants_e2b and not data.has_e2b:
-        jobs["the image `base`"] = lambda: {"base-image": run(*as_root(), REPO / "hack/default-image", "base")}
+        jobs["the images for E2B's SDKs"] = _e2b_images
     run(*as_root(), "true")  # asks for the password before several jobs do
     with open(REPO / "Makefile") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # two builds in one checkout would overwrite each other's files

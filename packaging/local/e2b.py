@@ -36,11 +36,13 @@ def _check_user(data: Data) -> None:
 
 
 def _install(data: Data, parts: build.Parts) -> None:
-    if "base-image" in parts:
-        registry.push_image(data, pathlib.Path(parts["base-image"]), pool.base(data).name)
+    data.e2b.mkdir(exist_ok=True)
+    for name in (each.name for each in pool.of_e2b(data) if f"{each.name}-image" in parts):
+        # Each build has its own tag, because existing sandboxes name the earlier ones.
+        image = registry.push_image(data, pathlib.Path(parts[f"{name}-image"]), name, tag="")
+        write(pool.image_file(data, name), image, 0o644)
     if "e2b" in parts:
         stop(data)
-        data.e2b.mkdir(exist_ok=True)
         (data.e2b / "version").unlink(missing_ok=True)
         shutil.rmtree(data.e2b / "server", ignore_errors=True)
         run("cp", "-rT", "--no-preserve=mode", parts["e2b"], data.e2b / "server")
@@ -88,12 +90,13 @@ def _grant_key(data: Data) -> None:
 
 
 def _turn_on(data: Data) -> None:
-    """Runs only when the server was off, so the user's later changes to the RoleBinding and the pool stay."""
+    """Runs only when the server was off, so the user's later changes to the RoleBinding and the pools stay."""
     api.kubectl(data, *APPLY, stdin=json.dumps({
         "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": PORTS_ROLE},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": PORTS_ROLE},
         "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": "cocoon-system"}]}))
-    pool.scale(data, pool.base(data), 1)
+    for each in pool.of_e2b(data):
+        pool.scale(data, each, 1)
     ports.choose(data, "e2b")
 
 
@@ -102,7 +105,8 @@ def _turn_off(data: Data) -> None:
     say("Turning off the server for E2B's SDKs; its sandboxes stay")
     stop(data)
     api.kubectl(data, "delete", "rolebinding", PORTS_ROLE, "--ignore-not-found")
-    pool.scale(data, pool.base(data), 0)
+    for each in pool.of_e2b(data):
+        pool.scale(data, each, 0)
     del data.state.ports["e2b"]
     data.save()
 

@@ -94,8 +94,8 @@ def fill(data: Data, image: str) -> None:
     data.save()
     if has_guest:
         _run_example(data)
-    if data.has_e2b:
-        pool.fill(data, pool.base(data), "")
+    for each in pool.of_e2b(data) if data.has_e2b else ():
+        pool.fill(data, each, pool.wanted_image(data, each))
 
 
 def _prepare_save(data: Data) -> bool:

@@ -1,7 +1,9 @@
-"""The pools `python` and `base`. Each is created once, and changed only by IMAGE or E2B, so the user's edits stay."""
+"""The pools `python`, `base` and `code-interpreter-v1`.
+Each is created once, and changed only by IMAGE, E2B or a new default image, so the user's edits stay."""
 import copy
 import dataclasses
 import json
+import pathlib
 import re
 import secrets
 import time
@@ -9,11 +11,13 @@ import urllib.parse
 
 from . import api, boot_snapshot, registry
 from .commands import Failure, say, wait
-from .data import Data
+from .data import Data, read
 
 POOLS = f"{api.COCOON}/namespaces/default/cocoonpools"
 NAME = "python"
 DEFAULT = "default"  # as IMAGE
+BUILDS = "e2b.cocoonstack.io/builds"
+PUBLIC_REGISTRIES = ["docker.io/", "ghcr.io/", "quay.io/", "public.ecr.aws/"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -22,6 +26,8 @@ class Pool:
     default_image: str  # empty if it was never built
     warm_up: str  # a script that reads that image's common programs into the page cache of the boot snapshot
     fields: api.Object = dataclasses.field(default_factory=dict)  # of its template, besides the agent
+    agent: api.Object = dataclasses.field(default_factory=dict)  # overrides the usual fields of its agent
+    annotations: dict[str, str] = dataclasses.field(default_factory=dict)  # each is added unless the pool has it
 
 
 def python(data: Data) -> Pool:
@@ -31,8 +37,34 @@ def python(data: Data) -> Pool:
 def base(data: Data) -> Pool:
     """The default template of E2B's SDKs, which run each command in a login shell.
     Its warm guests are closed too, or a sandbox could reach the guest that becomes the next one."""
-    return Pool("base", f"{registry.images(data)}/base:latest", "bash -l -c 'python3 -c pass; git --version'",
-                {"denyIngress": True})
+    builds = {"images": [*PUBLIC_REGISTRIES, f"{registry.images(data)}/"], "maxCpuCount": 8, "maxMemoryMB": 8192}
+    return Pool("base", read(image_file(data, "base")), "bash -l -c 'python3 -c pass; git --version'",
+                {"denyIngress": True}, annotations={BUILDS: json.dumps(builds)})
+
+
+def interpreter(data: Data) -> Pool:
+    """For run_code, as in packaging/interpreter/pool.yaml. The probe passes once the kernel has loaded its libraries."""
+    name = "code-interpreter-v1"
+    probe = {"exec": {"command": ["test", "-e", "/dev/shm/cocoon-cells-0/ready"]}, "timeoutSeconds": 60,
+             "failureThreshold": 1000}
+    return Pool(name, read(image_file(data, name)), "bash -l -c true; cat /opt/cocoon-cells/relay > /dev/null",
+                {"denyIngress": True},
+                {"resources": {"requests": {"cpu": "100m", "memory": "1Gi"}}, "readinessProbe": probe})
+
+
+def of_e2b(data: Data) -> list[Pool]:
+    return [base(data), interpreter(data)]
+
+
+def image_file(data: Data, name: str) -> pathlib.Path:
+    """It names the newest default image of one of those pools."""
+    return data.e2b / f"image-{name}"
+
+
+def wanted_image(data: Data, pool: Pool) -> str:
+    """DEFAULT, unless the user has chosen an image for one of those pools."""
+    ours = re.escape(f"{registry.images(data)}/{pool.name}:") + "(latest|[0-9a-f]{12})"
+    return DEFAULT if re.fullmatch(ours, current_image(data, pool)) else ""
 
 
 def allow_image(data: Data, image: str) -> None:
@@ -59,14 +91,19 @@ def scale(data: Data, pool: Pool, replicas: int) -> None:
 
 
 def _manifest(pool: Pool, name: str, image: str) -> api.Object:
-    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
+    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}},
+             **pool.agent}
     return {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": name},
             "spec": {"replicas": 1, "template": {"spec": {"agent": agent, **pool.fields}}}}
 
 
 def _add_missing_fields(data: Data, pool: Pool) -> None:
     """To the pool of an earlier release."""
-    template = _get(data, pool).get("spec", {}).get("template", {}).get("spec", pool.fields)
+    if not (found := _get(data, pool)):
+        return
+    template, annotations = found["spec"]["template"]["spec"], found["metadata"].get("annotations", {})
+    if absent := {name: value for name, value in pool.annotations.items() if name not in annotations}:
+        api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"metadata": {"annotations": absent}})
     if missing := {name: value for name, value in pool.fields.items() if name not in template}:
         api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"spec": {"template": {"spec": missing}}})
 
@@ -91,7 +128,7 @@ def _set_image(data: Data, pool: Pool, image: str, annotations: dict[str, str | 
             "metadata": {"annotations": annotations}, "spec": {"template": {"spec": {"agent": {"image": image}}}}})
         return
     found = _manifest(pool, pool.name, image)
-    found["metadata"]["annotations"] = {key: value for key, value in annotations.items() if value}
+    found["metadata"]["annotations"] = pool.annotations | {key: value for key, value in annotations.items() if value}
     api.call(data, "POST", POOLS, found)
 
 

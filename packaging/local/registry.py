@@ -73,19 +73,19 @@ def call(data: Data, method: str, path: str, body: bytes | None = None, kind: st
                        {"Authorization": f"Basic {_login(data)}", "Content-Type": kind}, body)[1]
 
 
-def push_image(data: Data, layout: pathlib.Path, name: str) -> str:
-    """Returns the image's full name."""
+def push_image(data: Data, layout: pathlib.Path, name: str, tag: str = "latest") -> str:
+    """Returns the image's full name. An empty tag stands for the start of its digest."""
     def blob(entry: dict[str, str]) -> bytes:
         return (layout / "blobs" / entry["digest"].replace(":", "/")).read_bytes()
 
     top = json.loads((layout / "index.json").read_text())["manifests"][0]
-    manifest = json.loads(blob(top))
+    manifest, tag = json.loads(blob(top)), tag or top["digest"].removeprefix("sha256:")[:12]
     for entry in (manifest["config"], *manifest["layers"]):
         upload = call(data, "POST", f"/v2/images/{name}/blobs/uploads/")
         call(data, "PUT", f"{upload}&digest={entry['digest']}", blob(entry))
-    call(data, "PUT", f"/v2/images/{name}/manifests/latest", blob(top), top["mediaType"])
+    call(data, "PUT", f"/v2/images/{name}/manifests/{tag}", blob(top), top["mediaType"])
     run("sync", "--file-system", data.root)
-    return f"{images(data)}/{name}:latest"
+    return f"{images(data)}/{name}:{tag}"
 
 
 def pinned(data: Data, image: str) -> str:

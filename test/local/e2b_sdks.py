@@ -1,7 +1,9 @@
 """The stage for `make up E2B=1` and the examples of docs/e2b.md."""
 import contextlib
 import functools
+import json
 import subprocess
+import textwrap
 import time
 
 import documented
@@ -14,6 +16,7 @@ from scenario import expect
 
 PAGE = "docs/e2b.md"
 SERVER_USER = 65529
+INTERPRETER = "code-interpreter-v1"
 SERVE_A_MARK = """sandbox = Sandbox.create(timeout=3600)
 sandbox.files.write("/dev/shm/mark", "only in memory")
 sandbox.commands.run("python3 -m http.server -d /dev/shm 8000", background=True, timeout=0).disconnect()
@@ -109,6 +112,7 @@ def e2b(m):
     contains(m.run("make up E2B=yes", fails=True), "use 1")
     m.run(documented.block(PAGE, "E2B=1"))
     _examples(m)
+    m.shell(f"kubectl scale cocoonpool {INTERPRETER} --replicas=0")
     sandbox, host = _python(m, SERVE_A_MARK).split()
     _check_rights(m, sandbox)
     servers = _servers(m)
@@ -132,5 +136,29 @@ def e2b(m):
     _expect_kept(m, sandbox, host)
     expect("the key is the same", m.shell("printenv E2B_API_KEY") == key, True)
     _python(m, f"Sandbox.kill({sandbox!r})")
-    m.shell("make up E2B=0; kubectl delete cocoonpool base; kubectl get cocoonsnapshots -o name | grep /base-boot- | "
-            "xargs kubectl delete")
+    _remove(m)
+
+
+def _remove(m):
+    m.shell(f"""make up E2B=0; kubectl delete cocoonpool base {INTERPRETER}
+                kubectl get cocoonsnapshots -o name | grep -E '/(base|{INTERPRETER})-boot-' | xargs kubectl delete""")
+
+
+def cells(m):
+    """run_code says what to do without a kernel; with E2B=1, cells outlast a pause and a fork, with own random state"""
+    ensure_up(m)
+    contains(m.shell("python3 -c 'import cocoon_sandbox\nwith cocoon_sandbox.claim(\"python\") as box: box.run_code(\"1\")' 2>&1",
+                     fails=True), "make up E2B=1")
+    scale_pool(m, 0)
+    m.run("make up E2B=1")
+    pools = {name: m.get(f"cocoonpool {name}") for name in ("base", INTERPRETER)}
+    contains(pools["base"]["metadata"]["annotations"]["e2b.cocoonstack.io/builds"], "docker.io/")
+    contains(pools[INTERPRETER]["metadata"]["annotations"]["cocoonset.cocoonstack.io/boot-snapshot"], f"{INTERPRETER}-boot-")
+    example = json.loads(m.shell("kubectl create --dry-run=server -o json -f -", stdin=(
+        REPO / "packaging/interpreter/pool.yaml").read_text().replace(INTERPRETER, "example")))["spec"]
+    example["template"]["spec"]["agent"]["image"] = pools[INTERPRETER]["spec"]["template"]["spec"]["agent"]["image"]
+    expect("the manifest for clusters", example, pools[INTERPRETER]["spec"])
+    output = m.shell(f': "${{E2B_API_URL:?}}"; PYTHONPATH=python {sdk_folder("python")}/python -B test/e2b/programs/cells_in_vms.py')
+    print(textwrap.indent(output, "     "))
+    expect("the program's last line", output.splitlines()[-1], "ok")
+    _remove(m)

@@ -26,7 +26,9 @@ def fill_caches(build, names):
     from local.build import missing_parts
     from local.data import Data
     with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:
-        missing_parts(Data(empty), build, "", "e2b" in names or "from_0_5" in names)
+        missing_parts(Data(empty), build, "", bool({"e2b", "cells", "from_0_5"} & set(names)))
+    if "cells" in names:
+        e2b_sdks.sdk_folder("python")
     if "e2b" in names:
         subprocess.run([REPO / "hack/deps", "node"], check=True)
         e2b_sdks.sdk_folder("python")

@@ -154,6 +154,8 @@ class Context:
             client.stop_channels()
         if manager and manager.has_kernel:
             await manager.shutdown_kernel(now=True)
+        if manager:
+            pathlib.Path(f"{manager.ip}-children").unlink(missing_ok=True)
 
     async def _bury(self) -> str:
         """Returns what the caller is told."""
@@ -172,6 +174,8 @@ class Context:
         self._manager = AsyncKernelManager(kernel_name=self._kernel_name, transport="ipc", ip=path,
                                            connection_file=f"{path}.json")
         try:
+            if (words := self._manager.kernel_spec.argv)[1:3] in (["-m", "ipykernel_launcher"], ["-m", "bash_kernel"]):
+                words[1:2] = f"{HERE}/cocoon_launcher.py", f"{path}-children"
             # `python -m` would import the kernel's own modules from the working directory.
             await self._manager.start_kernel(cwd="/" if self.language in ("python", "bash") else self.cwd,
                                              env=dict(variables), extra_arguments=PYTHON_OPTIONS if is_python else [])

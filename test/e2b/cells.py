@@ -19,9 +19,14 @@ def python_with_mcp():
                                    text=True).strip() + "/python"
 
 
+def python_with_smolagents():
+    return subprocess.check_output([REPO / "hack/python-env", "smolagents", "smolagents[e2b]==1.26.0"], text=True).strip() + "/python"
+
+
 IS_REAL = "--real" in sys.argv
 if IS_REAL:
     interpreter.layout()
+    python_with_smolagents()
 else:
     interpreter.packages()
     python_with_mcp()
@@ -66,7 +71,12 @@ def results(box):
     chart, = box.run_code("import matplotlib.pyplot as p; p.bar(['a'], [3]); p.title('T');").results
     expect("a chart", (chart.png[:4], chart.chart["type"], chart.chart["title"], chart.is_main), (b"\x89PNG", "bar", "T", False))
     expect("a dictionary", box.run_code("{'a': [1.5, float('nan')]}").results[0].json, {"a": [1.5, None]})
-    expect("sockets with a port", box.shell("tail -qn +2 /proc/net/{tcp,udp}{,6} | grep -vE ':(1F90|0044) '").text, "")
+    expect("a forked child's output", box.run_code(
+        "import multiprocessing; child = multiprocessing.Process(target=print, args=['child'])\n"
+        "child.start(); child.join()").stdout, "child\n")
+    box.run_code(":", language="bash")
+    expect("the kernels' ports", box.shell("ss -Hltunp | grep python").text, "")
+    expect_in("their Unix sockets", "python", box.shell("ss -Hlxp").text)
 
 
 def variables(box):
@@ -126,7 +136,8 @@ def deaths(box):
     error = box.run_code("os._exit(7)").error
     expect("a kernel that dies in a cell", (error.name, "code 7" in error.value), ("DeadKernelError", True))
     pid = box.run_code("import os; x = 1; os.getpid()").text
-    box.shell(f"kill -KILL {pid}; until grep -q zombie /proc/{pid}/status; do sleep 0.1; done")
+    # Its main thread is a zombie before the others have ended.
+    box.shell(f"kill -KILL {pid}; until [ $(grep -cE 'zombie|^Threads:.1$' /proc/{pid}/status) = 2 ]; do sleep 0.1; done")
     cell = box.run_code("'x' in dir()")
     expect("one that dies between cells", (cell.text, "variables are lost" in cell.stderr), ("False", True))
     raised(cocoon_sandbox.KernelError, "ended early", box.run_code, "import os, time; os.kill(os.getppid(), 9); time.sleep(999)")
@@ -191,8 +202,14 @@ def drain_during_a_cell(case):
         expect_in("the next cell", str(count), box.run_code("n").text)
 
 
+def smolagents(case):
+    output = subprocess.check_output([python_with_smolagents(), REPO / "test/e2b/programs/smolagents_task.py"],
+                                     env=start(case, replicas=1).environment(), text=True)
+    expect("the agent's answer", output.splitlines()[-1], "5050")
+
+
 if IS_REAL:
     sys.argv.remove("--real")
-    harness.run([drain_during_a_cell], real=True)
+    harness.run([drain_during_a_cell, smolagents], real=True)
 interpreter.extend_usr()
 harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp])

@@ -51,7 +51,7 @@ def _create(data: Data, path: str, kind: str, metadata: api.Object, spec: api.Ob
     due = time.monotonic() + 30  # the Node may have only just become ready
     api.call(data, "POST", path,
              {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": kind, "metadata": metadata, "spec": spec})
-    wait(f"{kind} {metadata['name']}", obstacle)
+    wait(f"{kind} {metadata['name']}", obstacle, 1800)  # an emulated guest needs minutes to load a kernel's libraries
 
 
 def _take(data: Data, pool: str, warm_up: str, spec: api.Object, inputs: str) -> str:

@@ -26,10 +26,10 @@ def python_with_smolagents():
 IS_REAL = "--real" in sys.argv
 if IS_REAL:
     interpreter.layout()
-    python_with_smolagents()
 else:
     interpreter.packages()
     python_with_mcp()
+    python_with_smolagents()
 harness.enter()
 import cocoon_sandbox  # noqa: E402
 import e2b  # noqa: E402
@@ -203,6 +203,7 @@ def drain_during_a_cell(case):
 
 
 def smolagents(case):
+    """Its first cell runs pip, which in a busy emulated guest exceeds the SDK's 300 seconds."""
     output = subprocess.check_output([python_with_smolagents(), REPO / "test/e2b/programs/smolagents_task.py"],
                                      env=start(case, replicas=1).environment(), text=True)
     expect("the agent's answer", output.splitlines()[-1], "5050")
@@ -210,6 +211,6 @@ def smolagents(case):
 
 if IS_REAL:
     sys.argv.remove("--real")
-    harness.run([drain_during_a_cell, smolagents], real=True)
+    harness.run([drain_during_a_cell], real=True)
 interpreter.extend_usr()
-harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp])
+harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp, smolagents])

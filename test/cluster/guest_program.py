@@ -313,6 +313,23 @@ def changes_the_images_files_as_root(guest):
     expect("a renamed directory and a hard link", guest.sh("mv /data /moved; echo 2 >/moved/one; stat -c %i /moved; cat /moved/two"), f"{inode}\n2")
 
 
+@check
+def follows_a_builds_records(guest):
+    """Later checks need the record as it was. The image's USER is root by now."""
+    report = 'echo $(id -u) $(id -g) $PWD $A $B $HOME'
+    guest.sh(r"cp /.cocoon/image /tmp/image; printf 'env=A=built\0workdir=/tmp\0user=7:50\0' >>/.cocoon/image")
+    try:
+        expect("a command", guest.sh(report), "7 50 /tmp built image /")
+        expect("the verb run", [guest.call("run", user, "sh", "-c", report).stdout for user in ("", "root")],
+               [b"7 50 /tmp built image /\n", b"0 0 /tmp built image /root\n"])
+        guest.sh("echo user=0 >>/.cocoon/image", code=1)
+        guest.sh(f"{PROGRAM} hosted run root true", code=126)
+        for words, code in ((["root"], 2), (["absent", "true"], 126), (["root", "absent"], 127)):
+            guest.call("run", *words, code=code)
+    finally:
+        guest.call("run", "0", "cp", "/tmp/image", "/.cocoon/image")
+
+
 def check_trust(guest, *call):
     first, second = (f"# BEGIN Cocoon egress CA\n{roots}\n# END Cocoon egress CA\n" for roots in ("first", "second"))
     link, debian, rhel = "/etc/cocoon/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"

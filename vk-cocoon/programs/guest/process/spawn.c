@@ -161,8 +161,19 @@ _Noreturn static void run_tool(cg_tool *tool, char *const *argv) {
     _exit(tool(argv));
 }
 
+/* A build changes ENV, WORKDIR and USER by appending records. The result lasts until the process ends. */
+static struct cg_guest with_present_image(struct cg_guest guest) {
+    size_t bytes = 0;
+    char *data CG_AUTO_FREE = cg_read_file(AT_FDCWD, CG_IMAGE_PATH, CG_IMAGE_BYTES_MAX, &bytes);
+
+    if (data)
+        guest.image = cg_image_parse(data, bytes);
+    return guest;
+}
+
 /* Returns only after a failure. */
-static struct cg_spawn_error execute(const struct cg_guest *guest, const struct cg_spawn *spawn) {
+static struct cg_spawn_error execute(const struct cg_guest *booted, const struct cg_spawn *spawn) {
+    const struct cg_guest present = with_present_image(*booted), *guest = &present;
     const char *account = spawn->user ? spawn->user : guest->image.user;
     struct cg_spawn_error error;
     struct cg_user user;
@@ -198,6 +209,18 @@ static struct cg_spawn_error execute(const struct cg_guest *guest, const struct 
     error = describe("run", spawn->argv[0], is_missing ? "program or its interpreter not found" : strerror(errno));
     error.exit_code = is_missing ? CG_EXIT_NOT_FOUND : CG_EXIT_CANNOT_RUN;
     return error;
+}
+
+int cg_run(const struct cg_guest *guest, size_t count, char **words) {
+    if (count < 2) {
+        fputs("cocoon-guest: usage: run USER PROGRAM [ARGUMENT...]\n", stderr);
+        return CG_EXIT_USAGE;
+    }
+    struct cg_spawn_error error =
+        execute(guest, &(struct cg_spawn){.user = words[0][0] ? words[0] : NULL, .argv = words + 1});
+
+    fputs(error.message, stderr);
+    return error.exit_code;
 }
 
 /* As cg_child_fork, but in the namespaces of an init system. It fails once that has begun to exit. */

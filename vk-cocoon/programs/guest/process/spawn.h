@@ -50,6 +50,8 @@ struct cg_child {
 /* Blocks until the program has been executed. After a failure there is no child. */
 bool cg_spawn(const struct cg_guest *guest, const struct cg_spawn *spawn, struct cg_child *ret,
               struct cg_spawn_error *ret_error);
+/* The verb `run USER WORD...`: this process becomes the command. An empty USER is the image's. */
+cg_verb cg_run;
 /* Forks the leader of a new session with these standard streams. ret->pid is 0 in it. A failure sets errno. */
 bool cg_child_fork(const int streams[3], struct cg_child *ret);
 /* Takes charge of a process that is already the caller's child. After a failure that process has been killed. */

@@ -5,11 +5,11 @@
 """
 from . import aio
 from ._cells import Cell, CellFailure, Display
-from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused,
-                      SandboxGone, Timeout, Unsupported)
+from ._errors import (ApiError, BuildError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge,
+                      Paused, SandboxGone, Timeout, Unsupported)
 from ._kernels import Context, KernelError
 from ._results import FileInfo, Output, Result
-from ._sandbox import Process, Sandbox, Watch, attach, claim, create, sandboxes
+from ._sandbox import Process, Sandbox, Watch, attach, build, claim, create, sandboxes
 from ._summary import Summary
 from ._watch import FileEvent
 
@@ -17,3 +17,4 @@ __all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error",
            "Output", "OutputTooLarge", "Paused", "Process", "Result", "Sandbox", "SandboxGone", "Summary", "Timeout",
            "Unsupported", "Watch", "aio", "attach", "claim", "create", "sandboxes"]
 __all__ += ["Cell", "CellFailure", "Context", "Display", "KernelError"]
+__all__ += ["BuildError", "build"]

@@ -119,6 +119,14 @@ def local_errno(number: int) -> int:
     return ERRNOS.get(number, number)
 
 
+class BuildError(Error):
+    """A build was refused, or has failed. `step` is the number of the failed step in its log, or 0."""
+
+    def __init__(self, message: str, step: int = 0) -> None:
+        super().__init__(message)
+        self.step = step
+
+
 class Timeout(Error):
     """The time limit has passed. For a command, `stdout` and `stderr` hold its output so far."""
     stdout = stderr = b""

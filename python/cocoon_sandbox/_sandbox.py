@@ -346,22 +346,44 @@ def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), confi
     return Sandbox(made)
 
 
-def create(image: str, *, cpu: float | str | None = None, memory: Size | None = None,
+def create(image: str | None = None, *, cpu: float | str | None = None, memory: Size | None = None,
            spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
            config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
            timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-           sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
-           domains: Names = None) -> Sandbox:
+           sessions: bool | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
+           snapshot: str | None = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
     size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
-    reaches only these domains and those of `domains` or `spec`."""
+    reaches only these domains and those of `domains` or `spec`.
+
+    With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
+    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials."""
     made = run_blocking(aio.create(image, cpu=cpu, memory=memory, spec=spec, env=env, secrets=secrets,
                                    config_maps=config_maps, pod_labels=pod_labels, shutdown_time=shutdown_time,
                                    timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions,
-                                   credentials=credentials, domains=domains))
+                                   credentials=credentials, domains=domains, snapshot=snapshot))
     return Sandbox(made)
+
+
+def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variables | None = None,
+          cpu: float | str | None = None, memory: Size | None = None, spec: Mapping[str, object] | None = None,
+          pod_labels: Variables | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
+          command: str | None = None, ready: str | None = None, force: bool = False,
+          on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600, namespace: str | None = None,
+          api_client: ApiClient | None = None) -> str:
+    """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
+    An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
+
+    `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
+    log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
+    the script `ready` is repeated until it succeeds.
+    The other options are those of create(), and apply to the build and to its sandboxes."""
+    return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
+                                  pod_labels=pod_labels, credentials=credentials, domains=domains, command=command,
+                                  ready=ready, force=force, on_log=on_log, timeout=timeout, namespace=namespace,
+                                  api_client=api_client))
 
 
 def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence, Set
 
 from . import _values
 from ._api import Object
-from ._errors import validating_fields
+from ._errors import ConditionError, validating_fields
 from ._values import Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
@@ -169,6 +169,32 @@ def resources(cpu: object, memory: object) -> Object:
 def _merged(base: Object, more: Mapping[str, object]) -> Object:
     return {**base, **{key: _merged(base.get(key, {}), value) if isinstance(value, Mapping) else value
                        for key, value in more.items()}}
+
+
+def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels: dict[str, str],
+            more: Mapping[str, object] | None, secrets: Mapping[str, str] | None, domains: Names,
+            ending: Object | None = None) -> Object:
+    """The spec of a set that boots the image `name`. `settings` has further fields of its agent, and `ending` is from
+    lifecycle(). The others are arguments of create()."""
+    agent = without_empty({"mode": "run", "image": name, "lockRootPassword": True, "resources": resources(cpu, memory)})
+    own = without_empty({"agent": _merged(agent, settings), "snapshotPolicy": "never",
+                         "podMetadata": pod_labels and {"labels": pod_labels}, **(ending or {}), **egress(domains)})
+    whole = with_credentials(with_fields(own, more), credentials(secrets))
+    if domains is not None and "egress" in (more or {}):
+        raise ValueError("domains and the egress of spec say the same; pass only one of them")
+    return whole
+
+
+def copy_of(snapshot: Object, env: Variables | None, domains: Names) -> tuple[Object, Object]:
+    """The spec and annotations of a set that starts from a snapshot, with the restrictions of its source."""
+    status, name = snapshot.get("status", {}), snapshot["metadata"]["name"]
+    if status.get("phase") != "Ready" or "forkTemplate" not in status:
+        raise ConditionError(f"CocoonSnapshot {name} is not ready, or has no status.forkTemplate; wait for it, or take "
+                             "a new one", "SourceNotReady")
+    spec, added = status["forkTemplate"]["spec"], variables(env, (), ()).get("env", [])
+    kept = [item for item in spec["agent"].get("env", []) if all(item["name"] != new["name"] for new in added)]
+    agent = {**spec["agent"], **without_empty({"env": kept + added})}
+    return {**spec, "agent": agent, **egress(domains)}, status["forkTemplate"]["metadata"].get("annotations", {})
 
 
 @validating_fields()

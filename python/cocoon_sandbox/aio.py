@@ -9,6 +9,7 @@ import contextlib
 import datetime
 import functools
 import math
+import pathlib
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import Future
 from typing import overload
@@ -17,6 +18,8 @@ from kubernetes.client import ApiClient
 
 from . import _objects, _specs, _values
 from ._api import Api, Object
+from ._build.builder import agent_settings
+from ._build.job import Job
 from ._cells import Cells
 from ._deadline import Deadline, in_background
 from ._errors import Paused, validating_fields
@@ -25,6 +28,7 @@ from ._forward import forward
 from ._guest import Guest, uses_sessions
 from ._notices import Wait
 from ._objects import CLAIM, SET, TIMEOUT, Objects, credentials_ignored, random_name
+from ._paths import Path, local_path
 from ._process import Process
 from ._programs import Programs
 from ._specs import Names
@@ -33,7 +37,7 @@ from ._values import Duration, Moment, Size, Variables
 from ._waiting import complete, offload
 from ._watch import Watch
 
-__all__ = ["Process", "Sandbox", "Watch", "attach", "claim", "create", "sandboxes"]
+__all__ = ["Process", "Sandbox", "Watch", "attach", "build", "claim", "create", "sandboxes"]
 _FORK_SNAPSHOT_SECONDS = 3600  # in case the client dies before it has deleted the snapshot
 _FORKS_MAX = 1000
 _TTL_MAX = (1 << 31) - 1
@@ -226,29 +230,57 @@ async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (),
     return Sandbox(objects, has_sessions)
 
 
-async def create(image: str, *, cpu: float | str | None = None, memory: Size | None = None,
+async def create(image: str | None = None, *, cpu: float | str | None = None, memory: Size | None = None,
                  spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
                  config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
                  timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
                  sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
-                 domains: Names = None) -> Sandbox:
+                 domains: Names = None, snapshot: str | None = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
     size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
-    reaches only these domains and those of `domains` or `spec`."""
-    image, labels, has_sessions = _specs.image(image), _specs.labels(pod_labels), uses_sessions(sessions)
-    agent = _specs.without_empty({
-        "mode": "run", "image": image, "lockRootPassword": True, "resources": _specs.resources(cpu, memory),
-        **_specs.variables(env, secrets, config_maps)})
-    own = _specs.without_empty({"agent": agent, "snapshotPolicy": "never", "podMetadata": labels and {"labels": labels},
-                                **_specs.lifecycle(SET, shutdown_time), **_specs.egress(domains)})
-    whole = _specs.with_credentials(_specs.with_fields(own, spec), _specs.credentials(credentials))
-    if domains is not None and "egress" in (spec or {}):
-        raise ValueError("domains and the egress of spec say the same; pass only one of them")
+    reaches only these domains and those of `domains` or `spec`.
+
+    With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
+    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials."""
+    has_sessions, ending = uses_sessions(sessions), _specs.lifecycle(SET, shutdown_time)
+    if snapshot is None:
+        image = _specs.image(image)
+        whole = _specs.booting(image, cpu, memory, _specs.variables(env, secrets, config_maps), _specs.labels(pod_labels),
+                               spec, credentials, domains, ending)
+        objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
+        await _create([objects], whole, objects.deadline(f"boot {image}", timeout))
+        return Sandbox(objects, has_sessions)
+    if any((image, cpu, memory, spec, secrets, config_maps, pod_labels, credentials)):
+        raise ValueError("a snapshot has its own image, size, labels and credentials; pass those to build() instead")
+    path = f"cocoonsnapshots/{_values.object_name('snapshot', snapshot, 'cocoonsnapshot', 'csnap')}"
     objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
-    await _create([objects], whole, objects.deadline(f"boot {image}", timeout))
+    deadline = objects.deadline(f"start from {path}", timeout)
+    whole, annotations = _specs.copy_of(await offload(lambda: objects.api.get(path, deadline), deadline), env, domains)
+    await _create([objects], {**whole, **ending}, deadline, annotations)
     return Sandbox(objects, has_sessions)
+
+
+async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variables | None = None,
+                cpu: float | str | None = None, memory: Size | None = None, spec: Mapping[str, object] | None = None,
+                pod_labels: Variables | None = None, credentials: Mapping[str, str] | None = None,
+                domains: Names = None, command: str | None = None, ready: str | None = None, force: bool = False,
+                on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600,
+                namespace: str | None = None, api_client: ApiClient | None = None) -> str:
+    """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
+    An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
+
+    `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
+    log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
+    the script `ready` is repeated until it succeeds.
+    The other options are those of create(), and apply to the build and to its sandboxes."""
+    directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
+    deadline = Deadline(f"build {directory}", timeout)
+    job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, command, ready), deadline)
+    whole = _specs.booting(job.image, cpu, memory, agent_settings(cpu is not None), _specs.labels(pod_labels), spec,
+                           credentials, domains)
+    return await job.run(await _connect(api_client, namespace), whole, force, on_log, deadline)
 
 
 async def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,

@@ -34,6 +34,20 @@ def sandbox_env(request, environment):
     return environment
 
 
+async def test_samples_share_the_build_of_a_dockerfile(tmp_path):
+    (tmp_path / "data").write_text("copied\n")
+    (tmp_path / "Dockerfile").write_text(
+        f"FROM {os.environ['GUEST_IMAGE']}\nWORKDIR /task\nCOPY data .\nRUN cat /proc/sys/kernel/random/uuid >> data\n")
+    config = str(tmp_path / "Dockerfile")
+    samples = await asyncio.gather(*(CocoonEnvironment.sample_init("check", config, {}) for _ in range(2)))
+    try:
+        first, second = [await sample["default"].read_file("data") for sample in samples]
+        assert first.startswith("copied\n") and len(first.split()) == 2 and first == second
+    finally:
+        for sample in samples:
+            await CocoonEnvironment.sample_cleanup("check", config, sample, False)
+
+
 async def test_an_unclear_configuration_is_refused():
     for config in (None, CocoonConfig(), CocoonConfig(pool="python", image="python"), CocoonConfig(pool="python", cpu=2)):
         with pytest.raises(ValueError, match="either `pool`, or `image`"):

@@ -1,8 +1,10 @@
 """The Inspect sandbox type `cocoon`, with one VM for each sample."""
+import asyncio
 import errno
 import logging
 import os
 import pathlib
+import weakref
 from typing import Any, Literal, overload
 
 import yaml
@@ -15,27 +17,49 @@ from ._output import with_memory_note
 
 
 class CocoonConfig(BaseModel):
-    """Either `pool`, or `image` with optional `cpu` and `memory`. `timeout` limits the wait for a VM."""
+    """One of `pool`, `image` and `dockerfile`; the last two with optional `cpu` and `memory`. A Dockerfile's directory
+    is its context. `timeout` limits the wait for a VM."""
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     pool: str | None = None
     image: str | None = None
+    dockerfile: str | None = None
     cpu: int | float | str | None = None
     memory: int | str | None = None
     namespace: str | None = None
     timeout: float | str | None = 600
 
 
+# Samples start concurrently. With this lock one of them builds, and the others reuse that build.
+_builds: weakref.WeakValueDictionary[CocoonConfig, asyncio.Lock] = weakref.WeakValueDictionary()
+
+
+def _read(path: pathlib.Path) -> CocoonConfig:
+    if path.name == "Dockerfile" or path.suffix == ".Dockerfile" or path.stem == "Dockerfile":
+        return CocoonConfig(dockerfile=str(path))
+    config = CocoonConfig.model_validate(yaml.safe_load(path.read_bytes()))
+    return config.model_copy(update={"dockerfile": config.dockerfile and str(path.parent / config.dockerfile)})
+
+
+async def _build(config: CocoonConfig, dockerfile: pathlib.Path) -> str:
+    async with _builds.setdefault(config, asyncio.Lock()):
+        return await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
+                               namespace=config.namespace, on_log=logging.getLogger(__name__).info)
+
+
 async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
     if isinstance(config, str):
-        config = CocoonConfig.model_validate(yaml.safe_load(pathlib.Path(config).read_bytes()))
-    if isinstance(config, CocoonConfig):
-        if config.image and not config.pool:
+        config = _read(pathlib.Path(config))
+    if isinstance(config, CocoonConfig) and sum(map(bool, (config.pool, config.image, config.dockerfile))) == 1:
+        if config.dockerfile:
+            snapshot = await _build(config, pathlib.Path(config.dockerfile))
+            return await aio.create(snapshot=snapshot, namespace=config.namespace, timeout=config.timeout)
+        if config.image:
             return await aio.create(config.image, cpu=config.cpu, memory=config.memory, namespace=config.namespace, timeout=config.timeout)
-        if config.pool and not (config.image or config.cpu or config.memory):
+        if config.pool and not (config.cpu or config.memory):
             return await aio.claim(config.pool, namespace=config.namespace, timeout=config.timeout)
-    raise ValueError("the sandbox `cocoon` needs a CocoonConfig or a cocoon.yaml with either `pool`, or `image` "
-                     "and its size, such as `pool: python`")
+    raise ValueError("the sandbox `cocoon` needs a Dockerfile, or a CocoonConfig or a cocoon.yaml with either `pool`, or "
+                     "`image` or `dockerfile` and its size, such as `pool: python`")
 
 
 @sandboxenv(name="cocoon")
@@ -48,7 +72,7 @@ class CocoonEnvironment(SandboxEnvironment):
 
     @classmethod
     def config_files(cls) -> list[str]:
-        return ["cocoon.yaml"]
+        return ["cocoon.yaml", "Dockerfile"]
 
     @classmethod
     def config_deserialize(cls, config: dict[str, Any]) -> BaseModel:

@@ -1,0 +1,290 @@
+"""The Python client's build(). It is tested here because this Python has the Dockerfile parser."""
+import asyncio
+import contextlib
+import difflib
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import tarfile
+import tempfile
+
+import cocoon_sandbox
+import kubernetes
+from cases_envd import raised
+from cocoon_sandbox import BuildError
+from cocoon_sandbox._build import job
+from cocoon_sandbox._build.context import Context
+from cocoon_sandbox._build.dockerfile import Recipe
+
+from cases import PATIENCE, cocoonsnapshot, expect, expect_in
+from cluster import IMAGE, Mismatch, wait
+from oci_layout import entry, tar_of, write_layout
+from plain_images import busybox_entries
+from tenants import User, account_with_rules
+
+SNAPSHOT_WRITER = {"apiGroups": ["cocoonset.cocoonstack.io"], "resources": ["cocoonsnapshots"], "verbs": ["*"]}
+
+
+def folder_with(case, files):
+    """A value is a text, a text and a mode, or the target of a link as a PurePath."""
+    folder = pathlib.Path(case.stack.enter_context(tempfile.TemporaryDirectory(prefix="cocoon-context-")))
+    for name, value in files.items():
+        (path := folder / name).parent.mkdir(parents=True, exist_ok=True)
+        if isinstance(value, pathlib.PurePath):
+            path.symlink_to(value)
+        else:
+            text, mode = value if isinstance(value, tuple) else (value, 0o644)
+            path.write_text(text)
+            path.chmod(mode)
+    return folder
+
+
+def live(case, path):
+    return sorted(item["metadata"]["name"] for item in case.api.get(path)["items"]
+                  if "deletionTimestamp" not in item["metadata"])
+
+
+def access_of(case):
+    user = User(case.cluster, case.namespace, "builder")
+    return {"api_client": kubernetes.config.new_client_from_config(str(user.kubeconfig)), "namespace": case.namespace}
+
+
+def snapshot_by(case, account, name, source, **metadata):
+    manifest = cocoonsnapshot(name, source)
+    account.api.must("POST", case.snapshots, {**manifest, "metadata": {"name": name, **metadata}})
+    wait("the snapshot", PATIENCE, lambda: case.api.get(f"{case.snapshots}/{name}").get("status", {}).get("readyToUse"))
+
+
+def dockerfiles_are_refused_early(case):
+    access, outside = access_of(case), folder_with(case, {"secret": "a"})
+    folder = folder_with(case, {"a": "a", "hidden": "", ".dockerignore": "hidden", "out": outside, "link": outside / "secret"})
+    with tarfile.open(folder / "a.tar", "w") as archive:
+        archive.add(folder / "a", "a")
+    for lines, words in (
+            ("FROM b", "line 2 of the Dockerfile: FROM: several stages"), ("COPY --from=b a a", "--from is not supported"),
+            ("RUN --mount=type=secret,id=a true", "--mount"), ("ONBUILD RUN true", "not supported"), ("MAKE it", "MAKE"),
+            ("ADD https://example.com/a /", "URL"), ("ADD a.tar /", "archive"), ("COPY --chmod=u+x a /", "octal"),
+            ("COPY <<END /a\na\nEND", "here-document"), ("COPY b /", "b is not in"), ("COPY *.c /", "nothing in"),
+            ("COPY hidden /", ".dockerignore"), ("COPY ../a /", "outside"), ("COPY link /", "outside"),
+            ("COPY out/secret /", "outside"), ("COPY out/* /", "outside"), (f"COPY {outside}/secret /", "is not in"),
+            ("SHELL bash", "malformed"), ("ENV A='", "single-quote"), ("ENV A=aa\n" + "ENV A=$A$A\n" * 21, "exceeds")):
+        (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
+        raised(BuildError, words, cocoon_sandbox.build, folder, **access)
+    for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
+                        ("FROM --platform=linux/arm64 a", "linux/amd64")):
+        (folder / "Dockerfile").write_text(text)
+        raised(BuildError, words, cocoon_sandbox.build, folder, **access)
+    raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
+    expect("sets that have existed", case.set_history.frames, [])
+
+
+def dockerfiles_are_fuzzed(case):
+    folder, chance = folder_with(case, CONTEXT), random.Random(1)
+    context, accepted = Context(folder, folder / "Dockerfile"), 0
+    for _ in range(500):
+        text = "FROM a\n" + chance.choice(list(DOCKERFILES.values()))
+        start = chance.randrange(len(text))
+        part = chance.choice(["", " ", "\n", "\\", "'", '"', "${", "$", "[", "<<A\n", "--", "=", "\0", "..", "*", "é"])
+        with contextlib.suppress(BuildError):
+            accepted += bool(Recipe(text[:start] + part + text[start + chance.randrange(4):], {}, context, {}).image)
+    expect("some are accepted, and some refused", 0 < accepted < 500, True)
+
+
+def the_client_builds_and_reuses(case):
+    case.add_node()
+    text = f"""FROM {IMAGE}
+ARG WORD=default
+ENV GREETING="hello $WORD" PATH=/app/bin:$PATH
+WORKDIR /app
+COPY . .
+RUN echo "it's $WORD" && mkdir bin && cp tool bin/greet
+CMD ["false"]
+"""
+    folder = folder_with(case, {"Dockerfile": text, "tool": ('#!/bin/sh\necho "$GREETING from $PWD"', 0o755), "a.key": "",
+                                "sub/b.key": "", "sub/kept.key": "", ".dockerignore": "**/*.key\n!sub/kept.key\nDockerfile"})
+    access, log = access_of(case), []
+
+    def build(**options):
+        return cocoon_sandbox.build(folder, **{"args": {"WORD": "world"}, "spec": {"nodePool": case.pool},
+                                               "on_log": log.append, **access, **options})
+    first = build()
+    for line in ("it's world", "[5/5] line 7: CMD has no effect"):
+        expect_in("the log", line, log)
+    with cocoon_sandbox.create(snapshot=first, env={"MORE": "a"}, **access) as box:
+        expect("the result", box.shell("greet; echo $MORE $WORD; find . -name '*.key'").text,
+               "hello world from /app\na\n./sub/kept.key\n")
+        # This user labels a snapshot of a changed copy as the build, and copies all that it can read.
+        stranger, real = account_with_rules(case, "stranger", SNAPSHOT_WRITER), case.api.get(f"{case.snapshots}/{first}")
+        labels = {job.DIGEST: real["metadata"]["labels"][job.DIGEST]}
+        snapshot_by(case, stranger, "planted", box.set_name, labels=labels)
+        (folder / "a.key").write_text("ignored")
+        os.utime(folder / "tool", (1, 1))
+        before = set(case.set_history.latest)
+        expect("an equal build, and its new sets", (build(), set(case.set_history.latest) - before), (first, set()))
+        stranger.api.must("DELETE", f"{case.snapshots}/{first}")
+        wait("its deletion", PATIENCE, lambda: case.api.call("GET", f"{case.snapshots}/{first}")[0] == 404)
+        snapshot_by(case, stranger, first, box.set_name, labels=labels)
+    second = build()
+    expect("a planted snapshot is reused", second in (first, "planted"), False)
+
+    (folder / "Dockerfile").write_text(text + "RUN echo the cause; exit 3\nRUN echo never")
+    error = raised(BuildError, "line 8: RUN echo the cause; exit 3 failed with exit code 3", build)
+    expect("its step and output", (error.step, str(error).endswith("| the cause"), "never" in log), (6, True, False))
+
+    async def cancel_at_its_output():
+        task = asyncio.ensure_future(cocoon_sandbox.aio.build(
+            folder, spec={"nodePool": case.pool}, on_log=lambda line: line == "waiting" and task.cancel(), **access))
+        await asyncio.wait([task])
+        expect("it was cancelled while its step ran", task.cancelled(), True)
+    (folder / "Dockerfile").write_text(text + "RUN echo waiting; sleep 1000")
+    asyncio.run(cancel_at_its_output())
+    expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], sorted([first, "planted", second])))
+
+    (folder / "Dockerfile").write_text(text)
+    expect("the previous build", build(), second)
+    others = [build(force=True), build(pod_labels={"a": "b"})]
+    (folder / "tool").chmod(0o700)
+    expect("builds with another option or file", len({second, *others, build()}), 4)
+
+
+CONTEXT = {"a.txt": "a", "b.txt": ("b", 0o600), ".hidden.txt": "h", "with space.md": "s", "run.sh": ("#!/bin/sh\n", 0o755),
+           "src/main.c": "c", "src/lib/util.c": ("u", 0o640), "src/lib/util.o": "o", "src/link": pathlib.PurePath("main.c"),
+           "src/.env": "e", "docs/x/one": "1", "docs/y/two": "2", "alias": pathlib.PurePath("a.txt"),
+           ".dockerignore": "**/*.o\ndocs\n!docs/x\nDockerfile\n"}
+# Each follows a line with FROM.
+DOCKERFILES = {
+    "arguments": """ARG GIVEN=default
+ARG KEPT="two words"
+ARG UNSET
+ARG GLOBAL
+ENV FROM_ARG=$GIVEN-${UNSET:-none}-$GLOBAL
+RUN mkdir /app && echo "$GIVEN/$KEPT/${UNSET-unset}/$GLOBAL" > /app/seen
+ARG BOTH=argument
+ENV BOTH=variable
+RUN echo $BOTH >> /app/seen""",
+    "variables": r"""ENV A=1 B="two  words" C='$A' D=\$A
+ENV A=2 E=$A
+ENV OLD the old form
+ENV PATH=/app/bin:$PATH INHERITED=${BASE}${BASE:+:more}$HOME EMPTY= QUOTE="it's \"quoted\" `id` ; #"
+RUN mkdir /app && env | grep -E '^(A|B|C|D|E|OLD|QUOTE|INHERITED)=' | sort > /app/seen""",
+    "users": """RUN mkdir -m 777 /app
+USER web
+RUN touch /app/web && echo $HOME $(id -u) $(id -g) > /app/home
+USER 4000:5000
+RUN touch /app/numbers
+USER root
+RUN echo $HOME > /app/root
+USER web:staff
+RUN touch /app/staff""",
+    "directories": """ENV NAME=deep
+WORKDIR /app
+WORKDIR one/$NAME
+RUN pwd > here
+WORKDIR ../two
+COPY a.txt .
+COPY b.txt relative/
+COPY a.txt ../renamed""",
+    "shells": """RUN mkdir /app
+SHELL ["/bin/env", "VIA=shell", "/bin/sh", "-ec"]
+RUN echo $VIA > /app/one
+SHELL ["/bin/sh", "-c"]
+RUN false; echo "[$VIA]" > /app/two""",
+    "both forms": r"""ENV WORD=expanded
+RUN ["mkdir", "-p", "/app/$WORD", "/app/two words"]
+RUN mkdir /app/$WORD \
+# a comment
+    && umask > /app/umask && ln -s umask /app/link && chmod 4755 /app/umask
+RUN ["/bin/sh", "-c", "echo \"$WORD\" > /app/json"]""",
+    "wildcards": """COPY *.txt /app/texts/
+COPY src/lib/uti?.* /app/sources/
+COPY [ab].txt run.sh /app/several/
+COPY ["with space.md", "/app/another name"]
+COPY s*c /app/contents/""",
+    "owners": """COPY --chown=web:staff src /app/named/
+COPY --chown=4000:5000 a.txt /app/numbers/a
+COPY --chown=web b.txt /app/user
+COPY --chown=4000 b.txt /app/number
+COPY --chmod=751 a.txt /app/mode
+USER web
+COPY run.sh /app/by-root""",
+    "trees": """COPY . /app
+COPY alias /app/followed
+RUN chmod 700 /app/src && echo old > /app/src/main.c && touch /app/src/stays
+COPY src /app/src
+COPY a.txt /app/docs
+ADD b.txt /app/added""",
+    "an application": """ARG USER_NAME=web
+ENV APP=/app/service
+LABEL a=b
+WORKDIR $APP
+COPY --chown=$USER_NAME:$USER_NAME src/ run.sh ./
+RUN chown $USER_NAME . && cat main.c lib/util.c > joined
+USER $USER_NAME
+RUN ["cp", "joined", "own"]
+EXPOSE 80
+CMD ["./run.sh"]"""}
+FILES = "find /app | sort | while read -r f; do stat -c '%N %F %u:%g %a' \"$f\"; [ ! -f \"$f\" ] || cat \"$f\"; echo; done"
+SETTINGS = "id -u; id -g; pwd; env | grep -v -E '^(HOSTNAME|COCOON_RUN_ID|SHLVL|PWD|TERM|container|_)=' | sort"
+
+
+def accounts(folder):
+    files = [entry("etc/"), entry("etc/passwd", b"root:x:0:0::/root:\nweb:x:1234:1234::/srv:\n"),
+             entry("etc/group", b"root:x:0:\nweb:x:1234:\nstaff:x:50:\n")]
+    return write_layout(folder, [tar_of(busybox_entries()), tar_of(files)], {"Env": ["PATH=/usr/bin:/bin", "BASE=image"]})
+
+
+def builds_equal_buildahs(case):
+    """BUILDAH may be the path of that program, and DOCKERFILES a list of names with commas."""
+    if not (program := os.environ.get("BUILDAH") or shutil.which("buildah")):
+        return print("skipped: the comparison with buildah: it is not on the PATH, and BUILDAH is not set")
+    case.add_node()
+    (image, _), access, storage = case.cluster.publish(accounts), access_of(case), folder_with(case, {})
+    folder, differences = folder_with(case, CONTEXT), []
+
+    def buildah(*words):
+        done = subprocess.run([program, f"--root={storage}/root", f"--runroot={storage}/run", "--storage-driver=vfs", *words],
+                              env={**os.environ, "BUILDAH_ISOLATION": "chroot"}, capture_output=True, text=True, umask=0o022)
+        if done.returncode:
+            raise Mismatch(f"buildah {words[0]}: {done.stdout}{done.stderr}")
+        return done.stdout
+    for name in filter(None, os.environ.get("DOCKERFILES", ",".join(DOCKERFILES)).split(",")):
+        (folder / "Dockerfile").write_text(f"ARG GLOBAL=global\nARG IMAGE={image}\nFROM $IMAGE\n{DOCKERFILES[name]}\n")
+        buildah("bud", "--quiet", "--tls-verify=false", "--format=docker", "--build-arg=GIVEN=given", "--tag=built", folder)
+        container = buildah("from", "--pull-never", "built").strip()
+        theirs = (buildah("run", "--user=0", container, "--", "/bin/sh", "-c", FILES)
+                  + buildah("run", container, "--", "/bin/sh", "-c", SETTINGS))
+        snapshot = cocoon_sandbox.build(folder, args={"GIVEN": "given"}, memory="512Mi", spec={"nodePool": case.pool},
+                                        on_log=len, **access)
+        with cocoon_sandbox.create(snapshot=snapshot, **access) as box:
+            ours = box.run(["/bin/sh", "-c", FILES], user=0).text + box.run(["/bin/sh", "-c", SETTINGS]).text
+        expect_in("the listing", "/app", ours)
+        print(f"     {name}: {len(ours.splitlines())} lines, {'equal' if ours == theirs else 'DIFFERENT'}", flush=True)
+        if ours != theirs:
+            differences.append({name: list(difflib.unified_diff(theirs.splitlines(), ours.splitlines(), "buildah", "ours", n=0))})
+    return expect("differences", json.dumps(differences, indent=1), "[]")
+
+
+def a_build_keeps_its_server(case):
+    case.add_node()
+    (image, _), access = case.cluster.publish(accounts), access_of(case)
+    text = f"FROM {image}\nENV PORT=8000\nWORKDIR /srv\nCOPY page .\nUSER web\n"
+    folder, fetch = folder_with(case, {"Dockerfile": text, "page": "served"}), "wget -q -O - http://127.0.0.1:$PORT/page"
+
+    def build(**options):
+        return cocoon_sandbox.build(folder, memory="512Mi", spec={"nodePool": case.pool}, on_log=len, **access, **options)
+    raised(BuildError, "the cause | The start command has failed", build, command="echo the cause; exit 1", ready="false")
+    with cocoon_sandbox.create(snapshot=build(command="httpd -f -p $PORT", ready=fetch), **access) as box:
+        report = "echo $(id -un) $PWD $PORT"
+        expect("its page and settings", box.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
+        with box.fork() as fork:
+            expect("those of a fork", fork.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
+    (folder / "Dockerfile").write_text(text + f"ENV A={'a' * 100_000}\nENV B=$A C=$A\n")
+    raised(BuildError, "exceed 262144 bytes", build)
+
+
+QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed]
+CASES = [*QUICK, the_client_builds_and_reuses]
+REAL = [builds_equal_buildahs, a_build_keeps_its_server]

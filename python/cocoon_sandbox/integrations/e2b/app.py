@@ -7,13 +7,16 @@ import logging
 import re
 
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import JSONResponse
+from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from ..._api import condition
 from ..._errors import ApiError, Error, SandboxGone
 from ..._forward import port_session
-from . import envd, lifecycle, limits, ports, records, rest
+from . import build_routes, envd, lifecycle, limits, ports, records, rest
+from .build_driver import Drivers
+from .build_store import Store
+from .call import Call
 from .clients import Clients
 from .envd.process import SIGNAL_PATH
 from .errors import Refusal, not_running, not_supported, refusal_of
@@ -36,6 +39,7 @@ class Application:
         suffix = re.escape(domain.partition(":")[0])
         self._guest_host = re.compile(rf"([0-9]{{1,5}})-([-a-z0-9]{{1,61}})\.{suffix}\.?(?::[0-9]{{1,5}})?")
         self._memory = Shares("bytes of memory for requests", limits.MEMORY_BYTES, limits.MEMORY_BYTES_PER_NAMESPACE)
+        self._drivers = Drivers(self._memory, sealer)
         self._key_requests = Shares("requests for keys", limits.KEY_REQUESTS, limits.KEY_REQUESTS)
         self._namespace_ports = Shares("requests to ports", limits.PORT_REQUESTS, limits.PORT_REQUESTS_PER_NAMESPACE)
         self._sandbox_ports = Shares("requests to ports", limits.PORT_REQUESTS, limits.PORT_REQUESTS_PER_SANDBOX)
@@ -81,6 +85,8 @@ class Application:
             return await exchange.respond(JSONResponse({"server": "cocoon-sandbox-e2b"}))
         if route == ("POST", "/keys"):
             return await self._new_key(exchange)
+        if request.method == "PUT" and (found := build_routes.UPLOAD_PATH.fullmatch(route[1])):
+            return await self._upload(exchange, found[1], found["hash"])
         _refuse_signed_url(request)
         grant = self._open(request, Purpose.KEY)
         api = self._clients.api(grant)
@@ -90,9 +96,18 @@ class Application:
         await in_thread(records.check_rights, api)
         body = await exchange.while_authorized(
             api, limits.read_body(request.stream(), allowance, limits.BODY_BYTES, "put large values into files"))
-        call = rest.Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open, allowance)
+        call = Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open, allowance,
+                    self._drivers)
         response = await in_thread(rest.respond, call)
         await exchange.while_authorized(api, exchange.respond(response))
+
+    async def _upload(self, exchange: Exchange, build_id: str, files_hash: str) -> None:
+        request = exchange.request
+        grant = self._sealer.open(request.query_params.get(Purpose.UPLOAD.value, ""), Purpose.UPLOAD, request.scope["path"])
+        store = Store(self._clients.api(grant), self._sealer, exchange.admit(self._memory, grant.namespace))
+        await in_thread(records.check_rights, store.api)
+        await exchange.while_authorized(store.api, build_routes.upload(request, store, build_id, files_hash))
+        await exchange.respond(Response())
 
     async def _new_key(self, exchange: Exchange) -> None:
         grant = grant_of(exchange.request.headers.get("authorization", "").removeprefix("Bearer "))

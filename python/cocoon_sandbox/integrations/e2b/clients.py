@@ -8,6 +8,7 @@ from kubernetes import client
 from ... import aio
 from ..._access import access_of
 from ..._api import Api
+from ..._build.builder import BUILT
 from . import limits
 from .records import Entry
 from .target import Target
@@ -43,7 +44,9 @@ class Clients:
 
     def target(self, grant: Grant, entry: Entry) -> Target:
         """It lasts while a request uses it, or it is among the most recent. Its session closes itself when unused."""
-        target = self._targets.get(grant) or Target(aio.Sandbox(entry.objects(), has_sessions=True), grant.set_uid)
+        is_built = BUILT in entry.set["spec"].get("podMetadata", {}).get("annotations", {})
+        target = self._targets.get(grant) or Target(aio.Sandbox(entry.objects(), has_sessions=True), grant.set_uid,
+                                                    default_user=None if is_built else "user")
         self._targets[grant] = self._recent[grant] = target
         self._recent.move_to_end(grant)
         if len(self._recent) > limits.UNUSED_TARGETS:

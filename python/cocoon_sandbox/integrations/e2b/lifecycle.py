@@ -21,12 +21,12 @@ from .tokens import Sealer, object_name_of
 PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
 _ATTEMPTS = 20
 # With the policy `retain`, a suspended copy would get a pod, and run until that hibernates.
-_WITHOUT_PODS = {"suspend": True, "hibernatePolicy": "release"}
+WITHOUT_PODS = {"suspend": True, "hibernatePolicy": "release"}
 IsWaiting = Callable[[], bool]  # whether the caller is still connected
 
 
 def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadline) -> Object:
-    """Lets a set that was created _WITHOUT_PODS run, once the operator has found that every NetworkPolicy of its source
+    """Lets a set that was created WITHOUT_PODS run, once the operator has found that every NetworkPolicy of its source
     selects it. Our own client only logs the operator's warning, but an SDK has no way to show one."""
     def is_checked(version: Object) -> bool:
         return version.get("status", {}).get("fromSnapshot", {}).get("phase") not in (None, "Pending")
@@ -36,7 +36,7 @@ def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadl
         raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
     if not verdict.get("denyIngress"):
         raise restrictions_ignored(deadline)
-    return objects.patch({"spec": {name: spec.get(name) for name in _WITHOUT_PODS}}, deadline)
+    return objects.patch({"spec": {name: spec.get(name) for name in WITHOUT_PODS}}, deadline)
 
 
 def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
@@ -57,7 +57,7 @@ def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
 def _start(objects: Objects, spec: Object, annotations: Object, deadline: Deadline) -> None:
     """Returns when the new claim or set is Ready, or else deletes it."""
     is_copy = objects.kind == SET
-    creating = objects.begin_create({**spec, **_WITHOUT_PODS} if is_copy else spec, annotations)
+    creating = objects.begin_create({**spec, **WITHOUT_PODS} if is_copy else spec, annotations)
     try:
         created = deadline.result(creating)
         _await_guest(objects, _start_copy(objects, created, spec, deadline) if is_copy else created, deadline)
@@ -74,6 +74,20 @@ def _await_restrictions(objects: Objects, found: Object, deadline: Deadline) -> 
         verdict = condition(objects.wait(found, is_known, deadline), "NetworkPolicyEnforced")
         if verdict["reason"] not in ("Enforced", "Audit"):  # Audit enforces a list of names too
             raise Refusal(409, f"the sandbox's network cannot be restricted: {verdict.get('message')}")
+
+
+def await_restricted(objects: Objects, found: Object, deadline: Deadline) -> None:
+    """Until a set that is no copy of a sandbox is Ready, and its node enforces its domain list."""
+    _await_guest(objects, found, deadline)
+    _await_restrictions(objects, objects.read(deadline), deadline)
+
+
+def _check_snapshot(api: Api, manifest: Manifest) -> None:
+    """Whoever may write snapshots could have replaced it after it was chosen."""
+    if manifest.snapshot_uid:
+        found = records.get(api, f"cocoonsnapshots/{manifest.spec['fromSnapshot']}")
+        if not found or found["metadata"]["uid"] != manifest.snapshot_uid:
+            raise Refusal(409, "the template was deleted while the sandbox started")
 
 
 def _claim_owners(found: Object | None) -> Object:
@@ -110,6 +124,7 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
         raise
     try:
         _await_restrictions(objects, objects.read(deadline, objects.set_path), deadline)
+        _check_snapshot(api, manifest)
         if not is_waiting():
             raise Refusal(408, "the caller has disconnected")
         if manifest.kind == CLAIM:

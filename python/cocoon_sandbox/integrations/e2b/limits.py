@@ -23,6 +23,16 @@ METADATA_BYTES = 16 << 10  # of a sandbox, as JSON
 PAGE_ITEMS = FORKS = 100
 LIFETIME_SECONDS = (1 << 31) - 1
 
+BUILDS, BUILDS_PER_NAMESPACE = 64, 24  # that this replica drives
+BUILD_BYTES = 3 << 20  # of memory, to drive a build, take an upload or read a log
+BUILD_STEPS, BUILD_UPLOADS, TAGS = 500, 128, 64
+BUILD_UPLOAD_BYTES = 1 << 30  # of one archive, as it is sent
+PLAN_BYTES, KEPT_LOG_BYTES = 128 << 10, 64 << 10  # both go into an annotation
+BUILD_SECONDS = 3600  # for the uploads, and again for the steps
+BUILD_RECORD_SECONDS = 3 * 3600  # from the request, and again from the start
+READY_RECORD_SECONDS = 600  # from a build's success. Later its snapshot has all but the log
+LOG_SECONDS = 10  # for a guest to return its log
+
 START_SECONDS = 600  # to create, pause, resume or snapshot
 SCHEDULING_SECONDS = 30  # for a sandbox with spec.egress to find a node; the SDKs wait for 60
 IDLE_SECONDS = 120  # for a connection's next request; longer than load balancers keep theirs

@@ -115,7 +115,7 @@ class _ReservingApi(Api):
         return types.SimpleNamespace(data=data)
 
 
-def _items(api: Api, plural: str, selector: str, allowance: limits.Allowance) -> Iterator[Object]:
+def selected(api: Api, plural: str, selector: str, allowance: limits.Allowance) -> Iterator[Object]:
     query = {"labelSelector": selector, "limit": _ITEMS_AT_ONCE}
     while True:
         page = _ReservingApi(api, allowance).call("GET", f"{plural}?{urlencode(query)}")
@@ -127,7 +127,7 @@ def _items(api: Api, plural: str, selector: str, allowance: limits.Allowance) ->
 
 def labelled(api: Api, plural: str, allowance: limits.Allowance) -> Iterator[Object]:
     """The objects that have ID_LABEL."""
-    return _items(api, plural, ID_LABEL, allowance)
+    return selected(api, plural, ID_LABEL, allowance)
 
 
 def _deadline_of(claim: Object | None) -> datetime.datetime | None:
@@ -141,7 +141,7 @@ def claim_deadline(entry: Entry) -> datetime.datetime | None:
 
 def claim_deadlines(api: Api, allowance: limits.Allowance) -> dict[str, datetime.datetime]:
     """The same for the whole namespace, by the UID of the set."""
-    return {claim["status"].get("setUID"): deadline for claim in _items(api, "cocoonclaims", "", allowance)
+    return {claim["status"].get("setUID"): deadline for claim in selected(api, "cocoonclaims", "", allowance)
             if (deadline := _deadline_of(claim))}
 
 

@@ -4,44 +4,33 @@ import dataclasses
 import re
 from collections.abc import Callable
 
-from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import compile_path
 
-from ..._api import Api, Object
+from ..._api import Object
 from ..._errors import Error
-from . import lifecycle, limits, options, records, snapshots, specs, views
+from . import build_routes, build_store, lifecycle, limits, options, records, snapshots, specs, views
+from .call import Call
 from .errors import Refusal, not_supported, refusal_of
 from .options import parse
 from .records import Entry, Record
-from .tokens import Grant, Purpose, Sealer
 
 
-@dataclasses.dataclass(frozen=True)
-class Call:
-    request: Request
-    body: bytes
-    grant: Grant
-    api: Api
-    sealer: Sealer
-    domain: str
-    is_waiting: lifecycle.IsWaiting
-    allowance: limits.Allowance
-
-    def start(self, sandbox_id: str, manifest: specs.Manifest, record: Record, is_public: bool) -> Object:
-        return self.describe(lifecycle.create(
-            self.api, sandbox_id, manifest, record, maker=f"{self.grant.account}@e2b",
-            publisher=self.sealer if is_public else None, is_waiting=self.is_waiting))
-
-    def describe(self, entry: Entry) -> Object:
-        grant = dataclasses.replace(self.grant, set_name=entry.name, set_uid=entry.uid)
-        return {**views.detailed(entry, records.claim_deadline(entry), entry.is_public(self.sealer)),
-                "domain": self.domain, "envdAccessToken": self.sealer.seal(grant, Purpose.GUEST, entry.id),
-                "trafficAccessToken": self.sealer.seal(grant, Purpose.TRAFFIC, entry.id)}
-
-    def query(self) -> dict[str, str]:
-        given = self.request.query_params
-        return {name: ",".join(given.getlist(name)) for name in given}
+def _manifest(call: Call, wanted: options.Create, names: list[str] | None) -> tuple[specs.Manifest, bool]:
+    """From the pool of that name, or else the build, or else the snapshot. Also whether its ports may be public."""
+    pool = snapshots.find_pool(call.api, wanted.template)
+    if not pool and (built := build_routes.template_of(call, wanted.template)):
+        call.allowance.need("template", 2 * records.memory_of(built.spec))
+        manifest = specs.set_from(snapshots.with_new_deadline(call.api, {"spec": built.spec}), names, wanted.env_vars)
+        return dataclasses.replace(manifest, snapshot_uid=built.snapshot_uid), True
+    template = pool or snapshots.find_snapshot(call.api, wanted.template)
+    call.allowance.need("template", 2 * records.memory_of(template))  # and the set that it becomes
+    if pool:
+        return specs.from_pool(pool, names, wanted.env_vars), True
+    if build_store.LABEL in template["metadata"].get("labels", {}):
+        raise Refusal(403, f"CocoonSnapshot {template['metadata']['name']} belongs to a build; use its template's name")
+    copy = snapshots.with_new_deadline(call.api, snapshots.template_of(template))
+    return specs.set_from(copy, names, wanted.env_vars), snapshots.had_public_source(call.api, template, call.sealer)
 
 
 def create(call: Call) -> Response:
@@ -49,15 +38,7 @@ def create(call: Call) -> Response:
     if "idempotency-key" in call.request.headers:
         raise not_supported("an idempotency key", "put it into the metadata, and list by that before you retry", 400)
     names, sandbox_id = specs.allowed_names(wanted), call.sealer.new_id(call.api.namespace)
-    template = snapshots.find_template(call.api, wanted.template)
-    call.allowance.need("template", 2 * records.memory_of(template))  # and the set that it becomes
-    if template["kind"] == "CocoonPool":
-        manifest = specs.from_pool(template, names, wanted.env_vars)
-        is_public = True
-    else:
-        copy = snapshots.with_new_deadline(call.api, snapshots.template_of(template))
-        manifest = specs.set_from(copy, names, wanted.env_vars)
-        is_public = snapshots.had_public_source(call.api, template, call.sealer)
+    manifest, is_public = _manifest(call, wanted, names)
     record = Record(template=wanted.template, timeout=wanted.timeout, metadata=wanted.metadata,
                     auto_pause=wanted.auto_pause, auto_resume=wanted.auto_resume.enabled,
                     host_mask=wanted.network.mask_request_host)
@@ -118,7 +99,10 @@ def fork(call: Call, sandbox: Entry) -> Response:
 
 
 def take_snapshot(call: Call, sandbox: Entry) -> Response:
-    taken = snapshots.take(sandbox, parse(options.Snapshot, call.body).name, call.sealer)
+    name = parse(options.Snapshot, call.body).name
+    if name and call.store.is_template(build_store.split(name)[0]):
+        raise Refusal(409, f"{name} is the name of a built template; choose another")
+    taken = snapshots.take(sandbox, name, call.sealer)
     return JSONResponse(snapshots.describe(taken), 201)
 
 
@@ -135,8 +119,9 @@ def list_snapshots(call: Call) -> Response:
                        for found in wanted), query, call.allowance)
 
 
-def delete_snapshot(call: Call, name: str) -> Response:
-    snapshots.delete(call.api, name)
+def delete_template(call: Call, name: str) -> Response:
+    if not build_routes.delete(call, name):
+        snapshots.delete(call.api, name)
     return Response(status_code=204)
 
 
@@ -152,12 +137,20 @@ ROUTES: list[tuple[str, str, Callable[..., Response]]] = [
     ("POST", "/sandboxes/{sandbox}/fork", fork),
     ("POST", "/sandboxes/{sandbox}/snapshots", take_snapshot),
     ("GET", "/snapshots", list_snapshots),
-    ("DELETE", "/templates/{name:path}", delete_snapshot)]
+    ("POST", "/templates", build_routes.request_build),
+    ("GET", "/templates/aliases/{name}", build_routes.alias),
+    ("GET", "/templates/{name}/files/{hash}", build_routes.upload_link),
+    ("POST", "/templates/{name}/builds/{build}", build_routes.start),
+    ("GET", "/templates/{name}/builds/{build}/status", build_routes.status),
+    ("GET", "/templates/{name}/tags", build_routes.list_tags),
+    ("POST", "/templates/tags", build_routes.assign_tags),
+    ("DELETE", "/templates/tags", build_routes.remove_tags),
+    ("DELETE", "/templates/{name:path}", delete_template)]
 _PATTERNS = {path: compile_path(path)[0] for _, path, _ in ROUTES}
-_NOT_NAMES = ("/sandboxes/metrics", "/templates/tags")
+_NOT_NAMES = ("/sandboxes/metrics",)
 # By a segment of the path.
 _LACKING = {
-    "templates": ("building or managing templates", "build a container image, and name it in a CocoonPool"),
+    "templates": ("this route for templates", "use exists() or get_tags(), or `kubectl get cocoonpools,cocoonsnapshots`"),
     "volumes": ("a volume", "put the files into the image or a snapshot"),
     "secrets": ("E2B's store of secrets", options.USE_CREDENTIAL),
     "metrics": ("this route for metrics", "use `kubectl top pod`"),
@@ -167,7 +160,7 @@ _LACKING = {
 
 
 def respond(call: Call) -> Response:
-    path = re.sub("^/v2/", "/", call.request.scope["path"])
+    path = re.sub("^/v[23]/", "/", call.request.scope["path"])
     for method, route, handler in ROUTES:
         if method == call.request.method and path not in _NOT_NAMES and (found := _PATTERNS[route].match(path)):
             if "sandbox" in found.groupdict():

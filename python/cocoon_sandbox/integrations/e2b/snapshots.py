@@ -78,13 +78,22 @@ def fork_template(entry: Entry) -> Iterator[Object]:
         objects.discard(f"cocoonsnapshots/{name}")
 
 
-def find_template(api: Api, name: str) -> Object:
-    """The pool of that name, or else the snapshot."""
-    found = records.get(api, f"cocoonpools/{name}") if _OBJECT_NAME.fullmatch(name) else None
-    if not (found := found or records.get(api, f"cocoonsnapshots/{object_name(name)}")):
-        raise Refusal(404, f"template {name!r} was not found: namespace {api.namespace} has no CocoonPool or "
+def find_pool(api: Api, name: str) -> Object | None:
+    return records.get(api, f"cocoonpools/{name}") if _OBJECT_NAME.fullmatch(name) else None
+
+
+def find_snapshot(api: Api, name: str) -> Object:
+    if not (found := records.get(api, f"cocoonsnapshots/{object_name(name)}")):
+        raise Refusal(404, f"template {name!r} was not found: namespace {api.namespace} has no CocoonPool, build or "
                            "CocoonSnapshot of that name")
     return found
+
+
+def check_name_is_free(api: Api, name: str, tags: list[str]) -> None:
+    """For a build, which a pool would hide, and which would hide a snapshot."""
+    taken = (records.get(api, f"cocoonsnapshots/{object_name(f'{name}:{tag}')}") for tag in {"default", *tags})
+    if find_pool(api, name) or any(found and records.ID_LABEL in found["metadata"].get("labels", {}) for found in taken):
+        raise Refusal(400, f"{name} is the name of a CocoonPool or of a snapshot; choose another")
 
 
 def _names_secret(template: Object) -> bool:
@@ -114,7 +123,7 @@ def _duration_of(api: Api, fork: Object) -> int | None:
     if "durationSeconds" in fork or "deadline" not in fork:
         return fork.get("durationSeconds")
     name = fork["family"].rpartition("-")[0]
-    pool = (records.get(api, f"cocoonpools/{name}") if _OBJECT_NAME.fullmatch(name) else None) or {}
+    pool = find_pool(api, name) or {}
     return _values.whole_seconds(pool.get("spec", {}).get("maxClaimDuration", UNKNOWN_DURATION_SECONDS))
 
 
@@ -129,7 +138,8 @@ def with_new_deadline(api: Api, template: Object) -> Object:
 
 def delete(api: Api, name: str) -> None:
     """Only those that this server has taken: others may be all that is left of a guest."""
-    metadata = (records.get(api, f"cocoonsnapshots/{object_name(name)}") or find_template(api, name))["metadata"]
+    metadata = (records.get(api, f"cocoonsnapshots/{object_name(name)}") or find_pool(api, name)
+                or find_snapshot(api, name))["metadata"]
     if records.ID_LABEL not in metadata.get("labels", {}):
         raise not_supported("deleting a pool, or a snapshot that no SDK has taken,", "use `kubectl delete`")
     api.call("DELETE", f"cocoonsnapshots/{metadata['name']}", {"preconditions": {"uid": metadata["uid"]}})

@@ -22,6 +22,14 @@ class Manifest:
     kind: str
     spec: Object
     annotations: Object = dataclasses.field(default_factory=dict)
+    snapshot_uid: str = ""  # if given, spec.fromSnapshot must be that object until the guest runs
+
+
+@dataclasses.dataclass(frozen=True)
+class Template:
+    """The spec of a set that starts from a build."""
+    spec: Object
+    snapshot_uid: str
 
 
 def time_after(seconds: float, precision: str = "milliseconds") -> str:

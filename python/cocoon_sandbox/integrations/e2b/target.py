@@ -17,3 +17,4 @@ class Target:
     box: aio.Sandbox
     uid: str
     cache: dict[str, Any] = dataclasses.field(default_factory=dict)
+    default_user: str | None = "user"  # None in a built template, whose last USER applies

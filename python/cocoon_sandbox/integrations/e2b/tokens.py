@@ -28,6 +28,7 @@ class Purpose(enum.Enum):
     KEY = "X-API-Key"
     GUEST = "X-Access-Token"
     TRAFFIC = "E2B-Traffic-Access-Token"
+    UPLOAD = "token"  # a parameter of an upload's URL, which is sealed for that path
 
 
 @dataclasses.dataclass(frozen=True)
@@ -80,6 +81,8 @@ class Sealer:
                 return Grant(*json.loads(self._cipher.decrypt(sealed, [f"{purpose.value} {sandbox_id}".encode()])))
         except (ValueError, InvalidTag):
             pass
+        if purpose is Purpose.UPLOAD:
+            raise Refusal(401, "this is not an upload URL of this server; start the build again")
         remedy = "connect to the sandbox again" if sandbox_id else "make a key with `cocoon-sandbox-e2b create-key`"
         raise Refusal(401, f"the header {purpose.value} is missing or not valid here; {remedy}")
 

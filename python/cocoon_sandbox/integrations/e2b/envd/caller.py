@@ -22,7 +22,6 @@ from ..limits import Allowance
 from ..target import ALLOWANCE_KEY, SCOPE_KEY, Target
 from ..tasks import first_of
 
-DEFAULT_USER = "user"
 CALL_SECONDS = 600
 ACCOUNT_SECONDS = 60
 ACCOUNTS_MAX = 8  # cached for one sandbox
@@ -101,7 +100,7 @@ class Caller:
         if name in known and time.monotonic() < known[name].expires:
             return known[name]
         try:
-            account = await self._read_account(name or DEFAULT_USER)
+            account = await self._read_account(name or self.target.default_user)
         except UnknownUser:
             if name:
                 raise

@@ -23,11 +23,11 @@ class CocoonConfig(BaseModel):
 
     pool: str | None = None
     image: str | None = None
-    dockerfile: str | None = None
     cpu: int | float | str | None = None
     memory: int | str | None = None
     namespace: str | None = None
     timeout: float | str | None = 600
+    dockerfile: str | None = None
 
 
 # Samples start concurrently. With this lock one of them builds, and the others reuse that build.

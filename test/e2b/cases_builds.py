@@ -392,4 +392,4 @@ QUICK = [builds_need_permission, images_and_steps_are_checked]
 CASES = [*QUICK, templates_are_built_and_reused, a_build_outlasts_its_replica, uploads_are_limited,
          only_the_server_makes_builds, a_build_ends_with_its_time_limit]
 ALONE = [builds_keep_the_pools_limits]
-REAL = [a_template_has_users_and_a_server, a_build_outlasts_a_drain, harbor_passes_a_task]
+REAL = [a_template_has_users_and_a_server, harbor_passes_a_task, a_build_outlasts_a_drain]

@@ -12,7 +12,8 @@ from cases_envd_parsers import mutations
 from checks import create, expect_response
 from cocoon_sandbox import _cells, _kernels
 
-from cases import expect
+from cases import PATIENCE, expect
+from cluster import wait
 
 END = _kernels.END.decode()
 CONTEXT = {"id": "one", "language": "python", "cwd": "/"}
@@ -42,7 +43,10 @@ def check_access(tenant, sandbox, box, respond_with):
                     {access: sandbox.traffic_access_token}, {"X-API-Key": tenant.key}):
         for method, path, body in routes:
             expect_response(at_port(tenant, sandbox, method, path, headers, body), 401)
-            expect_response(tenant.server.request(method, path, host | headers, body), 401)
+            if headers.keys() & {access, traffic}:
+                expect_response(tenant.server.request(method, path, host | headers, body), 401)
+            elif method != "GET":  # which would wait for the port
+                expect_response(tenant.server.request(method, path, host | headers, body), 502, "port is not open")
     shared = {traffic: sandbox.traffic_access_token}
     for path, status in (("/execute", 401), ("/process.Process/List", 401), ("/files?path=/a", 401),
                          ("/contexts/../execute", 501), ("/contexts/%2e%2e/execute", 501)):
@@ -91,6 +95,18 @@ def interpreter_port(case):
            raised(cocoon_sandbox.OutputTooLarge, "300 bytes", box.run_code, "1", limit=300).stdout, b"x" * 200)
 
 
+def own_server_at_the_interpreter_port(case):
+    tenant = harness.start(case)
+    tenant.allow_ports()
+    sandbox = create(tenant)
+    host, token = {"Host": f"49999-{sandbox.sandbox_id}.{harness.DOMAIN}"}, {"X-Access-Token": sandbox._envd_access_token}
+    expect_response(tenant.server.request("POST", "/execute", host | token, CELL), 501, "make up E2B=1")
+    sandbox.files.write("contexts", "its own")
+    sandbox.commands.run("python3 -m http.server 49999 > /dev/null 2>&1", background=True, timeout=0).disconnect()
+    wait("the guest's server", PATIENCE, lambda: tenant.server.request("GET", "/contexts", host).text == "its own")
+    expect_response(tenant.server.request("GET", "/contexts", host | token), 200, "its own")
+
+
 def cell_parsers(_):
     events = [{"type": "stdout", "text": "a"}, {"type": "number_of_executions", "execution_count": 1},
               {"type": "result", "is_main_result": True, "text": "2", "png": "cG5n", "data": {"a": [1]}, "extra": {}},
@@ -118,4 +134,4 @@ def cell_parsers(_):
             _kernels.parse_head("cell", data)
 
 
-CASES = QUICK = [interpreter_port, cell_parsers]
+CASES = QUICK = [interpreter_port, own_server_at_the_interpreter_port, cell_parsers]

@@ -64,7 +64,7 @@ with Sandbox.create(envs={"PLACE": "sdk"}, timeout=1800, request_timeout=600) as
     assert chart.png and chart.chart.title == "sdk", chart
     tools = sandbox.commands.run("id -un; which node npm gcc make; touch /usr/local/{bin,lib/python3.13/dist-packages}/new").stdout
     assert tools.split()[0] == "user", tools
-    assert [status_for_visitor(sandbox, *route) for route in (("POST", "/execute"), ("GET", "/contexts"))] == [401, 401]
+    assert [status_for_visitor(sandbox, *route) for route in (("POST", "/execute"), ("GET", "/contexts"))] == [502, 502]
     assert sandbox.run_code("visited").error.name == "NameError"
     same, = cocoon_sandbox.sandboxes()
     inside, clients = cell_times.measure(same, sandbox, 20)

@@ -13,11 +13,13 @@ from starlette.types import Receive, Scope, Send
 from ..._api import condition
 from ..._errors import ApiError, Error, SandboxGone
 from ..._forward import port_session
+from ..._kernels import NO_KERNEL
 from . import build_routes, envd, lifecycle, limits, ports, records, rest
 from .build_driver import Drivers
 from .build_store import Store
 from .call import Call
 from .clients import Clients
+from .envd.interpreter import has_kernels
 from .envd.process import SIGNAL_PATH
 from .errors import Refusal, not_running, not_supported, refusal_of
 from .exchange import Exchange
@@ -60,6 +62,8 @@ class Application:
         try:
             if not sandbox_id:
                 await self._control(exchange)
+            elif host and port == str(INTERPRETER_PORT):
+                await self._interpreter_port(exchange, sandbox_id)
             elif port in (str(ENVD_PORT), str(INTERPRETER_PORT)):
                 await self._guest_call(exchange, sandbox_id)
             elif host and 0 < int(port) < 1 << 16:
@@ -134,6 +138,23 @@ class Application:
                 await exchange.await_body()  # only the response of a stream begins before the body is read
             await self._envd(scope, exchange.receive, exchange.send)
         await exchange.while_authorized(entry.api, serve())
+
+    async def _interpreter_port(self, exchange: Exchange, sandbox_id: str) -> None:
+        """A guest may have its own server there. Our kernels open no port, so a request without a token reaches none."""
+        request = exchange.request
+        has_token = Purpose.GUEST.value in request.headers or Purpose.TRAFFIC.value in request.headers
+        if not has_token or request.scope["path"].split("/")[1:2] not in (["execute"], ["contexts"]):
+            return await self._port(exchange, sandbox_id, INTERPRETER_PORT)
+        grant = self._open(request, Purpose.GUEST if Purpose.GUEST.value in request.headers else Purpose.TRAFFIC, sandbox_id)
+        entry = await self._running(exchange, grant, sandbox_id, exchange.admit(self._memory, grant.namespace))
+        if await has_kernels(self._clients.target(grant, entry)):
+            return await self._guest_call(exchange, sandbox_id)
+        try:
+            await self._port(exchange, sandbox_id, INTERPRETER_PORT)
+        except Refusal as refusal:
+            if refusal.status not in (403, 502):
+                raise
+            raise Refusal(501, f"{NO_KERNEL}. No server of its own has responded either: {refusal}") from None
 
     def _public(self, namespace: str, sandbox_id: str, allowance: limits.Allowance) -> Entry:
         """Blocks. A visitor wakes no guest."""

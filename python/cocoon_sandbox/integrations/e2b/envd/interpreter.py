@@ -8,14 +8,16 @@ import pydantic
 from starlette.routing import Route
 from starlette.types import Send
 
-from ...._call import Feeder
+from ...._call import Feeder, repeating
+from ...._deadline import Deadline
 from ...._execute import request
-from ...._kernels import Context, KernelError, ask, malformed
+from ...._kernels import RELAY, Context, KernelError, ask, malformed
 from ...._protocol import Exit
 from ...._relay import NarrowCall
 from ...._streams import Collector, Source
 from ..errors import Refusal
 from ..limits import read_body
+from ..target import Target
 from ..tasks import first_of
 from .caller import CALL_SECONDS, TEXT_FACTOR, Caller
 from .process import ITEMS_MAX
@@ -59,6 +61,17 @@ class Lines:
             await asyncio.sleep(KEEPALIVE_SECONDS)
             if self._has_begun:
                 await self.send(KEEPALIVE)
+
+
+async def has_kernels(target: Target) -> bool:
+    """Whether the guest's image has the service for cells. Only a yes is remembered."""
+    if not target.cache.get("has_kernels"):
+        deadline = Deadline(f"sandbox {target.box.name}: look for its kernels", CALL_SECONDS, is_announced=False)
+        fields = request(["/bin/sh", "-c", 'test -x "$0"', *RELAY], "/", {}, None)
+        ended = await repeating(lambda: NarrowCall(target.box._guest, deadline, fields,
+                                                   collector=Collector(deadline.what, 0, truncate=True)).run())
+        target.cache["has_kernels"] = ended.code == 0
+    return bool(target.cache["has_kernels"])
 
 
 async def _body(caller: Caller, kind: type[M]) -> M:

@@ -27,7 +27,7 @@ class Pool:
     warm_up: str  # a script that reads that image's common programs into the page cache of the boot snapshot
     fields: api.Object = dataclasses.field(default_factory=dict)  # of its template, besides the agent
     agent: api.Object = dataclasses.field(default_factory=dict)  # overrides the usual fields of its agent
-    annotations: dict[str, str] = dataclasses.field(default_factory=dict)  # each is added unless the pool has it
+    annotations: dict[str, str] = dataclasses.field(default_factory=dict)  # for a new pool, and for that of an earlier release
 
 
 def python(data: Data) -> Pool:
@@ -102,7 +102,9 @@ def _add_missing_fields(data: Data, pool: Pool) -> None:
     if not (found := _get(data, pool)):
         return
     template, annotations = found["spec"]["template"]["spec"], found["metadata"].get("annotations", {})
-    if absent := {name: value for name, value in pool.annotations.items() if name not in annotations}:
+    # Only earlier releases used that tag. Afterwards, an annotation is absent because the user has removed it.
+    absent = {name: value for name, value in pool.annotations.items() if name not in annotations}
+    if absent and template["agent"]["image"] == f"{registry.images(data)}/{pool.name}:latest":
         api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"metadata": {"annotations": absent}})
     if missing := {name: value for name, value in pool.fields.items() if name not in template}:
         api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"spec": {"template": {"spec": missing}}})

@@ -161,4 +161,6 @@ def cells(m):
     output = m.shell(f': "${{E2B_API_URL:?}}"; PYTHONPATH=python {sdk_folder("python")}/python -B test/e2b/programs/cells_in_vms.py')
     print(textwrap.indent(output, "     "))
     expect("the program's last line", output.splitlines()[-1], "ok")
+    m.shell("kubectl annotate cocoonpool base e2b.cocoonstack.io/builds-; make up")
+    expect("builds are allowed again", "e2b.cocoonstack.io/builds" in m.get("cocoonpool base")["metadata"]["annotations"], False)
     _remove(m)

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -39,6 +38,7 @@
 #define FIRMWARE_BYTES 65536
 #define PROBE_STATUS 85 /* isa-debug-exit: 2 * 42 + 1 */
 #define EMULATION "tcg,tb-size=256"
+#define FROM_QEMU_10 "^[1-9][0-9]+\\."
 #define KEPT "; the snapshot is kept"
 
 static const char *boot_machine(void) {
@@ -200,7 +200,7 @@ const char *platform_accelerator(const json_t *vm, bool boots) {
     if (platform_uses_kvm(vm))
         return "kvm";
     bool is_exposed = boots && cc_json_int(cc_json_member(vm, "config"), "cpu", 0) > 1;
-    return is_exposed && strtol(qemu_version(), NULL, 10) >= 10 ? EMULATION ",thread=single" : EMULATION;
+    return is_exposed && matches(FROM_QEMU_10, qemu_version()) ? EMULATION ",thread=single" : EMULATION;
 }
 
 /* Emulation offers x86-64-v2. `max` would differ between versions of QEMU. */

@@ -22,7 +22,9 @@ from oci_layout import entry, tar_of  # noqa: E402
 BUILD = REPO / "build" / (os.environ.get("VARIANT") or "release")
 QEMU, NOBODY = "qemu-system-x86_64", 65534
 IMAGE = tar_of([entry(name, b"x") for name in (".cocoon/cocoon-guest", "boot/vmlinuz-cocoon", "boot/initrd.img-cocoon")])
-IMPORT, RUN = ["image", "import", "image"], ["vm", "run", "--nics", "0", "--memory", "512M", "image", "--name"]
+IMPORT = ["image", "import", "image"]
+# With more vCPUs, the stand-in would first be asked for its version, and would never start as a guest.
+RUN = ["vm", "run", "--cpu", "1", "--nics", "0", "--memory", "512M", "image", "--name"]
 TARGETS = ["file", "file-above-root", "file-through-process", "writable-directory", "process-in-proc", "process-by-signal",
            "tcp", "socket", "abstract-socket", "vsock", "threads"]
 OPTIONAL_TARGETS = ["keyring", "io_uring"]  # a kernel may lack them

@@ -2,8 +2,8 @@
 """Runs the tests of E2B's own repositories, unchanged, on real guests, and reports the results by folder.
 
 A first pass with an invalid key finds the tests that need a server; only those count. The files of all suites then run
-in one seeded order, until the time is over. The default time limit of a test is four times E2B's, and the sandboxes of
-Python's git tests last as long. Base images of templates are stand-ins: they all are the image of the pool `base`.
+in one seeded order, until the time is over. Default time limits are lengthened here, in upstream_plugin.py and in
+upstream_timers.mjs. Base images of templates are stand-ins: they all are the image of the pool `base`.
 Outcomes and messages are kept in build/e2b-tests-SUITE.json; delete it for another checkout."""
 import argparse
 import collections
@@ -59,7 +59,8 @@ class JavaScript:
     def command(self, options, tests, report):
         files, _, names = zip(*(test.partition("::") for test in tests), strict=True)
         pattern = "|".join(re.escape(name.replace(" > ", " ")) for name in names)
-        return ["node_modules/.bin/vitest", "run", *self.flags, f"--maxWorkers={options.jobs}", "--silent=true",
+        return ["env", f"NODE_OPTIONS=--import={REPO}/test/e2b/upstream_timers.mjs", "node_modules/.bin/vitest", "run",
+                *self.flags, f"--maxWorkers={options.jobs}", "--silent=true",
                 f"--testTimeout={self.seconds * 1000}", "--reporter=junit", f"--outputFile={report}",
                 *([f"--testNamePattern=^({pattern})$"] if all(names) else []), *sorted(set(files))]
 
@@ -77,11 +78,12 @@ class JavaScriptTemplates(JavaScript):
 
 
 class PythonCells(Python):
-    folder, patterns = "python", ("*/**/test_*.py",)
+    folder, seconds, patterns = "python", 480, ("*/**/test_*.py",)
 
 
 class JavaScriptCells(JavaScript):
-    folder, flags, patterns = "js", [], ("*.test.ts", "charts/*.test.ts", "env_vars/*.test.ts", "images/*.test.ts")
+    folder, seconds, flags = "js", 480, []
+    patterns = ("*.test.ts", "charts/*.test.ts", "env_vars/*.test.ts", "images/*.test.ts")
 
 
 SUITES = {"python": Python, "javascript": JavaScript, "python-templates": PythonTemplates,

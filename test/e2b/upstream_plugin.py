@@ -1,6 +1,26 @@
-"""A pytest plugin that lengthens two limits of E2B's tests, which are too short for an emulated guest: the 10 seconds
-for which the git tests' sandboxes last, and the limit with which the template tests mark themselves."""
+"""A pytest plugin that lengthens the limits of E2B's tests that are too short for an emulated guest: the SDK's default
+for a request, the life of the fixtures' sandboxes, and the limit with which the template tests mark themselves."""
+import e2b
 import pytest
+
+FIXTURE_SECONDS = 60  # of a sandbox in the tests of cells
+
+
+def lengthen_lives(kind, seconds):
+    create = kind.create.__func__
+
+    def create_for_longer(cls, *arguments, **options):
+        if options.get("timeout") == FIXTURE_SECONDS:
+            options["timeout"] = seconds
+        return create(cls, *arguments, **options)
+    kind.create = classmethod(create_for_longer)
+
+
+def pytest_configure(config):
+    e2b.connection_config.REQUEST_TIMEOUT *= 4
+    if (config.rootpath / "e2b_code_interpreter").exists():
+        for kind in (e2b.Sandbox, e2b.AsyncSandbox):
+            lengthen_lives(kind, int(config.getoption("timeout")))
 
 
 @pytest.hookimpl(trylast=True)

@@ -53,14 +53,16 @@ class WildcardZone:
         return ["127.0.0.1"] if f".{name}".endswith(f".{DOMAIN}") else None
 
 
+def request_certificate(folder, name, *words):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                    "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt", *words],
+                   cwd=folder, check=True, capture_output=True)
+
+
 def make_certificates(folder):
-    def request(name, *words):
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt", *words],
-                       cwd=folder, check=True, capture_output=True)
-    request("ca", "-addext", "keyUsage=keyCertSign")
-    request("server", "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE",
-            "-addext", f"subjectAltName=DNS:*.{DOMAIN},IP:127.0.0.1")
+    request_certificate(folder, "ca", "-addext", "keyUsage=keyCertSign")
+    request_certificate(folder, "server", "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE",
+                        "-addext", f"subjectAltName=DNS:*.{DOMAIN},IP:127.0.0.1")
 
 
 def certificate(name):

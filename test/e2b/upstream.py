@@ -21,13 +21,12 @@ from xml.etree import ElementTree
 import harness
 
 import interpreter
+import upstream_hub
 from cases import PATIENCE, SET, cocoonset, cocoonsnapshot, expect
 from claims import is_claim_ready, pools_of
 from cluster import REPO, wait
-from oci_layout import push
 
 SURVEY_SECONDS = 20 * 60
-STAND_INS = ("ubuntu:22.04", "ubuntu:24.04", "e2bdev/base:latest")
 # Files that test the SDK against mocks, some of which expect E2B's domain.
 MOCKED = re.compile(r"config_?propagation|client_lifecycle|/(iam|networkTransform|abortSignal|rpcHeaders|"
                     r"lifecycleRequest|egressProxy|http2|urls|in.?flight|validateApiKey)\.test", re.I)
@@ -199,8 +198,8 @@ def start_pools(case, names):
     if all(name.endswith("-cells") for name in names):
         return harness.Tenant(case)
     tenant, builds = harness.start(case, nodes=0, replicas=0), any(name.endswith("-templates") for name in names)
-    for name in STAND_INS if builds else ():
-        push(harness.base_layout(), f"{case.cluster.oci_registry}/{name}")
+    if builds:
+        case.stack.callback(upstream_hub.start(case.cluster.dir / "hub").kill)
     allowed = {"images": ["docker.io/", f"{case.cluster.source_address}/"], "maxCpuCount": 8, "maxMemoryMB": 8192}
     fill_from_snapshot(case, "base", 2, {interpreter.pool.BUILDS: json.dumps(allowed)} if builds else {})
     tenant.allow_ports()

@@ -77,7 +77,11 @@ static const char *pod_state(const struct cc_pod *pod) {
 /* What the pod's own conditions and containers say. */
 static const char *not_ready_because(const struct cc_pod *pod, struct cc_arena *arena) {
     const struct cc_condition *ready = cc_condition_find(pod->conditions, pod->condition_count, "Ready");
+    const struct cc_condition *containers = cc_condition_find(pod->conditions, pod->condition_count, "ContainersReady");
 
+    /* A node writes both alike. When it falls silent, Kubernetes changes only Ready, and keeps the last message. */
+    if (containers && cc_text_equal(containers->status, "True"))
+        return "its node to respond";
     if (ready && !cc_text_is_empty(ready->message))
         return cc_arena_printf(arena, "readiness: %s", ready->message);
     for (size_t i = 0; i < pod->container_status_count; i++) {

@@ -145,6 +145,14 @@ START_TEST(tree__what_a_pod_waits_for) {
          "'ping failed'}]}",
          "Pending", "readiness: ping failed"},
         {"",
+         ",'spec':{'nodeName':'n'},'status':{'phase':'Running','conditions':["
+         "{'type':'Ready','status':'False','message':'ping ok'},{'type':'ContainersReady','status':'True'}]}",
+         "Running", "its node to respond"},
+        {"",
+         ",'spec':{'nodeName':'n'},'status':{'phase':'Running','conditions':["
+         "{'type':'Ready','status':'False','message':'ping failed'},{'type':'ContainersReady','status':'False'}]}",
+         "Running", "readiness: ping failed"},
+        {"",
          ",'spec':{'nodeName':'n'},'status':{'phase':'Pending','containerStatuses':[{'name':'agent','state':{'waiting':"
          "{'reason':'Creating','message':'pulling'}}}]}",
          "Pending", "Creating: pulling"},

@@ -108,4 +108,6 @@ def uninstall():
         mount_points = host.run("cut", "-d", " ", "-f2", "/proc/mounts")
         expect(f"mounts on {host.name}", re.findall(".*(?:cocoon|netns/(?!cni-)).*", mount_points), [])
         expect(f"processes on {host.name}", [name for name in (QEMU, "cocoon", "vk-cocoon", "haproxy") if host.pids_of(name)], [])
-    expect("the Nodes", [node["metadata"]["name"] for node in get("nodes")["items"]], [host.name for host in hosts()])
+    nodes = [node["metadata"] for node in get("nodes")["items"]]
+    expect("the Nodes", [node["name"] for node in nodes], [host.name for host in hosts()])
+    expect("our labels on them", [label for node in nodes for label in node["labels"] if "cocoon" in label], [])

@@ -49,7 +49,7 @@ class RuntimeOracle:
         self.done: collections.Counter[str] = collections.Counter()
 
     def command(self, words: str, new_base: bool = False) -> str:
-        return f"COCOON_QEMU_TEST=kvm-mmap{',new-base' * new_base} {self.tools}/cocoon {words}"
+        return f"COCOON_QEMU_TEST={'new-base' * new_base} {self.tools}/cocoon {words}"
 
     def cocoon(self, words: str, new_base: bool = False) -> str:
         return self.run(self.command(words, new_base))

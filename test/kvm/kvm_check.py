@@ -111,6 +111,18 @@ def hibernates_resumes_and_clones(host):
     host.run(f"{NEW} vm rm --force fork")
 
 
+def forks_share_a_base(host):
+    def maps_a_base(vm):
+        return "memory.base" in host.run(f"cat /proc/{record(host, vm)['pid']}/maps")
+    host.run(f"{NEW} vm clone {runtime_oracle.MAPPED} --name sharer live")
+    shell(host, "sharer", FILL)
+    host.run(f"{NEW} snapshot save --share --name changed sharer; {NEW} vm clone {runtime_oracle.MAPPED} --name second changed")
+    for vm in ("sharer", "second"):
+        expect(f"{vm} maps a base", maps_a_base(vm), True)
+        is_intact(host, vm)
+        host.run(f"{NEW} vm rm --force {vm}")
+
+
 def is_confined(host):
     process = f"/proc/{record(host, 'main')['pid']}"
     expect("its root", host.run(f"cd {process}/root; echo * dev/*"), "dev etc lib64 proc usr dev/kvm dev/null dev/urandom")
@@ -265,8 +277,8 @@ def ignoring_swapped_pages_is_caught(host):
 # The part, the host's processor, and the steps.
 BOOTS = [
     ("snapshots", PROCESSOR, [
-        says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, is_confined,
-        is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,
+        says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, forks_share_a_base,
+        is_confined, is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,
         resumes_a_kvm_snapshot_of_0_4_0, is_resumed_by_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
     ("snapshots", f"{PROCESSOR},-avx2", [refuses_a_snapshot_without_its_cpu_feature]),
     ("snapshots", PROCESSOR, [resumes_it_when_the_feature_is_back]),

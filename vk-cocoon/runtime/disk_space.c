@@ -103,8 +103,7 @@ static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_gues
 }
 
 static struct vk_clone_cost free_clone(const struct vk_host_disk *disk, const char *hypervisor) {
-    return (struct vk_clone_cost){.prefers_copy = cc_text_equal(disk->cli->restore_mode, "copy") ||
-                                                  cc_text_equal(hypervisor, "qemu-kvm"),
+    return (struct vk_clone_cost){.prefers_copy = cc_text_equal(disk->cli->restore_mode, "copy"),
                                   .can_be_paused = cc_hypervisor_is_cocoon_qemu(hypervisor)};
 }
 

@@ -52,7 +52,7 @@ static void flat_files(void) {
     ck_assert_int_eq(describe().resume_bytes, 0);
     ck_assert_int_eq(cost_of("qemu-tcg").sharing_bytes, 0);
     ck_assert_int_eq(cost_of("qemu-tcg").copying_bytes / MIB, 3);
-    ck_assert(!cost_of("qemu-tcg").prefers_copy && cost_of("qemu-kvm").prefers_copy);
+    ck_assert(!cost_of("qemu-tcg").prefers_copy && !cost_of("qemu-kvm").prefers_copy);
     ck_assert_int_eq(cost_of("cloud-hypervisor").copying_bytes, 0);
 }
 

@@ -4,10 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "host/util.h"
-#include "machine/platform.h"
 #include "remap/protocol.h"
-
-#define MAPS_UNDER_KVM false
 
 static enum sharing requested = SHARE_NOTHING;
 
@@ -25,8 +22,7 @@ bool test_asks_for(const char *word) {
 }
 
 bool sharing_can_map(const json_t *vm) {
-    return cc_json_int(cc_json_member(vm, "config"), "memory", 0) <= (int64_t)REMAP_UNITS_MAX * REMAP_UNIT_BYTES &&
-           (MAPS_UNDER_KVM || !platform_uses_kvm(vm) || test_asks_for("kvm-mmap"));
+    return cc_json_int(cc_json_member(vm, "config"), "memory", 0) <= (int64_t)REMAP_UNITS_MAX * REMAP_UNIT_BYTES;
 }
 
 enum sharing sharing_for(const json_t *vm) {

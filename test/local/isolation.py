@@ -85,3 +85,13 @@ def of_daemons(m):
     for daemon in ("vk-cocoon", "cocoon-operator"):
         expect(f"{daemon} is refused Secrets", "Forbidden" in refusal(daemon, "get secrets -A"), True)
     expect("a policy limits the node agent", "ValidatingAdmissionPolicy" in refusal("vk-cocoon", "cordon local --dry-run=server; false"), True)
+
+
+def of_hypervisors(m):
+    """The oldest ones, since the pool may be starting others."""
+    def describe(pid):
+        return m.run(f"cd /proc/{pid}; for kind in net pid mnt; do [ ns/$kind -ef /proc/1/ns/$kind ] && echo shares $kind; done;"
+                     f"[ -e root{m.data} ] && echo sees the data; [ -w root/ ] && echo has a writable root;"
+                     "grep -q '^Uid:.0' status && echo is root; grep '^Max processes' limits | tr -s ' ' | cut -d ' ' -f 4")
+    for name in ("qemu-system", "cocoon-relay"):
+        expect(f"the oldest {name}, and its limit of processes", describe(m.run(f"pgrep --oldest {name}")), "1024")

@@ -123,12 +123,13 @@ def twice(m):
 
 
 def isolated(m):
-    """guests reach only the internet, also after a flush of the rules; neighbours and other users reach nothing"""
+    """guests reach only the internet, also after a flush of the rules; neighbours and other users reach nothing; QEMU is confined"""
     pod = claim(m)
     isolation.of_guest(m, pod)
     isolation.of_neighbours(m, m.get(f"pod {pod}")["status"]["podIP"])
     isolation.of_users(m)
     isolation.of_daemons(m)
+    isolation.of_hypervisors(m)
     m.run("nft flush ruleset")
     wait("the tables are back", PATIENCE, lambda: m.run(f"nft list table inet cocoon; nft list table inet cocoon_local_{m.state()['id']}"), 1)
     isolation.of_guest(m, pod)

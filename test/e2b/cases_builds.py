@@ -124,6 +124,11 @@ def images_and_steps_are_checked(case):
                   "docker.io/library/a\n", "docker.io/library/%2e%2e/a", "localhost/library/a", "docker.io@a/library/b"):
         raised(Refusal, "", rules.image, given)
 
+    def copying(**fields):
+        plan = {"fromImage": "a", "steps": [{"type": "COPY", "args": ["a", "b", "", ""], "filesHash": HASH, **fields}]}
+        return build_plan.steps_of(options.parse(build_plan.Plan, json.dumps(plan).encode()), True)
+    expect("a step with the options of its archive", copying(resolveSymlinks=True, gzip=False), copying())
+
     chance, accepted = random.Random(1), 0
     body = json.dumps({"fromImage": "a", "startCmd": "a", "steps": [
         {"type": kind, "args": words, "filesHash": HASH} for kind, words in (

@@ -73,6 +73,9 @@ class Instruction(BuildOptions):
     files_hash: str = Field(default="", pattern=f"^({FILES_HASH})?$")
     force: bool = False
     force_upload: bool = False  # every file is uploaded anyway
+    # The TypeScript SDK also sends how it has made the archive.
+    resolve_symlinks: bool = False
+    gzip: bool = True
 
 
 class Plan(BuildOptions):

@@ -32,8 +32,9 @@ MOCKED = re.compile(r"config_?propagation|client_lifecycle|/(iam|networkTransfor
                     r"lifecycleRequest|egressProxy|http2|urls|in.?flight|validateApiKey)\.test", re.I)
 # Their guests would call hosts on the internet, so they never get a guest.
 INTERNET = re.compile(r"internet_?access\.|network\.(py|test\.ts)::(?!.*(public_?traffic|mask_?request))", re.I)
-# The interpreter's image has kernels for Python and Bash, and no systemd.
-OTHER_IMAGE = re.compile(r"systemd|(?<![a-z.])(js|ts|r|java|javascript|typescript)(?![a-z])", re.I)
+# The interpreter's image has kernels for Python and Bash, and no systemd. The lists of contexts expect JavaScript's.
+OTHER_IMAGE = re.compile(r"systemd|list.contexts|esm imports|top-level await|"
+                         r"(?<![a-z.])(js|ts|r|java|javascript|typescript)(?![a-z])", re.I)
 OUTCOMES = ("passed", "failed", "needs the internet", "needs another image", "not run")
 
 

@@ -4,6 +4,7 @@ import json
 import os
 import random
 import subprocess
+import uuid
 from urllib.parse import urlsplit
 
 import e2b
@@ -292,6 +293,18 @@ def only_the_server_makes_builds(case):
     expect_response(tenant.rest("POST", path, {"fromTemplate": "base"}), 404)
 
 
+def builds_hide_no_snapshot(case):
+    tenant, names = start(case), ["saved:v7", "Mixed", f"state:{uuid.uuid4()}"]
+    with create(tenant) as sandbox:
+        sandbox.commands.run("echo kept >/origin")
+        for name in names:
+            sandbox.create_snapshot(name)
+    for name in names:
+        expect(name, output(tenant, name, "cat /origin"), "kept\n")
+        expect_response(tenant.rest("POST", "/v3/templates", {"name": name.partition(":")[0]}), 400, "of a snapshot")
+    requested(tenant, name="save")
+
+
 def a_build_ends_with_its_time_limit(case):
     tenant = start(case, maxClaimDuration="15s")
     raised(e2b.BuildException, "time limit", build, tenant, template().run_cmd("sleep 1000"))
@@ -390,6 +403,6 @@ def harbor_passes_a_task(case):
 
 QUICK = [builds_need_permission, images_and_steps_are_checked]
 CASES = [*QUICK, templates_are_built_and_reused, a_build_outlasts_its_replica, uploads_are_limited,
-         only_the_server_makes_builds, a_build_ends_with_its_time_limit]
+         only_the_server_makes_builds, builds_hide_no_snapshot, a_build_ends_with_its_time_limit]
 ALONE = [builds_keep_the_pools_limits]
 REAL = [a_template_has_users_and_a_server, harbor_passes_a_task, a_build_outlasts_a_drain]

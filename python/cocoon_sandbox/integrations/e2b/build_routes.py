@@ -16,7 +16,7 @@ from ..._deadline import Deadline
 from ..._errors import Error
 from ..._objects import CLAIM, SET, random_name
 from ..._waiting import run_blocking
-from . import build_driver, build_plan, build_rules, build_store, lifecycle, limits, snapshots, specs
+from . import build_driver, build_plan, build_rules, build_store, lifecycle, limits, records, snapshots, specs
 from .build_rules import Rules
 from .build_store import Build, Built, Outcome, Reference, Store, Stored, reference_to, split
 from .call import Call
@@ -56,11 +56,18 @@ def _check_waits(build: Build) -> None:
         raise Refusal(400, "the build has already started")
 
 
+def _check_name_is_free(call: Call, name: str) -> None:
+    """A pool would hide the build. The build would hide a snapshot with any tag, and in any case."""
+    taken = (snapshots.describe(found)["snapshotID"] for found in records.labelled(call.api, Built.plural, call.allowance))
+    if snapshots.find_pool(call.api, name) or any(split(each)[0] == name for each in taken):
+        raise Refusal(400, f"{name} is the name of a CocoonPool or of a snapshot; choose another")
+
+
 def request_build(call: Call) -> Response:
     wanted, rules = parse(build_plan.Request, call.body), build_rules.read(call.api)
     machine, name, build_id = rules.size(wanted.cpus, wanted.mebibytes), split(wanted.name)[0], str(uuid.uuid4())
     tags = _tags([*wanted.name.split(":")[1:], *wanted.tags]) or [build_store.DEFAULT_TAG]
-    snapshots.check_name_is_free(call.api, name, tags)
+    _check_name_is_free(call, name)
     call.drivers.check_capacity(call.grant)  # before the uploads
     spec = {**rules.spec(machine.model_copy(update={"image": rules.own_image})), **lifecycle.WITHOUT_PODS}
     record = _create(call, SET, build_store.record_name(build_id), spec, limits.BUILD_RECORD_SECONDS)
@@ -208,7 +215,8 @@ def _tagged(call: Call, template: str) -> Stored[Built]:
 def template_of(call: Call, template: str) -> specs.Template | None:
     """For a new sandbox, with the restrictions that the pool has now. None if that is not the name of a build."""
     name, tag = split(template)
-    if not build_store.BUILD_ID.fullmatch(tag) and not call.store.is_template(name):
+    names_a_build = build_store.BUILD_ID.fullmatch(tag) and not snapshots.is_taken_by_sdk(call.api, template)
+    if not names_a_build and not call.store.is_template(name):
         return None
     stored, rules = _tagged(call, template), build_rules.read(call.api)
     fork = {"family": stored.found["status"]["setName"], **_specs.without_empty({"durationSeconds": rules.claim_seconds})}

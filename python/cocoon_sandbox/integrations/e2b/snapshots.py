@@ -89,11 +89,9 @@ def find_snapshot(api: Api, name: str) -> Object:
     return found
 
 
-def check_name_is_free(api: Api, name: str, tags: list[str]) -> None:
-    """For a build, which a pool would hide, and which would hide a snapshot."""
-    taken = (records.get(api, f"cocoonsnapshots/{object_name(f'{name}:{tag}')}") for tag in {"default", *tags})
-    if find_pool(api, name) or any(found and records.ID_LABEL in found["metadata"].get("labels", {}) for found in taken):
-        raise Refusal(400, f"{name} is the name of a CocoonPool or of a snapshot; choose another")
+def is_taken_by_sdk(api: Api, name: str) -> bool:
+    found = records.get(api, f"cocoonsnapshots/{object_name(name)}") or {}
+    return records.ID_LABEL in found.get("metadata", {}).get("labels", {})
 
 
 def _names_secret(template: Object) -> bool:

@@ -150,6 +150,20 @@ CMD ["false"]
     expect("builds with another option or file", len({second, *others, build()}), 4)
 
 
+def a_lost_guest_ends_its_build(case):
+    case.add_node()
+    folder = folder_with(case, {"Dockerfile": f"FROM {IMAGE}\nRUN echo waiting; sleep 1000"})
+
+    def on_log(line):
+        if line == "waiting":
+            pod = f"{live(case, case.sets)[0]}-0"
+            case.watch.ignore(case.vm_name(pod))
+            case.kubectl("delete", "pod", pod, "--wait=false")
+    raised(BuildError, "line 2: RUN echo waiting; sleep 1000 was interrupted", cocoon_sandbox.build, folder,
+           spec={"nodePool": case.pool}, on_log=on_log, timeout=PATIENCE, **access_of(case))
+    expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], []))
+
+
 CONTEXT = {"a.txt": "a", "b.txt": ("b", 0o600), ".hidden.txt": "h", "with space.md": "s", "run.sh": ("#!/bin/sh\n", 0o755),
            "src/main.c": "c", "src/lib/util.c": ("u", 0o640), "src/lib/util.o": "o", "src/link": pathlib.PurePath("main.c"),
            "src/.env": "e", "docs/x/one": "1", "docs/y/two": "2", "alias": pathlib.PurePath("a.txt"),
@@ -286,5 +300,5 @@ def a_build_keeps_its_server(case):
 
 
 QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed]
-CASES = [*QUICK, the_client_builds_and_reuses]
+CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
 REAL = [builds_equal_buildahs, a_build_keeps_its_server]

@@ -27,7 +27,8 @@ Chunks = Iterator[bytes] | AsyncIterator[bytes]
 # Arguments: the build's directory, the lines to skip or -1 for all but the last, the most lines.
 # The process is checked before the outcome, which it writes before it ends.
 _PROGRESS = f"""PATH={PATH}; exec 2>/dev/null
-state=new
+state=absent
+[ ! -e "$1/script" ] || state=new
 if [ -e "$1/pid" ]; then
     state=running pid=$(cat "$1/pid")
     [ -z "$pid" ] || grep -q "$1" "/proc/$pid/cmdline" || state=lost
@@ -40,7 +41,7 @@ total=$((${{total:-0}}))
 last=$((first + $3 < total ? first + $3 : total))
 echo "$state ${{step:-0}} $first"
 [ "$last" -le "$first" ] || sed -n "$((first + 1)),${{last}}p;${{last}}q" "$1/log" | cut -b 1-{LINE_BYTES}"""
-_HEAD = re.compile(r"(new|running|lost|\d{1,3}) (\d{1,9}) (\d{1,12})")
+_HEAD = re.compile(r"(absent|new|running|lost|\d{1,3}) (\d{1,9}) (\d{1,12})")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -59,7 +60,7 @@ class Progress:
         """Raises BuildError if the steps have failed. It quotes the end of `lines`."""
         if self.has_ended and self.state != "0":
             title = steps[self.step - 1].short_title if 0 < self.step <= len(steps) else "the start of the build"
-            cause = "was interrupted, as by a reboot of the guest" if self.state == "lost" else (
+            cause = "was interrupted, as by a reboot or the loss of the guest" if self.state == "lost" else (
                 f"failed with exit code {self.state}")
             output = " | ".join(line[-200:] for line in self.lines[-11:-1])
             raise BuildError(f"{what}: {title} {cause}: {output}", self.step)
@@ -94,6 +95,7 @@ class Builder(Programs, Files):
 
     def __init__(self, objects: Objects) -> None:
         self._guest, self._directory = Guest(objects, has_sessions=True), f"/.cocoon/builds/{objects.name}"
+        self._step: int | None = None  # the last that was seen, once the guest has had the script
 
     def close(self) -> None:
         self._guest.disconnect()
@@ -112,17 +114,22 @@ class Builder(Programs, Files):
         for name in dict.fromkeys(step.archive for step in steps if step.archive):
             await write_stream(self._guest, deadline, f"{self._directory}/archives/{name}", content_of(name))
         await self.write(f"{self._directory}/script", script(steps), mode=0o600, user=0)
+        self._step = self._step or 0
         await self.start(["/bin/sh", f"{self._directory}/script", self._directory], user=0)
 
     async def progress(self, first: int | None, count: int = LINES_AT_ONCE, timeout: float = TIMEOUT) -> Progress:
         """With up to `count` lines of the log: after the `first`, or for None its last ones."""
         words = ["/bin/sh", "-c", _PROGRESS, "sh", self._directory, str(-1 if first is None else first), str(count)]
+        earlier = self._step
         done = await repeating(lambda: self.run(words, user=0, cwd="/", timeout=timeout,
                                                 limit=(count + 1) * (LINE_BYTES + 1)))
         head, *lines = done.text.removesuffix("\n").split("\n")
         if not (found := _HEAD.fullmatch(head)):
             raise Error(f"build in {self._guest.objects.name}: the guest does not report its progress; the image "
                         "needs sh, sed, grep and coreutils or busybox")
+        if found[1] == "absent":  # a set whose guest is lost boots a new one, with an empty disk
+            return Progress("new" if earlier is None else "lost", earlier or 0, int(found[3]), [])
+        self._step = int(found[2])
         return Progress(found[1], int(found[2]), int(found[3]), lines[:count])
 
     async def capture(self, name: str, deadline: Deadline) -> Object:

@@ -130,8 +130,8 @@ CMD ["false"]
     second = build()
     expect("a planted snapshot is reused", second in (first, "planted"), False)
 
-    (folder / "Dockerfile").write_text(text + "RUN echo the cause; exit 3\nRUN echo never")
-    error = raised(BuildError, "line 8: RUN echo the cause; exit 3 failed with exit code 3", build)
+    (folder / "Dockerfile").write_text(text + "RUN printf 'the cause'; exit 3\nRUN echo never")  # without a newline
+    error = raised(BuildError, "line 8: RUN printf 'the cause'; exit 3 failed with exit code 3", build)
     expect("its step and output", (error.step, str(error).endswith("| the cause"), "never" in log), (6, True, False))
 
     async def cancel_at_its_output():

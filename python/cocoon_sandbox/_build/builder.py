@@ -16,7 +16,7 @@ from .._programs import Programs
 from .._relay import NarrowCall
 from .._streams import Collector
 from .._waiting import offload, wait
-from .steps import IMAGE_RECORD, PATH, Step, script
+from .steps import END_MARK, IMAGE_RECORD, PATH, Step, script
 
 # A pod annotation, which copies inherit. Commands of such a guest have the USER of its build.
 BUILT = "cocoon-build"
@@ -62,7 +62,8 @@ class Progress:
             title = steps[self.step - 1].short_title if 0 < self.step <= len(steps) else "the start of the build"
             cause = "was interrupted, as by a reboot or the loss of the guest" if self.state == "lost" else (
                 f"failed with exit code {self.state}")
-            output = " | ".join(line[-200:] for line in self.lines[-11:-1])
+            lines = [text for line in self.lines if (text := line.partition(END_MARK)[0])]
+            output = " | ".join(line[-200:] for line in lines[-10:])
             raise BuildError(f"{what}: {title} {cause}: {output}", self.step)
 
 

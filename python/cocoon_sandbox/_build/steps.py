@@ -14,6 +14,7 @@ Word = NewType("Word", str)  # one word of the script, already quoted
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 IMAGE_RECORD, RECORD_BYTES = "/.cocoon/image", 256 << 10  # a guest does not boot with a record of more than 1 MiB
 READY_ATTEMPTS = 600  # with a second between two
+END_MARK = "The steps have ended in"  # in the log. It continues a line that the last step has left unfinished
 _TITLE_MAX = 200
 
 # Argument: the build's directory. Its parent process is cocoon-guest. Steps get a pipe, because a user cannot open
@@ -105,12 +106,13 @@ steps() {
     rm -rf "$state/archives" "$state/script"
     sync
     (echo 3 >/proc/sys/vm/drop_caches) 2>/dev/null
-    echo "The steps of ${state##*/} have ended"
-    until grep -q "The steps of ${state##*/} have ended" "$state/log"; do sleep 1; done
+    echo "@END_MARK@ ${state##*/}"
+    until grep -q "@END_MARK@ ${state##*/}" "$state/log"; do sleep 1; done
     echo $code >"$state/draft" && mv "$state/draft" "$state/code"
 } 2>&1 | cat >>"$state/log"
 """
-_CONSTANTS = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS}
+_CONSTANTS = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS,
+              "END_MARK": END_MARK}
 
 
 @dataclasses.dataclass(frozen=True)

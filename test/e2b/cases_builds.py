@@ -97,6 +97,7 @@ def builds_need_permission(case):
     refused(400, "name of a CocoonPool", name="Other:v1")
     refused(400, "name is not valid", name="../a")
     refused(400, "at most 64", tags=[f"v{number}" for number in range(65)])
+    refused(400, "at most 64", name="app:more", tags=[f"v{number}" for number in range(64)])
     copy = {"type": "COPY", "args": ["a", "/a"], "filesHash": HASH}
     for body, status, words in (
             ({"fromImage": "example.com/private:1"}, 403, "and so not"), ({"fromTemplate": "other"}, 403, "and so not"),
@@ -185,9 +186,12 @@ def templates_are_built_and_reused(case):
     build(tenant, steps(), skip_cache=True)
     build(tenant, steps(), api_key=tenant.command("create-key", "second"))
     expect("builders of a forced build and of another key's", len(builders(case)) - before, 2)
+    for tags in ([f"v{number}" for number in range(64)], ["more"]):
+        build(tenant, template(), "tagged", tags=tags)
+    e2b.Template.assign_tags("tagged:more", ["default"], **tenant.options)  # an equal build without room is not reused
     case.api.merge(f"{pools_of(case)}/base", {"spec": {"template": {"spec": {"agent": {"image": TOOLBOX_IMAGE}}}}})
     expect("after the pool has got another image", output(tenant, "app", "cat src/a.txt"), "two")
-    for name in ("app", "child"):
+    for name in ("app", "child", "tagged"):
         expect_response(tenant.rest("DELETE", f"/templates/{name}"), 204)
     expect("snapshots", live(case, case.snapshots), [])
     expect_no_guests(case)

@@ -67,6 +67,8 @@ def request_build(call: Call) -> Response:
     wanted, rules = parse(build_plan.Request, call.body), build_rules.read(call.api)
     machine, name, build_id = rules.size(wanted.cpus, wanted.mebibytes), split(wanted.name)[0], str(uuid.uuid4())
     tags = _tags([*wanted.name.split(":")[1:], *wanted.tags]) or [build_store.DEFAULT_TAG]
+    if len(tags) > limits.TAGS:
+        raise Refusal(400, f"a build has at most {limits.TAGS} tags")
     _check_name_is_free(call, name)
     call.drivers.check_capacity(call.grant)  # before the uploads
     spec = {**rules.spec(machine.model_copy(update={"image": rules.own_image})), **lifecycle.WITHOUT_PODS}
@@ -137,7 +139,8 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     digest = hashlib.sha256(json.dumps([_FORMAT, inputs, spec, parent and parent.uid, call.grant.account],
                                        sort_keys=True).encode()).hexdigest()
     fields: Object = {"machine": machine, "digest": digest, "parent": parent}
-    equal = [each for each in store.all(Built, build.name) if each.content.digest == digest]
+    equal = [each for each in store.all(Built, build.name)
+             if each.content.digest == digest and len({*each.content.tags, *build.tags}) <= limits.TAGS]
     if equal and not plan.force and not any(step.force for step in plan.steps):
         fields["outcome"] = Outcome(snapshot=equal[-1].reference, lines=["Reusing an equal build"])
     else:

@@ -8,6 +8,7 @@ import pathlib
 import random
 import shutil
 import subprocess
+import sys
 import tarfile
 import tempfile
 
@@ -78,6 +79,9 @@ def dockerfiles_are_refused_early(case):
         (folder / "Dockerfile").write_text(text)
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
+    without_parser = "import sys; sys.modules['e2b_dockerfile_utils'] = None; import cocoon_sandbox; cocoon_sandbox.build()"
+    expect_in("the error without the extra", "install cocoon-sandbox[build]",
+              subprocess.run([sys.executable, "-c", without_parser], capture_output=True, text=True).stderr)
     expect("sets that have existed", case.set_history.frames, [])
 
 

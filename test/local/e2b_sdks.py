@@ -149,6 +149,8 @@ def cells(m):
     ensure_up(m)
     contains(m.shell("python3 -c 'import cocoon_sandbox\nwith cocoon_sandbox.claim(\"python\") as box: box.run_code(\"1\")' 2>&1",
                      fails=True), "make up E2B=1")
+    contains(m.shell("python3 -c 'import cocoon_sandbox; cocoon_sandbox.build(dockerfile=\"Makefile\")' 2>&1", fails=True),
+             "BuildError")  # and so the client has its parser
     scale_pool(m, 0)
     m.run("make up E2B=1")
     pools = {name: m.get(f"cocoonpool {name}") for name in ("base", INTERPRETER)}

@@ -11,12 +11,14 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+from unittest import mock
 
 import cocoon_sandbox
 import kubernetes
 from cases_envd import raised
 from cocoon_sandbox import BuildError
 from cocoon_sandbox._build import job
+from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 
@@ -156,15 +158,26 @@ CMD ["false"]
 
 def a_lost_guest_ends_its_build(case):
     case.add_node()
-    folder = folder_with(case, {"Dockerfile": f"FROM {IMAGE}\nRUN echo waiting; sleep 1000"})
+    access, capture = access_of(case), Builder.capture
 
-    def on_log(line):
-        if line == "waiting":
-            pod = f"{live(case, case.sets)[0]}-0"
-            case.watch.ignore(case.vm_name(pod))
-            case.kubectl("delete", "pod", pod, "--wait=false")
-    raised(BuildError, "line 2: RUN echo waiting; sleep 1000 was interrupted", cocoon_sandbox.build, folder,
-           spec={"nodePool": case.pool}, on_log=on_log, timeout=PATIENCE, **access_of(case))
+    def build(script, on_log):
+        folder = folder_with(case, {"Dockerfile": f"FROM {IMAGE}\nRUN {script}"})
+        return cocoon_sandbox.build(folder, spec={"nodePool": case.pool}, on_log=on_log, timeout=2 * PATIENCE, **access)
+
+    def lose_guest():
+        pod = f"{live(case, case.sets)[0]}-0"
+        case.watch.ignore(case.vm_name(pod))
+        case.kubectl("delete", "pod", pod)
+        wait("the new guest", PATIENCE, lambda: case.kubectl("exec", pod, "--", "true") == "")
+
+    async def capture_another(builder, name, deadline):
+        if builder._guest.objects.api.namespace == case.namespace:  # other cases build meanwhile
+            lose_guest()
+        return await capture(builder, name, deadline)
+    raised(BuildError, "line 2: RUN echo waiting; sleep 1000 was interrupted", build, "echo waiting; sleep 1000",
+           lambda line: line == "waiting" and lose_guest())
+    with mock.patch.object(Builder, "capture", capture_another):
+        raised(BuildError, "lost before its snapshot", build, "true", len)
     expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], []))
 
 

@@ -139,4 +139,6 @@ class Builder(Programs, Files):
         taken = await offload(lambda: objects.snapshot(name, False, UNFINISHED_SECONDS, deadline), deadline)
         if not is_capture_of(taken, objects.name):
             raise BuildError(f"{deadline.what}: CocoonSnapshot {name} is not a capture of the build's guest")
+        if (await self.progress(0, 0)).state != "0":
+            raise BuildError(f"{deadline.what}: the guest was lost before its snapshot was taken; build again")
         return taken

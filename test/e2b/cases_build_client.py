@@ -138,7 +138,7 @@ CMD ["false"]
 
     (folder / "Dockerfile").write_text(text + "RUN printf 'the cause'; exit 3\nRUN echo never")  # without a newline
     error = raised(BuildError, "line 8: RUN printf 'the cause'; exit 3 failed with exit code 3", build)
-    expect("its step and output", (error.step, str(error).endswith("| the cause"), "never" in log), (6, True, False))
+    expect("its step and output", (error.step, str(error).endswith("exit code 3: the cause"), "never" in log), (6, True, False))
 
     async def cancel_at_its_output():
         task = asyncio.ensure_future(cocoon_sandbox.aio.build(

@@ -164,7 +164,7 @@ def templates_are_built_and_reused(case):
 
     error = raised(e2b.BuildException, "RUN echo the cause; exit 3 failed with exit code 3", build, tenant,
                    steps().run_cmd("echo the cause; exit 3"))
-    expect_in("its output", "| the cause", str(error))
+    expect_in("its output", "exit code 3: the cause", str(error))
     expect_no_guests(case)
     expect("after a failed rebuild", (output(tenant, "app", "cat src/a.txt"), len(live(case, case.snapshots))), ("one", 1))
 

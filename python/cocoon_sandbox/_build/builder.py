@@ -57,14 +57,15 @@ class Progress:
         return self.state not in ("new", "running")
 
     def check(self, what: str, steps: Sequence[Step]) -> None:
-        """Raises BuildError if the steps have failed. It quotes the end of `lines`."""
+        """Raises BuildError if the steps have failed. It quotes the end of that step's output in `lines`."""
         if self.has_ended and self.state != "0":
             title = steps[self.step - 1].short_title if 0 < self.step <= len(steps) else "the start of the build"
             cause = "was interrupted, as by a reboot or the loss of the guest" if self.state == "lost" else (
                 f"failed with exit code {self.state}")
-            lines = [text for line in self.lines if (text := line.partition(END_MARK)[0])]
+            of_step = "\n".join(self.lines).rpartition(f"[{self.step}/{len(steps)}] {title}\n")[2]
+            lines = [text for line in of_step.split("\n") if (text := line.partition(END_MARK)[0])]
             output = " | ".join(line[-200:] for line in lines[-10:])
-            raise BuildError(f"{what}: {title} {cause}: {output}", self.step)
+            raise BuildError(f"{what}: {title} {cause}: {output or 'no output'}", self.step)
 
 
 def agent_settings(has_cpu_limit: bool) -> Object:

@@ -8,14 +8,17 @@ import pathlib
 import random
 import shutil
 import subprocess
+import sys
 import tarfile
 import tempfile
+from unittest import mock
 
 import cocoon_sandbox
 import kubernetes
 from cases_envd import raised
 from cocoon_sandbox import BuildError
 from cocoon_sandbox._build import job
+from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 
@@ -78,6 +81,9 @@ def dockerfiles_are_refused_early(case):
         (folder / "Dockerfile").write_text(text)
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
+    without_parser = "import sys; sys.modules['e2b_dockerfile_utils'] = None; import cocoon_sandbox; cocoon_sandbox.build()"
+    expect_in("the error without the extra", "install cocoon-sandbox[build]",
+              subprocess.run([sys.executable, "-c", without_parser], capture_output=True, text=True).stderr)
     expect("sets that have existed", case.set_history.frames, [])
 
 
@@ -130,9 +136,9 @@ CMD ["false"]
     second = build()
     expect("a planted snapshot is reused", second in (first, "planted"), False)
 
-    (folder / "Dockerfile").write_text(text + "RUN echo the cause; exit 3\nRUN echo never")
-    error = raised(BuildError, "line 8: RUN echo the cause; exit 3 failed with exit code 3", build)
-    expect("its step and output", (error.step, str(error).endswith("| the cause"), "never" in log), (6, True, False))
+    (folder / "Dockerfile").write_text(text + "RUN printf 'the cause'; exit 3\nRUN echo never")  # without a newline
+    error = raised(BuildError, "line 8: RUN printf 'the cause'; exit 3 failed with exit code 3", build)
+    expect("its step and output", (error.step, str(error).endswith("exit code 3: the cause"), "never" in log), (6, True, False))
 
     async def cancel_at_its_output():
         task = asyncio.ensure_future(cocoon_sandbox.aio.build(
@@ -148,6 +154,31 @@ CMD ["false"]
     others = [build(force=True), build(pod_labels={"a": "b"})]
     (folder / "tool").chmod(0o700)
     expect("builds with another option or file", len({second, *others, build()}), 4)
+
+
+def a_lost_guest_ends_its_build(case):
+    case.add_node()
+    access, capture = access_of(case), Builder.capture
+
+    def build(script, on_log):
+        folder = folder_with(case, {"Dockerfile": f"FROM {IMAGE}\nRUN {script}"})
+        return cocoon_sandbox.build(folder, spec={"nodePool": case.pool}, on_log=on_log, timeout=2 * PATIENCE, **access)
+
+    def lose_guest():
+        pod = f"{live(case, case.sets)[0]}-0"
+        case.watch.ignore(case.vm_name(pod))
+        case.kubectl("delete", "pod", pod)
+        wait("the new guest", PATIENCE, lambda: case.kubectl("exec", pod, "--", "true") == "")
+
+    async def capture_another(builder, name, deadline):
+        if builder._guest.objects.api.namespace == case.namespace:  # other cases build meanwhile
+            lose_guest()
+        return await capture(builder, name, deadline)
+    raised(BuildError, "line 2: RUN echo waiting; sleep 1000 was interrupted", build, "echo waiting; sleep 1000",
+           lambda line: line == "waiting" and lose_guest())
+    with mock.patch.object(Builder, "capture", capture_another):
+        raised(BuildError, "lost before its snapshot", build, "true", len)
+    expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], []))
 
 
 CONTEXT = {"a.txt": "a", "b.txt": ("b", 0o600), ".hidden.txt": "h", "with space.md": "s", "run.sh": ("#!/bin/sh\n", 0o755),
@@ -286,5 +317,5 @@ def a_build_keeps_its_server(case):
 
 
 QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed]
-CASES = [*QUICK, the_client_builds_and_reuses]
+CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
 REAL = [builds_equal_buildahs, a_build_keeps_its_server]

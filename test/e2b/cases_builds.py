@@ -4,6 +4,7 @@ import json
 import os
 import random
 import subprocess
+import uuid
 from urllib.parse import urlsplit
 
 import e2b
@@ -96,6 +97,7 @@ def builds_need_permission(case):
     refused(400, "name of a CocoonPool", name="Other:v1")
     refused(400, "name is not valid", name="../a")
     refused(400, "at most 64", tags=[f"v{number}" for number in range(65)])
+    refused(400, "at most 64", name="app:more", tags=[f"v{number}" for number in range(64)])
     copy = {"type": "COPY", "args": ["a", "/a"], "filesHash": HASH}
     for body, status, words in (
             ({"fromImage": "example.com/private:1"}, 403, "and so not"), ({"fromTemplate": "other"}, 403, "and so not"),
@@ -167,7 +169,7 @@ def templates_are_built_and_reused(case):
 
     error = raised(e2b.BuildException, "RUN echo the cause; exit 3 failed with exit code 3", build, tenant,
                    steps().run_cmd("echo the cause; exit 3"))
-    expect_in("its output", "| the cause", str(error))
+    expect_in("its output", "exit code 3: the cause", str(error))
     expect_no_guests(case)
     expect("after a failed rebuild", (output(tenant, "app", "cat src/a.txt"), len(live(case, case.snapshots))), ("one", 1))
 
@@ -189,9 +191,12 @@ def templates_are_built_and_reused(case):
     build(tenant, steps(), skip_cache=True)
     build(tenant, steps(), api_key=tenant.command("create-key", "second"))
     expect("builders of a forced build and of another key's", len(builders(case)) - before, 2)
+    for tags in ([f"v{number}" for number in range(64)], ["more"]):
+        build(tenant, template(), "tagged", tags=tags)
+    e2b.Template.assign_tags("tagged:more", ["default"], **tenant.options)  # an equal build without room is not reused
     case.api.merge(f"{pools_of(case)}/base", {"spec": {"template": {"spec": {"agent": {"image": TOOLBOX_IMAGE}}}}})
     expect("after the pool has got another image", output(tenant, "app", "cat src/a.txt"), "two")
-    for name in ("app", "child"):
+    for name in ("app", "child", "tagged"):
         expect_response(tenant.rest("DELETE", f"/templates/{name}"), 204)
     expect("snapshots", live(case, case.snapshots), [])
     expect_no_guests(case)
@@ -297,6 +302,18 @@ def only_the_server_makes_builds(case):
     expect_response(tenant.rest("POST", path, {"fromTemplate": "base"}), 404)
 
 
+def builds_hide_no_snapshot(case):
+    tenant, names = start(case), ["saved:v7", "Mixed", f"state:{uuid.uuid4()}"]
+    with create(tenant) as sandbox:
+        sandbox.commands.run("echo kept >/origin")
+        for name in names:
+            sandbox.create_snapshot(name)
+    for name in names:
+        expect(name, output(tenant, name, "cat /origin"), "kept\n")
+        expect_response(tenant.rest("POST", "/v3/templates", {"name": name.partition(":")[0]}), 400, "of a snapshot")
+    requested(tenant, name="save")
+
+
 def a_build_ends_with_its_time_limit(case):
     tenant = start(case, maxClaimDuration="15s")
     raised(e2b.BuildException, "time limit", build, tenant, template().run_cmd("sleep 1000"))
@@ -395,6 +412,6 @@ def harbor_passes_a_task(case):
 
 QUICK = [builds_need_permission, images_and_steps_are_checked]
 CASES = [*QUICK, templates_are_built_and_reused, a_build_outlasts_its_replica, uploads_are_limited,
-         only_the_server_makes_builds, a_build_ends_with_its_time_limit]
+         only_the_server_makes_builds, builds_hide_no_snapshot, a_build_ends_with_its_time_limit]
 ALONE = [builds_keep_the_pools_limits]
 REAL = [a_template_has_users_and_a_server, harbor_passes_a_task, a_build_outlasts_a_drain]

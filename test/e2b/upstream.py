@@ -49,7 +49,8 @@ class Python:
 
     @staticmethod
     def name(entry):
-        return f"{entry.get('classname').replace('.', '/')}.py::{entry.get('name')}"
+        module, *classes = re.split(r"\.(?=Test)", entry.get("classname"))
+        return "::".join([f"{module.replace('.', '/')}.py", *classes, entry.get("name")])
 
 
 class JavaScript:

@@ -1,15 +1,21 @@
 #!/usr/bin/env python3
 """cells.py [--real] [CASE...]: run_code with Jupyter's real kernels, through our client, E2B's SDK and the MCP server.
-It downloads the interpreter's Python packages, and with --real builds its image."""
+It downloads the interpreter's Python packages, and with --real builds its image. On real guests, the case smolagents
+runs only if it is named, and cookbook only with COOKBOOK."""
 import asyncio
 import os
+import pathlib
 import subprocess
 import sys
 
 import harness
 
+import cookbook_examples
 import interpreter
+import scripted_model
+import upstream
 from cases import PATIENCE, expect, expect_in
+from claims import pools_of
 from cluster import REPO, wait
 
 
@@ -29,6 +35,7 @@ if IS_REAL:
 else:
     interpreter.packages()
     python_with_mcp()
+if not IS_REAL or "smolagents" in sys.argv:
     python_with_smolagents()
 harness.enter()
 import cocoon_sandbox  # noqa: E402
@@ -202,15 +209,32 @@ def drain_during_a_cell(case):
         expect_in("the next cell", str(count), box.run_code("n").text)
 
 
+def await_pool(case):
+    """Programs keep the SDKs' default limit for a create, which is shorter than a kernel's start without KVM."""
+    path = f"{pools_of(case)}/{interpreter.POOL.name}"
+    wait("a guest is ready", 5 * PATIENCE, lambda: case.api.get(path).get("status", {}).get("readyReplicas"))
+
+
 def smolagents(case):
-    """Its first cell runs pip, which in a busy emulated guest exceeds the SDK's 300 seconds."""
+    """Its first cell runs pip, and its sandbox lasts for the SDK's 300 seconds."""
     output = subprocess.check_output([python_with_smolagents(), REPO / "test/e2b/programs/smolagents_task.py"],
                                      env=start(case, replicas=1).environment(), text=True)
     expect("the agent's answer", output.splitlines()[-1], "5050")
 
 
+def cookbook(case):
+    """Simulated guests lack the account `user`, in whose home two of the examples expect their uploads."""
+    if not (checkout := os.environ.get("COOKBOOK")):
+        print("skipped: E2B's cookbook: COOKBOOK is not set")
+        return
+    tenant, script = upstream.start_pools(case, ["python-cells"]), scripted_model.start(case)
+    for example in cookbook_examples.ALL:
+        await_pool(case)
+        cookbook_examples.run_example(example, pathlib.Path(checkout), tenant, script)
+
+
 if IS_REAL:
     sys.argv.remove("--real")
-    harness.run([drain_during_a_cell], real=True)
+    harness.run([drain_during_a_cell, cookbook, *([smolagents] if "smolagents" in sys.argv else [])], real=True)
 interpreter.extend_usr()
 harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp, smolagents])

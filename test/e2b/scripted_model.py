@@ -50,10 +50,8 @@ def start(case):
     """Returns a list for the script. A step has words that the model must have been shown since its last reply, and
     its next reply: a text, or the name and arguments of a tool."""
     key, certificate, hosts = (harness.certificate(name) for name in ("model.key", "model.crt", "hosts"))
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                    "-subj", "/CN=model", "-keyout", key, "-out", certificate, "-CA", "ca.crt", "-CAkey", "ca.key",
-                    "-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=DNS:{',DNS:'.join(NAMES)}"],
-                   cwd=key.parent, check=True, capture_output=True)
+    harness.request_certificate(key.parent, "model", "-CA", "ca.crt", "-CAkey", "ca.key", "-addext",
+                                "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=DNS:{',DNS:'.join(NAMES)}")
     with open("/etc/hosts") as usual:
         hosts.write_text(f"{usual.read()}\n{ADDRESS} {' '.join(NAMES)}\n")
     subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)

@@ -7,9 +7,10 @@ import shutil
 import subprocess
 
 from cases import PATIENCE, expect, expect_in
-from cluster import Mismatch
+from cluster import REPO, Mismatch
 
-TSX = ["node", "--import=tsx", "app.ts"]
+# The SDK allows a minute for a cell, and a busy emulated guest can need longer for a chart.
+TSX = ["node", f"--import={REPO}/test/e2b/upstream_timers.mjs", "--import=tsx", "app.ts"]
 PI = """import numpy as np, matplotlib.pyplot as plt
 x, y = np.meshgrid(np.linspace(0, 1, 40), np.linspace(0, 1, 25))
 inside = x * x + y * y <= 1
@@ -22,13 +23,12 @@ hottest = days.groupby('City').AvgTemperature.mean().nlargest(5).index
 print(len(days), 'rows; the hottest is', hottest[0])
 days[days.City.isin(hottest)].pivot_table('AvgTemperature', 'Year', 'City').plot(title='Five cities')
 plt.show()"""
+# Without scikit-learn, whose import takes minutes in a busy emulated guest.
 TREE = """import pandas as pd
-from sklearn.model_selection import LearningCurveDisplay
-from sklearn.tree import DecisionTreeClassifier
 train, test = pd.read_csv('/home/user/train.csv'), pd.read_csv('/home/user/test.csv')
-tree = DecisionTreeClassifier(max_depth=1).fit(train[['Sex']] == 'female', train.Survived)
-LearningCurveDisplay.from_estimator(tree, train[['Sex']] == 'female', train.Survived, cv=2)
-print(tree.predict(test[['Sex']] == 'female').sum(), 'of', len(test), 'survive')"""
+stump = lambda rows: rows.groupby('Sex').Survived.mean() > 0.5
+pd.Series({n: (train.Sex.map(stump(train[:n])) == train.Survived).mean() for n in (10, 100, 891)}).plot()
+print(test.Sex.map(stump(train)).sum(), 'of', len(test), 'survive')"""
 SINE = """import numpy as np, matplotlib.pyplot as plt
 x = np.linspace(0, 2 * np.pi, 101)
 print('the peak is', np.sin(x).max())

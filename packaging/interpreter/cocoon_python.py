@@ -10,8 +10,10 @@ from typing import Any
 
 from IPython import get_ipython  # type: ignore[import-not-found]
 from IPython.core.formatters import BaseFormatter  # type: ignore[import-not-found]
+from IPython.utils._process_posix import ProcessHandler  # type: ignore[import-not-found]
 
 VALUES_MAX = 1_000_000  # of a table, list or dictionary that is also returned as data
+SHELL_POLL_SECONDS = 0.5  # for the output of `!command`. IPython's 0.05 takes 40% of an emulated guest's processor
 
 
 def _plain(value: object) -> Any:
@@ -64,6 +66,7 @@ def set_up(cwd: str) -> None:
     _add_format("application/vnd.cocoon.table+json", _table)
     _add_format("application/vnd.cocoon.chart+json", _chart)
     _add_format("application/json", _collection)
+    ProcessHandler.read_timeout = SHELL_POLL_SECONDS
     os.chdir(cwd)
 
 

@@ -81,6 +81,11 @@ def results(box):
     expect("a forked child's output", box.run_code(
         "import multiprocessing; child = multiprocessing.Process(target=print, args=['child'])\n"
         "child.start(); child.join()").stdout, "child\n")
+    shell = box.run_code("import time, unittest.mock as mock; begun = time.monotonic()\n"
+                         "with mock.patch.object(sys.stdout, 'flush', wraps=sys.stdout.flush) as flush:\n"
+                         "    !sleep 1; echo slept\n"
+                         "flush.call_count <= 2 * (time.monotonic() - begun) + 2")
+    expect("a shell command, which the kernel polls twice a second", (shell.stdout, shell.text), ("slept\r\n", "True"))
     box.run_code(":", language="bash")
     expect("the kernels' ports", box.shell("ss -Hltunp | grep python").text, "")
     expect_in("their Unix sockets", "python", box.shell("ss -Hlxp").text)

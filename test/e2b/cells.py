@@ -221,7 +221,6 @@ def await_pool(case):
 
 
 def smolagents(case):
-    """Its first cell runs pip, and its sandbox lasts for the SDK's 300 seconds."""
     output = subprocess.check_output([python_with_smolagents(), REPO / "test/e2b/programs/smolagents_task.py"],
                                      env=start(case, replicas=1).environment(), text=True)
     expect("the agent's answer", output.splitlines()[-1], "5050")

@@ -332,7 +332,7 @@ workloads-check: deps ## Docker, systemd, PostgreSQL, rclone and more in real gu
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) "$$(hack/python-client)" test/cluster/workloads.py $(ONLY)
 .PHONY: credentials-check
-credentials-check: ## keys that hosts add to HTTPS requests, with real and simulated guests; needs root; ONLY=case limits it
+credentials-check: ## keys that hosts add to HTTPS requests, and the manual's recipes; needs root; ONLY=case limits it
 	@hack/deps node
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import tarfile
 
+import documented
 from cluster import REPO
 from oci_layout import Compressed, entry, tar_of, write_layout
 
@@ -27,6 +28,19 @@ def programs_layout():
     recipe = [f"--include={','.join(PACKAGES)}", f"--customize-hook={HOOK}", *default["RECIPE"],
               "--dpkgopt=path-include=/usr/share/man/man1"]  # Java's packages need that directory
     return default["cached"]("trust-image", recipe, default["CONFIG"])
+
+
+def _debian_with(name, packages):
+    """Only Debian's essential packages, these, and what they depend on."""
+    default = runpy.run_path(str(REPO / "hack/default-image"))
+    recipe = [f"--include={','.join(packages)}", *(word for word in default["RECIPE"] if not word.startswith("--include"))]
+    return default["cached"](name, recipe, default["CONFIG"] | {"Cmd": ["bash"]})
+
+
+def tools_layout():
+    """Stands in for the image that docs/recipes.md builds."""
+    dockerfile = documented.block("docs/recipes.md", "docker build")
+    return _debian_with("tools-image", re.search(r"--no-install-recommends (.*)", dockerfile)[1].split())
 
 
 def base_layout():

@@ -65,9 +65,9 @@ class Search:
                     self.seen.add(version)
                     self.scan(kind, path, read(path))
 
-    def scan_snapshot(self, kind, cluster, vm_name):
+    def scan_snapshot(self, kind, cluster, vm_name, tag="hibernate"):
         """In format v3."""
-        manifest, digest = cluster.manifest(vm_name, "hibernate")
+        manifest, digest = cluster.manifest(vm_name, tag)
         digests = [digest, *(part["digest"] for part in (manifest["config"], *manifest["layers"]))]
         blobs = cluster.dir / "registry/docker/registry/v2/blobs/sha256"
         self.scan_files(kind, [blobs / each[7:9] / each[7:] / "data" for each in digests], _decoded_chunks)

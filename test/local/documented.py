@@ -9,7 +9,7 @@ import re
 REPO = pathlib.Path(__file__).resolve().parents[2]
 # The recovery drill in troubleshooting expects the set `app` without the checkpoints that the last page adds.
 PAGES = ["README.md", *(f"docs/{name}.md" for name in
-                        ("quick-start", "concepts", "sandboxes", "e2b", "sets", "install", "operate", "security",
+                        ("quick-start", "concepts", "sandboxes", "recipes", "e2b", "sets", "install", "operate", "security",
                          "reference/troubleshooting", "guarantees"))]
 BLOCK = re.compile(r"^(?:<!-- ((?:tested by|not run:) [^\n]*) -->\n)?```(sh|python|ts)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.S | re.M)
 

@@ -1,0 +1,59 @@
+"""Lets a model work on a git repository in a sandbox, and pushes the result to a new branch.
+
+The guest's host adds both keys to its requests, so neither this program nor the guest reads them. See docs/recipes.md."""
+import argparse
+from urllib.parse import urlsplit
+
+from cocoon_sandbox import create
+
+# This runs in the guest, and sends no key. Put your own agent in its place.
+AGENT = """
+import json, subprocess, sys, urllib.request
+
+api, model, task = sys.argv[1:]
+shell = {"name": "shell", "description": "Runs a command in the repository. Do not commit or push.",
+         "parameters": {"type": "object", "properties": {"command": {"type": "string"}}, "required": ["command"]}}
+messages = [{"role": "user", "content": task}]
+for _ in range(50):
+    body = json.dumps({"model": model, "messages": messages, "tools": [{"type": "function", "function": shell}]})
+    request = urllib.request.Request(f"{api}/chat/completions", body.encode(), {"Content-Type": "application/json"})
+    reply = json.load(urllib.request.urlopen(request))["choices"][0]["message"]
+    if not reply.get("tool_calls"):
+        print(reply["content"])
+        break
+    messages.append(reply)
+    for call in reply["tool_calls"]:
+        command = json.loads(call["function"]["arguments"])["command"]
+        status, output = subprocess.getstatusoutput(command, errors="replace")
+        messages.append({"role": "tool", "tool_call_id": call["id"], "content": f"{output[-10000:]}\\nexit code {status}"})
+else:
+    sys.exit("the model has not finished after 50 steps")
+"""
+
+parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+parser.add_argument("repository", help="its https:// URL")
+parser.add_argument("task", help="what the model should do")
+parser.add_argument("--api", default="https://api.openai.com/v1", help="a server with OpenAI's Chat Completions API")
+parser.add_argument("--model", default="gpt-5", help="a model of that server that can call tools")
+parser.add_argument("--git-secret", default="git", help="the Secret with the repository's key")
+parser.add_argument("--model-secret", default="model", help="the Secret with the API's key")
+parser.add_argument("--image", default="python:3.12", help="it needs git, and Python 3.11 or later")
+parser.add_argument("--snapshot", help="keeps the finished sandbox as a snapshot of this name")
+args = parser.parse_args()
+
+# The guest reaches only these two names.
+credentials = {urlsplit(args.repository).netloc: args.git_secret, urlsplit(args.api).netloc: args.model_secret}
+
+with create(args.image, memory="1Gi", credentials=credentials, shutdown_time="2h", timeout="20m") as box:
+    def run(*words: str, cwd: str = "~/work") -> str:
+        return box.run(words, cwd=cwd, timeout="1h", check=True).text.strip()
+
+    run("git", "clone", "--", args.repository, "work", cwd="~")
+    print(run("python3", "-I", "-c", AGENT, args.api, args.model, args.task))
+    if run("git", "status", "--porcelain"):
+        run("git", "add", "--all")
+        run("git", "-c", "user.name=Agent", "-c", "user.email=agent@example.com", "commit", "--message", args.task)
+    run("git", "push", "origin", f"HEAD:refs/heads/{box.name}")
+    print(f"pushed the branch {box.name}")
+    if args.snapshot:
+        box.snapshot(args.snapshot)

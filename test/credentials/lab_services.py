@@ -1,0 +1,39 @@
+"""Stand-ins for what the manual's recipes contact, apart from git: a model and a web page."""
+import json
+import time
+
+from lab_https import Handler, Request
+
+
+class ModelHandler(Handler):
+    """Chat Completions for the Site's `login`. It reads README.md, and copies what it was told about that into a new file.
+    The Site's `responses` gets every body."""
+
+    def do_POST(self):
+        credentials, messages = tuple(self.headers.get_all("Authorization", [])), json.loads(b"".join(self.body_parts()))["messages"]
+        self.server.requests.append(Request(time.monotonic(), self.path, credentials))
+        if (self.path, credentials) != ("/v1/chat/completions", (self.server.login,)):
+            self.respond(status=401)
+            return
+        results = {each["tool_call_id"]: each["content"] for each in messages if each["role"] == "tool"}
+        if "read" not in results:
+            reply = self.tool_call("read", "cat README.md")
+        elif "write" not in results:
+            reply = self.tool_call("write", f"echo {results['read'].split()[0]} > CHANGELOG.md")
+        else:
+            reply = {"content": f"Done: {messages[0]['content']}"}
+        self.server.responses.append(json.dumps({"choices": [{"message": {"role": "assistant", **reply}}]}).encode())
+        self.respond(self.server.responses[-1], Content_Type="application/json")
+
+    @staticmethod
+    def tool_call(name, command):
+        function = {"name": "shell", "arguments": json.dumps({"command": command})}
+        return {"content": None, "tool_calls": [{"id": name, "type": "function", "function": function}]}
+
+
+class PageHandler(Handler):
+    """A script gives the page the server's `colour`."""
+
+    def do_GET(self):
+        page = f"<!DOCTYPE html><h1>A page</h1><script>document.body.style.background = '#{self.server.colour}'</script>"
+        self.respond(page.encode(), Content_Type="text/html")

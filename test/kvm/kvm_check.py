@@ -113,7 +113,7 @@ def hibernates_resumes_and_clones(host):
 
 def forks_share_a_base(host):
     def maps_a_base(vm):
-        return "memory.base" in host.run(f"cat /proc/{record(host, vm)['pid']}/maps")
+        return "/memory-ranges" in host.run(f"cat /proc/{record(host, vm)['pid']}/maps")
     host.run(f"{NEW} vm clone {runtime_oracle.MAPPED} --name sharer live")
     shell(host, "sharer", FILL)
     host.run(f"{NEW} snapshot save --share --name changed sharer; {NEW} vm clone {runtime_oracle.MAPPED} --name second changed")

@@ -38,7 +38,7 @@ exec /busybox switch_root /host /bin/busybox sh -c '
     serve /dev/ttyS2 &
     serve /dev/ttyS1'
 """
-DIAGNOSIS = """set +e; busybox free; busybox ps -o pid,stat,time,args | busybox grep -v ']$' | cut -c -200
+DIAGNOSIS = """set +e; busybox free; busybox ps -o pid,stat,args | busybox grep -v ']$' | cut -c -200
 for task in /proc/[0-9]*/task/*; do
     [ ! -e $task/exe ] || echo $task $(cat $task/comm; cut -d ' ' -f 2 $task/stack | head -n 6)
 done

@@ -360,6 +360,14 @@ static const struct cc_pod *take_pod(struct builder *builder, const struct cc_co
     return found->pod;
 }
 
+/* A set that was created suspended, such as the record of an E2B build, has no guest. */
+static const char *released_waits_for(const struct cc_cocoonset_status *status, const char *pod_name) {
+    for (size_t i = 0; i < status->guest_count; i++)
+        if (status->guests[i].hibernated && cc_text_equal(status->guests[i].pod_name, pod_name))
+            return "the set to be woken; its memory is in the registry";
+    return "the set to be woken";
+}
+
 /* A pod that the spec asks for. */
 static void add_wanted(struct builder *builder, const struct cc_cocoonset *set, const char *name, const char *role) {
     const struct cc_pod *pod = take_pod(builder, set, name);
@@ -374,7 +382,7 @@ static void add_wanted(struct builder *builder, const struct cc_cocoonset *set, 
     line->role = role;
     line->state = is_suspended ? "released" : "absent";
     line->ready = "no";
-    line->waits_for = is_suspended                        ? "the set to be woken; its memory is in the registry"
+    line->waits_for = is_suspended                        ? released_waits_for(&set->status, name)
                       : cc_text_equal(role, CC_ROLE_MAIN) ? "the operator to create it"
                                                           : "the main agent to be ready";
 }

@@ -316,6 +316,20 @@ START_TEST(tree__idle_time_and_expiry) {
 }
 END_TEST
 
+START_TEST(tree__only_a_hibernated_guest_has_memory_in_the_registry) {
+    struct fixture f;
+
+    start(&f);
+    add_set(&f, "{'metadata':{'name':'demo','namespace':'prod'},'spec':{'agent':{'image':'i','replicas':2}},'status':"
+                "{'phase':'Suspended','guests':[{'podName':'demo-0','hibernated':true},{'podName':'demo-1'}]}}");
+    build(&f);
+    ck_assert_str_eq(f.lines.items[1].waits_for, "the set to be woken; its memory is in the registry");
+    ck_assert_str_eq(f.lines.items[2].waits_for, "the set to be woken");
+    ck_assert_str_eq(f.lines.items[3].waits_for, "the set to be woken");
+    end(&f);
+}
+END_TEST
+
 START_TEST(tree__json_has_times_and_no_ages) {
     struct fixture f;
 
@@ -367,6 +381,7 @@ int main(void) {
     tcase_add_test(tests, tree__a_condition_says_what_a_set_waits_for);
     tcase_add_test(tests, tree__as_json);
     tcase_add_loop_test(tests, tree__idle_time_and_expiry, 0, CC_ARRAY_LENGTH(timed_sets));
+    tcase_add_test(tests, tree__only_a_hibernated_guest_has_memory_in_the_registry);
     tcase_add_test(tests, tree__json_has_times_and_no_ages);
     tcase_add_test(tests, tree__ages);
     suite_add_tcase(suite, tests);

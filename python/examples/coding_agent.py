@@ -2,6 +2,7 @@
 
 The guest's host adds both keys to its requests, so neither this program nor the guest reads them. See docs/recipes.md."""
 import argparse
+import contextlib
 from urllib.parse import urlsplit
 
 from cocoon_sandbox import create
@@ -63,9 +64,21 @@ if {repository.scheme, api.scheme} != {"https"} or repository.netloc == api.netl
     parser.error("the repository and --api need https:// URLs with different host names")
 credentials = {repository.netloc: args.git_secret, api.netloc: args.model_secret}  # the guest reaches only these names
 
-with create(args.image, memory="1Gi", credentials=credentials, shutdown_time="3h", timeout="20m") as box:
+with contextlib.ExitStack() as cleanup:
+    box = cleanup.enter_context(create(args.image, memory="1Gi", credentials=credentials, timeout="20m",
+                                       shutdown_time="3h", spec={"lifecycle": {"shutdownPolicy": "Suspend"}}))
+    print(f"working in the sandbox {box.name}", flush=True)  # if this program is killed, the sandbox stays
+
     def run(*words: str, cwd: str = "~/work") -> str:
         return box.run(words, cwd=cwd, timeout="1h", check=True).text.strip()
+
+    def save(name: str) -> None:
+        try:
+            box.snapshot(name)
+        except BaseException:
+            cleanup.pop_all()  # the sandbox is not deleted, since it may hold the only copy of the work
+            print(f"no snapshot was taken; keeping the sandbox {box.name}")
+            raise
 
     run("git", "clone", "--", args.repository, "work", cwd="~")
     try:
@@ -73,14 +86,17 @@ with create(args.image, memory="1Gi", credentials=credentials, shutdown_time="3h
         if run("git", "status", "--porcelain"):
             run("git", "add", "--all")
             run("git", "-c", "user.name=Agent", "-c", "user.email=agent@example.com", "commit", "--message", args.task)
-        if run("git", "rev-list", "--all", "--not", "--remotes"):
+        unpushed = ("git", "rev-list", "--all", "--not", "--remotes")
+        if run(*unpushed):
             run("git", "push", "origin", f"HEAD:refs/heads/{box.name}")
             print(f"pushed the branch {box.name}")
         else:
-            print("the model has changed nothing")
+            print("there is nothing to push")
+        if run(*unpushed):
+            raise SystemExit("the model has left work on another branch, or in a stash")
     except BaseException:
-        box.snapshot(box.name)
+        save(box.name)
         print(f"the work so far is in the snapshot {box.name}")
         raise
     if args.snapshot:
-        box.snapshot(args.snapshot)
+        save(args.snapshot)

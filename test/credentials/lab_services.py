@@ -7,8 +7,8 @@ from lab_https import Handler, Request
 
 class ModelHandler(Handler):
     """Chat Completions for the Site's `login`. It reads README.md, and copies what it was told about that into a new file.
-    Before that it is overloaded once, makes a malformed call, and starts a background process. It ends with the Site's `last_status`.
-    The Site's `responses` gets every body."""
+    Before that it is overloaded once, makes a malformed call, and starts a background process. It ends with the Site's `last_command`
+    and `last_status`. The Site's `responses` gets every body."""
 
     def do_POST(self):
         credentials, messages = tuple(self.headers.get_all("Authorization", [])), json.loads(b"".join(self.body_parts()))["messages"]
@@ -25,7 +25,7 @@ class ModelHandler(Handler):
         elif "read" not in results:
             reply = self.tool_call("read", "sleep 9999 & cat README.md")
         elif "write" not in results:
-            reply = self.tool_call("write", f"echo {results['read'].split()[0]} > CHANGELOG.md")
+            reply = self.tool_call("write", f"echo {results['read'].split()[0]} > CHANGELOG.md; {self.server.last_command}")
         else:
             reply = {"content": f"Done: {messages[0]['content']}"}
         self.server.responses.append(json.dumps({"choices": [{"message": {"role": "assistant", **reply}}]}).encode())

@@ -13,8 +13,8 @@ import documented
 import guest_image
 from cases import expect
 from client_cases import Tenant
-from cluster import REPO
-from cocoon_sandbox import create
+from cluster import REPO, wait
+from cocoon_sandbox import attach, create
 from credential_lab import Lab
 from https_probe import API, GIT
 from key_search import Search
@@ -25,6 +25,7 @@ from lab_services import ImageHandler, ModelHandler, PageHandler
 from oci_layout import push
 from qemu_node import Host
 from test_credential_programs import SLOW
+from test_named_snapshots import fill_quota
 
 IMAGES = "images.example.com"
 
@@ -52,8 +53,8 @@ class Reader:
         vars(site).update(handler=handler, responses=[], **attributes)
         return site
 
-    def follow(self, program, *arguments, exit_code=0, **variables):
-        """Runs the block that ends with the program, and returns what it printed."""
+    def follow(self, program, *arguments, exit_code=0, kept=0, **variables):
+        """Runs the block that ends with the program, and returns what it printed. kept: how many sandboxes stay."""
         script = f"{documented.block('docs/recipes.md', program).rstrip()} {shlex.join(['--image', self.image, *arguments])}"
         process = self.user.spawn("env", f"--chdir={self.folder}", f"PYTHONPATH={REPO / 'python'}",
                                   *(f"{name}={value}" for name, value in variables.items()),
@@ -61,7 +62,7 @@ class Reader:
         output, errors = process.communicate("", 3 * SLOW)
         expect(f"exit code of {program}, which printed {output}{errors}", process.returncode, exit_code)
         sets = self.case.api.must("GET", self.case.sets)["items"]
-        expect("sandboxes that remain", [each for each in sets if "deletionTimestamp" not in each["metadata"]], [])
+        expect("sandboxes that remain", sum("deletionTimestamp" not in each["metadata"] for each in sets), kept)
         return output
 
 
@@ -79,7 +80,7 @@ def coding_agent(case):
     git("-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-qm", "first")
     first = git("rev-parse", "main")
     forge = reader.serve(GIT, ForgeHandler, repository=repository, login="Basic " + base64.b64encode(f"bot:{token}".encode()).decode())
-    model = reader.serve(API, ModelHandler, login=f"Bearer {key}", last_status=200)
+    model = reader.serve(API, ModelHandler, login=f"Bearer {key}", last_command="", last_status=200)
 
     *_, answer, pushed = reader.follow("coding_agent.py", "--snapshot=result", GIT_TOKEN=token, API_KEY=key).splitlines()
     expect("the model's answer", answer, "Done: Add a changelog")
@@ -101,6 +102,16 @@ def coding_agent(case):
     kept = reader.follow("coding_agent.py", exit_code=1, GIT_TOKEN=token, API_KEY=key).split()[-1]
     with create(snapshot=kept, timeout=SLOW, **reader.user.access) as box:
         expect("the work of a run that has failed", box.read("~/work/CHANGELOG.md").decode().strip(), text)
+
+    model.last_command, model.last_status = "git stash --include-untracked", 200
+    fill_quota(case)
+    kept = reader.follow("coding_agent.py", exit_code=1, kept=1, GIT_TOKEN=token, API_KEY=key).split()[-1]
+    case.api.merge(f"{case.sets}/{kept}", {"spec": {"lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z", "durationSeconds": None}}})
+    wait("the time limit suspends the sandbox", SLOW, lambda: case.api.must("GET", f"{case.sets}/{kept}")["status"]["phase"] == "Suspended")
+    with attach(kept, **reader.user.access) as box:
+        box.extend("1h")
+        stashed = box.shell("git stash pop >&2 && cat CHANGELOG.md", cwd="~/work", timeout=SLOW, check=True)
+        expect("work that is neither pushed nor in a snapshot", stashed.text.strip(), text)
 
 
 def size_and_first_pixel(png):

@@ -161,6 +161,14 @@ def _follow_the_reference(m):
     expect("the built sandbox", run("docs/reference/builds.md").split()[-4:], ["root", "/app", "built", "hello.py"])
 
 
+def _create_the_pool_as_on_a_cluster(m):
+    page = "docs/reference/cells.md"
+    m.shell(documented.block(page, "make interpreter-image"))
+    m.shell(f"kubectl wait cocoonpool/{INTERPRETER} --for=jsonpath={{.status.readyReplicas}}=1 --timeout={2 * PATIENCE}s")
+    expect("the cell's value on that pool", m.shell(f"cd {m.folder}\n{documented.blocks(page)[0].script()}").splitlines()[-1], "12")
+    m.shell(f"kubectl delete cocoonpool {INTERPRETER}")
+
+
 def cells(m):
     """run_code says what to do without a kernel; with E2B=1, cells outlast a pause and a fork, with own random state"""
     ensure_up(m)
@@ -184,3 +192,4 @@ def cells(m):
     m.shell("kubectl annotate cocoonpool base e2b.cocoonstack.io/builds-; make up")
     expect("builds are allowed again", "e2b.cocoonstack.io/builds" in m.get("cocoonpool base")["metadata"]["annotations"], False)
     _remove(m)
+    _create_the_pool_as_on_a_cluster(m)

@@ -161,7 +161,7 @@ class Host:
         self.node.vk.stop()
         for name in self.node.snapshots():
             self.node.cocoon("snapshot", "rm", name)
-        shutil.rmtree(self.node.env["VK_STAGING_DIR"])
+        shutil.rmtree(self.node.vk.env["VK_STAGING_DIR"])
         self.node.vk.start()
         wait("the agent is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{self.node.metrics_port}/readyz"))
 

@@ -81,19 +81,21 @@ with contextlib.ExitStack() as cleanup:
             raise
 
     run("git", "clone", "--", args.repository, "work", cwd="~")
+    run("git", "fetch", ".", "refs/tags/*:refs/remotes/tags/*")  # a commit that only a tag reaches is on the server too
     try:
         print(run("python3", "-I", "-c", AGENT, args.api, args.model, args.task))
         if run("git", "status", "--porcelain"):
             run("git", "add", "--all")
             run("git", "-c", "user.name=Agent", "-c", "user.email=agent@example.com", "commit", "--message", args.task)
-        unpushed = ("git", "rev-list", "--all", "--not", "--remotes")
-        if run(*unpushed):
+        unpushed = ("git", "log", "--raw", "--format=%H", "--all", "--not", "--remotes")
+        if changes := run(*unpushed):
             run("git", "push", "origin", f"HEAD:refs/heads/{box.name}")
             print(f"pushed the branch {box.name}")
         else:
             print("there is nothing to push")
-        if run(*unpushed):
-            raise SystemExit("the model has left work on another branch, or in a stash")
+        # Of a nested repository, git pushes only the ID of a commit, as an entry with the mode 160000.
+        if run(*unpushed) or run("git", "status", "--porcelain") or " 160000 " in changes:
+            raise SystemExit("the model has left work on another branch, in a stash, or in a nested repository")
     except BaseException:
         save(box.name)
         print(f"the work so far is in the snapshot {box.name}")

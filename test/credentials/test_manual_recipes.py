@@ -79,6 +79,7 @@ def coding_agent(case):
     git("add", "README.md")
     git("-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-qm", "first")
     first = git("rev-parse", "main")
+    git("tag", "on-no-branch", git("-c", "user.name=a", "-c", "user.email=a@example.com", "commit-tree", "-m", "old", "main^{tree}"))
     forge = reader.serve(GIT, ForgeHandler, repository=repository, login="Basic " + base64.b64encode(f"bot:{token}".encode()).decode())
     model = reader.serve(API, ModelHandler, login=f"Bearer {key}", last_command="", last_status=200)
 
@@ -103,13 +104,20 @@ def coding_agent(case):
     with create(snapshot=kept, timeout=SLOW, **reader.user.access) as box:
         expect("the work of a run that has failed", box.read("~/work/CHANGELOG.md").decode().strip(), text)
 
-    model.last_command, model.last_status = "git stash --include-untracked", 200
+    model.last_status = 200
+    model.last_command = "git init -q lib && mv CHANGELOG.md lib && cd lib && git add . && git -c user.name=a -c user.email=a@example.com commit -qm a"
+    kept = reader.follow("coding_agent.py", exit_code=1, GIT_TOKEN=token, API_KEY=key).split()[-1]
+    with create(snapshot=kept, timeout=SLOW, **reader.user.access) as box:
+        expect("the work in a nested repository", box.read("~/work/lib/CHANGELOG.md").decode().strip(), text)
+
+    model.last_command = "git stash --include-untracked"
     fill_quota(case)
     kept = reader.follow("coding_agent.py", exit_code=1, kept=1, GIT_TOKEN=token, API_KEY=key).split()[-1]
     case.api.merge(f"{case.sets}/{kept}", {"spec": {"lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z", "durationSeconds": None}}})
     wait("the time limit suspends the sandbox", SLOW, lambda: case.api.must("GET", f"{case.sets}/{kept}")["status"]["phase"] == "Suspended")
+    reader.user.kubectl("patch", "cocoonset", kept, "--type", "merge", "-p", '{"spec":{"lifecycle":null}}')
     with attach(kept, **reader.user.access) as box:
-        box.extend("1h")
+        box.resume(timeout=SLOW)
         stashed = box.shell("git stash pop >&2 && cat CHANGELOG.md", cwd="~/work", timeout=SLOW, check=True)
         expect("work that is neither pushed nor in a snapshot", stashed.text.strip(), text)
 

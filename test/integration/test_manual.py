@@ -173,7 +173,7 @@ def helm_upgrade(case):
         (cluster.dir / "build/images").mkdir(parents=True)
         (cluster.dir / "charts").symlink_to(REPO / "charts")
         previous = cluster.dir / "previous.tgz"
-        for version, commit in (("0.4.0", "70f2d9cc"), ("0.5.0", "468a5fc0")):  # those that the page covers
+        for version, commit in (("0.4.0", "70f2d9cc"), ("0.5.0", "468a5fc0"), ("0.6.0", "13018021")):
             if subprocess.run(["git", "archive", "-o", previous, f"{commit}:charts"], cwd=REPO, check=False).returncode:
                 print(f"skipped: helm_upgrade from {version}: that release is not in git history")
                 continue

@@ -10,13 +10,11 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "meta/qemu_layout.h"
 #include "meta/runtime.h"
+#include "oci/layered_file.h"
 #include "runtime/cli_internal.h"
 
-#define FLAT_DISK "cow.raw"
-#define OVERLAY "cow.qcow2"
-#define DISK_BASE "cow.base"
-#define MEMORY_BASE "memory.base"
 #define STATUS_BYTES_MAX 65536
 
 static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
@@ -59,13 +57,13 @@ static int64_t status_line_bytes(const char *status, const char *label) {
     return cc_parse_int64(digits, 0, VK_FILE_BYTES_MAX / 1024, &kib) ? kib * 1024 : 0;
 }
 
-/* The RAM is QEMU's descriptor 3. Where a base is mapped over it, the changed pages are anonymous memory, which
- * includes QEMU's own. */
+/* Where a base is mapped over the RAM's file, the changed pages are anonymous memory, which includes QEMU's own. */
 static int64_t memory_of(const struct vk_vm *vm, bool is_mapped) {
     char *process cc_cleanup(cc_free_p) = cc_xasprintf("/proc/%lld", (long long)vm->pid);
     char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/status", process);
+    char *ram cc_cleanup(cc_free_p) = cc_xasprintf("fd/%d", CC_QEMU_MEMORY_FD);
     struct cc_buf status cc_cleanup(cc_buf_done);
-    int64_t bytes = bytes_of(process, "fd/3");
+    int64_t bytes = bytes_of(process, ram);
 
     cc_buf_init(&status, STATUS_BYTES_MAX);
     if (is_mapped && cc_file_read(path, &status, NULL) == 0 && status.len > 0)
@@ -87,18 +85,19 @@ static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_gues
     if (!slash || !cc_hypervisor_is_cocoon_qemu(vm->hypervisor))
         return false;
     char *directory cc_cleanup(cc_free_p) = cc_xstrndup(vm->console, (size_t)(slash - vm->console));
-    struct stat flat = status_of(directory, FLAT_DISK), disk = flat.st_nlink > 0 ? flat : status_of(directory, OVERLAY);
+    struct stat flat = status_of(directory, CC_QEMU_FLAT_DISK),
+                disk = flat.st_nlink > 0 ? flat : status_of(directory, CC_QEMU_OVERLAY);
     int64_t bytes = (int64_t)disk.st_blocks * S_BLKSIZE;
 
     if (disk.st_nlink == 0)
         return false;
     *ret = (struct vk_guest_disk){.bytes = bytes,
-                                  .memory_bytes = memory_of(vm, has_file(directory, MEMORY_BASE)),
-                                  .is_paused = has_file(directory, "paused"),
+                                  .memory_bytes = memory_of(vm, has_file(directory, CC_QEMU_MEMORY_BASE)),
+                                  .is_paused = has_file(directory, CC_QEMU_PAUSED),
                                   .resume_bytes = flat.st_nlink > 0 ? 0 : bytes,
                                   .file = disk.st_ino};
-    add_base(ret, status_of(directory, DISK_BASE));
-    add_base(ret, status_of(directory, MEMORY_BASE));
+    add_base(ret, status_of(directory, CC_QEMU_DISK_BASE));
+    add_base(ret, status_of(directory, CC_QEMU_MEMORY_BASE));
     return true;
 }
 
@@ -115,8 +114,9 @@ static struct vk_clone_cost clone_cost(void *ctx, const struct vk_snapshot_recor
 
     if (!cc_hypervisor_is_cocoon_qemu(snapshot->hypervisor))
         return cost;
-    cost.sharing_bytes = bytes_of(files, FLAT_DISK ".delta");
-    cost.copying_bytes = cost.sharing_bytes + bytes_of(files, FLAT_DISK) + bytes_of(files, FLAT_DISK ".base");
+    cost.sharing_bytes = bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_DELTA);
+    cost.copying_bytes =
+        cost.sharing_bytes + bytes_of(files, CC_QEMU_FLAT_DISK) + bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_BASE);
     return cost;
 }
 
@@ -127,7 +127,7 @@ static struct vk_clone_cost download_cost(void *ctx, const char *hypervisor, con
     bool is_exact = cc_hypervisor_is_cocoon_qemu(hypervisor);
 
     for (const struct cc_snapshot_file *file = files; file < files + count; file++) {
-        bool is_disk = cc_text_equal(file->name, FLAT_DISK) || cc_text_equal(file->name, "overlay.qcow2");
+        bool is_disk = cc_text_equal(file->name, CC_QEMU_FLAT_DISK) || cc_text_equal(file->name, "overlay.qcow2");
         int64_t bytes = is_exact || is_disk ? MAX(0, MIN(file->size, VK_FILE_BYTES_MAX)) : 0;
 
         cost.sharing_bytes += bytes;
@@ -171,9 +171,10 @@ int64_t vk_vm_disk_bytes(const char *root_directory, const char *vm_id) {
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(backends) && bytes == 0; i++) {
         char *directory cc_cleanup(cc_free_p) = cc_xasprintf("%s/run/%s/%s", root_directory, backends[i], vm_id);
-        struct stat base = status_of(directory, DISK_BASE);
+        struct stat base = status_of(directory, CC_QEMU_DISK_BASE);
 
-        bytes = bytes_of(directory, "overlay.qcow2") + bytes_of(directory, FLAT_DISK) + bytes_of(directory, OVERLAY);
+        bytes = bytes_of(directory, "overlay.qcow2") + bytes_of(directory, CC_QEMU_FLAT_DISK) +
+                bytes_of(directory, CC_QEMU_OVERLAY);
         if (base.st_nlink > 0)
             bytes += (int64_t)base.st_blocks * S_BLKSIZE / (int64_t)base.st_nlink;
     }

@@ -14,10 +14,10 @@ $(QEMU_SERIAL_OBJECTS): $(BUILD)/obj/vk-cocoon/programs/qemu/%.o: vk-cocoon/prog
 	$(say) CC $<
 	$(QUIET)$(LAUNCHER) $(CC) $(CPPFLAGS) $(CFLAGS) $(EXTRA_CFLAGS) -MMD -MP -c -o $@ $<
 # The library that is preloaded into QEMU, as an array in cocoon-qemu. QEMU has no sanitizer's runtime, so it takes no CFLAGS.
-$(REMAP_LIBRARY).so: $(REMAP_SOURCE) vk-cocoon/programs/qemu/remap/protocol.h
+$(REMAP_LIBRARY).so: $(REMAP_SOURCE) vk-cocoon/programs/qemu/remap/protocol.h libcocoon-common/meta/qemu_layout.h
 	@mkdir -p $(@D)
 	$(say) LINK $@
-	$(QUIET)$(CC) -std=gnu11 -D_GNU_SOURCE $(WARNINGS) -Wconversion $(QEMU_INCLUDES) -O2 -fstack-protector-strong -fPIC -shared -s \
+	$(QUIET)$(CC) -std=gnu11 -D_GNU_SOURCE $(WARNINGS) -Wconversion $(QEMU_INCLUDES) -Ilibcocoon-common -O2 -fstack-protector-strong -fPIC -shared -s \
 		-Wl,-z,relro,-z,now,-z,defs -o $@ $<
 $(REMAP_LIBRARY)-bytes.o: $(REMAP_LIBRARY).so
 	$(say) EMBED $<

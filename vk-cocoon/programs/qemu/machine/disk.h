@@ -12,8 +12,9 @@
 
 #include "machine/changes.h"
 #include "machine/sharing.h"
+#include "meta/qemu_layout.h"
 
-#define DISK_FILE "cow.raw"
+#define DISK_FILE CC_QEMU_FLAT_DISK
 #define DISK_HASHES "cow.hashes" /* of an overlay's base */
 #define DISK_DRAFT DISK_FILE ".new"
 

@@ -33,11 +33,12 @@
 #include "machine/relay.h"
 #include "machine/remap.h"
 #include "machine/sharing.h"
+#include "meta/qemu_layout.h"
 #include "serial/serial.h"
 #include "store/store.h"
 
 /* QEMU's descriptors. */
-#define MEMORY_FD 3
+#define MEMORY_FD CC_QEMU_MEMORY_FD
 #define DISK_FD 4
 #define LAYER_FD 5
 #define KERNEL_FD 6
@@ -48,7 +49,7 @@
 #define TAP_FD 11
 #define BASE_FD 13
 #define LIBRARY_FD 14
-_Static_assert(REMAP_MEMORY_FD == MEMORY_FD && REMAP_LISTENER_FD == TAP_FD + 1, "the library uses these");
+_Static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
 
 #define WORDS_MAX 96
 #define HUGE_PAGE_BYTES (2 << 20)

@@ -10,9 +10,10 @@
 #include <stdint.h>
 
 #include "machine/disk.h"
+#include "meta/qemu_layout.h"
 
-#define OVERLAY_FILE "cow.qcow2"
-#define OVERLAY_BASE "cow.base"
+#define OVERLAY_FILE CC_QEMU_OVERLAY
+#define OVERLAY_BASE CC_QEMU_DISK_BASE
 #define OVERLAY_PROPOSED OVERLAY_FILE ".new"
 
 /* An overlay without changes, as a draft (disk_draft). */

@@ -15,6 +15,7 @@
 #include "machine/drive.h"
 #include "machine/relay.h"
 #include "machine/removal.h"
+#include "meta/qemu_layout.h"
 
 bool prepare_to_run(int monitor, const char *directory) {
     bool is_held = monitor_is_held(directory);
@@ -35,7 +36,7 @@ static bool resume(int monitor, const char *directory) {
 
 bool resume_unless_paused(int monitor, const char *directory) {
     char path[PATH_BYTES];
-    path_of(path, "%s/" PAUSED_FILE, directory);
+    path_of(path, "%s/" CC_QEMU_PAUSED, directory);
     if (access(path, F_OK) != 0)
         return resume(monitor, directory);
     return disk_is_shared(directory) || prepare_to_run(monitor, directory);
@@ -43,12 +44,12 @@ bool resume_unless_paused(int monitor, const char *directory) {
 
 void pause_forget(const char *directory) {
     char path[PATH_BYTES];
-    path_of(path, "%s/" PAUSED_FILE, directory);
+    path_of(path, "%s/" CC_QEMU_PAUSED, directory);
     if (unlink(path) && errno != ENOENT)
         die("remove %s: %m", path);
 }
 
-/* QEMU serves one connection at a time, so the connection also orders the uses of PAUSED_FILE. */
+/* QEMU serves one connection at a time, so the connection also orders the uses of CC_QEMU_PAUSED. */
 static int connect_to(const json_t *vm, const char *verb, char ret_directory[PATH_BYTES]) {
     if (!vm_is_running(vm))
         die("%s: vm %s is not running", verb, vm_name(vm));
@@ -67,7 +68,7 @@ int vm_pause(struct arguments *arguments) {
     int monitor cc_cleanup(cc_fd_close_p) = connect_to(vm, "pause", directory);
     if (!monitor_do(monitor, "stop", NULL))
         die("pause vm %s: %s", vm_name(vm), monitor_error());
-    close(open_file(directory, PAUSED_FILE, O_WRONLY | O_CREAT));
+    close(open_file(directory, CC_QEMU_PAUSED, O_WRONLY | O_CREAT));
     return 0;
 }
 

@@ -7,9 +7,6 @@
 
 #include "cli/arguments.h"
 
-/* An empty file in the directory of a paused VM, which vk-cocoon reads (runtime/disk_space.c). */
-#define PAUSED_FILE "paused"
-
 verb_fn vm_pause, vm_unpause;
 /* Must precede each `cont` of a locked VM. Completes or undoes an interrupted rebase, and removes each snapshot that
  * shares the guest's disk. False: monitor_error(). */

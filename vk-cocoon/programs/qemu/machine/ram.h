@@ -9,9 +9,10 @@
 #include <stdbool.h>
 
 #include "machine/ram_scan.h"
+#include "meta/qemu_layout.h"
 
 /* In the directory of a mapped guest. */
-#define RAM_BASE "memory.base"
+#define RAM_BASE CC_QEMU_MEMORY_BASE
 #define RAM_HASHES "memory.hashes"
 
 /* The file for a new QEMU, which the caller closes: a copy of the snapshot's memory, or empty if files is NULL. */

@@ -8,8 +8,10 @@
 
 #include <stdint.h>
 
+#include "meta/qemu_layout.h"
+
 /* QEMU's descriptors: the file that is its RAM at first, and the listening socket. */
-#define REMAP_MEMORY_FD 3
+#define REMAP_MEMORY_FD CC_QEMU_MEMORY_FD
 #define REMAP_LISTENER_FD 12
 
 #define REMAP_UNIT_BYTES (2 << 20)

@@ -1,0 +1,16 @@
+/* The files of cocoon-qemu that vk-cocoon reads too. The node agent polls them often, so it does not run the program
+ * for that. Guests and snapshots of earlier releases have the same names, so none of these may change. */
+#ifndef CC_META_QEMU_LAYOUT_H
+#define CC_META_QEMU_LAYOUT_H
+
+/* In the directory of a VM, which also holds its console. The first is the name of the disk in a snapshot too. */
+#define CC_QEMU_FLAT_DISK "cow.raw"
+#define CC_QEMU_OVERLAY "cow.qcow2" /* the disk, unless there is a flat one */
+#define CC_QEMU_DISK_BASE "cow.base"
+#define CC_QEMU_MEMORY_BASE "memory.base" /* exists while the guest's memory is mapped from it */
+#define CC_QEMU_PAUSED "paused"           /* an empty file, from `vm pause` until `vm unpause` or a cold boot */
+
+/* QEMU's descriptor of the file in memory that is the guest's RAM, except where a base is mapped over it. */
+#define CC_QEMU_MEMORY_FD 3
+
+#endif

@@ -66,7 +66,7 @@ def is_api_ready(data: Data) -> bool:
 def start_node_agent(data: Data) -> None:
     """It restores each VM that its last SIGTERM has saved."""
     ports = data.state.ports
-    env = {name: os.environ[name] for name in NETWORK_VARIABLES if name in os.environ}
+    env = {name: os.environ[name] for name in (*NETWORK_VARIABLES, "COCOON_QEMU_TEST") if name in os.environ}
     env |= runtime.environment(data) | _daemon_environment(data) | {
         "VK_NODE_NAME": "local", "VK_NODE_IP": network.gateway(data), "VK_NODE_PODS": "250",
         "VK_NODE_STORAGE": "4Ti",  # the guests' disks are sparse

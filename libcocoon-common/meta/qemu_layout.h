@@ -10,6 +10,9 @@
 #define CC_QEMU_MEMORY_BASE "memory.base" /* exists while the guest's memory is mapped from it */
 #define CC_QEMU_PAUSED "paused"           /* an empty file, from `vm pause` until `vm unpause` or a cold boot */
 
+/* In the directory of a snapshot. It and the disk may be layered (oci/layered_file.h). */
+#define CC_QEMU_SAVED_MEMORY "memory-ranges"
+
 /* QEMU's descriptor of the file in memory that is the guest's RAM, except where a base is mapped over it. */
 #define CC_QEMU_MEMORY_FD 3
 

@@ -398,7 +398,7 @@ def loses_no_write_to_an_overlay_on_a_full_disk(one, _two):
 
 
 @case
-def writes_no_base_at_the_cost_of_a_shutdown(one, _two):
+def writes_a_base_only_for_its_guests_and_beside_the_reserve(one, _two):
     def has_new_base(*words):
         host.cocoon(*words, "--name", name := f"saved-{next(COUNTER)}", "main")
         return "cow.raw" not in layered(host, name), name
@@ -418,17 +418,21 @@ def writes_no_base_at_the_cost_of_a_shutdown(one, _two):
             host.cocoon("snapshot", "save", "--share", "--name", "first", "main")
             shell(host, "main", "head -c 1000000 /dev/urandom > /part; for i in $(seq 80); do cat /part; done > /large; sync")
             leave_free(directory, 2600)
-            in_reserve, _ = has_new_base("snapshot", "save")
+            in_reserve, _ = has_new_base("snapshot", "save", "--share")
             (directory / "filler").unlink()
             turn = os.open(host.root / "qemu", os.O_RDONLY)
             fcntl.flock(turn, fcntl.LOCK_EX)
-            beside_another, _ = has_new_base("snapshot", "save")
+            beside_another, _ = has_new_base("snapshot", "save", "--share")
             os.close(turn)
             remove_snapshots(host)
-            otherwise, _ = has_new_base("snapshot", "save")
-            of_hibernate, name = has_new_base("vm", "hibernate")
-            expect("a new base in the reserve, beside another, otherwise, and by a hibernate",
-                   (in_reserve, beside_another, otherwise, of_hibernate), (False, False, True, False))
+            of_checkpoint, _ = has_new_base("snapshot", "save")
+            of_shutdown, name = has_new_base("vm", "hibernate")
+            overlay = (folder(host) / "cow.qcow2").stat().st_ino
+            host.cocoon("vm", "restore", *MAPPED, "main", name)
+            expect("the overlay after a restore", (folder(host) / "cow.qcow2").stat().st_ino, overlay)
+            of_pause, name = has_new_base("vm", "hibernate", "--share")
+            expect("a new base in the reserve, beside another, by a checkpoint, by a shutdown, and by a pause",
+                   (in_reserve, beside_another, of_checkpoint, of_shutdown, of_pause), (False, False, False, False, True))
             host.cocoon("vm", "restore", *MAPPED, "main", name)
             is_intact(host)
         finally:

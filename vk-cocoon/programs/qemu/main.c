@@ -16,6 +16,7 @@
 #include "host/util.h"
 #include "machine/bundle.h"
 #include "machine/cgroup.h"
+#include "machine/compact.h"
 #include "machine/create.h"
 #include "machine/layer.h"
 #include "machine/pause.h"
@@ -47,6 +48,11 @@ static int save(struct arguments *arguments) {
     return snapshot_save(arguments);
 }
 
+static int hibernate(struct arguments *arguments) {
+    sharing_take_flags(arguments, "mmap");
+    return vm_hibernate(arguments);
+}
+
 static const struct verb verbs[] = {
     {"disk",
      "inspect",
@@ -68,6 +74,14 @@ static const struct verb verbs[] = {
      "Make a VM from a snapshot",
      vm_clone,
      {CREATE_FLAGS, RESUME_FLAGS, OPTION("--from-dir", "string", "directory of an exported snapshot")}},
+    {"vm", "compact", "VM", "Free the parts of its bases that a running guest no longer uses", vm_compact, {0}},
+    {"vm",
+     "hibernate",
+     "VM",
+     "Stop a VM at its snapshot (vm restore resumes it)",
+     hibernate,
+     {SNAPSHOT_FLAGS,
+      SWITCH("--share", "the guest will resume on the snapshot's files, so a new base may be written")}},
     {"vm", "pause", "VM", "Keep a guest from running until vm unpause", vm_pause, {0}},
     {"vm", "unpause", "VM", "Let a paused guest run", vm_unpause, {0}},
     {"vm", "restore", "VM SNAPSHOT", "Resume a VM from one of its snapshots", restore, {OUTPUT, RESUME_FLAGS}},
@@ -96,7 +110,7 @@ static void clean_up_after_failure(int status, void *unused) {
 static void enter(const struct verb *verb, int argc, char **argv) {
     (void)argc;
     (void)argv;
-    if (verb && (verb->run == save || verb->run == snapshot_import || verb->run == vm_hibernate)) {
+    if (verb && (verb->run == save || verb->run == snapshot_import || verb->run == hibernate)) {
         remove_abandoned_snapshots();
         on_exit(clean_up_after_failure, NULL);
     }

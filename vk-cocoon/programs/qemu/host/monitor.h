@@ -7,9 +7,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "meta/qemu_layout.h"
+
 #define MONITOR_SOCKET "monitor.sock"
 #define MONITOR_HELD "monitor.held"
-#define MEMORY_FILE "memory-ranges"
+#define MEMORY_FILE CC_QEMU_SAVED_MEMORY
 #define DEVICES_FILE "device-state"
 #define DEVICES_BYTES_MAX (INT64_C(64) << 20)
 

@@ -1,11 +1,13 @@
 #include "host/process.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -69,4 +71,39 @@ void process_kill(pid_t pid, const json_t *identity) {
         die("kill process %d: %m", pid);
     if (poll(&(struct pollfd){.fd = handle, .events = POLLIN}, 1, EXIT_MS) != 1)
         die("kill process %d: still running after %d s", pid, EXIT_MS / 1000);
+}
+
+static void close_directory(DIR **directory) {
+    if (*directory)
+        closedir(*directory);
+}
+
+/* Only descriptors of removed names are followed, since any other may be on a file server that hangs. */
+static bool holds_unlinked(const char *pid, const struct stat *file) {
+    char path[PATH_BYTES];
+    path_of(path, "/proc/%s/fd", pid);
+    DIR *descriptors cc_cleanup(close_directory) = opendir(path);
+    for (const struct dirent *entry; descriptors && (entry = readdir(descriptors));) {
+        char target[PATH_BYTES] = "";
+        struct stat status;
+        if (readlinkat(dirfd(descriptors), entry->d_name, target, sizeof target - 1) > 0 &&
+            cc_text_ends_with(target, " (deleted)") && fstatat(dirfd(descriptors), entry->d_name, &status, 0) == 0 &&
+            status.st_dev == file->st_dev && status.st_ino == file->st_ino)
+            return true;
+    }
+    return false;
+}
+
+bool process_holds_unlinked(int file, pid_t except) {
+    DIR *processes cc_cleanup(close_directory) = opendir("/proc");
+    struct stat status;
+    if (!processes || fstat(file, &status))
+        return true;
+    for (const struct dirent *entry; (entry = readdir(processes));) {
+        int64_t pid = 0;
+        if (cc_parse_int64(entry->d_name, 1, INT32_MAX, &pid) && pid != except &&
+            holds_unlinked(entry->d_name, &status))
+            return true;
+    }
+    return false;
 }

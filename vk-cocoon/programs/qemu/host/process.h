@@ -17,5 +17,7 @@ json_t *process_identity(pid_t pid);
 bool process_is_alive(pid_t pid, const json_t *identity);
 /* Returns when it has ended. */
 void process_kill(pid_t pid, const json_t *identity);
+/* Whether a process other than `except` has the file open under a name that has been removed. True if unknown. */
+bool process_holds_unlinked(int file, pid_t except);
 
 #endif

@@ -25,8 +25,7 @@
 #include "machine/space.h"
 #include "store/store.h"
 
-#define PORT_READ_BYTES 4096                 /* what QEMU reads in one round of its main loop */
-#define DELTA_BYTES_FREE (INT64_C(64) << 20) /* no new base is written for less */
+#define PORT_READ_BYTES 4096 /* what QEMU reads in one round of its main loop */
 #define EXTENT_BYTES 24
 
 /* Held from before the devices are saved until the guest's memory may change again. */
@@ -77,12 +76,14 @@ struct part {
 };
 
 static int64_t delta_limit(int64_t base_bytes) {
-    return MAX(base_bytes / 8, DELTA_BYTES_FREE);
+    return MAX(base_bytes / 8, DELTA_BYTES_SMALL);
 }
 
-/* A new base is optional, so it must leave the space for its own push, and for the saves of the other guests. */
-static bool has_space_for_base(const char *files, int64_t base_bytes, int64_t other_bytes) {
-    return space_missing(files, 2 * base_bytes + other_bytes, SPACE_SPARE_BYTES + space_for_shutdown(files)) == 0;
+/* A new base serves only guests that will run on the snapshot's files. It is optional, so it must leave the reserve,
+ * and the space for its own push. */
+static bool may_write_base(const json_t *vm, const char *files, int64_t base_bytes, int64_t other_bytes) {
+    return (sharing_for(vm) == SHARE_ALL || test_asks_for("new-base")) &&
+           space_can_spare(files, 2 * base_bytes + other_bytes);
 }
 
 /* Concurrent saves would count on the same free space. The turn lasts until this process ends. */
@@ -108,24 +109,23 @@ static void plan_smallest(struct part *part, const char *files) {
         part->bytes = part->tally.flat;
 }
 
-static void plan_new_base(struct part *part, const struct part *other, const char *files, int64_t bytes_max) {
+static void plan_new_base(const json_t *vm, struct part *part, const struct part *other, const char *files) {
     const struct tally *tally = &part->tally;
-    bool is_due = tally->changed + tally->freed > delta_limit(tally->base) && tally->flat <= bytes_max;
+    bool is_due = tally->changed + tally->freed > delta_limit(tally->base);
     if (part->is_layered && (is_due || test_asks_for("new-base")) &&
-        has_space_for_base(files, tally->flat, other->bytes) && take_turn_for_base()) {
+        may_write_base(vm, files, tally->flat, other->bytes) && take_turn_for_base()) {
         part->is_layered = false;
         part->bytes = tally->flat;
     }
 }
 
-/* A hibernate may be the last chance to keep the memory, so it can use all free space. A shutdown has a time limit, so
- * it copies no disk that is larger than the memory. */
-static void plan(struct part *memory, struct part *disk, const char *files, bool hibernates, int64_t ram_bytes) {
+/* A hibernate may be the last chance to keep the memory, so it can use all free space. */
+static void plan(const json_t *vm, struct part *memory, struct part *disk, const char *files, bool hibernates) {
     int64_t floor_bytes = hibernates ? 0 : SPACE_FLOOR_BYTES;
     plan_smallest(memory, files);
     plan_smallest(disk, files);
-    plan_new_base(memory, disk, files, INT64_MAX);
-    plan_new_base(disk, memory, files, hibernates ? ram_bytes : INT64_MAX);
+    plan_new_base(vm, memory, disk, files);
+    plan_new_base(vm, disk, memory, files);
     /* Zeros are not written, but counting them takes a pass over the memory. */
     if (!memory->changes.walk && space_missing(files, memory->bytes + disk->bytes, floor_bytes) > 0)
         memory->bytes = nonzero_bytes(memory->own);
@@ -181,11 +181,10 @@ static void save(const struct part *part, const struct writing *writing) {
     saved_add_hashes(writing->files, part->name);
 }
 
-static struct changes scan_memory(struct ram_changes *ram, const char *files) {
+static struct changes scan_memory(const json_t *vm, struct ram_changes *ram, const char *files) {
     int64_t base_bytes = allocated_bytes(ram->base);
     /* Once a new base is certain, it does not matter which pages have changed. */
-    bool has_space = has_space_for_base(files, ram->ram.bytes, 0);
-    return ram_changes_scan(ram, has_space ? delta_limit(base_bytes) : INT64_MAX);
+    return ram_changes_scan(ram, may_write_base(vm, files, ram->ram.bytes, 0) ? delta_limit(base_bytes) : INT64_MAX);
 }
 
 /* They would push the parts of a layered file as a snapshot, and would not download one that they believe they have. */
@@ -205,10 +204,10 @@ bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool s
     struct part memory = {.name = MEMORY_FILE, .hashes = RAM_HASHES, .own = ram.base < 0 ? ram.file : -1};
     struct part disk = {.name = DISK_FILE, .hashes = DISK_HASHES, .own = own_disk.top, .links_own = stays_paused};
     if (ram.base >= 0)
-        memory.changes = scan_memory(&ram, files);
+        memory.changes = scan_memory(vm, &ram, files);
     if (own_disk.base >= 0)
         disk.changes = disk_changes(&own_disk);
-    plan(&memory, &disk, files, stays_paused, ram.ram.bytes);
+    plan(vm, &memory, &disk, files, stays_paused);
     if (memory.is_layered || disk.is_layered)
         hide_from_older_releases(snapshot);
     bool rebases =

@@ -1,9 +1,11 @@
 #include "machine/changes.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "host/files.h"
 #include "host/util.h"
 
@@ -55,6 +57,45 @@ struct tally changes_tally(const struct changes *changes) {
     counting.kept += count_base_until(&counting, changes->file_bytes);
     counting.tally.flat = counting.kept + counting.tally.changed;
     return counting.tally;
+}
+
+struct hiding {
+    struct base_cursor base;
+    struct run adjacent; /* the extents since the last gap */
+    int64_t bytes_min;
+    struct runs runs;
+};
+
+static void add_hidden_data(struct hiding *hiding) {
+    struct runs *runs = &hiding->runs;
+    int64_t at = hiding->adjacent.offset, end = at + hiding->adjacent.length;
+    for (struct run run; (run = base_data(&hiding->base, at, end)).length > 0; at = run.offset + run.length) {
+        if (run.length < hiding->bytes_min || runs->count == RUNS_MAX)
+            continue;
+        runs->items[runs->count++] = run;
+        runs->bytes += run.length;
+    }
+}
+
+static void hide_extent(void *ctx, struct cc_layered_extent extent) {
+    struct hiding *hiding = ctx;
+    if (extent.offset != hiding->adjacent.offset + hiding->adjacent.length) {
+        add_hidden_data(hiding);
+        hiding->adjacent = (struct run){extent.offset, 0};
+    }
+    hiding->adjacent.length += extent.length;
+}
+
+struct runs changes_unused(const struct changes *changes, int64_t bytes_min) {
+    struct hiding hiding = {
+        .base.fd = changes->base, .bytes_min = bytes_min, .runs.items = cc_xmalloc(RUNS_MAX * sizeof(struct run))};
+    changes->walk(changes, (struct visitor){hide_extent, &hiding});
+    add_hidden_data(&hiding);
+    return hiding.runs;
+}
+
+void runs_done(struct runs *runs) {
+    free(runs->items);
 }
 
 /* Collects small extents into aligned chunks, and writes each chunk once. */

@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "host/files.h"
 #include "oci/layered_extents.h"
 
 struct visitor {
@@ -33,6 +34,17 @@ struct tally {
 };
 
 struct tally changes_tally(const struct changes *changes);
+
+#define RUNS_MAX (1 << 20)
+struct runs {
+    struct run *items;
+    size_t count;
+    int64_t bytes; /* of all */
+};
+/* The data of the base that the extents hide, in the first RUNS_MAX runs of at least bytes_min. */
+struct runs changes_unused(const struct changes *changes, int64_t bytes_min);
+void runs_done(struct runs *runs);
+
 /* Writes the whole file, sparse, into an empty one. Does not sync. writes_behind: as copy_data_to_disk. */
 void changes_flatten(const struct changes *changes, int to, bool writes_behind);
 /* Writes the list of a layered file, which must have at most CC_LAYERED_EXTENTS_MAX extents. With `delta`, an empty

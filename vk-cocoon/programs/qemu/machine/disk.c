@@ -144,7 +144,7 @@ static int64_t flat_bytes(struct cc_layered_file *saved) {
 }
 
 static bool has_spare_space(struct cc_layered_file *saved, const char *directory) {
-    return space_missing(directory, flat_bytes(saved), SPACE_SPARE_BYTES) == 0;
+    return space_can_spare(directory, flat_bytes(saved));
 }
 
 static void copy_flat(struct cc_layered_file *saved, const char *directory) {
@@ -207,10 +207,10 @@ void disk_clone(const char *files, const char *directory, enum sharing sharing) 
         copy_flat(&saved, directory);
 }
 
-/* Keeps the shared top if a copy would leave little space. */
+/* Keeps the shared top if a copy would not leave the reserve. */
 static void try_unshare(const char *directory) {
     struct disk disk cc_cleanup(disk_close) = disk_open(directory, O_RDONLY);
-    int draft cc_cleanup(cc_fd_close_p) = try_copy(disk.top, directory, SPACE_SPARE_BYTES);
+    int draft cc_cleanup(cc_fd_close_p) = try_copy(disk.top, directory, space_reserve(directory));
     if (draft >= 0)
         commit_draft(draft, directory, top_name(directory));
 }
@@ -232,7 +232,8 @@ static bool restore_layered(const struct cc_layered_file *saved, const char *fil
     if (!disk_is_shared_with(directory, files) &&
         !install_overlay((struct disk){saved->delta, saved->base}, files, directory))
         return false;
-    try_unshare(directory);
+    if (allocated_bytes(saved->delta) <= DELTA_BYTES_SMALL)
+        try_unshare(directory);
     return true;
 }
 

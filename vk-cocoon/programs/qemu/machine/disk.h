@@ -17,6 +17,8 @@
 #define DISK_FILE CC_QEMU_FLAT_DISK
 #define DISK_HASHES "cow.hashes" /* of an overlay's base */
 #define DISK_DRAFT DISK_FILE ".new"
+/* A delta up to this size is copied by each save and restore, rather than replaced by a new base or taken over. */
+#define DELTA_BYTES_SMALL (INT64_C(64) << 20)
 
 struct disk {
     int top;
@@ -27,7 +29,7 @@ struct disk {
 void disk_create(const char *directory, int64_t bytes);
 /* The first disk of a new VM. It never changes the snapshot. */
 void disk_clone(const char *files, const char *directory, enum sharing sharing);
-/* Needs no space: if a copy would leave little, the top stays shared with the snapshot. */
+/* Needs no space: the top stays shared with the snapshot if it is a large overlay, or if the host is short. */
 void disk_restore(const char *files, const char *directory, enum sharing sharing);
 /* Recovers from an interrupted replacement, and gives the VM its own copy of a shared top. */
 void disk_prepare_boot(const char *directory);

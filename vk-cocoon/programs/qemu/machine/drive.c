@@ -77,6 +77,15 @@ void drive_rebase(const json_t *vm, const char *directory, const char *files) {
         saved_take_hashes(files, DISK_FILE, directory, DISK_HASHES);
 }
 
+/* QMP has no command that flushes a node without stopping the guest. */
+void drive_flush(const char *directory, struct disk disk) {
+    char *name cc_cleanup(cc_free_p) = node_name(disk.top);
+    int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
+    if (monitor >= 0)
+        monitor_do(monitor, "human-monitor-command",
+                   json_pack("{s:o}", "command-line", json_sprintf("qemu-io %s flush", name)));
+}
+
 /* Whether QEMU uses that file. If not, it closes the file, unless it has never had it. */
 static bool is_used_or_close(int monitor, const char *used, const char *directory, const char *file) {
     if (!has_file(directory, file))

@@ -17,6 +17,8 @@ json_t *drive_node(struct disk disk, json_int_t top_set, json_int_t base_set);
 /* Moves the guest to an empty overlay on the snapshot's flat disk, which is durable and equals the guest's. If that
  * cannot be done, the guest keeps its disk, with a warning. */
 void drive_rebase(const json_t *vm, const char *directory, const char *files);
+/* Asks QEMU to write the tables of the overlay that it has in memory. A failure is ignored. */
+void drive_flush(const char *directory, struct disk disk);
 /* Makes the disk that QEMU uses the VM's, and drops the other. False: monitor_error(). */
 bool drive_settle(int monitor, const char *directory);
 

@@ -244,7 +244,8 @@ void launch(json_t *vm, const char *files) {
     relay_await_end(directory);
     int messages cc_cleanup(cc_fd_close_p) = create_messages(directory);
     int devices cc_cleanup(cc_fd_close_p) = files ? open_file(files, DEVICES_FILE, O_RDONLY) : -1;
-    bool maps = files && sharing_for(vm) == SHARE_ALL && disk_is_overlay(directory);
+    bool maps =
+        files && sharing_for(vm) == SHARE_ALL && disk_is_overlay(directory) && ram_can_keep_base(directory, files);
     launching = vm;
     atexit(kill_at_exit);
     remove_file(directory, MONITOR_HELD);

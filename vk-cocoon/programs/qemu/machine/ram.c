@@ -23,6 +23,7 @@
 #include "machine/relay.h"
 #include "machine/remap.h"
 #include "machine/saved_file.h"
+#include "machine/space.h"
 #include "store/store.h"
 
 #define HUGE_PAGE_BYTES (2 << 20)
@@ -209,6 +210,14 @@ static bool verify(struct ram ram, int base, int memory, const char *units) {
             return false;
     }
     return page_is_written(states[0]);
+}
+
+bool ram_can_keep_base(const char *directory, const char *files) {
+    if (space_can_spare(directory, 0))
+        return true;
+    struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, MEMORY_FILE);
+    struct stat status;
+    return fstat(saved.base, &status) == 0 && status.st_nlink > 1;
 }
 
 bool ram_map(json_t *vm, const char *directory, const char *files) {

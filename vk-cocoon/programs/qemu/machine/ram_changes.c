@@ -76,11 +76,12 @@ static int64_t compare(const struct changes *changes, int64_t first, int64_t cou
 
 struct changes ram_changes_scan(struct ram_changes *ram, int64_t limit_bytes) {
     const struct changes changes = {MEMORY_FILE, ram->base, ram->ram.bytes, walk, read_pages, ram};
+    free(ram->states);
     if (!(ram->states = ram_scan(ram->ram, ram->base, ram->file)))
         die("save: find the pages that the guest has written: %m");
     for (int64_t page = 0, count, differing = 0; page < ram->ram.bytes / PAGE_BYTES; page += count) {
         count = run_length(ram, page, CHUNK_PAGES);
-        if (differing <= limit_bytes / PAGE_BYTES && page_is_written(ram->states[page]))
+        if (differing * PAGE_BYTES <= limit_bytes && page_is_written(ram->states[page]))
             differing += compare(&changes, page, count);
     }
     return changes;

@@ -1,4 +1,4 @@
-/* The memory of a stopped guest, for a save. */
+/* How the memory of a guest differs from its base. The result is exact only while the guest is stopped. */
 #ifndef CQ_MACHINE_RAM_CHANGES_H
 #define CQ_MACHINE_RAM_CHANGES_H
 
@@ -6,6 +6,8 @@
 
 #include "machine/changes.h"
 #include "machine/ram_scan.h"
+
+#define RAM_COMPARE_NOTHING (-1)
 
 struct ram_changes {
     struct ram ram;
@@ -16,7 +18,7 @@ struct ram_changes {
 
 struct ram_changes ram_changes_open(const json_t *vm, const char *directory);
 /* Of a mapped guest; the result borrows `ram`. Written pages are read, to leave out those that are zero or equal the
- * base, until more than limit_bytes have turned out to differ. */
+ * base, until more than limit_bytes have turned out to differ. It replaces an earlier result. */
 struct changes ram_changes_scan(struct ram_changes *ram, int64_t limit_bytes);
 void ram_changes_close(struct ram_changes *ram);
 

@@ -85,6 +85,15 @@ int64_t ram_find_mapping(pid_t pid, int file, int64_t bytes) {
     return 0;
 }
 
+bool ram_may_map(pid_t pid, int file) {
+    char identity[IDENTITY_BYTES];
+    FILE *maps cc_cleanup(close_stream) = identify(file, identity) ? open_maps(pid) : NULL;
+    for (struct mapping mapping; next_mapping(maps, &mapping);)
+        if (cc_text_equal(mapping.identity, identity))
+            return true;
+    return !maps || ferror(maps);
+}
+
 struct scan {
     struct ram ram;
     int pagemap, memory;

@@ -29,6 +29,8 @@ static inline bool page_is_written(uint8_t state) {
 
 /* Where the process maps the start of the file; 0 if it does not. bytes: the size of that mapping, or 0 for any. */
 int64_t ram_find_mapping(pid_t pid, int file, int64_t bytes);
+/* Whether the process maps any part of the file. True if unknown. */
+bool ram_may_map(pid_t pid, int file);
 /* An enum page_state for each page; the caller frees them. memory: the file that was the RAM at first. NULL with errno
  * if the kernel does not tell, or a part of the range is unmapped. */
 uint8_t *ram_scan(struct ram ram, int base, int memory);

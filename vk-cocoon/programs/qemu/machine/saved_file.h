@@ -1,5 +1,6 @@
 /* The memory or the disk in a snapshot's directory, flat or layered (oci/layered_file.h), and the hard links by which a
- * guest keeps its base. Nothing ever writes to a file that is a base. */
+ * guest keeps its base. Nothing writes to a base, except that machine/compact.h frees what its last guest does not use.
+ */
 #ifndef CQ_MACHINE_SAVED_FILE_H
 #define CQ_MACHINE_SAVED_FILE_H
 

@@ -4,8 +4,8 @@
 #include <sys/statvfs.h>
 
 #include "base/json.h"
-#include "cli/vm_record.h"
 #include "host/util.h"
+#include "meta/space_reserve.h"
 #include "store/store.h"
 
 #define MIB (1LL << 20)
@@ -28,12 +28,16 @@ void space_require(const char *directory, int64_t bytes, int64_t floor_bytes, co
             operation, directory, howmany(bytes, MIB), floor_bytes / MIB, howmany(missing, MIB));
 }
 
-int64_t space_for_shutdown(const char *directory) {
+int64_t space_reserve(const char *directory) {
     json_t *all cc_cleanup(cc_json_decref_p) = store_list("vms"), *vm;
     struct statvfs status;
-    int64_t bytes = 0;
+    int64_t memory = 0;
     size_t index;
     json_array_foreach (all, index, vm)
-        bytes += vm_is_running(vm) ? cc_json_int(cc_json_member(vm, "config"), "memory", 0) : 0;
-    return statvfs(directory, &status) ? bytes : MIN(bytes, (int64_t)(status.f_blocks * status.f_frsize / 2));
+        memory += cc_json_int(cc_json_member(vm, "config"), "memory", 0);
+    return statvfs(directory, &status) ? 0 : cc_space_reserve((int64_t)(status.f_blocks * status.f_frsize), memory);
+}
+
+bool space_can_spare(const char *directory, int64_t bytes) {
+    return space_missing(directory, bytes, space_reserve(directory)) == 0;
 }

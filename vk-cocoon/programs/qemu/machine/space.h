@@ -2,19 +2,21 @@
 #ifndef CQ_MACHINE_SPACE_H
 #define CQ_MACHINE_SPACE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* A copy that would leave less free space fails, so that the host's servers can still write. */
 #define SPACE_FLOOR_BYTES (INT64_C(128) << 20)
 #define SPACE_NONE "No space left on device, apart from 128 MiB for the host; free some and try again"
-/* A copy that can be done without is made only if it leaves this much. */
-#define SPACE_SPARE_BYTES (INT64_C(1) << 30)
 
 /* What is missing to write that much and leave floor_bytes. 0 also if the file system does not tell. */
 int64_t space_missing(const char *directory, int64_t bytes, int64_t floor_bytes);
 /* Dies with the operation and that amount, unless it is 0. */
 void space_require(const char *directory, int64_t bytes, int64_t floor_bytes, const char *operation);
-/* What a shutdown may need to save the memory of the running guests; at most half of the file system. */
-int64_t space_for_shutdown(const char *directory);
+/* The reserve of meta/space_reserve.h, which a file that can be done without must leave. It covers stopped VMs too,
+ * since those of a shutdown are restored one after another. */
+int64_t space_reserve(const char *directory);
+/* Whether that much can be written beside the reserve. */
+bool space_can_spare(const char *directory, int64_t bytes);
 
 #endif

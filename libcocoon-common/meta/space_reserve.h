@@ -1,0 +1,26 @@
+/* The one rule for space on a host: nothing that Cocoon begins may leave the host unable to save all its running guests
+ * at a shutdown. vk-cocoon derives each admission from it (provider/host/space_rule.h), and cocoon-qemu applies it to
+ * the files that it can do without. Sizes are in bytes, and `size` is that of the file system. */
+#ifndef CC_META_SPACE_RESERVE_H
+#define CC_META_SPACE_RESERVE_H
+
+#include <stdint.h>
+#include <sys/param.h>
+
+/* A shutdown writes only memory, but a guest can fill all of that at any time. Half of the file system is the most that
+ * is set aside, so that a host with more memory than disk can still be used. */
+static inline int64_t cc_space_for_shutdown(int64_t size, int64_t memory_of_guests) {
+    return MAX(0, MIN(memory_of_guests, size / 2));
+}
+
+/* What the host's servers get in addition. */
+static inline int64_t cc_space_for_servers(int64_t size) {
+    return MIN(INT64_C(1) << 30, size / 4);
+}
+
+/* The reserve is both. A host with less free space is short. */
+static inline int64_t cc_space_reserve(int64_t size, int64_t memory_of_guests) {
+    return cc_space_for_servers(size) + cc_space_for_shutdown(size, memory_of_guests);
+}
+
+#endif

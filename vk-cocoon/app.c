@@ -446,6 +446,13 @@ static void open_guest_network(struct app *app) {
     vk_guest_network_open(&app->guest_network, app->loop, vk_peers_nodes(app->peers), firewall);
 }
 
+/* host: host[:port] */
+static bool is_loopback(const char *host) {
+    return (cc_text_starts_with(host, "127.") && host[strspn(host, "0123456789.:")] == '\0') ||
+           cc_text_starts_with(host, "[::1]") || cc_text_starts_with(host, "localhost:") ||
+           cc_text_equal(host, "localhost");
+}
+
 static void open_provider(struct app *app, bool is_list_whole) {
     const struct vk_options *options = &app->options;
     char *component cc_cleanup(cc_free_p) = cc_xasprintf("%s/pod-controller", options->node_name);
@@ -463,6 +470,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .usage = {vk_figures_read_usage, &app->figures_options},
         .disk_space = vk_host_disk_port(&app->disk),
         .has_disk_pressure = &app->has_disk_pressure,
+        .has_local_registry = !options->registry_less && is_loopback(options->registry_base.host),
+        .pause_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.pauses", options->root_directory)),
         .traffic = &vk_tap_traffic,
         .snapshots = app->snapshots,
         .events = app->provider_events,

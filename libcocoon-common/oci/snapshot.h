@@ -34,6 +34,7 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_identify(const struct cc_registry *registr
                                                const char *tag, struct cc_arena *arena,
                                                struct cc_snapshot_identity *ret, struct cc_err *err);
 
+struct cc_manifest;        /* oci/manifest.h */
 struct cc_snapshot_config; /* oci/snapshot_config.h */
 /* As cc_snapshot_identify, with all that the config blob says; texts in the arena. */
 CC_YIELDS CC_MUST_USE int cc_snapshot_describe(const struct cc_registry *registry, const char *repository,
@@ -104,6 +105,10 @@ struct cc_snapshot_pull_options {
     struct cc_semaphore *share;    /* taken before the gate, and held as long; NULL = none */
     const char *namespace;         /* of the reader; a snapshot that is encrypted for any other is DENIED */
     bool omits_zeros;              /* the zero pages of a v3 file may become the holes of a sparse entry */
+    /* Asked once the config has been read, before any file is; its error ends the pull. NULL = none. */
+    CC_YIELDS int (*admit)(void *ctx, const struct cc_manifest *manifest, const struct cc_snapshot_config *config,
+                           struct cc_err *err);
+    void *admit_ctx;
 };
 /* Validates the manifest (an index leads to its child for linux/amd64) and every layer before the first output byte,
  * then streams an import archive into sink; no option but omits_zeros changes its order or bytes. Any digest or

@@ -21,8 +21,8 @@ static bool describe(void *ctx, const struct vk_vm *record, struct vk_guest_disk
     const struct fake_vm *vm = fake_vm_find(ctx, record->id);
 
     if (vm)
-        *ret =
-            (struct vk_guest_disk){.bytes = vm->disk_bytes, .is_paused = vm->is_paused, .resume_bytes = OVERLAY_BYTES};
+        *ret = (struct vk_guest_disk){
+            .bytes = vm->disk_bytes, .is_paused = vm->is_paused, .resume_bytes = OVERLAY_BYTES, .base_bytes = 1};
     return vm != NULL;
 }
 
@@ -47,16 +47,30 @@ static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
 
 static struct vk_clone_cost clone_cost(void *ctx CC_UNUSED, const struct vk_snapshot_record *snapshot CC_UNUSED,
                                        const char *directory CC_UNUSED) {
-    return (struct vk_clone_cost){OVERLAY_BYTES, OVERLAY_BYTES, false, true};
+    return (struct vk_clone_cost){
+        .sharing_bytes = OVERLAY_BYTES, .copying_bytes = OVERLAY_BYTES, .can_be_paused = true};
 }
 
 static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hypervisor CC_UNUSED,
                                           const struct cc_snapshot_file *files CC_UNUSED, size_t count CC_UNUSED) {
-    return (struct vk_clone_cost){OVERLAY_BYTES, 2 * OVERLAY_BYTES, false, true};
+    return (struct vk_clone_cost){
+        .sharing_bytes = OVERLAY_BYTES, .copying_bytes = 2 * OVERLAY_BYTES, .can_be_paused = true};
+}
+
+static int compact(void *ctx, const char *vm_id CC_UNUSED, int64_t *ret_used_bytes, struct cc_err *err) {
+    struct fake_call call;
+    int rc = fake_call_begin(ctx, &call, "vm compact", "vm compact", err);
+
+    if (rc == 0)
+        rc = fake_call_end(ctx, &call, err);
+    if (rc == 0)
+        *ret_used_bytes = 0;
+    return rc;
 }
 
 struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon) {
-    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast, clone_cost, download_cost};
+    static const struct vk_disk_space_ops ops = {measure,    describe,      set_paused, set_ballast,
+                                                 clone_cost, download_cost, compact};
     struct fake_host *host = daemon->world->hosts[daemon->index];
 
     return (struct vk_disk_space){host->free_bytes > 0 ? &ops : NULL, host};
@@ -148,6 +162,13 @@ CC_YIELDS static void settle_with(struct sim_world *world, int64_t free_bytes) {
     story_settle(world);
 }
 
+CC_YIELDS static void expect_snapshot_given_back(struct sim_world *world) {
+    world->hosts[0]->free_bytes = LOW_BYTES;
+    sim_sleep(world, NOTICE_MS);
+    if (!world->is_failed && world->options->crash_call == 0 && fake_host_snapshot_count(world->hosts[0]) > 0)
+        sim_violation(world, "f", "a host that is short keeps the snapshot of a guest that has resumed");
+}
+
 void story_space_admits(struct sim_world *world) {
     struct fake_host *host = watch_host(world, 0);
     const int64_t enough = OVERLAY_BYTES + GIB / 4;
@@ -164,6 +185,8 @@ void story_space_admits(struct sim_world *world) {
     expect_not_begun(world, GIB, "vm clone");
     settle_with(world, enough);
     story_expect_memory(world, "a-0", memory);
+    expect_snapshot_given_back(world);
+    story_expect_memory(world, "a-0", memory);
 
     sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':1}}}");
     expect_not_begun(world, enough, "vm clone");
@@ -174,8 +197,8 @@ void story_space_admits(struct sim_world *world) {
     while (host->snapshots)
         fake_snapshot_drop(host, host->snapshots);
     story_suspend(world, false);
-    expect_not_begun(world, GIB, "snapshot import");
-    settle_with(world, enough);
+    expect_not_begun(world, enough, "snapshot import"); /* a shutdown could then not save the guest */
+    settle_with(world, enough + GIB);
     story_expect_memory(world, "a-0", memory);
     host->free_bytes = DISK_BYTES;
     story_delete_set(world);

@@ -7,12 +7,15 @@
 #include "base/text.h"
 #include "meta/claim.h"
 #include "provider/host/address.h"
+#include "provider/host/download_guard.h"
 #include "provider/host/fork_captures.h"
 #include "provider/host/latest_guard.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/pending_checks.h"
 #include "provider/host/set_aside.h"
 #include "provider/host/snapshot_cache.h"
+#include "provider/host/space_pauses.h"
+#include "provider/host/space_relief.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/free_space.h"
@@ -73,8 +76,11 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     vk_checks_load(provider);
     vk_owners_load(provider);
     vk_fork_captures_load(provider);
+    vk_pauses_load(provider);
     if (own->snapshots)
         vk_snapshots_set_keeper(own->snapshots, vk_snapshot_keeper, provider);
+    if (own->snapshots && own->disk_space.ops)
+        vk_snapshots_set_guard(own->snapshots, vk_download_guard_of(provider));
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_gate_init(&provider->late_launches, VK_LATE_LAUNCHES_AT_ONCE);
     vk_metrics_declare(options->metrics, &provider->metrics);
@@ -91,8 +97,10 @@ void vk_provider_free(struct vk_provider *provider) {
         provider->options.isolation.ops->stop(provider->options.isolation.ctx);
     vk_tasks_stop(provider);
     cc_flights_free(provider->flights);
-    if (provider->options.snapshots)
+    if (provider->options.snapshots) {
+        vk_snapshots_remove_guard(provider->options.snapshots);
         vk_snapshots_set_keeper(provider->options.snapshots, NULL, NULL);
+    }
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
         vk_push_slot_release(entry);
     vk_entries_free(provider);
@@ -101,6 +109,7 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->source_owners);
     json_decref(provider->base_writes);
     json_decref(provider->tag_writes);
+    json_decref(provider->pauses);
     vk_checks_free(provider);
     vk_owners_free(provider);
     vk_fork_captures_free(provider);
@@ -117,8 +126,10 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
     struct cc_err local = {0};
 
     /* The startup already resumes guests. */
-    if (provider->options.disk_space.ops)
+    if (provider->options.disk_space.ops) {
         vk_task_start(provider, "free space", vk_free_space_loop, provider, NULL);
+        vk_task_start(provider, "space relief", vk_space_relief_loop, provider, NULL);
+    }
     return vk_startup(provider, pods, err ? err : &local);
 }
 

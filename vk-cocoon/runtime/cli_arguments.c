@@ -232,6 +232,7 @@ int vk_arguments_snapshot_save(struct vk_arguments *ret, const char *snapshot, c
 int vk_arguments_hibernate(struct vk_arguments *ret, const char *snapshot, const char *vm_id, const char *description,
                            struct cc_err *err) {
     put2(ret, "vm", "hibernate");
+    put_share(ret);
     return put_capture(ret, snapshot, vm_id, description, err);
 }
 

@@ -19,7 +19,7 @@ struct vk_arguments {
     struct cc_arena *arena; /* borrowed */
     struct cc_strlist words;
     unsigned missing; /* mask of enum vk_feature: run and clone leave out the flags of these */
-    bool shares;      /* clone, restore and snapshot save pass --share */
+    bool shares;      /* clone, restore, hibernate and snapshot save pass --share */
 };
 
 /* VK_RESTORE_MODE (06 2.8): copy, ondemand or mmap, trimmed, in any case; *ret is a literal. INVALID names the

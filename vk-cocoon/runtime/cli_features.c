@@ -118,6 +118,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
             rc = read_help(cli, row->group, row->verb, &arena, &help, err);
         if (row->feature == VK_FEATURE_RESTORE_MODE)
             features.can_share = vk_help_has_flag(help, "--share");
+        if (cc_text_equal(row->verb, "hibernate"))
+            features.can_compact = vk_help_has_flag(help, "--share");
         if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
             continue;
         features.missing |= row->feature;

@@ -114,6 +114,8 @@ CC_YIELDS CC_MUST_USE int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool 
 const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os);
 
 /* cli_save.c */
+CC_YIELDS int vk_cli_hibernate_for_resume(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                          struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_save_for_forks(void *ctx, const char *snapshot, const char *vm_id,
                                              const char *description, struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,

@@ -79,16 +79,18 @@ int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, con
     return save_running((struct save){.cli = ctx, .description = description}, snapshot, vm_id, err);
 }
 
-int vk_cli_snapshot_save_for_forks(void *ctx, const char *snapshot, const char *vm_id, const char *description,
-                                   struct cc_err *err) {
-    struct vk_cocoon_cli *cli = ctx;
-    bool shares = cli->features.can_share && !cc_text_equal(vk_cli_restore_mode(cli, "", ""), "copy");
-
-    return save_running((struct save){.cli = cli, .shares = shares, .description = description}, snapshot, vm_id, err);
+static bool maps_snapshots(const struct vk_cocoon_cli *cli) {
+    return cli->features.can_share && !cc_text_equal(vk_cli_restore_mode(cli, "", ""), "copy");
 }
 
-int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description, struct cc_err *err) {
-    struct vk_cocoon_cli *cli = ctx;
+int vk_cli_snapshot_save_for_forks(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                   struct cc_err *err) {
+    return save_running((struct save){.cli = ctx, .shares = maps_snapshots(ctx), .description = description}, snapshot,
+                        vm_id, err);
+}
+
+static int save_stopping(struct save save, const char *snapshot, const char *vm_id, struct cc_err *err) {
+    struct vk_cocoon_cli *cli = save.cli;
 
     if (cli->saves_only)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: VK_HIBERNATE_METHOD is save", vm_id);
@@ -96,7 +98,18 @@ int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const c
     if (cli->features.missing & VK_FEATURE_HIBERNATE)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: cocoon %s lacks `vm hibernate` or `vm restore`", vm_id,
                           cli->features.version);
-    return run_save((struct save){.cli = cli, .stops_vm = true, .description = description}, snapshot, vm_id, err);
+    save.stops_vm = true;
+    save.shares = save.shares && cli->features.can_compact && maps_snapshots(cli);
+    return run_save(save, snapshot, vm_id, err);
+}
+
+int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description, struct cc_err *err) {
+    return save_stopping((struct save){.cli = ctx, .description = description}, snapshot, vm_id, err);
+}
+
+int vk_cli_hibernate_for_resume(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                struct cc_err *err) {
+    return save_stopping((struct save){.cli = ctx, .shares = true, .description = description}, snapshot, vm_id, err);
 }
 
 /* *ret: "" = no flag. */

@@ -251,6 +251,7 @@ static const struct vk_runtime_ops cli_ops = {
     .snapshot_save = vk_cli_snapshot_save,
     .snapshot_save_for_forks = vk_cli_snapshot_save_for_forks,
     .hibernate = vk_cli_hibernate,
+    .hibernate_for_resume = vk_cli_hibernate_for_resume,
     .restore = vk_cli_restore,
     .await_save = vk_cli_await_save,
     .snapshot_inspect = vk_cli_snapshot_inspect,

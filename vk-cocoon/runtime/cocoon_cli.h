@@ -34,6 +34,7 @@ struct vk_cli_features {
     char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES], kvm_obstacle[VK_CLI_OBSTACLE_BYTES];
     unsigned missing;                                 /* mask of enum vk_feature */
     bool can_share;                                   /* `--share`, which only cocoon-qemu has */
+    bool can_compact;                                 /* `vm compact` and `vm hibernate --share`, which came together */
     uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };
 /* "`vm logs` (kubectl logs fails), ..." for the missing features in the mask `wanted` that users notice, or "". */

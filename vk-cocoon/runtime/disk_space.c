@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "meta/qemu_layout.h"
 #include "meta/runtime.h"
@@ -107,6 +108,8 @@ static struct vk_clone_cost free_clone(const struct vk_host_disk *disk, const ch
 }
 
 static struct vk_clone_cost clone_cost(void *ctx, const struct vk_snapshot_record *snapshot, const char *directory) {
+    static const char *const memory_files[] = {CC_QEMU_SAVED_MEMORY, CC_QEMU_SAVED_MEMORY CC_LAYERED_BASE,
+                                               CC_QEMU_SAVED_MEMORY CC_LAYERED_DELTA};
     const struct vk_host_disk *disk = ctx;
     struct vk_clone_cost cost = free_clone(disk, snapshot->hypervisor);
     char *files cc_cleanup(cc_free_p) =
@@ -117,6 +120,13 @@ static struct vk_clone_cost clone_cost(void *ctx, const struct vk_snapshot_recor
     cost.sharing_bytes = bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_DELTA);
     cost.copying_bytes =
         cost.sharing_bytes + bytes_of(files, CC_QEMU_FLAT_DISK) + bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_BASE);
+    cost.released_bytes = cost.sharing_bytes;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(memory_files); i++) {
+        struct stat file = status_of(files, memory_files[i]);
+
+        cost.memory_bytes += (int64_t)file.st_blocks * S_BLKSIZE;
+        cost.released_bytes += file.st_nlink == 1 ? (int64_t)file.st_blocks * S_BLKSIZE : 0;
+    }
     return cost;
 }
 
@@ -132,19 +142,44 @@ static struct vk_clone_cost download_cost(void *ctx, const char *hypervisor, con
 
         cost.sharing_bytes += bytes;
         cost.copying_bytes += is_exact && is_disk ? 2 * bytes : bytes;
+        cost.memory_bytes += cc_text_equal(file->name, CC_QEMU_SAVED_MEMORY) ? bytes : 0;
     }
+    cost.released_bytes = cost.memory_bytes;
     return cost;
+}
+
+/* verb: a literal that begins with "vm ". */
+static void init_call(struct vk_cli_call *call, const char *verb, const char *vm_id) {
+    const char *const words[] = {"vm", verb + strlen("vm "), vm_id};
+
+    vk_cli_call_init(call, verb, vm_id);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(words); i++)
+        cc_strlist_add(&call->arguments.words, call->arguments.arena, words[i]);
 }
 
 static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_err *err) {
     const struct vk_host_disk *disk = ctx;
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
-    const char *const words[] = {"vm", is_paused ? "pause" : "unpause", vm_id};
 
-    vk_cli_call_init(&call, is_paused ? "vm pause" : "vm unpause", vm_id);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(words); i++)
-        cc_strlist_add(&call.arguments.words, call.arguments.arena, words[i]);
+    init_call(&call, is_paused ? "vm pause" : "vm unpause", vm_id);
     return vk_cli_run_combined(disk->cli, &call, err);
+}
+
+static int compact(void *ctx, const char *vm_id, int64_t *ret_used_bytes, struct cc_err *err) {
+    const struct vk_host_disk *disk = ctx;
+    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+    json_t *result cc_cleanup(cc_json_decref_p) = NULL;
+
+    init_call(&call, "vm compact", vm_id);
+    if (!disk->cli->features.can_compact)
+        return cc_err_set(err, CC_UNSUPPORTED, "the host's runtime lacks `vm compact`");
+    int rc = vk_cli_run_json(disk->cli, &call, STATUS_BYTES_MAX, err);
+
+    if (rc == 0)
+        rc = cc_json_parse(call.out.data, call.out.len, STATUS_BYTES_MAX, &result, err);
+    if (rc == 0)
+        *ret_used_bytes = MAX(0, cc_json_int(result, "used_base_bytes", INT64_MAX));
+    return rc;
 }
 
 static void set_ballast(void *ctx, int64_t bytes) {
@@ -159,7 +194,8 @@ static void set_ballast(void *ctx, int64_t bytes) {
 }
 
 struct vk_disk_space vk_host_disk_port(struct vk_host_disk *disk) {
-    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast, clone_cost, download_cost};
+    static const struct vk_disk_space_ops ops = {measure,    describe,      set_paused, set_ballast,
+                                                 clone_cost, download_cost, compact};
 
     return (struct vk_disk_space){&ops, disk};
 }

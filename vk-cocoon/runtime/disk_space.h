@@ -21,6 +21,8 @@ struct vk_guest_disk {
 /* What making a guest from a snapshot writes. For the cocoon CLI, which may use reflinks, these are lower bounds. */
 struct vk_clone_cost {
     int64_t sharing_bytes, copying_bytes; /* with the snapshot's disk as a base, and with a copy of it */
+    int64_t memory_bytes;                 /* the data of the snapshot's memory */
+    int64_t released_bytes;               /* that removing the snapshot frees, if its guest has copied the memory */
     bool prefers_copy;                    /* it shares only where a copy does not fit */
     bool can_be_paused;                   /* the guest */
 };
@@ -40,6 +42,9 @@ struct vk_disk_space_ops {
     /* The import of a snapshot with those files, of which only name and size are read, and its first clone. */
     CC_NO_YIELD struct vk_clone_cost (*download_cost)(void *ctx, const char *hypervisor,
                                                       const struct cc_snapshot_file *files, size_t count);
+    /* Frees the parts of a running guest's bases that nothing uses. *ret_used_bytes: the data of its bases that the
+     * guest still has; unchanged after an error. UNSUPPORTED: the runtime cannot. */
+    CC_YIELDS int (*compact)(void *ctx, const char *vm_id, int64_t *ret_used_bytes, struct cc_err *err);
 };
 struct vk_disk_space {
     const struct vk_disk_space_ops *ops; /* NULL: space is not watched */

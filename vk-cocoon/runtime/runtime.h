@@ -174,6 +174,9 @@ struct vk_runtime_ops {
      * any other error the VM may be running or stopped. */
     CC_YIELDS int (*hibernate)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                                struct cc_err *err);
+    /* Likewise, for a guest that will resume on this host: the save may take longer, so that its resume copies less. */
+    CC_YIELDS int (*hibernate_for_resume)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                          struct cc_err *err);
     /* `vm restore`: resumes the VM in place from a snapshot that was taken of it. A running VM is set back to the
      * snapshot, so the caller must know that it is stopped. Never killed, like a save. */
     CC_YIELDS int (*restore)(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err);

@@ -43,15 +43,30 @@ static int find_peer(struct vk_snapshots *snapshots, const char *vm_name, struct
     return snapshots->peers.locate(snapshots->peers.ctx, identity.from_node, arena, ret_url, err);
 }
 
+struct ticket {
+    const struct vk_download_guard *guard;
+    void *held;
+};
+
+static void ticket_done(struct ticket *ticket) {
+    if (ticket->held)
+        ticket->guard->end(ticket->held);
+}
+
 int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name,
                               struct cc_arena *arena, struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err) {
     struct cc_snapshot_config config;
+    struct ticket ticket cc_cleanup(ticket_done) = {.guard = &snapshots->guard};
+    const struct vk_download download = {
+        .repository = vm_name, .reference = cc_text_or(ret->reference, CC_TAG_HIBERNATE), .config = &config};
     const char *node = "", *url = "", *directory;
 
     *ret_tried = false;
     if (!snapshots->has_registry || !snapshots->peers.fetch)
         return cc_err_set(err, CC_UNSUPPORTED, "snapshots are not fetched from peers");
     int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, ret, err);
+    if (rc == 0 && ticket.guard->begin)
+        rc = ticket.guard->begin(ticket.guard->ctx, &download, &ticket.held, err);
     if (rc == 0)
         rc = vk_gate_enter(&snapshots->peer_gate, namespace, err);
     if (rc != 0)

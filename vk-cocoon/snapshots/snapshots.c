@@ -31,6 +31,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
         vk_staging_sweep(options->staging_directory);
 
     struct vk_snapshots *snapshots = CC_NEW(struct vk_snapshots);
+    snapshots->loop = loop;
     snapshots->runtime = options->runtime;
     snapshots->has_registry = options->registry != NULL;
     if (options->registry)
@@ -113,8 +114,28 @@ struct vk_pull {
     char *namespace, *repository, *tag, *local, *flight;
     bool skip_if_local;
     char digest[CC_DIGEST_BYTES]; /* of the manifest that is pulled; "" until it is known */
+    void *ticket;                 /* of the guard */
     struct vk_pull *next;
 };
+
+void vk_snapshots_set_guard(struct vk_snapshots *snapshots, struct vk_download_guard guard) {
+    snapshots->guard = guard;
+}
+
+void vk_snapshots_remove_guard(struct vk_snapshots *snapshots) {
+    cc_flights_free(snapshots->pulls);
+    snapshots->pulls = cc_flights_new(snapshots->loop);
+    snapshots->guard = (struct vk_download_guard){0};
+}
+
+CC_YIELDS static int admit_pull(void *ctx, const struct cc_manifest *manifest, const struct cc_snapshot_config *config,
+                                struct cc_err *err) {
+    struct vk_pull *pull = ctx;
+    const struct vk_download_guard *guard = &pull->snapshots->guard;
+    const struct vk_download download = {pull->repository, pull->tag, manifest, config, pull->skip_if_local};
+
+    return guard->begin ? guard->begin(guard->ctx, &download, &pull->ticket, err) : 0;
+}
 
 static void free_pull(void *arg) {
     struct vk_pull *pull = arg;
@@ -158,10 +179,14 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .counts = &meter.counts,
         .namespace = pull->namespace,
         .omits_zeros = true,
+        .admit = admit_pull,
+        .admit_ctx = pull,
     };
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);
     rc = vk_import_end(&import, rc, err);
+    if (pull->ticket)
+        pull->snapshots->guard.end(cc_take(pull->ticket));
     vk_meter_count(pull->snapshots->moved_bytes, "downloaded", meter.counts.fetched_bytes);
     vk_meter_count(pull->snapshots->moved_bytes, "cached", meter.counts.cached_bytes);
     if (rc != 0)

@@ -98,6 +98,23 @@ struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapsho
 typedef CC_NO_YIELD void (*vk_transfer_report_fn)(void *ctx, const char *vm_name, const char *text);
 void vk_snapshots_on_transfer(struct vk_snapshots *snapshots, vk_transfer_report_fn fn, void *ctx);
 
+/* Decides whether a pull or a restore from a peer may begin, once its config has been read. */
+struct vk_download {
+    const char *repository, *reference;
+    const struct cc_manifest *manifest; /* NULL for a restore from a peer */
+    const struct cc_snapshot_config *config;
+    bool is_image; /* pulled with skip_if_local */
+};
+struct vk_download_guard {
+    /* Its error ends the download. If it has set *ret_ticket, `end` gets that afterwards, also after an error. */
+    CC_YIELDS int (*begin)(void *ctx, const struct vk_download *download, void **ret_ticket, struct cc_err *err);
+    CC_NO_YIELD void (*end)(void *ticket);
+    void *ctx;
+};
+void vk_snapshots_set_guard(struct vk_snapshots *snapshots, struct vk_download_guard guard);
+/* Also cancels the pulls, which outlive their callers, and waits for them. */
+CC_YIELDS void vk_snapshots_remove_guard(struct vk_snapshots *snapshots);
+
 /* Pulls repository:tag into the local snapshot `local`. One flight per local name; it is shared by callers for whom the
  * tag names the same. A failed stream leaves no local snapshot behind. skip_if_local: inspect first inside the flight,
  * and share any. */

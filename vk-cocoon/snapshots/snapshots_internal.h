@@ -17,6 +17,7 @@
 struct vk_pull;
 
 struct vk_snapshots {
+    struct cc_loop *loop;
     struct vk_runtime runtime;
     struct cc_registry registry;
     bool has_registry;
@@ -50,6 +51,7 @@ struct vk_snapshots {
     struct vk_snapshot_lease *leases;  /* local_store.c */
     vk_snapshot_keeper_fn keeper;
     void *keeper_ctx;
+    struct vk_download_guard guard; /* zeroed = none */
 };
 
 /* meter.c: counts one transfer, for the node's progress and the report on its pod. */

@@ -229,6 +229,8 @@ static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *
     if (key && !cc_snapshot_key_belongs_to(key, pull->options->namespace))
         return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
     int rc = cc_snapshot_open_config(pull->registry, pull->options->repository, manifest, &arena, &config, err);
+    if (rc == 0 && pull->options->admit)
+        rc = pull->options->admit(pull->options->admit_ctx, manifest, &config, err);
     if (rc == 0 && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0)
         rc = open_pages(pull, manifest, &config, &arena, err);
     else if (rc == 0)

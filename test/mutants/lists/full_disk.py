@@ -22,18 +22,24 @@ MUTANTS = [
         "name": "suspend-forgets-its-resume",
         "scenario": "space-admits",
         "why": "a guest is suspended that the space left cannot resume",
-        "edits": [(ACCOUNT, "demand.floor_bytes += disk.resume_bytes;", "demand.floor_bytes += 0;")],
+        "edits": [(ACCOUNT, "kind == VK_SPACE_SUSPEND ? disk.resume_bytes : 0;", "0;")],
     },
     {
         "name": "fork-spends-the-reserve",
         "scenario": "space-admits",
         "why": "a shutdown then lacks the space to save the guests",
-        "edits": [(ACCOUNT, "is_fork ? RESERVE_WHOLE : RESERVE_NONE", "RESERVE_NONE")],
+        "edits": [(ACCOUNT, ".is_optional = is_fork}", ".is_optional = false}")],
     },
     {
         "name": "download-is-not-admitted",
         "scenario": "space-admits",
         "why": "a snapshot that cannot be cloned is downloaded again and again",
-        "edits": [(ACCOUNT, "if (!port->ops || !vk_registry(provider))", "if (!port->ops || vk_registry(provider))")],
+        "edits": [(VK + "provider.c", "own->snapshots && own->disk_space.ops", "own->snapshots && !own->disk_space.ops")],
+    },
+    {
+        "name": "resumed-guest-keeps-its-snapshot",
+        "scenario": "space-admits",
+        "why": "the saved memory stays on a host that is short, and its next shutdown fails",
+        "edits": [(VK + "host/space_relief.c", "vk_snapshot_remove(provider, copy->id, err);", "0;")],
     },
 ]

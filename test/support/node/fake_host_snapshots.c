@@ -28,6 +28,7 @@ static int snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_
     record->hypervisor = cc_arena_strdup(&record->arena, found->hypervisor);
     record->description = cc_arena_strdup(&record->arena, found->description);
     record->created_unix_s = found->created_unix_s;
+    record->memory_bytes = host->vm_memory_bytes;
     *ret = record;
     return 0;
 }
@@ -138,6 +139,7 @@ static const struct vk_runtime_ops runtime_ops = {
     .snapshot_save = fake_snapshot_save,
     .snapshot_save_for_forks = fake_snapshot_save,
     .hibernate = fake_vm_hibernate,
+    .hibernate_for_resume = fake_vm_hibernate,
     .restore = fake_vm_restore,
     .await_save = fake_await_save,
     .snapshot_inspect = snapshot_inspect,

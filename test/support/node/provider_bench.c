@@ -207,6 +207,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .check_journal = bench->options.check_journal,
                                          .owner_journal = bench->options.owner_journal,
                                          .capture_journal = bench->options.capture_journal,
+                                         .pause_journal = bench->options.pause_journal,
                                          .check_delay_ms = VK_CHECK_DELAY_MS,
                                          .cached_snapshots_max = bench->options.cached_snapshots_max,
                                          .late_write_ms = CC_LATE_WRITE_MS,

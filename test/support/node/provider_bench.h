@@ -62,6 +62,7 @@ struct provider_bench_options {
     struct vk_journal check_journal;        /* zeroed: no read-back is deferred */
     struct vk_journal owner_journal;        /* zeroed: no VM is set aside */
     struct vk_journal capture_journal;      /* zeroed: no local captures */
+    struct vk_journal pause_journal;        /* zeroed = none */
     uint64_t seed;                          /* of the order of fibers; 0 = first in, first out */
 };
 

@@ -53,11 +53,16 @@ static struct vk_clone_cost clone_cost(void *ctx CC_UNUSED, const struct vk_snap
 
 static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hypervisor CC_UNUSED,
                                           const struct cc_snapshot_file *files CC_UNUSED, size_t count CC_UNUSED) {
-    return (struct vk_clone_cost){guest_disk_bytes, 2 * guest_disk_bytes, copies_disks, false};
+    return (struct vk_clone_cost){
+        .sharing_bytes = guest_disk_bytes, .copying_bytes = 2 * guest_disk_bytes, .prefers_copy = copies_disks};
 }
 
-static const struct vk_disk_space_ops disk_ops = {measure,     describe,   set_paused,
-                                                  set_ballast, clone_cost, download_cost};
+static const struct vk_disk_space_ops disk_ops = {.measure = measure,
+                                                  .describe = describe,
+                                                  .set_paused = set_paused,
+                                                  .set_ballast = set_ballast,
+                                                  .clone_cost = clone_cost,
+                                                  .download_cost = download_cost};
 
 static void request(struct provider_bench *bench, const char *tag) {
     const char *id = provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID);

@@ -54,6 +54,12 @@ static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hyper
     return (struct vk_clone_cost){.sharing_bytes = count > 0 && files[0].size > 0 ? disk.bytes : 0};
 }
 
+static int compact(void *ctx CC_UNUSED, const char *vm_id CC_UNUSED, int64_t *ret_used_bytes,
+                   struct cc_err *err CC_UNUSED) {
+    *ret_used_bytes = disk.base_bytes;
+    return 0;
+}
+
 static int run_in_guest(void *ctx CC_UNUSED, const char *vm_name CC_UNUSED, const char *const *argv CC_UNUSED,
                         size_t argc CC_UNUSED, struct cc_buf *output CC_UNUSED) {
     return disk.is_paused;
@@ -335,7 +341,8 @@ static void (*const STORIES[])(struct provider_bench *) = {pauses_for_growth_bel
                                                            push_counts_the_bases_that_it_uploads};
 
 START_TEST(free_space__stories) {
-    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast, clone_cost, download_cost};
+    static const struct vk_disk_space_ops ops = {measure,    describe,      set_paused, set_ballast,
+                                                 clone_cost, download_cost, compact};
 
     free_bytes = 50 * GIB;
     ballast = failures = unpauses = 0;

@@ -66,6 +66,11 @@ static void layered_files(void) {
     ck_assert_int_eq(vk_vm_disk_bytes(root, "vm1") / MIB, 1 + 4);
     ck_assert_int_eq(vk_disk_usage_of(at("snapshots")).bytes / MIB, 2 + 4);
     ck_assert_int_eq(vk_disk_usage_of(root).bytes / MIB, 1 + 8 + 2);
+    put("snapshots/s1/memory-ranges.base", 5);
+    put("snapshots/s1/memory-ranges.delta", 1);
+    ck_assert(cost_of("qemu-tcg").memory_bytes / MIB == 6 && cost_of("qemu-tcg").released_bytes / MIB == 2 + 6);
+    ck_assert_int_eq(link(at("snapshots/s1/memory-ranges.base"), at("of-a-fork")), 0);
+    ck_assert(cost_of("qemu-tcg").memory_bytes / MIB == 6 && cost_of("qemu-tcg").released_bytes / MIB == 2 + 1);
     uint64_t bases = describe().bases;
 
     put(RUN "/memory.base", 3);
@@ -92,7 +97,7 @@ static void downloads(void) {
     struct vk_clone_cost qemu = port.ops->download_cost(port.ctx, "qemu-tcg", files, 2);
     struct vk_clone_cost cli = port.ops->download_cost(port.ctx, "cloud-hypervisor", files, 2);
 
-    ck_assert(qemu.sharing_bytes == 12 && qemu.copying_bytes == 17);
+    ck_assert(qemu.sharing_bytes == 12 && qemu.copying_bytes == 17 && qemu.released_bytes == 7);
     ck_assert(cli.sharing_bytes == 5 && cli.copying_bytes == 5);
     ck_assert_int_eq(port.ops->download_cost(port.ctx, "qemu-tcg", files, 3).sharing_bytes, 12 + VK_FILE_BYTES_MAX);
 }

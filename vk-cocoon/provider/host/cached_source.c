@@ -2,21 +2,18 @@
 
 #include <string.h>
 
-#include "api/cocoonpool.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/fork_source.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "provider/host/name_owner.h"
-#include "provider/host/space.h"
+#include "provider/host/download_guard.h"
 
 /* It outlives the pods that wait for it, and holds the entry until it has ended. */
 struct import {
     struct vk_provider *provider;
     struct vk_cached *entry;
     char *namespace, *vm_name, *digest;
-    enum vk_space_clone kind;
 };
 
 static void import_free(void *argument) {
@@ -32,13 +29,10 @@ static void import_free(void *argument) {
 CC_YIELDS static int run_import(void *argument, struct cc_err *err) {
     struct import *import = argument;
     struct vk_provider *provider = import->provider;
-    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
-    int rc = vk_space_admit_download(provider, import->vm_name, import->digest, import->kind, &claim, err);
     struct cc_mono start = cc_now_mono();
-
-    if (rc == 0)
-        rc = vk_snapshots_pull(provider->options.snapshots, import->namespace, import->vm_name, import->digest,
+    int rc = vk_snapshots_pull(provider->options.snapshots, import->namespace, import->vm_name, import->digest,
                                import->entry->name, false, err);
+
     vk_count1(provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
     import->entry->is_complete = rc == 0;
     if (rc == 0)
@@ -49,15 +43,11 @@ CC_YIELDS static int run_import(void *argument, struct cc_err *err) {
 }
 
 CC_YIELDS static int await_import(struct vk_provider *provider, struct vk_cached *entry, const char *namespace,
-                                  const char *vm_name, const char *digest, bool is_fork, struct cc_err *err) {
+                                  const char *vm_name, const char *digest, struct cc_err *err) {
     struct import *import = CC_NEW(struct import);
 
-    *import = (struct import){provider,
-                              vk_cache_hold(entry),
-                              cc_xstrdup(namespace),
-                              cc_xstrdup(vm_name),
-                              cc_xstrdup(digest),
-                              is_fork ? VK_SPACE_FORK : VK_SPACE_RESUME};
+    *import =
+        (struct import){provider, vk_cache_hold(entry), cc_xstrdup(namespace), cc_xstrdup(vm_name), cc_xstrdup(digest)};
     return cc_flights_do(provider->flights, entry->name, 0, run_import, import, import_free, err);
 }
 
@@ -101,8 +91,7 @@ CC_YIELDS static int find(struct vk_provider *provider, const char *namespace, c
         entry = add(provider, copy->manifest, content);
     if (!entry)
         return 0;
-    int rc =
-        entry->is_complete ? 0 : await_import(provider, entry, namespace, vm_name, copy->digest, ret->is_fork, err);
+    int rc = entry->is_complete ? 0 : await_import(provider, entry, namespace, vm_name, copy->digest, err);
 
     if (rc == 0)
         rc = runtime->ops->snapshot_inspect(runtime->ctx, entry->name, &ret->record, err);
@@ -123,14 +112,6 @@ CC_YIELDS static int find(struct vk_provider *provider, const char *namespace, c
     return 0;
 }
 
-/* A pool's guest is no fork: its snapshot replaces a boot, which needs no admission. */
-static bool is_fork(const struct vk_provider *provider, const char *vm_name, const struct cc_manifest *manifest) {
-    const struct vk_entry *entry = vk_name_holder(provider, vm_name);
-
-    return cc_strmap_has(&manifest->annotations, CC_ANNOTATION_FORK_SOURCE) &&
-           !(entry && entry->pod && cc_strmap_has(&entry->pod->base.meta.labels, CC_KEY_POOL_NAME));
-}
-
 int vk_cached_source_find(struct vk_provider *provider, const char *namespace, const char *vm_name,
                           const char *reference, struct vk_cached_source *ret, struct cc_err *err) {
     struct cc_base_tag copy cc_cleanup(cc_base_tag_done) = {0};
@@ -141,7 +122,7 @@ int vk_cached_source_find(struct vk_provider *provider, const char *namespace, c
         return 0;
     int rc = cc_base_tag_read(vk_registry(provider), vm_name, reference, &copy, err);
 
-    ret->is_fork = rc == 0 && copy.manifest && is_fork(provider, vm_name, copy.manifest);
+    ret->is_fork = rc == 0 && copy.manifest && vk_download_is_for_fork(provider, vm_name, copy.manifest);
     if (rc == 0 && copy.manifest && cc_strmap_has(&copy.manifest->annotations, CC_ANNOTATION_COPIED_FROM))
         rc = check_key(provider, namespace, cc_manifest_key(copy.manifest), &is_usable, err);
     if (rc == 0 && is_usable)

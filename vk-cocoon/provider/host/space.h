@@ -1,70 +1,62 @@
-/* The account of the space on the VMs' file system. It admits every save, download and clone, and counts those in
- * progress. Free space is measured for each decision, so a hard-linked file counts once, and a removal counts for what
- * it has really freed. Without options.disk_space, or while the space is unknown, everything is admitted.
- * Sizes are in bytes. */
+/* Admits every boot, save, push, download and clone, by what it demands of the host (host/space_rule.h).
+ *
+ * An admission replaces what *claim has held. If the operation does not fit, caches are emptied first, and running
+ * guests give back what they can. If it fits only without the claims of others, it waits for those. LIMIT, with the
+ * missing amount and the remedy, and without a claim, when it is refused; otherwise only CANCELED or TIMEOUT. */
 #ifndef VK_PROVIDER_HOST_SPACE_H
 #define VK_PROVIDER_HOST_SPACE_H
 
-#include "provider/state/entry.h"
+#include "provider/host/space_rule.h"
 
-#define VK_SPACE_WAIT_MS 60000 /* for operations in progress, which may need less than they have claimed */
+#define VK_SPACE_WAIT_MS 60000          /* for operations in progress, which may need less than they have claimed */
+#define VK_SPACE_SHUTDOWN_WAIT_MS 15000 /* for those that the shutdown has interrupted */
 
-/* What an admitted operation may still write. In the holder's memory, which must not move. Zeroed = none. */
-struct vk_space_claim {
-    struct vk_provider *provider;
-    struct vk_space_claim *next;
-    int64_t bytes;
-    int64_t push_bytes; /* the part that is left after the save */
-};
-void vk_space_release(struct vk_space_claim *claim); /* one that is not held is fine */
-void vk_space_note_saved(struct vk_space_claim *claim);
-
-/* The admissions replace what *claim has held. If the operation does not fit, caches are emptied first. If it fits only
- * without the claims of others, it waits for those. LIMIT, with the missing amount and the remedy, and without a claim,
- * when it is refused; otherwise only CANCELED or TIMEOUT. */
 bool vk_space_is_refusal(const struct cc_err *err);
 
 /* The VM has resumed from a snapshot that its next push builds on, so that push will not upload its present bases. */
 void vk_space_note_pushed_bases(struct vk_entry *entry, const struct vk_vm *vm);
 
-/* A push counts as a copy, since the registry may be on this file system. That includes the guest's other bases. */
 enum vk_space_save {
-    VK_SPACE_SUSPEND,      /* stops the guest, which must be able to resume here with the space that is left */
-    VK_SPACE_LEAVE,        /* stops a guest that is deleted, or resumes elsewhere */
-    VK_SPACE_SHUTDOWN,     /* counted, and never refused or delayed */
-    VK_SPACE_LOST,         /* may use the reserve, since the VM's removal then frees space */
-    VK_SPACE_CAPTURE,      /* of a running guest, also for a pre-copy */
-    VK_SPACE_FORK_CAPTURE, /* the same, above the whole reserve */
-    VK_SPACE_BASELINE,     /* likewise, and is not pushed */
+    VK_SPACE_SUSPEND,       /* stops the guest, which must be able to resume here with the space that is left */
+    VK_SPACE_LEAVE,         /* stops a guest that is deleted, or resumes elsewhere */
+    VK_SPACE_SHUTDOWN,      /* never refused; it waits only if it does not fit */
+    VK_SPACE_LOST,          /* of a VM that has no pod, and is removed with its snapshot after the push */
+    VK_SPACE_CAPTURE,       /* of a running guest, also for a pre-copy; the local snapshot is removed after the push */
+    VK_SPACE_FORK_CAPTURE,  /* the same, but forks keep it */
+    VK_SPACE_LOCAL_CAPTURE, /* likewise, and it is not pushed */
 };
 /* The cocoon CLI does not tell the size of a save, so none of its VMs is refused. vm NULL is admitted. */
 CC_YIELDS CC_MUST_USE int vk_space_admit_save(struct vk_provider *provider, const struct vk_vm *vm,
                                               enum vk_space_save kind, struct vk_space_claim *claim,
                                               struct cc_err *err);
-/* Whether it would fit if nothing else were in progress. Empties caches likewise. */
+/* Whether it would fit if nothing else were in progress. Frees space likewise. */
 CC_YIELDS bool vk_space_fits_save(struct vk_provider *provider, const struct vk_vm *vm, enum vk_space_save kind);
+/* The push of a local snapshot whose save did not include it. */
+CC_YIELDS CC_MUST_USE int vk_space_admit_push(struct vk_provider *provider, const struct vk_snapshot_record *snapshot,
+                                              struct vk_space_claim *claim, struct cc_err *err);
 /* vk_snapshots_check_space, since the spool may be on another file system. The snapshot cache gives way to it too. */
 CC_YIELDS CC_MUST_USE int vk_space_check_spool(struct vk_provider *provider, int64_t bytes, struct cc_err *err);
 
+/* memory_bytes: of the new guest. */
+CC_YIELDS CC_MUST_USE int vk_space_admit_boot(struct vk_provider *provider, int64_t memory_bytes,
+                                              struct vk_space_claim *claim, struct cc_err *err);
+
 enum vk_space_clone {
-    VK_SPACE_RESUME, /* may use the reserve */
-    VK_SPACE_IMAGE,  /* likewise, and shares no file with its snapshot */
-    VK_SPACE_FORK,   /* must leave the reserve, which grows by its memory */
+    VK_SPACE_RESUME, /* the snapshot is removed afterwards if the host is short */
+    VK_SPACE_IMAGE,  /* the snapshot stays, and shares no file with the guest */
+    VK_SPACE_FORK,   /* the snapshot stays, and so must the whole reserve */
+};
+struct vk_space_guest {
+    const char *vm_name;
+    enum vk_space_clone kind;
 };
 /* source: NULL = unknown. directory: of its files; "" = they are in the runtime's store. */
-CC_YIELDS CC_MUST_USE int vk_space_admit_clone(struct vk_provider *provider, const struct vk_snapshot_record *source,
-                                               const char *directory, enum vk_space_clone kind,
+CC_YIELDS CC_MUST_USE int vk_space_admit_clone(struct vk_provider *provider, struct vk_space_guest guest,
+                                               const struct vk_snapshot_record *source, const char *directory,
                                                struct vk_space_claim *claim, struct cc_err *err);
-/* A download together with its first clone. A transient failure to read the sizes is returned. A snapshot that is
- * absent or invalid is admitted, so that its download says why. */
-CC_YIELDS CC_MUST_USE int vk_space_admit_download(struct vk_provider *provider, const char *repository,
-                                                  const char *reference, enum vk_space_clone kind,
-                                                  struct vk_space_claim *claim, struct cc_err *err);
-
-/* The reserve on a file system of that size is the servers' part, plus the memory of the guests that can be paused. */
-int64_t vk_space_server_bytes(int64_t size);
-int64_t vk_space_reserve(const struct vk_provider *provider, int64_t size);
-/* False unless the entry has a guest that can be paused. */
-bool vk_space_inspect(const struct vk_entry *entry, struct vk_guest_disk *ret);
+/* A download together with its first clone. Of the config, the hypervisor, the memory and the files' sizes count. */
+CC_YIELDS CC_MUST_USE int vk_space_admit_download(struct vk_provider *provider, struct vk_space_guest guest,
+                                                  const struct cc_snapshot_config *config, struct vk_space_claim *claim,
+                                                  struct cc_err *err);
 
 #endif

@@ -143,7 +143,6 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
 
 static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
                  struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
-    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     struct vk_cached_source cached;
     bool is_incremental = false;
 
@@ -158,16 +157,13 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
         ret->label = cached.is_hit ? "the node's snapshot cache" : "registry";
         return 0;
     }
-    if (vk_space_admit_download(provider, vm_name, reference, ret->is_fork ? VK_SPACE_FORK : VK_SPACE_RESUME, &claim,
-                                err) != 0)
-        return cc_err_wrap(err, "pull hibernation snapshot %s", vm_name);
     if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
     int rc = pull(provider, namespace, vm_name, reference, arena, ret, err);
 
-    if (rc == 0 || !is_incremental || cc_fiber_is_canceled())
+    if (rc == 0 || !is_incremental || cc_fiber_is_canceled() || vk_space_is_refusal(err))
         return rc;
     cc_log_warn("snapshot not pulled, the node that pushed it is asked", CC_KV("vm", vm_name),
                 CC_KV("error", err->msg));

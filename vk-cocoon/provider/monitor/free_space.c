@@ -4,9 +4,10 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/space_reserve.h"
 #include "obs/log.h"
 #include "provider/host/snapshot_cache.h"
-#include "provider/host/space.h"
+#include "provider/host/space_rule.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
@@ -117,7 +118,7 @@ static bool measure(struct watcher *watcher) {
     if (!port->ops->measure(port->ctx, &size, &watcher->free))
         return false;
     watcher->has_guests = false;
-    watcher->needed_now = vk_space_server_bytes(size);
+    watcher->needed_now = cc_space_for_servers(size);
     watcher->largest_paused = 0;
     for (const struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
         struct vk_guest_disk disk;
@@ -130,11 +131,11 @@ static bool measure(struct watcher *watcher) {
         }
     }
     watcher->reserve = vk_space_reserve(watcher->provider, size);
-    watcher->margin = vk_space_server_bytes(size) / 4;
+    watcher->margin = cc_space_for_servers(size) / 4;
     watcher->has_pressure = watcher->free < watcher->reserve + (watcher->has_pressure ? watcher->margin : 0);
     /* The cache gives way before any guest is paused. It also leaves space to save the guests that cannot be paused. */
     vk_cache_note_space(watcher->provider,
-                        watcher->free < vk_space_server_bytes(size) + all_memory + 2 * watcher->margin);
+                        watcher->free < cc_space_for_servers(size) + all_memory + 2 * watcher->margin);
     return true;
 }
 

@@ -14,6 +14,7 @@
 #include "provider/host/local_snapshots.h"
 #include "provider/host/pending_checks.h"
 #include "provider/host/snapshot_cache.h"
+#include "provider/host/space_pauses.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/vm_owners.h"
 #include "provider/host/vms.h"
@@ -42,6 +43,7 @@
 #include "snapshots/disks.h"
 
 #define MIB (INT64_C(1) << 20)
+#define DEFAULT_MEMORY_BYTES (1024 * MIB) /* of `vm run` */
 
 /* One that went down meanwhile is started, as an adoption does; its name is taken, so that no second try could make
  * another. Not for a restore: it may be what a remove left over, and the snapshot is the guest. */
@@ -150,7 +152,8 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_
     int rc;
 
     vk_snapshot_lease_take(op->provider->options.snapshots, snapshot, &lease);
-    if (vk_space_admit_clone(op->provider, record, dir, kind_of_clone(work), &claim, err) != 0)
+    if (vk_space_admit_clone(op->provider, (struct vk_space_guest){spec->vm_name, kind_of_clone(work)}, record, dir,
+                             &claim, err) != 0)
         return cc_err_wrap(err, "clone vm %s", spec->vm_name);
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
@@ -266,6 +269,8 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = clone_source(op, work, &source, pulls, err);
     if (rc == 0 && !work->is_fork && !work->is_of_capture && vk_push_is_incremental(op))
         vk_space_note_pushed_bases(op->entry, work->vm);
+    if (rc == 0)
+        vk_pause_forget(op->provider, op->spec.vm_name);
     vk_wake_source_release(op->provider, &source);
     return rc;
 }
@@ -332,10 +337,11 @@ static int save_if_admitted(const struct fork_flight *flight, const struct vk_vm
                             struct cc_err *err) {
     const struct vk_runtime *runtime = &flight->provider->options.runtime;
     struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
-    int rc = vk_space_admit_save(flight->provider, vm, VK_SPACE_BASELINE, &claim, err);
+    int rc = vk_space_admit_save(flight->provider, vm, VK_SPACE_LOCAL_CAPTURE, &claim, err);
 
-    return rc != 0 ? rc
-                   : runtime->ops->snapshot_save_for_forks(runtime->ctx, flight->snapshot, vm->id, description, err);
+    if (rc == 0 && claim.allows_base)
+        return runtime->ops->snapshot_save_for_forks(runtime->ctx, flight->snapshot, vm->id, description, err);
+    return rc != 0 ? rc : runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, description, err);
 }
 
 /* contract/07 5.5 C: one baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
@@ -432,8 +438,12 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
                                      .backend = spec->backend,
                                      .os = spec->os,
                                      .no_direct_io = spec->no_direct_io};
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
+    int64_t memory_bytes = cc_resource_units(vk_memory_flag_of(op->pod, &op->arena));
     struct cc_wall began;
 
+    if (vk_space_admit_boot(op->provider, memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES, &claim, err) != 0)
+        return cc_err_wrap(err, "run vm %s", spec->vm_name);
     vk_image_wait_begin(&work->wait, op, spec->image);
     int rc = vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
                                         spec->force_pull, &op->arena, &options.image, err);

@@ -281,7 +281,7 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     const char *description = cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry));
 
     op->saved = cc_now_wall();
-    if (rc == 0 && (op->cached || op->fork_capture))
+    if (rc == 0 && (op->cached || op->fork_capture) && op->space.allows_base)
         rc = runtime->ops->snapshot_save_for_forks(runtime->ctx, name, op->vm_id, description, err);
     else if (rc == 0)
         rc = runtime->ops->snapshot_save(runtime->ctx, name, op->vm_id, description, err);

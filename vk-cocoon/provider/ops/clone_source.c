@@ -164,27 +164,13 @@ static bool may_have_owner(const struct vk_op *op, const struct vk_snapshot_reco
            cc_text_starts_with(record->description, "vk-cocoon ");
 }
 
-/* The host may have the snapshot of a digest already. */
-static int admit_download(struct vk_op *op, const struct source *source, struct vk_space_claim *claim,
-                          struct cc_err *err) {
-    struct vk_snapshot_record *local cc_cleanup(vk_snapshot_record_free_p) = NULL;
-
-    if (!op->provider->options.disk_space.ops ||
-        (vk_snapshot_inspect(op->provider, source->local, &local, &(struct cc_err){0}) == 0 && local))
-        return 0;
-    return vk_space_admit_download(op->provider, source->repository, source->reference, VK_SPACE_IMAGE, claim, err);
-}
-
 static int pull(struct vk_op *op, const struct source *source, struct vk_snapshot_record **ret, struct cc_err *err) {
     struct vk_provider *provider = op->provider;
     const struct vk_runtime *runtime = &provider->options.runtime;
-    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     struct cc_mono start = cc_now_mono();
-    int rc = admit_download(op, source, &claim, err);
-
-    if (rc == 0)
-        rc = vk_snapshots_pull(provider->options.snapshots, op->entry->namespace, source->repository, source->reference,
+    int rc = vk_snapshots_pull(provider->options.snapshots, op->entry->namespace, source->repository, source->reference,
                                source->local, true, err);
+
     if (rc != 0)
         return rc;
     vk_observe_since(provider->metrics.pull_seconds, start, NULL);

@@ -44,7 +44,7 @@ int vk_fork_capture_prepare(struct vk_op *op, const char *object, const char *ta
     if (rc == 0)
         rc = vk_vm_check_resumable(op->entry->vm, err);
     if (rc == 0)
-        rc = vk_space_admit_save(op->provider, op->entry->vm, VK_SPACE_FORK_CAPTURE, &op->space, err);
+        rc = vk_space_admit_save(op->provider, op->entry->vm, VK_SPACE_LOCAL_CAPTURE, &op->space, err);
     if (rc == 0)
         rc = note_key(op, err);
     if (rc == 0)

@@ -4,6 +4,7 @@
 #include "meta/vm_name.h"
 #include "obs/log.h"
 #include "provider/host/space.h"
+#include "provider/host/space_pauses.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
@@ -53,7 +54,11 @@ void vk_hibernate_report(struct vk_op *op, bool was_cleared) {
                     CC_KV("pod", entry->key));
     if (entry->vm)
         vk_leases_release(op->provider, entry->vm);
+    int64_t memory_bytes = entry->vm ? entry->vm->memory_bytes : 0;
+
     vk_entry_unbind(entry);
+    if (memory_bytes > 0 && !(entry->is_evicted && vk_registry(op->provider)))
+        vk_pause_note(op->provider, op->spec.vm_name, memory_bytes);
     vk_entry_set_phase(entry, VK_PHASE_HIBERNATING, ""); /* an earlier attempt may have left another phase */
     vk_phase_publish(entry, VK_PHASE_HIBERNATED, "");
     vk_event_normal(op->provider, op->pod, "Hibernated", "%s",

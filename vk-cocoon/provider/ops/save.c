@@ -32,7 +32,8 @@ static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err)
 
     op->saved = cc_now_wall();
     vk_entry_set_vm_state(op->entry, VK_VM_SAVED);
-    rc = runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);
+    rc = op->space.allows_base ? runtime->ops->hibernate_for_resume(runtime->ctx, op->spec.vm_name, vm->id, final, err)
+                               : runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);
     if (rc != CC_UNSUPPORTED)
         return rc;
     vk_entry_set_vm_state(op->entry, VK_VM_UP);

@@ -88,6 +88,7 @@ int vk_fork_capture_upload(struct vk_fork_capture *capture, bool *ret_may_arrive
     struct vk_provider *provider = capture->provider;
     const struct vk_fork_subject *of = &capture->of;
     struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     int rc = cc_snapshot_check_blobs(vk_registry(provider), of->vm_name, of->tag, err);
     struct upload upload = {capture, .has_tag = rc == CC_PROTOCOL};
 
@@ -101,6 +102,8 @@ int vk_fork_capture_upload(struct vk_fork_capture *capture, bool *ret_may_arrive
     rc = vk_fork_capture_verify(provider, of->namespace, of->tag, &record, err);
     if (rc == 0)
         rc = vk_space_check_spool(provider, cc_guest_size_parse(of->size).memory_bytes, err);
+    if (rc == 0)
+        rc = vk_space_admit_push(provider, record, &claim, err);
     if (rc == 0)
         rc = push(&upload, record, err);
     *ret_may_arrive = rc != 0 && upload.has_tag && cc_write_may_arrive_late(err);

@@ -74,7 +74,9 @@ struct vk_provider {
     struct vk_checks checks;
     struct vk_cache cache;
     struct vk_fork_captures fork_captures;
-    struct vk_space_claim *space_claims; /* host/space.c */
+    struct vk_space_claim *space_claims; /* host/space_rule.c */
+    json_t *pauses;                      /* host/space_pauses.c */
+    struct cc_mutex pause_journal_lock;  /* likewise */
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

@@ -207,15 +207,20 @@ def forks_clone_the_capture(case):
     wait("the caches are empty", PATIENCE, lambda: not home.snapshots() and not away.snapshots(), 0.5)
 
 
+def capture_locally(case, name):
+    """Returns its status."""
+    marked = cocoonsnapshot(name, allowLocalCapture=True)
+    marked["metadata"]["annotations"] = {"client.cocoonstack.io/for-fork": "true"}
+    case.api.must("POST", case.snapshots, marked)
+    return await_snapshot(case, name, "Pending", "CapturedLocally")
+
+
 def forks_of_a_local_capture(case):
     home = case.add_node(**V3, VK_NODE_PODS="2")
     guests = case.start(cocoonset())
     away = case.add_node(**V3)
     work(case)
-    marked = cocoonsnapshot("template", allowLocalCapture=True)
-    marked["metadata"]["annotations"] = {"client.cocoonstack.io/for-fork": "true"}
-    case.api.must("POST", case.snapshots, marked)
-    status = await_snapshot(case, "template", "Pending", "CapturedLocally")
+    status = capture_locally(case, "template")
     expect("its node and template", (status["localCapture"]["nodeName"], "forkTemplate" in status), (home.name, True))
     work(case)
     forks = case.start(cocoonset("near", fromSnapshot="template"))
@@ -228,6 +233,31 @@ def forks_of_a_local_capture(case):
     expect("saves and imports", (home.calls("snapshot.save"), home.calls("snapshot.import")), (1, 0))
     delete_snapshots(case)
     wait("the capture is gone", PATIENCE, lambda: not home.snapshots(), 0.5)
+
+
+def fork_beside_stalled_uploads(case):
+    """A named snapshot of another guest is stalled, and the source's own waits behind it. As many deletions as the node
+    has workers for pods, on up to 16 processors, are stalled or wait to upload."""
+    node = case.add_node(**V3)
+    guests = case.start(cocoonset(), cocoonset("other"), cocoonset("crowd", toolboxes=[f"t{i}" for i in range(15)], snapshotPolicy="always"))
+    work(case)
+    exports = node.calls("snapshot.export")
+    node.faults("snapshot.export * hang\n")
+    case.apply(cocoonsnapshot("stalled", "other"))
+    wait("the upload has begun", PATIENCE, lambda: node.calls("snapshot.export") > exports, 0.2)
+    case.apply(cocoonsnapshot("own"))
+    await_snapshot(case, "own", "Pending", "Capturing")
+    case.kubectl("delete", "cocoonset", "crowd", "--wait=false")
+    wait("the crowd is being deleted", PATIENCE,
+         lambda: all("deletionTimestamp" in pod["metadata"] for pod in case.pods("crowd").values()), 0.2)
+    capture_locally(case, "template")
+    forks = case.start(cocoonset("fork", fromSnapshot="template"))
+    expect("the fork's boot id and state", (forks["fork-0"], steps(case, "fork")), (guests["demo-0"], {"fork-0": 1}))
+    expect("pods that wait to be deleted", len(case.pods("crowd")), 16)
+    expect("tags", {vm: found for vm, found in tags(case).items() if found}, {})
+    node.faults("")
+    node.vk.kill()  # its exports would hang for an hour
+    node.vk.start()
 
 
 def fork_v2(case):
@@ -622,7 +652,8 @@ def without_the_crd(case):
 SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
                undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
-               checkpoints_with_a_full_quota, forks_clone_the_capture, forks_of_a_local_capture],
+               checkpoints_with_a_full_quota, forks_clone_the_capture, forks_of_a_local_capture,
+               fork_beside_stalled_uploads],
               alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd])
 
 if __name__ == "__main__":

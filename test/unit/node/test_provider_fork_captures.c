@@ -19,6 +19,7 @@
 #define TAG "snapshot-s"
 #define MEMORY 77
 #define SOON_MS 7000
+#define STALL_MS 100000
 
 static struct cc_arena arena;
 static json_t *journal;
@@ -240,14 +241,92 @@ static void first_pause_reuses_the_base_of_its_source(struct provider_bench *ben
     ck_assert(shares_a_layer(bench, cc_vm_name("ns", "a-0", &arena)));
 }
 
+/* --- beside the uploads of other guests --------------------------------------------------------------------------- */
+
+static void request_upload(struct provider_bench *bench, const char *pod, const char *tag) {
+    const char *id = provider_bench_annotation(bench, pod, CC_KEY_VM_ID);
+
+    ck_assert_int_eq(
+        provider_bench_change(bench, pod, cc_arena_printf(&arena, CC_KEY_CAPTURE_PREFIX "%s=%s", tag, id), NULL), 0);
+    provider_bench_sleep(1000);
+}
+
+static void make_other(struct provider_bench *bench, const char *pod) {
+    provider_bench_make(bench, pod,
+                        cc_arena_printf(&arena, RUN_POD "," CC_KEY_VM_NAME "=%s", cc_vm_name("ns", pod, &arena)));
+    provider_bench_sleep(5000);
+}
+
+static void stall_uploads(struct provider_bench *bench) {
+    fake_host_fail_always(bench->host, "snapshot export",
+                          (struct fake_fault){.kind = FAKE_DELAY, .delay_ms = STALL_MS});
+}
+
+static void expect_fork_before_any_upload(struct provider_bench *bench) {
+    ck_assert_uint_gt(fake_host_calls(bench->host, "snapshot export"), 0);
+    ck_assert_str_eq(fork_in(bench, "ns", "a-0", ref_to(capture(bench))), "");
+    ck_assert_uint_eq(cc_memory_registry_tag_count(bench->store), 0);
+}
+
+static void passes_a_named_snapshot_and_a_checkpoint(struct provider_bench *bench) {
+    make(bench);
+    make_other(bench, "b-0");
+    make_other(bench, "c-0");
+    stall_uploads(bench);
+    request_upload(bench, "b-0", "snapshot-b");
+    request_upload(bench, "c-0", "checkpoint-c");
+    expect_fork_before_any_upload(bench);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot export"), 2);
+}
+
+/* The source's own named snapshot waits for the other guest's, and the local capture must not wait with it. */
+static void passes_its_sources_own_waiting_snapshot(struct provider_bench *bench) {
+    make(bench);
+    make_other(bench, "b-0");
+    stall_uploads(bench);
+    request_upload(bench, "b-0", "snapshot-b");
+    request_upload(bench, "demo-0", "snapshot-own");
+    expect_fork_before_any_upload(bench);
+    fake_host_clear_faults(bench->host);
+    provider_bench_sleep(2 * STALL_MS);
+    ck_assert_ptr_nonnull(cc_memory_registry_tag(bench->store, N, "snapshot-own"));
+}
+
+CC_NO_YIELD static void note_long_wait(void *keys, const char *key) {
+    cc_strlist_add(keys, &arena, cc_arena_strdup(&arena, key));
+}
+
+/* The pod controller has few workers, and a fork's request and its new pod each need one. */
+static void pushes_release_the_workers_of_pods(struct provider_bench *bench) {
+    struct cc_strlist released = {0};
+
+    make_other(bench, "b-0");
+    make_other(bench, "c-0");
+    provider_bench_annotate(bench, "c-0", CC_KEY_SNAPSHOT_POLICY "=always");
+    vk_provider_on_long_wait(bench->provider, note_long_wait, &released);
+    ck_assert_int_eq(provider_bench_change(bench, "b-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    ck_assert_int_eq(provider_bench_delete(bench, "c-0", NULL), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot export"), 2);
+    ck_assert(cc_strlist_has(&released, "ns/b-0"));
+    ck_assert(cc_strlist_has(&released, "ns/c-0"));
+    vk_provider_on_long_wait(bench->provider, NULL, NULL);
+}
+
 static const struct {
     void (*body)(struct provider_bench *bench);
     bool encrypts;
 } cases[] = {
-    {serves_only_its_namespace, false}, {needs_its_snapshot, false},
-    {is_never_taken_again, false},      {outlives_a_restart_and_its_source, false},
-    {goes_with_its_key, true},          {is_not_listed_without_its_journal, false},
-    {a_namespace_has_a_limit, false},   {first_pause_reuses_the_base_of_its_source, true},
+    {serves_only_its_namespace, false},
+    {needs_its_snapshot, false},
+    {is_never_taken_again, false},
+    {outlives_a_restart_and_its_source, false},
+    {goes_with_its_key, true},
+    {is_not_listed_without_its_journal, false},
+    {a_namespace_has_a_limit, false},
+    {first_pause_reuses_the_base_of_its_source, true},
+    {passes_a_named_snapshot_and_a_checkpoint, false},
+    {passes_its_sources_own_waiting_snapshot, false},
+    {pushes_release_the_workers_of_pods, false},
 };
 
 START_TEST(fork_captures__hold) {

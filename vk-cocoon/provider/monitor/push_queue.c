@@ -24,14 +24,23 @@ void vk_push_slot_release(struct vk_entry *entry) {
 /* A checkpoint uses no slot, but the same disk, processors and link. It begins again later. */
 static void interrupt_checkpoints(struct vk_provider *provider) {
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-        if (entry->capture.tag && entry->capture.is_checkpoint)
+        if (entry->capture.tag && entry->capture.line == VK_LINE_CHECKPOINT)
             vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
     }
+}
+
+/* The slots bound the pushes, so these need not occupy the pod controller's workers, which other pods' forks need. */
+static void release_pod_worker(const struct vk_entry *entry) {
+    const struct vk_provider *provider = entry->provider;
+
+    if (provider->on_long_wait)
+        provider->on_long_wait(provider->long_wait_ctx, entry->key);
 }
 
 int vk_push_slot_wait(struct vk_entry *entry, struct cc_err *err) {
     int rc = 0;
 
+    release_pod_worker(entry);
     interrupt_checkpoints(entry->provider);
     if (entry->slot == VK_SLOT_NONE || entry->slot == VK_SLOT_QUEUED) {
         vk_push_slot_release(entry);
@@ -106,6 +115,7 @@ bool vk_push_slot_take_or_queue(struct vk_entry *entry) {
     if (entry->slot != VK_SLOT_NONE ||
         (!provider->push_queue && vk_snapshots_slot_try(provider->options.snapshots, entry->namespace))) {
         entry->slot = VK_SLOT_HELD;
+        release_pod_worker(entry);
         return true;
     }
     entry->slot = VK_SLOT_QUEUED;

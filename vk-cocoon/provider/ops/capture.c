@@ -51,6 +51,10 @@ static bool is_local(const char *tag) {
     return cc_text_starts_with(tag, CC_LOCAL_REQUEST_PREFIX CC_TAG_SNAPSHOT_PREFIX);
 }
 
+static enum vk_capture_line line_of(const char *tag) {
+    return is_local(tag) ? VK_LINE_LOCAL : is_checkpoint(tag) ? VK_LINE_CHECKPOINT : VK_LINE_NAMED;
+}
+
 static const char *registry_tag(const char *tag) {
     return is_local(tag) ? tag + strlen(CC_LOCAL_REQUEST_PREFIX) : tag;
 }
@@ -114,7 +118,7 @@ void vk_capture_end_if_unwanted(struct vk_entry *entry) {
         vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
 }
 
-/* The request that is due, a named snapshot before a checkpoint; in the arena. Otherwise NULL, and the timer is set.
+/* The request that is due, of the first line that has one; in the arena. Otherwise NULL, and the timer is set.
  * Forgets the tags that are no longer requested. */
 static const char *choose(struct vk_op *op) {
     struct vk_entry *entry = op->entry;
@@ -131,7 +135,7 @@ static const char *choose(struct vk_op *op) {
         if (!tag || !is_requested(entry, vk_entry_newest(entry, op->pod), tag))
             continue;
         cc_json_set_int(entry->capture.next_tries, tag, due_ns);
-        if (due_ns <= now_ns && (!chosen || is_checkpoint(chosen)))
+        if (due_ns <= now_ns && (!chosen || line_of(tag) < line_of(chosen)))
             chosen = tag;
         next_ns = due_ns < next_ns ? due_ns : next_ns;
     }
@@ -151,11 +155,11 @@ static bool is_waiting(const struct vk_entry *entry) {
 }
 
 /* The pod that captures now, else the one that has waited longest; NULL when there is none. */
-static struct vk_entry *first_in_line(const struct vk_provider *provider, bool of_checkpoints) {
+static struct vk_entry *first_in_line(const struct vk_provider *provider, enum vk_capture_line line) {
     struct vk_entry *first = NULL;
 
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-        if (entry->capture.is_checkpoint != of_checkpoints)
+        if (entry->capture.line != line)
             continue;
         if (entry->capture.tag)
             return entry;
@@ -176,7 +180,7 @@ static void end_turn(const struct vk_entry *served) {
         for (struct vk_entry *entry = served->provider->entries; entry; entry = entry->hh.next) {
             struct vk_capture *other = &entry->capture;
 
-            if (other->waiting_since.ns != 0 && other->is_checkpoint == served->capture.is_checkpoint &&
+            if (other->waiting_since.ns != 0 && other->line == served->capture.line &&
                 cc_text_equal(entry->namespace, served->namespace) &&
                 cc_mono_is_before(other->waiting_since, first ? first->waiting_since : end))
                 first = other;
@@ -188,13 +192,13 @@ static void end_turn(const struct vk_entry *served) {
 }
 
 static bool gives_way(const struct vk_op *op) {
-    return op->entry->capture.is_checkpoint &&
+    return op->entry->capture.line == VK_LINE_CHECKPOINT &&
            (op->provider->push_queue || vk_snapshots_is_pushing(op->provider->options.snapshots));
 }
 
 static bool has_turn(const struct vk_op *op) {
     const struct vk_capture *own = &op->entry->capture;
-    const struct vk_entry *first = first_in_line(op->provider, own->is_checkpoint);
+    const struct vk_entry *first = first_in_line(op->provider, own->line);
 
     if (op->provider->is_quiet || gives_way(op))
         return false;
@@ -480,9 +484,9 @@ static void run(struct vk_op *op, const char *tag) {
     vk_cache_release(op->provider, cc_take(op->cached));
     state->tag = NULL;
     if (is_new)
-        vk_count2(op->provider->metrics.captures, state->is_checkpoint ? "checkpoint" : "snapshot", result);
+        vk_count2(op->provider->metrics.captures, is_checkpoint(tag) ? "checkpoint" : "snapshot", result);
     end_turn(op->entry);
-    struct vk_entry *next = first_in_line(op->provider, state->is_checkpoint);
+    struct vk_entry *next = first_in_line(op->provider, state->line);
 
     if (next)
         vk_inbox_post(next, VK_ON_CAPTURE);
@@ -508,7 +512,7 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
         vk_timer_set(op->entry, VK_ON_CAPTURE, cc_mono_diff_ms(state->not_before, cc_now_mono()) + 1);
         return 0;
     }
-    state->is_checkpoint = is_checkpoint(tag);
+    state->line = line_of(tag);
     if (state->waiting_since.ns == 0)
         state->waiting_since = cc_now_mono();
     if (!has_turn(op)) {

@@ -3,8 +3,8 @@
  * failure nor a crash touches what a hibernate has stored. A complete tag is never written again. The local
  * snapshot of a named one stays in the snapshot cache. A local capture is only saved (ops/fork_capture.h).
  *
- * A node runs one named snapshot and one checkpoint at a time. Any request for the pod interrupts both; a checkpoint
- * also gives way to the hibernate or delete of any other pod. */
+ * A node runs one local capture, one named snapshot and one checkpoint at a time. Any request for the pod interrupts
+ * its push; a checkpoint also gives way to the hibernate or delete of any other pod. */
 #ifndef VK_PROVIDER_OPS_CAPTURE_H
 #define VK_PROVIDER_OPS_CAPTURE_H
 

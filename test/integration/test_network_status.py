@@ -7,7 +7,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, cocoonset, expect, expect_in, is_ready, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from example_manifests import simulated_example  # noqa: E402
 from network_lab import INTERNET, LabCluster  # noqa: E402
@@ -19,6 +19,15 @@ EGRESS = {"domains": [{"name": "api.example.com"}]}
 
 class TenantLab(TenantCluster, LabCluster):
     pass
+
+
+def ready_with_its_annotation(case):
+    """A simulated guest's agent often responds before the rules for its address are installed, and so before its first probe."""
+    case.add_node()
+    case.start(*(cocoonset(f"guest-{number}") for number in range(8)))
+    annotated = [pod for name in case.pods() for pod in case.pod_history.versions(name)
+                 if pod["metadata"]["annotations"].get(VM + "lifecycle-state") == "ready"]
+    expect("Ready of the versions that have the annotation", {is_ready(pod) for pod in annotated}, {True})
 
 
 def example(case):
@@ -103,4 +112,4 @@ def host_without_nft(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([example, audit], alone=[host_without_nft], cluster_class=TenantLab))
+    sys.exit(run_suite([example, audit, ready_with_its_annotation], alone=[host_without_nft], cluster_class=TenantLab))

@@ -738,10 +738,11 @@ static void probe_schedule(struct provider_bench *bench) {
 BENCH_TEST(probe__debounces, probe_schedule)
 
 static void first_probe_fails(struct provider_bench *bench) {
-    fake_host_fail_nth(bench->host, "ping", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_always(bench->host, "ping", (struct fake_fault){.kind = FAKE_FAIL});
     provider_bench_make(bench, "demo-0", RUN_POD);
     ck_assert(entry_of(bench)->probe.result != VK_PROBE_READY);
     provider_bench_sleep(50);
+    fake_host_clear_faults(bench->host);
     fake_kube_forget_requests(bench->server);
     provider_bench_sleep(5000);
     ck_assert_uint_eq(status_patches(bench), 1);

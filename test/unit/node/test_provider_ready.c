@@ -93,16 +93,40 @@ static void fork_in_mode_run_is_set_up(struct provider_bench *bench) {
 }
 BENCH_TEST(fork_in_mode_run_is_set_up)
 
+static void expect_ready_with_the_lifecycle(struct provider_bench *bench) {
+    for (int ms = 0; ms < 5000 && !cc_text_equal(state(bench), "ready"); ms++)
+        provider_bench_sleep(1);
+    expect_ready(bench);
+}
+
 /* The first probe precedes the setup, and with it the lease. The next one is still under way when the setup ends. */
 static void fork_is_ready_with_its_lifecycle(struct provider_bench *bench) {
     prepare(bench, true);
     fake_host_set_latency(bench->host, "ping", 50);
     provider_bench_make(bench, "demo-0", FORKED);
-    for (int ms = 0; ms < 5000 && !cc_text_equal(state(bench), "ready"); ms++)
-        provider_bench_sleep(1);
-    expect_ready(bench);
+    expect_ready_with_the_lifecycle(bench);
 }
 BENCH_TEST(fork_is_ready_with_its_lifecycle)
+
+/* The guest gets its lease after the first probe, and its agent responds before the second. */
+static void boot_is_ready_with_its_lifecycle(struct provider_bench *bench) {
+    prepare(bench, true);
+    fake_host_delay_leases(bench->host, 10);
+    fake_host_set_latency(bench->host, "guest agent", 30);
+    provider_bench_make(bench, "demo-0", BOOTED);
+    expect_ready_with_the_lifecycle(bench);
+}
+BENCH_TEST(boot_is_ready_with_its_lifecycle)
+
+static void silent_boot_gets_its_lifecycle_and_is_not_ready(struct provider_bench *bench) {
+    prepare(bench, true);
+    fake_host_fail_always(bench->host, "ping", (struct fake_fault){.kind = FAKE_HANG});
+    provider_bench_make(bench, "demo-0", BOOTED);
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(state(bench), "ready");
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "False");
+}
+BENCH_TEST(silent_boot_gets_its_lifecycle_and_is_not_ready)
 
 static void boot_skips_the_setup_and_its_wake_does_not(struct provider_bench *bench) {
     prepare(bench, true);
@@ -493,6 +517,10 @@ static void unmanaged_pod_corrected_while_the_agent_was_down(struct provider_ben
     provider_bench_sleep(15000);
     ck_assert_str_eq(state(bench), "ready");
     ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
+    int status = provider_bench_patch_position(bench, true, "ping ok");
+
+    ck_assert_int_ge(status, 0);
+    ck_assert_int_lt(status, provider_bench_patch_position(bench, false, CC_KEY_LIFECYCLE_STATE "\":\"ready"));
 }
 BENCH_TEST(unmanaged_pod_corrected_while_the_agent_was_down)
 
@@ -536,6 +564,8 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, ready__fork_in_mode_run_is_set_up);
     tcase_add_test(tcase, ready__fork_is_ready_with_its_lifecycle);
+    tcase_add_test(tcase, ready__boot_is_ready_with_its_lifecycle);
+    tcase_add_test(tcase, ready__silent_boot_gets_its_lifecycle_and_is_not_ready);
     tcase_add_test(tcase, ready__boot_skips_the_setup_and_its_wake_does_not);
     tcase_add_test(tcase, ready__windows_wake_gets_its_static_address);
     tcase_add_test(tcase, ready__adopted_fork_is_set_up);

@@ -66,8 +66,7 @@ static int64_t advance(struct vk_op *op) {
 }
 
 static void succeed(struct vk_entry *entry) {
-    if (!entry->readiness.is_boot)
-        vk_probe_refresh(entry);
+    vk_probe_refresh(entry);
     close_setup(entry);
     if (entry->state.phase == VK_PHASE_FAILED_SETUP)
         clear_failure(entry);

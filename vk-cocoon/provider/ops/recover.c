@@ -60,7 +60,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
         vk_endpoint_show(entry);
     } else if (op->type->control == VK_CONTROL_NONE && entry->state.phase != VK_PHASE_READY) {
         vk_entry_set_phase(entry, VK_PHASE_CREATING, "");
-        vk_phase_publish(entry, VK_PHASE_READY, "");
+        vk_entry_set_phase(entry, VK_PHASE_READY, ""); /* the startup publishes it after the first probe */
     }
     return 0;
 }

@@ -11,6 +11,7 @@
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/monitor/probe.h"
+#include "provider/publish/lifecycle.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
 #include "provider/state/pods.h"
@@ -180,8 +181,11 @@ static void start_if_down(struct startup *startup, size_t index) {
 static void start_probe(struct startup *startup, size_t index) {
     struct vk_entry *entry cc_cleanup(unpin_p) = take_entry(startup, index);
 
-    if (entry && entry->vm)
-        vk_probe_start(entry);
+    if (!entry || !entry->vm)
+        return;
+    vk_probe_start(entry);
+    if (entry->state.phase == VK_PHASE_READY && vk_lifecycle_is_pending(entry))
+        vk_lifecycle_flush(entry);
 }
 
 /* The pod is not delivered again for a generation or a request that came while no daemon ran. */

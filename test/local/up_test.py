@@ -41,6 +41,8 @@ def fill_caches(build, names):
         upgrade.fill_cache("0.4.0")
     if "from_0_5" in names:
         upgrade.fill_cache("0.5.0", wants_e2b=True)
+    if "from_0_6" in names:
+        upgrade.fill_cache("0.6.0")
 
 
 def run(build, chosen):

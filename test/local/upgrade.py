@@ -1,5 +1,6 @@
 """The data of an earlier release's `make up`, for `make upgrade-test`."""
 import contextlib
+import json
 import subprocess
 import sys
 import tempfile
@@ -7,7 +8,7 @@ import tempfile
 from credential import credential_kept
 from e2b_sdks import sandbox_kept, sdk_folder
 from machine import REPO
-from steps import claim, memory_kept, scale_pool, set_of
+from steps import PATIENCE, apply, await_ready, boot_id, claim, memory_kept, scale_pool, set_of
 
 from scenario import expect
 
@@ -83,4 +84,75 @@ def from_0_5(m):
     """the guests, a named snapshot, a credential and an E2B sandbox of 0.5.0's make up work after today's"""
     _install(m, "0.5.0", "E2B=1")
     with _guests_kept(m) as running, credential_kept(m, running), sandbox_kept(m):
+        _upgrade(m, running)
+
+
+def _shares_its_bases(m, pod):
+    """Whether the pod's QEMU maps a memory base, and whether it has an overlay open."""
+    vm = m.get(f"pod {pod}")["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+    [pid] = [pid for words, pid in m.processes().items() if f"guest={vm}" in words]
+    return ".base" in m.run(f"cat /proc/{pid}/maps"), "cow.qcow2" in m.run(f"ls -l /proc/{pid}/fd")
+
+
+@contextlib.contextmanager
+def _overlay_kept(m, pod):
+    """The guest has changed both its mapped memory and its overlay. Afterwards it is forked."""
+    def checksums(pod):  # from the disk, not from the page cache
+        return m.shell(f"kubectl exec {pod} -- sh -c 'sync; echo 3 > /proc/sys/vm/drop_caches; sha256sum /data /dev/shm/data'")
+
+    expect("mapped memory, and an overlay", _shares_its_bases(m, pod), (True, True))
+    m.shell(f"kubectl exec {pod} -- sh -c 'head -c 16M /dev/urandom > /data; head -c 16M /dev/urandom > /dev/shm/data'")
+    before = boot_id(m, pod), checksums(pod)
+    yield
+    m.shell(f"kubectl cocoon fork {set_of(pod)} of-overlay --wait")
+    expect("the boot id and checksums", (boot_id(m, pod), checksums(pod)), before)
+    expect("the fork's checksums", checksums("of-overlay-0"), before[1])
+    m.shell("kubectl delete cocoonset/of-overlay")
+
+
+@contextlib.contextmanager
+def _local_capture_kept(m, pod):
+    """The source changes after the capture, so a second capture would give the fork another mark."""
+    m.shell(f"kubectl exec {pod} -- sh -c 'echo in the capture > /dev/shm/captured'")
+    m.shell("kubectl create -f -", stdin=json.dumps({
+        "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot",
+        "metadata": {"name": "local", "annotations": {"client.cocoonstack.io/for-fork": "true"}},
+        "spec": {"source": {"kind": "CocoonSet", "name": set_of(pod)}, "allowLocalCapture": True}}))
+    m.shell(f"kubectl wait cocoonsnapshot/local --for=jsonpath={{.status.localCapture.id}} --timeout={PATIENCE}s")
+    m.shell(f"kubectl exec {pod} -- sh -c 'echo later > /dev/shm/captured'")
+    status = m.get("cocoonsnapshot local")["status"]
+    expect("the capture's phase, and a request for its upload", (status["phase"], status["localCapture"].get("uploadRequested", False)),
+           ("Pending", False))
+    yield
+    apply(m, "CocoonSet", "of-capture", {**status["forkTemplate"]["spec"], "fromSnapshot": "local"})
+    await_ready(m, "of-capture")
+    expect("the fork's mark", m.shell("kubectl exec of-capture-0 -- cat /dev/shm/captured"), "in the capture")
+    m.shell("kubectl delete cocoonset/of-capture cocoonsnapshot/local")
+
+
+@contextlib.contextmanager
+def _build_kept(m):
+    """Each client is that of the present installation. The build's command must still run in a sandbox."""
+    def python(script):
+        """Returns the last line, which follows the client's log."""
+        return m.shell("python3 -", stdin=f"from cocoon_sandbox import build, create\n{script}").splitlines()[-1]
+
+    context, image = m.folder / "context", m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
+    context.mkdir()
+    (context / "Dockerfile").write_text(f"FROM {image}\nENV KEPT=variable\nWORKDIR /app\nCOPY file .\nRUN cp file built\n")
+    (context / "file").write_text("content\n")
+    snapshot = python(f"print(build('{context}', memory='512Mi', command='echo $$ > /app/pid; exec sleep 99999', ready='test -s /app/pid'))")
+    yield
+    script = "echo $PWD $KEPT $(cat built /proc/$(cat pid)/comm)"
+    expect("a sandbox from the earlier build", python(f"""with create(snapshot="{snapshot}", timeout={PATIENCE}) as box:
+    output = box.shell({script!r}, check=True).text
+print(output.strip())"""), "/app variable content sleep")
+    m.shell(f"kubectl delete cocoonsnapshot {snapshot}")
+
+
+def from_0_6(m):
+    """the guests, one of them mapped and on an overlay, a local capture and a build of 0.6.0's make up work after today's"""
+    _install(m, "0.6.0")
+    # The capture is taken last and used first, because it is uploaded when it is ten minutes old.
+    with _build_kept(m), _guests_kept(m) as running, _overlay_kept(m, running), _local_capture_kept(m, running):
         _upgrade(m, running)

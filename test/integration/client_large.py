@@ -8,12 +8,17 @@ guest of `make up`. They also choose the parts (all), for the first two:
   further     a named snapshot, a refill, a pause after a change of 5 %, the deferred check, and a resume from the registry
   first-fork  a fork of another guest, which was never pushed
 
+The guest `pool` is compared with 0.6.0, the first release with overlays, and has no parts. It starts from a snapshot, as
+a pool's guest does, and writes the data of `disk` to its overlay. One such guest is paused, resumed and then forked, and
+another is forked without a pause.
+
 Each build has its own client, runtime and registry, format v3, and the deferred base check. Each round has new guests.
 BENCH_LARGE_MIB (2000) and BENCH_DISK_MIB (1000) are the sizes, BENCH_ROUNDS (3) the number of rounds, and
 BENCH_RELEASE_ROUNDS how many of them the baseline takes part in (all). A round repeats idle pauses, resumes and later
 forks BENCH_REPEATS (1) times, and takes their medians."""
 import concurrent.futures
 import contextlib
+import functools
 import importlib.util
 import os
 import pathlib
@@ -32,16 +37,17 @@ import bench
 from bench_scale import SET_PATH
 from cases import expect
 from cluster import REPO, QemuNode, enter_namespace, http_get, wait
-from contenders import THIS_BUILD, BuildCluster, builds_of, finish, spread_row
+from contenders import THIS_BUILD, BuildCluster, Contender, builds_of, finish, spread_row
 from default_image import default_layout
 from node_meter import Cost, NodeMeter
 from oci_layout import push
 from pages_image import push_pages_image
 from tenants import User
 
-FULL_MIB = {"memory": 2000, "disk": 1000, "default": 0}
-MIB = FULL_MIB | {guest: int(os.environ[variable]) for guest, variable in
-                  (("memory", "BENCH_LARGE_MIB"), ("disk", "BENCH_DISK_MIB")) if variable in os.environ}
+FULL_MIB = {"memory": 2000, "disk": 1000, "default": 0, "pool": 1000}
+SIZE_VARIABLES = {"memory": "BENCH_LARGE_MIB", "disk": "BENCH_DISK_MIB", "pool": "BENCH_DISK_MIB"}
+MIB = FULL_MIB | {guest: int(os.environ[variable]) for guest, variable in SIZE_VARIABLES.items() if variable in os.environ}
+RELEASES = dict.fromkeys(MIB, bench.BASELINE) | {"pool": "0.6.0"}  # with which each guest is compared
 ALL_PARTS = ("pause", "share", "fork", "further", "first-fork")
 GUESTS = [word for word in sys.argv[1:] if word in MIB] or list(MIB)
 PARTS = {word for word in sys.argv[1:] if word in ALL_PARTS} or set(ALL_PARTS)
@@ -56,6 +62,7 @@ FIRST, RESUME, IDLE, CHANGED = "first pause", "resume", "idle pause", "pause, 5 
 CHECK, FORK, SNAPSHOT, REFILL = "deferred check", "fork, 5 % changed", "named snapshot", "further fork or refill"
 FIRST_FORK, REGISTRY_FORK = "first fork", "the same, through the registry"
 DOWNLOAD = "resume from the registry"
+FIRST_RESUME, LATER_RESUME, LATER_FORK, RESUMED_FORK = "first resume", "later resume", "later fork", "first fork after a resume"
 CROWD = 8
 OUTPUTS = [f"{which} output of {CROWD} forks" for which in ("first", "median", "last")]
 PLAIN_FORK, OWN = "fork", f"each of {FORKS} forks"
@@ -70,7 +77,9 @@ BARS = {"memory": LARGE_BARS | {(OWN, "memory"): 0.25, (READ, "wall"): bench.REG
                                 (REWRITE, "wall"): bench.REGRESSION},
         "disk": LARGE_BARS | {(OWN, "disk"): 0.1},
         "default": {(name, part): bench.REGRESSION for name in (FIRST, RESUME, IDLE, PLAIN_FORK)
-                    for part in ("cpu", "wall")}}
+                    for part in ("cpu", "wall")},
+        "pool": {(name, "cpu"): bench.REGRESSION
+                 for name in (FIRST, IDLE, FIRST_RESUME, LATER_RESUME, FIRST_FORK, RESUMED_FORK, LATER_FORK)}}
 COPIES_MAX = {IDLE: 3.5, CHANGED: 4.5}
 TRAFFIC_PERCENT_MAX = {IDLE: 3, CHANGED: 5 + 3, REGISTRY_FORK: 5 + 3, REFILL: 3}
 AGENT_MIB_MAX = 64
@@ -89,10 +98,14 @@ def load_client(source: pathlib.Path, name: str) -> Any:
     return sys.modules[name]
 
 
+@functools.cache
+def baseline_client() -> Any:
+    return load_client(bench.baseline() / "source", "baseline")
+
+
 class Host:
     def __init__(self, cluster: BuildCluster) -> None:
         self.cluster, self.client = cluster, load_client(cluster.source, "cocoon_sandbox")
-        self.baseline_client = load_client(bench.baseline() / "source", "baseline") if cluster.source == REPO else None
         os.environ["KUBECONFIG"] = str(User(cluster, "default").kubeconfig)
         self.image, cluster.node_class = push_pages_image(cluster), QemuNode
         self.node = cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
@@ -208,12 +221,12 @@ class Host:
         for _ in range(REPEATS):
             self.change(box, 1, CHANGED_STEP)
             self.fork(FORK, box)
-        if not self.baseline_client:
+        if self.cluster.source != REPO:
             self.samples[REGISTRY_FORK] = self.samples[FORK]
             return
         for _ in range(REPEATS):
             self.change(box, 1, CHANGED_STEP)
-            self.fork(REGISTRY_FORK, self.baseline_client.attach(box.name))
+            self.fork(REGISTRY_FORK, baseline_client().attach(box.name))
 
     def fork_a_crowd(self, box: Any) -> None:
         def first_output(fork: Any) -> float:
@@ -229,9 +242,9 @@ class Host:
         self.await_vms(1)
 
     @contextlib.contextmanager
-    def filled(self, guest: str) -> Iterator[Any]:
+    def filled(self, guest: str, **options: Any) -> Iterator[Any]:
         mount = "mount -t tmpfs -o size=100%,huge=always held /held" if guest == "memory" else "true"
-        with self.client.create(self.image, **size_of(guest), timeout=PATIENCE) as box:
+        with self.client.create(self.image, **size_of(guest), **options, timeout=PATIENCE) as box:
             self.shell(box, f"mkdir /held && {mount} && truncate -s {MIB[guest]}M {DATA}")
             self.change(box, 0, 1)
             yield box
@@ -262,6 +275,27 @@ class Host:
             with self.filled(guest) as box:
                 self.fork(FIRST_FORK, box)
 
+    @contextlib.contextmanager
+    def filled_overlay(self, snapshot: str) -> Iterator[Any]:
+        with self.filled("pool", spec={"fromSnapshot": snapshot}) as box:
+            overlay = self.node.root / "run/qemu" / self.vm_of(box)["id"] / "cow.qcow2"
+            expect("the data is in the overlay", overlay.stat().st_blocks // 2048 >= MIB["pool"], True)
+            yield box
+
+    def measure_pool(self) -> None:
+        with self.client.create(self.image, **size_of("pool"), timeout=PATIENCE) as box:
+            snapshot = box.snapshot(timeout=PATIENCE)
+        self.await_vms(0)
+        with self.filled_overlay(snapshot) as box:
+            for pause, resume in ((FIRST, FIRST_RESUME), *[(IDLE, LATER_RESUME)] * REPEATS):
+                self.pause(pause, box)
+                self.resume(box, resume)
+            self.fork(RESUMED_FORK, box)
+        with self.filled_overlay(snapshot) as box:
+            for name in (FIRST_FORK, *[LATER_FORK] * REPEATS):
+                self.fork(name, box)
+        self.cluster.kubectl("delete", "cocoonsnapshot", snapshot)
+
     def measure_default(self) -> None:
         image = push(default_layout(), f"{self.cluster.oci_registry}/default:latest")
         with self.client.create(image, cpu=1, memory="512Mi", timeout=PATIENCE) as box:
@@ -277,6 +311,8 @@ class Host:
         self.samples = {}
         if guest == "default":
             self.measure_default()
+        elif guest == "pool":
+            self.measure_pool()
         else:
             self.measure_large(guest)
         self.meter.await_quiet()
@@ -323,7 +359,7 @@ def print_table(title: str, costs: Round) -> None:
 def print_ratios(guest: str, costs: Round, released: Round) -> None:
     ratios = {name: {part: cost[part] / before for part, before in released[name].items() if before}
               for name, cost in costs.items()}
-    print_table(f"ratios to {bench.BASELINE}", ratios)
+    print_table(f"ratios to {RELEASES[guest]}", ratios)
     print()
     for (name, part), most in BARS[guest].items():
         if name in ratios:
@@ -349,12 +385,22 @@ def report(guest: str, rounds: list[Round], released: list[Round]) -> None:
     print(f"\nThe {guest} guest, with {MIB[guest]} MiB of data")
     print_table(f"this build, medians of {len(rounds)}", median_round(rounds))
     if released:
-        print_table(f"{bench.BASELINE}, medians of {len(released)}", median_round(released))
+        print_table(f"{RELEASES[guest]}, medians of {len(released)}", median_round(released))
         print_ratios(guest, median_round(rounds), median_round(released))
     if guest == "memory" and "pause" in PARTS:
         print_against_size(rounds)
     bench.row(f"{guest} guest: the agent's peak memory",
               max(cost.get("peak", 0) for costs in rounds for cost in costs.values()), "MiB", AGENT_MIB_MAX)
+
+
+def compare(guest: str, builds: list[Contender]) -> None:
+    rounds: list[Round] = []
+    released: list[Round] = []
+    for number in range(ROUNDS):
+        rounds.append(builds[0].call("measure", guest))
+        if number < RELEASE_ROUNDS:
+            released.append(builds[1].call("measure", guest))
+    report(guest, rounds, released)
 
 
 def main() -> None:
@@ -366,16 +412,11 @@ def main() -> None:
     begin = time.monotonic()
     has_sha = " sha_ni" in pathlib.Path("/proc/cpuinfo").read_text()
     print(f"{len(os.sched_getaffinity(0))} processors {'with' if has_sha else 'without'} SHA instructions", flush=True)
-    with builds_of([THIS_BUILD, *([bench.baseline()] if RELEASE_ROUNDS else [])], Host) as builds:
-        for guest in GUESTS:
-            rounds: list[Round] = []
-            released: list[Round] = []
-            for number in range(ROUNDS):
-                rounds.append(builds[0].call("measure", guest))
-                if number < RELEASE_ROUNDS:
-                    released.append(builds[1].call("measure", guest))
-            report(guest, rounds, released)
-            print(f"{time.monotonic() - begin:.0f} s so far", flush=True)
+    for release in dict.fromkeys(RELEASES[guest] for guest in GUESTS):
+        with builds_of([THIS_BUILD, *([bench.previous_release(release)] if RELEASE_ROUNDS else [])], Host) as builds:
+            for guest in (guest for guest in GUESTS if RELEASES[guest] == release):
+                compare(guest, builds)
+                print(f"{time.monotonic() - begin:.0f} s so far", flush=True)
     finish("bench_large")
 
 

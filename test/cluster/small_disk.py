@@ -10,12 +10,12 @@ MIB = 1 << 20
 
 
 @contextlib.contextmanager
-def small_disk(directory: pathlib.Path, size_mib: int) -> Iterator[pathlib.Path]:
+def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str) -> Iterator[pathlib.Path]:
     """An ext4 without blocks reserved for root, in a sparse file. Needs root."""
     image = directory.with_suffix(".ext4")
     directory.mkdir(exist_ok=True)
     subprocess.run(["mkfs.ext4", "-q", "-m0", image, f"{size_mib}M"], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", "loop,noinit_itable", image, directory], check=True)
+    subprocess.run(["mount", "-o", ",".join(["loop", "noinit_itable", *mount_options]), image, directory], check=True)
     try:
         image.unlink()
         yield directory

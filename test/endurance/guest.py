@@ -1,0 +1,62 @@
+"""A guest that runs churn.c, and what it must still know."""
+import dataclasses
+
+from cluster import Mismatch, StateLost
+from installation import run
+
+DISK_LEVELS, MEMORY_LEVELS = (50, 90, 97, 99, 99, 99), (30, 99, 99)
+
+
+def choose_work(chooser, is_light):
+    """The arguments of `churn start`."""
+    def fill(area, levels):
+        level = chooser.randrange(5, 20) if is_light else chooser.choice(levels)
+        small = [area, "small", chooser.randrange(level + 1)] if chooser.random() < 0.5 else []
+        return [*small, area, chooser.choice(["small", "large"]), level, area, "large", level]
+
+    def change(area):
+        return [area, chooser.choice(["delete", "delete", "rewrite"]), chooser.choice([10, 50, 50, 100])]
+
+    words = []
+    for _ in range(chooser.choice([0, 1, 1, 2, 4])):
+        words += change("disk") + fill("disk", DISK_LEVELS)
+    if not words or chooser.random() < 0.5:
+        words += change("memory") + fill("memory", MEMORY_LEVELS)
+    if chooser.random() < 0.15:
+        words += [chooser.choice(["disk", "memory"]), "delete", chooser.choice([50, 100])]
+    return words
+
+
+@dataclasses.dataclass
+class Guest:
+    """A copy of this object describes a fork or a checkpoint."""
+    name: str  # of its set
+    memory_mib: int
+    boot_id: str = ""
+    mark: int = 0  # of the last call, which only grows
+    files: str = ""  # their size at the last check
+    left_by_pause_mib: int | None = None  # the host's free space; None unless it is paused
+
+    @property
+    def is_running(self):
+        return self.left_by_pause_mib is None
+
+    def _call(self, verb, mark, words=()):
+        """Raises Mismatch if the guest cannot be reached, after which the call may be repeated."""
+        try:
+            output = run("kubectl", "exec", f"{self.name}-0", "--", "/bin/churn", verb, str(mark), *map(str, words))
+        except Mismatch as failure:
+            raise StateLost(str(failure)) if "churn: " in str(failure) else failure from None
+        boot_id, last, *rest = output.split()
+        if boot_id != (self.boot_id or boot_id):
+            raise StateLost(f"{self.name} has the boot id {boot_id} instead of {self.boot_id}")
+        if int(last) not in (self.mark, mark):
+            raise StateLost(f"the counter of {self.name} is {last} instead of {self.mark}")
+        self.boot_id, self.mark = boot_id, mark
+        return rest
+
+    def start(self, mark, work):
+        self._call("start", mark, work)
+
+    def check(self, mark):
+        self.files = "+".join(self._call("check", mark))

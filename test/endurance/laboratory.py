@@ -1,0 +1,109 @@
+"""The guests of one run, the space that their host has for them, and the checks of both."""
+import concurrent.futures
+import functools
+import itertools
+import random
+import time
+
+from cluster import Mismatch, StateLost, wait
+from installation import COCOON, PATIENCE, PODS, SETS, Installation, refusal_of
+
+# Free space beyond the memory of all guests. The documented reserve has this much for the host's servers.
+SERVERS_MIB = 1024
+JUST_ENOUGH_MIB, AMPLE_MIB = SERVERS_MIB + 48, SERVERS_MIB + 4096
+RELIEF_MIB = 512
+SETTLE_SECONDS = 30  # for the host to remove an operation's temporary files
+
+
+class Laboratory:
+    def __init__(self, seed, is_short):
+        self.is_short, self.host = is_short, Installation()
+        self.guests, self.snapshot = [], None  # the latter: its name, and the Guest that it has
+        self.numbers, self.marks = itertools.count(1), itertools.count(seed * 10**6 + 1)
+        self.random, self.notes = random.Random(seed), []  # both of the present step
+        pool = self.host.call("PATCH", f"{COCOON}/cocoonpools/python", {"spec": {"replicas": 0}})
+        self.image = pool["spec"]["template"]["spec"]["agent"]["image"]
+        wait("the pool is empty", PATIENCE, lambda: not self.host.items(PODS), 0.3)
+
+    def running(self):
+        return [guest for guest in self.guests if guest.is_running]
+
+    # --- space ---
+
+    def set_level(self, mib):
+        """The test itself never takes the space that the guests need, except in crowd()."""
+        self.host.leave_free(sum(guest.memory_mib for guest in self.guests) + mib)
+
+    def relieve(self, cause):
+        """As an administrator would."""
+        self.notes.append(f"space is freed for {cause}, with {self.host.free_mib()} MiB left")
+        self.host.leave_free(max(self.host.free_mib(), sum(guest.memory_mib for guest in self.guests) + SERVERS_MIB) + RELIEF_MIB)
+
+    def expect_space_for_shutdown(self):
+        """Each guest may fill and rewrite its memory before the shutdown, and nothing stops it from doing so."""
+        needed = sum(guest.memory_mib for guest in self.running())
+
+        def is_enough():
+            if (free := self.host.free_mib()) < needed:
+                raise Mismatch(f"the running guests have {needed} MiB of memory, and {free} MiB are free")
+            return True
+        try:
+            wait("a shutdown would save every guest", SETTLE_SECONDS, is_enough, 0.3)
+        except Mismatch as failure:
+            raise StateLost(str(failure)) from None
+
+    def await_outcome(self, what, path, is_done, insists=False):
+        """Returns the refusal for lack of space, or else an empty string. With `insists`, it frees space after a refusal."""
+        relieved, refusal = time.monotonic(), ""
+
+        def has_ended():
+            nonlocal relieved, refusal
+            found = self.host.call("GET", path)
+            if is_done(found):
+                refusal = ""
+                return True
+            if (refusal := refusal_of(found)) and not insists:
+                return True
+            if time.monotonic() > relieved + 10 and (refusal or self.host.stopped_for_space()):
+                self.relieve(what)
+                relieved = time.monotonic()
+            raise Mismatch(found.get("status"))
+        wait(what, PATIENCE, has_ended, 0.3)
+        if refusal:
+            self.notes.append(f"refused: {refusal}")
+        return refusal
+
+    def await_phase(self, guest, phase, **options):
+        def is_reached(found):
+            status = found.get("status", {})
+            if status.get("stateLosses"):
+                raise StateLost(f"{guest.name} reports {status['stateLosses']}")
+            return status.get("observedGeneration") == found["metadata"]["generation"] and status.get("phase") == phase
+        return self.await_outcome(f"{guest.name} is {phase}", f"{SETS}/{guest.name}", is_reached, **options)
+
+    # --- calls in guests ---
+
+    def in_guests(self, calls):
+        """Side by side. A call is repeated while its guest cannot be reached, and gets space if the host has stopped its guest."""
+        def repeat(call):
+            wait("the guest responds", PATIENCE, lambda: call() or True, 1)
+        pool = concurrent.futures.ThreadPoolExecutor(max(len(calls), 1))
+        pending, relieved = [pool.submit(repeat, call) for call in calls], 0
+        while pending:
+            done, pending = concurrent.futures.wait(pending, 0.5, concurrent.futures.FIRST_EXCEPTION)
+            for future in done:
+                future.result()
+            if pending and time.monotonic() > relieved + 5 and (stopped := self.host.stopped_for_space()):
+                self.expect_space_for_shutdown()
+                self.relieve(" and ".join(stopped))
+                relieved = time.monotonic()
+
+    def start_work(self, work):
+        """work: pairs of a guest and its words, which may be none. A guest first ends its earlier work."""
+        self.notes += [f"{guest.name}: {' '.join(map(str, words))}" for guest, words in work if words]
+        self.in_guests([functools.partial(guest.start, next(self.marks), words) for guest, words in work])
+
+    def check(self):
+        self.expect_space_for_shutdown()
+        self.in_guests([functools.partial(guest.check, next(self.marks)) for guest in self.running()])
+        self.expect_space_for_shutdown()

@@ -1,0 +1,168 @@
+"""What the endurance test does to a running guest, while that guest and others may be working."""
+import concurrent.futures
+import dataclasses
+import time
+
+import cocoon_sandbox
+from cluster import Mismatch, StateLost, wait
+from guest import Guest
+from installation import PATIENCE, PODS, SETS, SNAPSHOTS, condition, run
+from laboratory import AMPLE_MIB
+
+
+def boot(lab, memory_mib):
+    guest = Guest(f"guest-{next(lab.numbers)}", memory_mib)
+    lab.guests.append(guest)
+    lab.set_level(AMPLE_MIB)
+    agent = {"mode": "run", "image": lab.image, "resources": {"requests": {"cpu": "100m", "memory": f"{memory_mib}Mi"}}}
+    metadata = {"name": guest.name, "labels": {"app.kubernetes.io/managed-by": "cocoon-sandbox"}}
+    lab.host.call("POST", SETS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": metadata,
+                                 "spec": {"agent": agent, "snapshotPolicy": "never"}})
+    lab.await_phase(guest, "Running", insists=True)
+    lab.start_work([(guest, ["memory", "large", 10 if lab.is_short else 99])])
+
+
+def _delete(lab, guest):
+    lab.guests.remove(guest)
+    lab.host.call("DELETE", f"{SETS}/{guest.name}")
+    wait(f"{guest.name} is deleted", PATIENCE, lambda: f"{guest.name}-0" not in lab.host.items(PODS), 0.3)
+
+
+def _suspend(lab, guest):
+    """False if it is refused."""
+    lab.host.edit(guest.name, suspend=True)
+    if lab.await_phase(guest, "Suspended"):
+        lab.host.edit(guest.name, suspend=False)
+        lab.await_phase(guest, "Running", insists=True)
+        return False
+    guest.left_by_pause_mib = lab.host.free_mib()
+    return True
+
+
+def resume(lab, guest, must_fit):
+    lab.host.edit(guest.name, suspend=False)
+    if refusal := lab.await_phase(guest, "Running"):
+        if must_fit:
+            raise Mismatch(f"{guest.name} cannot resume with the {guest.left_by_pause_mib} MiB that its pause left: {refusal}")
+        lab.await_phase(guest, "Running", insists=True)
+    guest.left_by_pause_mib = None
+
+
+def work(_lab, _guest):
+    """Only the work of the step."""
+
+
+def pause(lab, guest):
+    """The other guests finish their work first, or they could take the space that the pause leaves."""
+    lab.start_work([(other, []) for other in lab.running() if other is not guest])
+    if _suspend(lab, guest):
+        resume(lab, guest, must_fit=True)
+
+
+def pause_for_long(lab, guest):
+    """It stays paused until the end of the next step."""
+    if len(lab.running()) > 1:
+        _suspend(lab, guest)
+
+
+def pull(lab, guest):
+    """The host loses its copy of the paused guest."""
+    vm = lab.host.items(PODS)[f"{guest.name}-0"]["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+
+    def remove_copies():
+        copies = [found["id"] for found in lab.host.records("snapshot") if found.get("name") == vm]
+        for copy in copies:
+            lab.host.runtime("snapshot", "rm", copy)
+        return not copies
+    if _suspend(lab, guest):
+        wait("the local snapshot is removed", PATIENCE, remove_copies, 0.3)
+        before = lab.host.pulls()
+        resume(lab, guest, must_fit=False)
+        if lab.host.pulls() == before:
+            raise Mismatch(f"{guest.name} has resumed without a download")
+
+
+def fork(lab, guest):
+    """Then the source or the fork is deleted, if there are too many guests."""
+    keeps_source = lab.random.random() < 0.5
+    try:
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            call = pool.submit(lambda: cocoon_sandbox.attach(guest.name).fork(timeout=6 * PATIENCE))
+            while concurrent.futures.wait([call], 10).not_done:
+                if lab.host.stopped_for_space():
+                    lab.relieve("the fork")
+        fork = dataclasses.replace(guest, name=call.result().name)
+    except cocoon_sandbox.ConditionError as error:
+        if error.reason != "DiskFull":
+            raise
+        lab.notes.append(f"refused: {error}")
+        known = {f"{other.name}-0" for other in lab.guests}
+        wait("the refused fork is deleted", PATIENCE, lambda: set(lab.host.items(PODS)) <= known, 0.3)
+        return
+    lab.guests.append(fork)
+    lab.notes.append(f"its fork is {fork.name}")
+    if len(lab.guests) > 3:
+        lab.check()
+        _delete(lab, fork if keeps_source else guest)
+
+
+def checkpoint(lab, guest):
+    name = f"checkpoint-{next(lab.numbers)}"
+    lab.host.call("POST", SNAPSHOTS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot", "metadata": {"name": name},
+                                      "spec": {"source": {"kind": "CocoonSet", "name": guest.name}}})
+    if not lab.await_outcome(f"{name} is ready", f"{SNAPSHOTS}/{name}", lambda found: condition(found).get("status") == "True"):
+        lab.snapshot = name, dataclasses.replace(guest)
+    _delete_old_snapshots(lab)
+
+
+def _delete_old_snapshots(lab):
+    for name in lab.host.items(SNAPSHOTS):
+        if not name.startswith("fork-") and name != (lab.snapshot or [""])[0]:
+            lab.host.call("DELETE", f"{SNAPSHOTS}/{name}")
+
+
+def roll_back(lab, guest):
+    """The guest of the last checkpoint, or else this one after a new checkpoint."""
+    if not (lab.snapshot and any(other.name == lab.snapshot[1].name for other in lab.running())):
+        lab.snapshot = None
+        checkpoint(lab, guest)
+    if not lab.snapshot:
+        return
+    name, saved = lab.snapshot
+    guest, request = next(other for other in lab.guests if other.name == saved.name), str(next(lab.numbers))
+
+    def is_completed(found):
+        restore = found["status"].get("restore", {})
+        if restore.get("requestID") == request and restore["phase"] in ("Failed", "Skipped"):
+            raise StateLost(f"the rollback has failed: {restore}")
+        return restore.get("requestID") == request and restore["phase"] == "Completed"
+    lab.start_work([(guest, [])])
+    lab.notes.append(f"{guest.name} returns to {name}")
+    lab.host.edit(guest.name, restore={"snapshotName": name, "requestID": request})
+    lab.await_outcome("the rollback", f"{SETS}/{guest.name}", is_completed, insists=True)
+    lab.await_phase(guest, "Running", insists=True)
+    guest.mark = saved.mark
+    _delete_old_snapshots(lab)
+
+
+def restart(_lab, _guest):
+    run("make", "down")
+    output = run("make", "up")
+    if "lost its memory" in output or "has not resumed" in output:
+        raise Mismatch(f"make up:\n{output}")
+
+
+def replace(lab, guest):
+    """By a guest that boots, and so has no base."""
+    _delete(lab, guest)
+    boot(lab, guest.memory_mib)
+
+
+def crowd(lab, guest):
+    """For a while, another program takes most of the reserve from a guest that writes."""
+    lab.start_work([(guest, ["disk", "delete", 50, "disk", "large", 99])])
+    left = lab.random.choice([300, 600, 1000])
+    taken = lab.host.free_mib() - left
+    lab.host.leave_free(left)
+    time.sleep(8)
+    lab.host.leave_free(lab.host.free_mib() + taken)

@@ -1,0 +1,98 @@
+"""usage: rounds.py SEED MINUTES|short
+
+The steps of the endurance test. run.py starts this on its machine, in the tested checkout, with the variables of `make env`.
+Each step may change the host's free space, starts work in some guests, does one operation meanwhile, and checks all guests."""
+import itertools
+import os
+import pathlib
+import random
+import sys
+import time
+import traceback
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import operations  # noqa: E402
+from cluster import Mismatch  # noqa: E402
+from guest import choose_work  # noqa: E402
+from laboratory import AMPLE_MIB, JUST_ENOUGH_MIB, SERVERS_MIB, Laboratory  # noqa: E402
+
+LEVELS_MIB = (JUST_ENOUGH_MIB, JUST_ENOUGH_MIB, SERVERS_MIB + 300, SERVERS_MIB + 1000, SERVERS_MIB + 2000, AMPLE_MIB, AMPLE_MIB)
+MEMORIES_MIB = ([512, 512], [512, 512, 512], [512, 1536])
+ROUND = "work work pause pause_for_long pull fork fork checkpoint roll_back restart restart replace crowd".split()
+SHORT_ROUND = "fork pause checkpoint pull roll_back restart".split()
+
+
+class Rounds:
+    def __init__(self, seed, is_short):
+        self.seed, self.lab, self.steps = seed, Laboratory(seed, is_short), []
+
+    def step(self, title, act, *arguments):
+        lab, begun = self.lab, time.monotonic()
+        lab.notes = []
+        self.steps.append((f"seed {self.seed}, step {len(self.steps)}: {title}", lab.notes))
+        lab.random = random.Random(f"{self.seed} {len(self.steps)}")  # a refusal must not shift the later steps
+        act(*arguments)
+        lab.check()
+        files = ", ".join(guest.files if guest.is_running else "paused" for guest in lab.guests)
+        refused = " (refused)" if any(note.startswith("refused") for note in lab.notes) else ""
+        print(f"ok   {self.steps[-1][0]}{refused}; {lab.host.free_mib()} MiB free, files on disk+in memory {files} "
+              f"({time.monotonic() - begun:.0f} s)")
+
+    def boot(self, memories_mib):
+        for memory_mib in memories_mib:
+            operations.boot(self.lab, memory_mib)
+
+    def operate(self, operation):
+        lab = self.lab
+        if lab.is_short and operation == "restart":
+            lab.set_level(JUST_ENOUGH_MIB)
+        elif not lab.is_short and lab.random.random() < 0.6:
+            lab.set_level(lab.random.choice(LEVELS_MIB))
+        paused = [guest for guest in lab.guests if not guest.is_running]
+        guest = lab.random.choice(lab.running())
+        lab.notes.append(f"on {guest.name}, with {lab.host.free_mib()} MiB free")
+        share = 1 if operation == "work" else 0.3
+        lab.start_work([(other, choose_work(lab.random, lab.is_short)) for other in lab.running()
+                        if lab.random.random() < (0.8 if other is guest else share)])
+        getattr(operations, operation)(lab, guest)
+        for other in paused:
+            operations.resume(lab, other, must_fit=False)
+
+    def play_short(self):
+        self.step("boot", self.boot, [512])
+        for operation in SHORT_ROUND:
+            self.step(operation, self.operate, operation)
+
+    def play(self, minutes):
+        """The last step shows that the guests can still be saved."""
+        chooser, end = random.Random(self.seed), time.monotonic() + 60 * minutes
+        self.step("boot", self.boot, chooser.choice(MEMORIES_MIB))
+        for operation in itertools.chain.from_iterable(chooser.sample(ROUND, len(ROUND)) for _ in itertools.count()):
+            if time.monotonic() > end:
+                break
+            self.step(operation, self.operate, operation)
+        self.step("restart", self.operate, "restart")
+
+    def report(self, error):
+        print(f"FAIL {self.steps[-1][0]}: {error if isinstance(error, Mismatch) else traceback.format_exc()}\nThe steps so far:")
+        for title, notes in self.steps:
+            print("\n    ".join([f"  {title}", *notes]))
+        print(self.lab.host.describe())
+
+
+def main():
+    seed, length = int(sys.argv[1]), sys.argv[2]
+    rounds = Rounds(seed, length == "short")
+    try:
+        if length == "short":
+            rounds.play_short()
+        else:
+            rounds.play(float(length))
+    except Exception as error:
+        try:
+            rounds.report(error)
+        finally:
+            os._exit(1)  # a thread may still wait for its guest
+
+
+main()

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""Real guests under `make up`, on a small file system, fill, delete and rewrite their disks and memory. Meanwhile they are
+paused, forked, checkpointed, rolled back and pulled, and the installation goes down and up. It needs root.
+
+The seed fixes each choice, but not the timing. Each run has its own namespaces, so several can run side by side."""
+import argparse
+import os
+import pathlib
+import random
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path += [str(HERE.parent / "local"), str(HERE.parent / "cluster")]
+from cluster import REPO, Mismatch  # noqa: E402
+from machine import Machine, create_outside  # noqa: E402
+from oci_layout import entry, tar_of, write_layout  # noqa: E402
+from small_disk import small_disk  # noqa: E402
+
+DISK_MIB = 40 << 10  # a file of the test takes what a step does not want free
+BUILD = "build/release"
+PREPARE = f"""import sys
+from local import build, data
+build.missing_parts(data.Data(sys.argv[1]), "{BUILD}", "an image")"""
+
+
+def parse():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="by default a new one")
+    parser.add_argument("--minutes", type=float, default=10, help="only a last restart begins after this time (default: 10)")
+    parser.add_argument("--short", action="store_true", help="one round of the main steps instead, with little data")
+    parser.add_argument("--tree", type=pathlib.Path, default=REPO, help="the checkout whose `make up` is tested")
+    return parser.parse_args()
+
+
+def fill_caches(tree):
+    """Downloads and builds, since the machine has no network."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:
+        subprocess.run([sys.executable, "-B", "-c", PREPARE, empty], cwd=tree / "packaging", check=True, stdout=subprocess.DEVNULL)
+
+
+def write_image(folder):
+    program = folder / "churn"
+    subprocess.run(["gcc", "-D_GNU_SOURCE", "-O2", "-fno-tree-vectorize", "-static", "-s", "-o", program, HERE / "churn.c"], check=True)
+    return write_layout(folder / "image", [tar_of([entry("bin/"), entry("bin/churn", program.read_bytes(), mode=0o755)])])
+
+
+def play(machine, options, image):
+    """rounds.py runs on the machine, where the servers listen."""
+    words = [HERE / "rounds.py", options.seed, "short" if options.short else options.minutes]
+    machine.env["COCOON_QEMU_TEST"] = "small-disk"
+    machine.env.pop("VARIANT", None)
+    machine.boot()
+    machine.run(f"make -C {shlex.quote(str(options.tree))} up IMAGE={image}")
+    with machine.start(f"""cd {shlex.quote(str(options.tree))}; eval "$(make -s env)"; export KUBECACHEDIR=/run/kubectl
+                           exec python3 -Bu {shlex.join(map(str, words))}""") as rounds:
+        for line in rounds.stdout:
+            print(line, end="", flush=True)
+    return rounds.returncode == 0
+
+
+def run(options):
+    has_passed = False
+    with create_outside(), tempfile.TemporaryDirectory(prefix="up-", dir="/var/tmp") as name:
+        folder = pathlib.Path(name)
+        folder.chmod(0o755)
+        with small_disk(folder / "disk", DISK_MIB, "discard") as disk:
+            machine = Machine(disk, BUILD)
+            try:
+                has_passed = play(machine, options, write_image(folder))
+            except (Mismatch, subprocess.SubprocessError) as error:
+                print(f"FAIL seed {options.seed}, before its first step: {error}")
+            finally:
+                machine.power_off()
+            if not has_passed and (machine.data / "logs").exists():
+                print("logs:", shutil.copytree(machine.data / "logs", machine.build / f"endurance-logs/{options.seed}", dirs_exist_ok=True))
+    print(f"endurance, seed {options.seed}: {int(has_passed)} passed, {int(not has_passed)} failed")
+    return int(not has_passed)
+
+
+def main():
+    options = parse()
+    options.tree = options.tree.resolve()
+    if os.geteuid():
+        sys.exit("the endurance test needs root")
+    if not os.environ.get("UP_TEST_NAMESPACE"):
+        fill_caches(options.tree)
+        os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv], dict(os.environ, UP_TEST_NAMESPACE="1"))
+    os.umask(0o022)
+    return run(options)
+
+
+sys.exit(main())

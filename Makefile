@@ -303,6 +303,11 @@ env: ## prints the variables for kubectl, the Python client and E2B's SDKs: eval
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@hack/deps up-test
 	@test/local/up_test.py $(BUILD) $(ONLY)
+.PHONY: endurance
+endurance: ## real guests fill and rewrite their disks and memory on a small host, as root; MINUTES (10), or SHORT=1; ENDURANCE_SEEDS
+	@hack/deps up
+	@printf '%s\n' $(or $(ENDURANCE_SEEDS),$$(shuf -i 1-999999 -n 1)) \
+		| xargs -P 0 -n 1 test/endurance/run.py $(if $(SHORT),--short,--minutes $(or $(MINUTES),10)) --seed
 .PHONY: first-machine
 first-machine: deps ## make up, check and images as a user of a bare Debian 13; needs root; ONLY=stages, RIG=folder keeps it
 	@test/first-machine/run.py $(ONLY)
@@ -338,9 +343,9 @@ credentials-check: ## keys that hosts add to HTTPS requests, and the manual's re
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) "$$(hack/python-client)" test/credentials/run.py $(ONLY)
 .PHONY: snapshot-oracle
-snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by 0.5.0; ORACLE_ROUNDS, ORACLE_SEED
+snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by 0.5.0; ORACLE_ROUNDS, ORACLE_SEED, ORACLE_READER
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
-	@hack/kube build > /dev/null && hack/previous-release 0.5.0 > /dev/null && hack/kube helm > /dev/null
+	@hack/kube build > /dev/null && hack/previous-release $(or $(ORACLE_READER),0.5.0) > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=release python3 test/cluster/snapshot_oracle.py $(ONLY)
 .PHONY: kvm-check
 kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=snapshots, cpu-model, nic, two-vcpus or oracle

@@ -108,6 +108,9 @@ def installation_steps() -> list[Step]:
         *in_turn([Step("up-first", "make up-test ONLY=first", VM_SLOTS, needs="vms"),
                   Step("e2e-prepared", "make e2e ONLY=prepared", VM_SLOTS, needs="vms"),
                   Step("e2e", "make e2e ONLY=e2e", 2, needs="vms")]),
+        *in_turn([Step("endurance-short", "make endurance SHORT=1 ENDURANCE_SEEDS=1", VM_SLOTS, needs="vms"),
+                  Step("oracle-short", "make snapshot-oracle ORACLE_ROUNDS=3 ONLY=snapshots_equal_dumps "
+                                       "ORACLE_READER=$(hack/previous-release --list | tail -n 1)", VM_SLOTS, needs="vms")]),
         Step("kill-test", "make kill-test KILLS=${CI_KILLS:-12}", needs="namespaces"),
         *(Step(f"released-client-{name}", f"CC_OBSERVED_LOG= test/compat/released_client.py {name}", needs="namespaces")
           for name in ("features", "forks"))]
@@ -144,6 +147,7 @@ RELEASE_COMMANDS = {
     "e2e-fleet": "make e2e ONLY=fleet",
     "e2e-rig-cleanup": "make e2e ONLY=rig_cleanup",
     "up-test": "make up-test",
+    "endurance": "make endurance ENDURANCE_SEEDS=$((ROTATION % 1000000))",
     "mutants-sample": "make sim-mutants-sample",
     "valgrind": "make valgrind PARTS=${CI_VALGRIND_PARTS:-16} BASE=$ROTATION",  # all have run under the sanitizers
     "fuzz-all": "make fuzz BASE=$ROTATION FUZZ_S=${CI_FUZZ_S:-3}"}

@@ -1,6 +1,7 @@
 """Full dumps of guests at the moment of each save, and their comparison with what release 0.5.0 reads."""
 import collections
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -11,7 +12,7 @@ from bench import previous_release
 from cluster import REPO, Cluster, Mismatch
 from encryption import KEYS
 
-RELEASE = "0.5.0"
+RELEASE = os.environ.get("ORACLE_READER") or "0.5.0"
 SOURCES = REPO / "test/bench"
 FORMS = {"memory.base": "of mapped guests", "cow.qcow2": "of overlays"}
 

@@ -3,7 +3,8 @@
 real guest. Each snapshot, pulled by release 0.5.0 without a cache, must equal a full dump of the stopped guest page by
 page. The last third of the rounds is encrypted. Further cases use the runtime alone.
 
-ORACLE_ROUNDS (100) and ORACLE_SEED (1) choose the rounds. The seed fixes each choice, but not the timing."""
+ORACLE_ROUNDS (100) and ORACLE_SEED (1) choose the rounds. The seed fixes each choice, but not the timing.
+ORACLE_READER names another release than 0.5.0 to pull with."""
 import collections
 import contextlib
 import os
@@ -254,7 +255,8 @@ def case_of_kills(operation: str) -> Callable[[Case], None]:
 
 
 if __name__ == "__main__":
-    qemu_bundles.debian()  # it may download, which the namespace would prevent
+    if not sys.argv[1:] or on_the_bundled_qemu.__name__ in sys.argv:
+        qemu_bundles.debian()  # it may download, which the namespace would prevent
     enter_namespace()
     sys.exit(run_suite([], alone=[snapshots_equal_dumps, stale_tags_are_caught, on_the_bundled_qemu, with_memory_above_4_gib,
                                   *map(case_of_kills, OPERATIONS)], cluster_class=OracleCluster))

@@ -267,20 +267,26 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
                 pod_labels: Variables | None = None, credentials: Mapping[str, str] | None = None,
                 domains: Names = None, command: str | None = None, ready: str | None = None, force: bool = False,
                 on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600,
-                namespace: str | None = None, api_client: ApiClient | None = None) -> str:
+                namespace: str | None = None, api_client: ApiClient | None = None, target: str | None = None,
+                keep_processes: bool = True, systemd: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
     An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
 
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
-    the script `ready` is repeated until it succeeds.
+    the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
+    `target` names the stage to build. With keep_processes=False, the processes of a RUN end with it, as in Docker.
     The other options are those of create(), and apply to the build and to its sandboxes."""
     directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
     deadline = Deadline(f"build {directory}", timeout)
-    job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, command, ready), deadline)
-    whole = _specs.booting(job.image, cpu, memory, agent_settings(cpu is not None), _specs.labels(pod_labels), spec,
-                           credentials, domains)
-    return await job.run(await _connect(api_client, namespace), whole, force, on_log, deadline)
+    job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, target=target, command=command,
+                                    ready=ready, keeps_processes=keep_processes, has_systemd=systemd), deadline)
+
+    def spec_for(image: str) -> Object:
+        return _specs.booting(image, cpu, memory, agent_settings(cpu is not None), _specs.labels(pod_labels), spec,
+                              credentials, domains)
+    spec_for(job.image)  # bad options are refused before the cluster is contacted
+    return await job.run(await _connect(api_client, namespace), spec_for, force, on_log, deadline)
 
 
 async def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,

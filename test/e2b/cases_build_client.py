@@ -9,7 +9,6 @@ import random
 import shutil
 import subprocess
 import sys
-import tarfile
 import tempfile
 from unittest import mock
 
@@ -64,22 +63,26 @@ def snapshot_by(case, account, name, source, **metadata):
 def dockerfiles_are_refused_early(case):
     access, outside = access_of(case), folder_with(case, {"secret": "a"})
     folder = folder_with(case, {"a": "a", "hidden": "", ".dockerignore": "hidden", "out": outside, "link": outside / "secret"})
-    with tarfile.open(folder / "a.tar", "w") as archive:
-        archive.add(folder / "a", "a")
     for lines, words in (
-            ("FROM b", "line 2 of the Dockerfile: FROM: several stages"), ("COPY --from=b a a", "--from is not supported"),
-            ("RUN --mount=type=secret,id=a true", "--mount"), ("ONBUILD RUN true", "not supported"), ("MAKE it", "MAKE"),
-            ("ADD https://example.com/a /", "URL"), ("ADD a.tar /", "archive"), ("COPY --chmod=u+x a /", "octal"),
-            ("COPY <<END /a\na\nEND", "here-document"), ("COPY b /", "b is not in"), ("COPY *.c /", "nothing in"),
+            ("COPY --from=1 a a\nFROM b\nCOPY --from=0 a a", "line 2 of the Dockerfile: COPY: the stage 1 must be defined before"),
+            ("COPY --from=$A a a", "takes no variable"), ("RUN --mount=type=secret,id=a,required true", "required mount"),
+            ("RUN --mount=type=cache true", "needs a target"), ("RUN --mount=type=cache,dst=/a,size=1 true", "unknown type or option"),
+            ("RUN --network=none true", "--network=none is not"), ("COPY --parents a /", "--parents is not"), ("MAKE it", "MAKE"),
+            ("FROM b AS c\nONBUILD RUN true\nFROM c", "ONBUILD of c"), ("FROM b\n" * 100, "100 stages"),
+            ("ADD https://example.com/a /", "URL"), ("COPY --chmod=rwx a /", "--chmod"), ("COPY b /", "b is not in"),
             ("COPY hidden /", ".dockerignore"), ("COPY ../a /", "outside"), ("COPY link /", "outside"),
             ("COPY out/secret /", "outside"), ("COPY out/* /", "outside"), (f"COPY {outside}/secret /", "is not in"),
-            ("SHELL bash", "malformed"), ("ENV A='", "single-quote"), ("ENV A=aa\n" + "ENV A=$A$A\n" * 21, "exceeds")):
+            ("RUN --mount=src=link,dst=/a true", "outside"), ("ADD link /", "outside"), ("SHELL bash", "malformed"),
+            ("ENV A='", "single-quote"), ("ENV A=xxxxxxxx\n" + "ENV A=$A$A\n" * 17 + "ENV B=$A\n" * 300, "line 16 of the "
+                                          "Dockerfile: ENV: all ENV, USER and WORKDIR exceed 262144 bytes"),
+            ("ARG A=xxxxxxxx\n" + "ARG A=$A$A\n" * 12 + "RUN true\n" * 300, "exceeds 8388608 characters")):
         (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
-                        ("FROM --platform=linux/arm64 a", "linux/amd64")):
+                        ("FROM --platform=linux/arm64 a", "must be linux/amd64, not 'linux/arm64'")):
         (folder / "Dockerfile").write_text(text)
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
+    raised(BuildError, "no stage 'none'", cocoon_sandbox.build, folder, target="none", **access)
     raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
     without_parser = "import sys; sys.modules['e2b_dockerfile_utils'] = None; import cocoon_sandbox; cocoon_sandbox.build()"
     expect_in("the error without the extra", "install cocoon-sandbox[build]",
@@ -95,7 +98,7 @@ def dockerfiles_are_fuzzed(case):
         start = chance.randrange(len(text))
         part = chance.choice(["", " ", "\n", "\\", "'", '"', "${", "$", "[", "<<A\n", "--", "=", "\0", "..", "*", "é"])
         with contextlib.suppress(BuildError):
-            accepted += bool(Recipe(text[:start] + part + text[start + chance.randrange(4):], {}, context, {}).image)
+            accepted += bool(Recipe(text[:start] + part + text[start + chance.randrange(4):], {}, context, {}).stages)
     expect("some are accepted, and some refused", 0 < accepted < 500, True)
 
 
@@ -312,7 +315,7 @@ def a_build_keeps_its_server(case):
         expect("its page and settings", box.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
         with box.fork() as fork:
             expect("those of a fork", fork.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
-    (folder / "Dockerfile").write_text(text + f"ENV A={'a' * 100_000}\nENV B=$A C=$A\n")
+    (folder / "Dockerfile").write_text(text + f"ENV A={'a' * 100_000}\nENV B=$A\nUSER $A\n")
     raised(BuildError, "exceed 262144 bytes", build)
 
 

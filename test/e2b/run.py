@@ -10,6 +10,7 @@ import sys
 import threading
 
 import harness
+import systemd_image
 
 TURNS = threading.Semaphore(4)  # each case has its own node, and all of them together overload a small machine
 
@@ -29,6 +30,8 @@ def cases(kind):
 
 if __name__ == "__main__":
     is_real = "--real" in sys.argv
+    if is_real and (sys.argv[1:] == ["--real"] or "builds_end_with_systemd" in sys.argv):
+        systemd_image.layout()
     harness.enter(["2.31", "2.45"], is_real)
     if is_real:
         sys.argv.remove("--real")

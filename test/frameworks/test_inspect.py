@@ -2,9 +2,10 @@
 import asyncio
 import os
 import shutil
+from unittest import mock
 
 import pytest
-from cocoon_sandbox import attach
+from cocoon_sandbox import _specs, aio, attach
 from cocoon_sandbox.integrations.inspect_ai import CocoonConfig, CocoonEnvironment
 from inspect_ai.util._sandbox import self_check
 
@@ -34,18 +35,32 @@ def sandbox_env(request, environment):
     return environment
 
 
-async def test_samples_share_the_build_of_a_dockerfile(tmp_path):
+async def test_samples_share_the_build_of_a_dockerfile(tmp_path, caplog):
     (tmp_path / "data").write_text("copied\n")
     (tmp_path / "Dockerfile").write_text(
-        f"FROM {os.environ['GUEST_IMAGE']}\nWORKDIR /task\nCOPY data .\nRUN cat /proc/sys/kernel/random/uuid >> data\n")
+        f"FROM {os.environ['GUEST_IMAGE']}\nWORKDIR /task\nCOPY data .\nRUN cat /proc/sys/kernel/random/uuid >> data\n"
+        "RUN sleep 1000 & echo $! > pid\n")
     config = str(tmp_path / "Dockerfile")
     samples = await asyncio.gather(*(CocoonEnvironment.sample_init("check", config, {}) for _ in range(2)))
     try:
         first, second = [await sample["default"].read_file("data") for sample in samples]
         assert first.startswith("copied\n") and len(first.split()) == 2 and first == second
+        assert not (await samples[0]["default"].exec(["sh", "-c", "kill -0 $(cat pid)"])).success
+        assert caplog.text.count("have the network") == 1
     finally:
         for sample in samples:
             await CocoonEnvironment.sample_cleanup("check", config, sample, False)
+
+
+async def test_a_sample_gets_the_domain_list_and_its_build_does_not(tmp_path, caplog):
+    config = tmp_path / "cocoon.yaml"
+    for source in ("dockerfile: Dockerfile", "image: python", "pool: python"):
+        config.write_text(f"{source}\ndomains: []\n")
+        with mock.patch.multiple(aio, build=mock.AsyncMock(), create=(start := mock.AsyncMock()), claim=start):
+            await CocoonEnvironment.sample_init("check", str(config), {})
+            assert all("domains" not in call.kwargs for call in aio.build.await_args_list)
+        assert _specs.egress(start.await_args.kwargs["domains"]) == {"egress": {"domains": []}}
+    assert "have the network" not in caplog.text
 
 
 async def test_an_unclear_configuration_is_refused():

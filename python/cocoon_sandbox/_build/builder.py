@@ -1,14 +1,16 @@
 """The guest in which a build runs. Several clients may make the same calls at the same time, and the steps run once."""
+import contextlib
 import dataclasses
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import Future
+from typing import BinaryIO
 
 from .._api import Object
 from .._call import Feeder, repeating
 from .._deadline import Deadline
-from .._errors import BuildError, Error
-from .._execute import check_tool
+from .._errors import BuildError, CommandError
+from .._execute import check_tool, run_tool
 from .._files import Files
 from .._guest import Guest
 from .._objects import TIMEOUT, Objects
@@ -16,32 +18,23 @@ from .._programs import Programs
 from .._relay import NarrowCall
 from .._streams import Collector
 from .._waiting import offload, wait
-from .steps import END_MARK, IMAGE_RECORD, PATH, Step, script
+from .script import FILE_LINES, IMAGE_RECORD, LINE_BYTES, LOG_FILES, PATH, PROGRESS
+from .steps import Step, script
 
 # A pod annotation, which copies inherit. Commands of such a guest have the USER of its build.
 BUILT = "cocoon-build"
-LINES_AT_ONCE, LINE_BYTES = 200, 1000
+LINES_AT_ONCE = FILE_LINES
 UNFINISHED_SECONDS = 3600  # for which a snapshot stays if its build is abandoned just before the end
 Chunks = Iterator[bytes] | AsyncIterator[bytes]
-
-# Arguments: the build's directory, the lines to skip or -1 for all but the last, the most lines.
-# The process is checked before the outcome, which it writes before it ends.
-_PROGRESS = f"""PATH={PATH}; exec 2>/dev/null
-state=absent
-[ ! -e "$1/script" ] || state=new
-if [ -e "$1/pid" ]; then
-    state=running pid=$(cat "$1/pid")
-    [ -z "$pid" ] || grep -q "$1" "/proc/$pid/cmdline" || state=lost
-fi
-[ ! -e "$1/code" ] || read -r state <"$1/code"
-read -r step <"$1/step"
-total=$(wc -l <"$1/log") first=$2
-total=$((${{total:-0}}))
-[ "$first" -ge 0 ] || first=$((total > $3 ? total - $3 : 0))
-last=$((first + $3 < total ? first + $3 : total))
-echo "$state ${{step:-0}} $first"
-[ "$last" -le "$first" ] || sed -n "$((first + 1)),${{last}}p;${{last}}q" "$1/log" | cut -b 1-{LINE_BYTES}"""
 _HEAD = re.compile(r"(absent|new|running|lost|\d{1,3}) (\d{1,9}) (\d{1,12})")
+
+
+@dataclasses.dataclass(frozen=True)
+class Image:
+    """What an image sets. As in Docker, a Dockerfile can expand its variables and PATH, but not HOME."""
+    variables: dict[str, str] = dataclasses.field(default_factory=lambda: {"PATH": PATH})
+    shell: Sequence[str] = ()
+    has_triggers: bool = False  # of ONBUILD
 
 
 @dataclasses.dataclass(frozen=True)
@@ -62,8 +55,8 @@ class Progress:
             title = steps[self.step - 1].short_title if 0 < self.step <= len(steps) else "the start of the build"
             cause = "was interrupted, as by a reboot or the loss of the guest" if self.state == "lost" else (
                 f"failed with exit code {self.state}")
-            of_step = "\n".join(self.lines).rpartition(f"[{self.step}/{len(steps)}] {title}\n")[2]
-            lines = [text for line in of_step.split("\n") if (text := line.partition(END_MARK)[0])]
+            of_step = "\n".join([*self.lines, ""]).rpartition(f"[{self.step}/{len(steps)}] {title}\n")[2]
+            lines = list(filter(None, of_step.split("\n")))
             output = " | ".join(line[-200:] for line in lines[-10:])
             raise BuildError(f"{what}: {title} {cause}: {output or 'no output'}", self.step)
 
@@ -97,47 +90,84 @@ class Builder(Programs, Files):
 
     def __init__(self, objects: Objects) -> None:
         self._guest, self._directory = Guest(objects, has_sessions=True), f"/.cocoon/builds/{objects.name}"
+        self._memory = f"/dev/.cocoon-{objects.name}"
         self._step: int | None = None  # the last that was seen, once the guest has had the script
 
     def close(self) -> None:
         self._guest.disconnect()
 
-    async def variables(self) -> dict[str, str]:
-        """Those that its image sets. As in Docker, a Dockerfile can expand these and PATH, but not HOME."""
+    async def image(self) -> Image:
         try:
             text = (await self.read(IMAGE_RECORD, user=0, limit=1 << 20)).decode(errors="surrogateescape")
         except FileNotFoundError:  # an image with its own agent
             text = ""
-        found = (re.fullmatch("env=([^=]+)=(.*)", item, re.DOTALL) for item in text.split("\0"))
-        return {"PATH": PATH, **{each[1]: each[2] for each in found if each}}
+        records = [item.partition("=")[::2] for item in text.split("\0")]
+        found = (re.fullmatch("([^=]+)=(.*)", value, re.DOTALL) for key, value in records if key == "env")
+        return Image({"PATH": PATH, **{each[1]: each[2] for each in found if each}},
+                     [value for key, value in records if key == "shell"], any(key == "onbuild" for key, _ in records))
 
     async def begin(self, steps: Sequence[Step], content_of: Callable[[str], Chunks], deadline: Deadline) -> None:
         """Sends each archive, and starts the steps unless they have started."""
-        for name in dict.fromkeys(step.archive for step in steps if step.archive):
+        for name in dict.fromkeys(name for step in steps for name in step.archives):
             await write_stream(self._guest, deadline, f"{self._directory}/archives/{name}", content_of(name))
-        await self.write(f"{self._directory}/script", script(steps), mode=0o600, user=0)
+        await self.mkdir(self._directory, user=0)
         self._step = self._step or 0
-        await self.start(["/bin/sh", f"{self._directory}/script", self._directory], user=0)
+        try:
+            shell = await self.start(["/bin/sh", "-s", self._directory, self._memory], user=0)
+        except CommandError as error:
+            raise BuildError(f"{deadline.what}: steps need an image with /bin/sh: {error}") from None
+        await shell.write(script(steps))
+
+    async def _log_file(self, first: int) -> list[str]:
+        """The complete lines of the file that follows `first` lines. None if later lines have replaced them."""
+        try:
+            data = await self.read(f"{self._memory}/log.{first // FILE_LINES % LOG_FILES}", user=0,
+                                   limit=(FILE_LINES + 1) * (LINE_BYTES + 1))
+        except FileNotFoundError:
+            return []
+        head, *lines = data.decode(errors="replace").split("\n")
+        return lines[:-1][:FILE_LINES] if head == str(first) else []
 
     async def progress(self, first: int | None, count: int = LINES_AT_ONCE, timeout: float = TIMEOUT) -> Progress:
-        """With up to `count` lines of the log: after the `first`, or for None its last ones."""
-        words = ["/bin/sh", "-c", _PROGRESS, "sh", self._directory, str(-1 if first is None else first), str(count)]
-        earlier = self._step
-        done = await repeating(lambda: self.run(words, user=0, cwd="/", timeout=timeout,
-                                                limit=(count + 1) * (LINE_BYTES + 1)))
-        head, *lines = done.text.removesuffix("\n").split("\n")
-        if not (found := _HEAD.fullmatch(head)):
-            raise Error(f"build in {self._guest.objects.name}: the guest does not report its progress; the image "
-                        "needs sh, sed, grep and coreutils or busybox")
+        """With up to `count` lines of the log: after the `first` or the oldest that is kept, or for None its last ones."""
+        words, earlier = ["/bin/sh", "-c", PROGRESS, "sh", self._directory, self._memory], self._step
+        done = await repeating(lambda: self.run(words, user=0, cwd="/", timeout=timeout, limit=LINE_BYTES))
+        if not (found := _HEAD.fullmatch(done.text.strip())):
+            raise BuildError(f"build in {self._guest.objects.name}: the guest does not report its progress; the image "
+                             "needs /bin/sh, and the steps must not remove it")
         if found[1] == "absent":  # a set whose guest is lost boots a new one, with an empty disk
-            return Progress("new" if earlier is None else "lost", earlier or 0, int(found[3]), [])
-        self._step = int(found[2])
-        return Progress(found[1], int(found[2]), int(found[3]), lines[:count])
+            return Progress("new" if earlier is None else "lost", earlier or 0, first or 0, [])
+        self._step, newest = int(found[2]), int(found[3])
+        wanted = max(newest - count if first is None else first, newest - (LOG_FILES - 1) * FILE_LINES, 0)
+        end = newest + 1 if first is None else min(newest + 1, wanted + count)
+        lines: list[str] = []
+        for start in range(wanted - wanted % FILE_LINES, end if count else 0, FILE_LINES):
+            if start > wanted + len(lines):  # the file before it has been replaced meanwhile
+                wanted, lines = start, []
+            lines += (await self._log_file(start))[max(wanted - start, 0):]
+        skipped = max(len(lines) - count, 0) if first is None else 0
+        return Progress(found[1], int(found[2]), wanted + skipped, lines[skipped:skipped + count])
 
-    async def capture(self, name: str, deadline: Deadline) -> Object:
-        """The snapshot expires unless its caller removes ttlSecondsAfterFinished. The caller deletes it after an error."""
+    async def pack(self, path: str, file: BinaryIO, limit: int, deadline: Deadline) -> None:
+        """Writes a tar archive into the empty `file`. In it, `path` is named "."."""
+        async def attempt() -> None:
+            file.truncate(file.seek(0))
+            await run_tool(self._guest, deadline, Collector(deadline.what, on_stdout=take), "pack", path, 0)
+
+        def take(data: bytes) -> None:
+            if file.tell() + len(data) > limit:
+                raise BuildError(f"{deadline.what}: {path} exceeds the limit of a copy between stages")
+            file.write(data)
+        await repeating(attempt)
+
+    async def capture(self, name: str, deadline: Deadline, seconds: int = UNFINISHED_SECONDS) -> Object:
+        """Removes the log first. The snapshot expires after `seconds`, unless its caller removes
+        ttlSecondsAfterFinished. The caller deletes it after an error."""
         objects = self._guest.objects
-        taken = await offload(lambda: objects.snapshot(name, False, UNFINISHED_SECONDS, deadline), deadline)
+        for path in (self._memory, f"{self._directory}/archives"):
+            with contextlib.suppress(FileNotFoundError):
+                await self.remove(path, recursive=True, user=0)
+        taken = await offload(lambda: objects.snapshot(name, False, seconds, deadline), deadline)
         if not is_capture_of(taken, objects.name):
             raise BuildError(f"{deadline.what}: CocoonSnapshot {name} is not a capture of the build's guest")
         if (await self.progress(0, 0)).state != "0":

@@ -1,24 +1,61 @@
-"""From a Dockerfile to the steps of a build."""
+"""From a Dockerfile to the stages of a build, with BuildKit's meaning."""
 import collections
 import contextlib
+import dataclasses
 import hashlib
+import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from e2b_dockerfile_utils import (DockerfileInstruction, ShellLex, chomp_heredoc_content, parse_dockerfile_ast,
                                   parse_heredoc)
 
 from .._errors import BuildError
 from . import steps
-from .context import Context, path_in_archive
-from .steps import Step, literal
+from .builder import Image
+from .context import Context, has_wildcard
+from .script import RECORD_BYTES
+from .steps import Mount, Step, Word, literal
 
-TEXT_MAX = 1 << 20  # characters of a Dockerfile, and of a word after its expansion
-_FLAGS = {"FROM": ["platform"], "COPY": ["chown", "chmod", "link"], "ADD": ["chown", "chmod", "link"]}
-_WITHOUT_EFFECT = ("CMD", "ENTRYPOINT", "EXPOSE", "HEALTHCHECK", "LABEL", "MAINTAINER", "STOPSIGNAL", "VOLUME")
-_PLATFORM = {side + name: value for side in ("BUILD", "TARGET")
-             for name, value in (("PLATFORM", "linux/amd64"), ("OS", "linux"), ("ARCH", "amd64"))}
+TEXT_MAX = 1 << 20  # characters of a Dockerfile
+EXPANSION_MAX = 8 << 20  # characters that all variables add to it
+STAGES_MAX = 100
+_FLAGS = {"FROM": ["platform"], "COPY": ["chown", "chmod", "link", "from"], "ADD": ["chown", "chmod", "link", "unpack"],
+          "RUN": ["mount", "network", "security"]}
+_MOUNT_ALIASES = {"src": "source", "dst": "target", "destination": "target", "readonly": "ro", "readwrite": "rw"}
+_MOUNT_OPTIONS = {"bind": "from source", "cache": "from source id sharing mode uid gid", "tmpfs": "size",
+                  "secret": "source id required mode uid gid env", "ssh": "id required mode uid gid"}
+_WITHOUT_EFFECT = ("CMD", "ENTRYPOINT", "EXPOSE", "HEALTHCHECK", "LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "VOLUME")
+_PLATFORM = {side + name: value for side in ("BUILD", "TARGET") for name, value in (
+    ("PLATFORM", "linux/amd64"), ("OS", "linux"), ("OSVERSION", ""), ("ARCH", "amd64"), ("VARIANT", ""))}
+_AMD64 = re.compile(r"linux|(linux/)?(amd64|x86[-_]64)(/v[1-4])?", re.IGNORECASE)
+_PROXY = re.compile("(http|https|ftp|no|all)_proxy", re.IGNORECASE)
+_MODE = re.compile(r"0*[0-7]{1,4}|([ugoa]*([-+=][rwxXst]*)+(,|$))*")
 _INSTEAD = "build the image with Docker or buildah, and name it in FROM"
+
+
+@dataclasses.dataclass(eq=False)
+class Stage:
+    """The work of one guest, which boots `image` or is a copy of `parent`. `key` is equal in each reading of a Dockerfile.
+    The other fields are as of its last step. `arguments` override `variables` during the build."""
+    key: str
+    image: str
+    parent: "Stage | None" = None
+    steps: list[Step] = dataclasses.field(default_factory=list)
+    shell: Sequence[str] = ()
+    variables: dict[str, str] = dataclasses.field(default_factory=dict)
+    arguments: dict[str, str] = dataclasses.field(default_factory=dict)
+    recorded_bytes: int = 0
+    has_triggers: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
+class Archive:
+    """`sources` are names in the context, or patterns in the stage whose key is `origin`."""
+    title: str
+    origin: str | None
+    sources: Sequence[str]
+    unpacks: bool
 
 
 @contextlib.contextmanager
@@ -30,103 +67,255 @@ def _reading(instruction: DockerfileInstruction) -> Iterator[None]:
 
 
 class Recipe:
-    """`image` is that of FROM. `archives` has the sources of each archive that `steps` need.
-    `variables` are those of the image, as far as they are known. Raises BuildError."""
+    """`stages` are those that `target` needs, in an order in which they can run, with the target last.
+    `archives` are those that their steps name. `images` has what is known of the images. Raises BuildError."""
 
-    def __init__(self, text: str, arguments: Mapping[str, str], context: Context, variables: Mapping[str, str]) -> None:
+    def __init__(self, text: str, arguments: Mapping[str, str], context: Context, images: Mapping[str, Image],
+                 target: str | None = None, keeps_processes: bool = True) -> None:
         try:
             if len(text) > TEXT_MAX or "\0" in text:
                 raise ValueError(f"a Dockerfile must have at most {TEXT_MAX} characters, and no NUL")
             tree = parse_dockerfile_ast(text)
         except ValueError as error:
             raise BuildError(str(error)) from None
-        self.image, self.shell = "", ["/bin/sh", "-c"]
-        self.steps: list[Step] = []
-        self.archives: dict[str, list[str]] = {}
-        self._given, self._context, self._escape = arguments, context, tree.escape_token
-        self._image_variables, self._global = variables, dict(_PLATFORM)
-        self._arguments = self._global
-        self._variables: dict[str, str] = {}
+        self.archives: dict[str, Archive] = {}
+        self.warnings: list[str] = []
+        self._given, self._context, self._images, self._escape = arguments, context, images, tree.escape_token
+        self._keeps_processes, self._expanded = keeps_processes, 0
+        self._proxies = {spelling(name): value for name, value in sorted(arguments.items()) if _PROXY.fullmatch(name)
+                         for spelling in (str.lower, str.upper)}
+        self._sections: list[list[DockerfileInstruction]] = []
+        self._planned: dict[str, Stage] = {}
+        self._global = Stage("", "", arguments={name: arguments.get(name, value) for name, value in _PLATFORM.items()})
+        self._global.arguments["TARGETSTAGE"] = target or "default"
         for instruction in tree.instructions:
             with _reading(instruction):
-                self._take(instruction)
-        if not self.image:
+                self._sort(instruction)
+        if not self._sections:
             raise BuildError("the Dockerfile has no FROM")
+        if (number := len(self._sections) - 1 if target is None else self._number_of(target)) is None:
+            raise BuildError(f"the Dockerfile has no stage {target!r}")
+        if re.match(r"(#.*=.*\n)*?#\s*syntax\s*=\s*(?!\s|(docker\.io/)?docker/dockerfile(-upstream)?\b)", text, re.IGNORECASE):
+            self.warnings.append("the directive `syntax` has no effect; this file is read as a Dockerfile")
+        self._stage(number)
+        self.stages = self._joined()
 
-    def _expand(self, word: str) -> str:
-        known = collections.ChainMap(self._variables, self._arguments)
-        if len(text := ShellLex(self._escape, env=known, skip_unset_env=False).process_word(word)) > TEXT_MAX:
-            raise ValueError(f"a word exceeds {TEXT_MAX} characters")
+    def _sort(self, instruction: DockerfileInstruction) -> None:
+        if instruction.name == "FROM":
+            if len(self._sections) == STAGES_MAX:
+                raise ValueError(f"a Dockerfile may have {STAGES_MAX} stages")
+            self._sections.append([instruction])
+        elif self._sections:
+            self._sections[-1].append(instruction)
+        elif instruction.name == "ARG":
+            self._take(self._global, instruction)
+        else:
+            raise ValueError("only ARG may precede FROM")
+
+    def _joined(self) -> list[Stage]:
+        """A stage continues in the guest of its parent if nothing else needs that."""
+        stages, origins = list(self._planned.values()), {archive.origin for archive in self.archives.values()}
+        children = collections.Counter(stage.parent for stage in stages)
+        for stage in list(stages):
+            if (parent := stage.parent) and children[parent] == 1 and parent.key not in origins:
+                stage.parent, stage.steps = parent.parent, parent.steps + stage.steps
+                stages.remove(parent)
+        return stages
+
+    def _number_of(self, name: str, before: int | None = None) -> int | None:
+        return max((number for number, section in enumerate(self._sections[:before])
+                    if [word.lower() for word in section[0].args[1:]] == ["as", name.lower()]), default=None)
+
+    def _booting(self, key: str, name: str) -> Stage:
+        if name == "scratch" or len(name.split()) != 1:
+            raise ValueError(f"this needs the name of an image that has a shell, not {name!r}")
+        image = self._images.get(name, Image())
+        return Stage(key, name, shell=image.shell or ["/bin/sh", "-c"], variables=dict(image.variables))
+
+    def _stage(self, number: int) -> Stage:
+        if (key := str(number)) in self._planned:
+            return self._planned[key]
+        first, *others = self._sections[number]
+        with _reading(first):
+            if not first.args or [word.lower() for word in first.args[1:-1]] != ["as"] and len(first.args) != 1:
+                raise ValueError("its arguments are missing or malformed")
+            name = self._expand(self._global, first.args[0])
+            if (earlier := self._number_of(name, number)) is not None:
+                parent = self._stage(earlier)
+                if parent.has_triggers:
+                    raise ValueError(f"the ONBUILD of {name} is not supported; write its instructions here")
+                stage = dataclasses.replace(parent, key=key, parent=parent, steps=[], variables=dict(parent.variables),
+                                            arguments=dict(parent.arguments))
+            elif _AMD64.fullmatch(platform := self._flags(self._global, first).get("platform", "linux")):
+                stage = self._booting(key, name)
+                if self._images.get(name, Image()).has_triggers:
+                    self._warn(first, f"the ONBUILD instructions of {name} do not run; write them into the Dockerfile")
+            else:
+                raise ValueError(f"--platform must be linux/amd64, not {platform!r}")
+        for instruction in others:
+            with _reading(instruction):
+                self._take(stage, instruction)
+        self._planned[key] = stage
+        return stage
+
+    def _origin(self, stage: Stage, name: str) -> str:
+        """The key of the stage or image that `from` names."""
+        if "$" in name:
+            raise ValueError("`from` takes no variable; define a stage with FROM, and name that")
+        if (number := int(name) if name.isdecimal() else self._number_of(name)) is None:
+            return self._planned.setdefault(name, self._booting(name, name)).key
+        if number >= int(stage.key):
+            raise ValueError(f"the stage {name} must be defined before this one")
+        return self._stage(number).key
+
+    def _warn(self, instruction: DockerfileInstruction, text: str) -> None:
+        self.warnings.append(f"line {instruction.start_line}: {text}")
+
+    def _count(self, text: str) -> str:
+        self._expanded += len(text)
+        if self._expanded > EXPANSION_MAX:
+            raise ValueError(f"the text of the variables exceeds {EXPANSION_MAX} characters")
         return text
 
-    def _take(self, instruction: DockerfileInstruction) -> None:
-        name, words = instruction.name, instruction.args
-        title = f"line {instruction.start_line}: {instruction.original}"
-        if not self.image and name not in ("ARG", "FROM"):
-            raise ValueError("only ARG may precede FROM")
-        if name in _WITHOUT_EFFECT:
-            return self.steps.append(Step(f"line {instruction.start_line}: {name} has no effect", ":"))
-        flags = {key: self._expand(value) for key, _, value in (flag[2:].partition("=") for flag in instruction.flags)}
-        if unknown := [key for key in flags if key not in _FLAGS.get(name, ())]:
+    def _expand(self, stage: Stage, word: str, is_document: bool = False) -> str:
+        count = self._count
+
+        class Counted(collections.ChainMap[str, str]):
+            def __getitem__(self, name: str) -> str:
+                return count(super().__getitem__(name))
+        return str(ShellLex("\\" if is_document else self._escape, env=Counted(stage.arguments, stage.variables),
+                            skip_unset_env=False, skip_process_quotes=is_document).process_word(word))
+
+    def _flags(self, stage: Stage, instruction: DockerfileInstruction) -> dict[str, str]:
+        flags = dict(flag[2:].partition("=")[::2] for flag in instruction.flags)
+        if unknown := [key for key in flags if key not in _FLAGS.get(instruction.name, ())]:
             raise ValueError(f"--{unknown[0]} is not supported; {_INSTEAD}")
-        archive = ""
+        return {key: value if key in ("from", "mount") else self._expand(stage, value) for key, value in flags.items()}
+
+    def _take(self, stage: Stage, instruction: DockerfileInstruction) -> None:
+        name, words = instruction.name, instruction.args
+        if name in _WITHOUT_EFFECT:
+            stage.has_triggers |= name == "ONBUILD"
+            return stage.steps.append(Step(f"line {instruction.start_line}: {name} has no effect", steps.NOTHING))
+        flags = self._flags(stage, instruction)
+        archives: list[str] = []
         match name, words:
-            case "FROM", [image] | [image, "AS" | "as" | "As", _]:
-                return self._from(self._expand(image), flags.get("platform", "linux/amd64"))
             case "ARG", [_, *_]:
-                return self._declare(words)
+                return self._declare(stage, words)
             case "SHELL", [_, *_] if instruction.json:
-                self.shell, code = words, ":"
+                stage.shell, code = words, steps.NOTHING
             case "RUN", [_, *_]:
-                command = words if instruction.json else [*self.shell, _script_of(instruction)]
-                code = steps.run(command, variables=self._arguments)
+                code = self._run(stage, instruction, flags, archives)
             case "ENV", [_, _, _, *_]:
-                values = {_name(self._expand(key)): self._expand(value)
-                          for key, value in zip(words[::3], words[1::3], strict=True)}
-                self._variables.update(values)
-                code = "\n".join(steps.variable(key, literal(value)) for key, value in values.items())
+                code = self._set(stage, {_name(self._expand(stage, key)): self._expand(stage, value)
+                                         for key, value in zip(words[::3], words[1::3], strict=True)})
             case "USER", [account]:
-                code = steps.user(literal(self._expand(account)))
+                code = steps.user(literal(self._expand(stage, account)))
             case "WORKDIR", [path]:
-                code = steps.workdir(literal(self._expand(path)))
+                code = steps.workdir(literal(posixpath.normpath(self._expand(stage, path))))
             case "COPY" | "ADD", [_, _, *_]:
-                archive, code = self._copy(instruction, flags)
-            case "FROM" | "ARG" | "SHELL" | "RUN" | "ENV" | "USER" | "WORKDIR" | "COPY" | "ADD", _:
+                code = self._copy(stage, instruction, flags, archives)
+            case "ARG" | "SHELL" | "RUN" | "ENV" | "USER" | "WORKDIR" | "COPY" | "ADD", _:
                 raise ValueError("its arguments are missing or malformed")
             case _:
                 raise ValueError(f"this instruction is not supported; {_INSTEAD}")
-        return self.steps.append(Step(title, code, archive))
+        return stage.steps.append(Step(f"line {instruction.start_line}: {instruction.original}", code, tuple(archives)))
 
-    def _from(self, image: str, platform: str) -> None:
-        if self.image:
-            raise ValueError(f"several stages are not supported; {_INSTEAD}")
-        if image == "scratch" or platform != "linux/amd64" or len(image.split()) != 1:
-            raise ValueError(f"this needs the name of an image for linux/amd64 that has a shell, not {image!r}")
-        self.image, self._arguments, self._variables = image, {}, dict(self._image_variables)
-
-    def _declare(self, words: list[str]) -> None:
+    def _declare(self, stage: Stage, words: list[str]) -> None:
         for word in words:
             name, has_default, default = word.partition("=")
-            value = self._given.get(_name(name), self._expand(default) if has_default else self._global.get(name))
+            if (value := self._given.get(_name(name))) is None:
+                value = self._expand(stage, default) if has_default else self._global.arguments.get(name)
             if value is not None:
-                self._arguments[name] = value
+                stage.arguments[name] = value
 
-    def _copy(self, instruction: DockerfileInstruction, flags: Mapping[str, str]) -> tuple[str, str]:
-        *patterns, destination = map(self._expand, instruction.args)
-        is_add, owner, mode = instruction.name == "ADD", flags.get("chown") or "0", flags.get("chmod", "")
-        if instruction.heredocs:
-            raise ValueError("a here-document is not supported here; write the file with RUN")
+    def _set(self, stage: Stage, values: dict[str, str]) -> str:
+        for name, value in values.items():
+            stage.arguments.pop(name, None)
+            stage.variables[name] = value
+            stage.recorded_bytes += len(f"env={name}={value}\0".encode(errors="replace"))
+        if stage.recorded_bytes > RECORD_BYTES:
+            raise ValueError(f"all ENV, USER and WORKDIR exceed {RECORD_BYTES} bytes")
+        return "\n".join(steps.variable(name, literal(value)) for name, value in values.items())
+
+    def _archive(self, stage: Stage, instruction: DockerfileInstruction, origin: str | None, patterns: list[str],
+                 unpacks: bool = False) -> str:
+        if origin:
+            origin, sources = self._origin(stage, origin), [posixpath.normpath("/" + each.lstrip("/")) for each in patterns]
+        else:
+            origin, sources = None, self._context.sources(patterns)
+        for source in filter(self._context.is_unreadable_archive, sources if unpacks else ()):
+            self._warn(instruction, f"{source} is not unpacked: Zstandard needs a client with Python 3.14")
+        name = hashlib.sha256(ascii([origin, sources, unpacks]).encode()).hexdigest()
+        self.archives.setdefault(name, Archive(f"line {instruction.start_line} of the Dockerfile: {instruction.name}",
+                                               origin, sources, unpacks))
+        return name
+
+    def _run(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], archives: list[str]) -> str:
+        if flags.get("network", "default") not in ("default", "host"):
+            raise ValueError(f"--network={flags['network']} is not supported; {_INSTEAD}")
+        found = [self._mount(stage, instruction, flag.removeprefix("--mount="), archives)
+                 for flag in instruction.flags if flag.startswith("--mount")]
+        mounts = sorted(filter(None, found), key=lambda mount: (mount.target.count("/") if mount.target != "." else -1))
+        variables = {name: self._count(value) for name, value in {**stage.arguments, **self._proxies}.items()}
+        line, documents, program = " ".join(instruction.args), instruction.heredocs, ""
+        if len(documents) != 1 or len(line.split()) != 1 or not parse_heredoc(line):
+            line += "".join(f"\n{document.content}{document.name}" for document in documents)
+        elif (line := _text_of(instruction, 0)).startswith("#!"):
+            program, line = line, "/dev/pipes/" + posixpath.basename(documents[0].name)
+        code = steps.run(instruction.args if instruction.json else [*stage.shell, line], "", variables, mounts)
+        return f"{steps.with_program(line, program, code) if program else code}\n{steps.after_run(self._keeps_processes)}"
+
+    def _mount(self, stage: Stage, instruction: DockerfileInstruction, text: str, archives: list[str]) -> Mount | None:
+        options = {}
+        for key, has_value, value in (field.partition("=") for field in text.split(",")):
+            key = _MOUNT_ALIASES.get(key.lower(), key.lower())
+            options[key] = value if key == "from" else self._expand(stage, value) if has_value else "true"
+        kind = options.pop("type", "bind").lower()
+        if kind not in _MOUNT_OPTIONS or options.keys() - {"target", "ro", "rw", *_MOUNT_OPTIONS[kind].split()}:
+            raise ValueError(f"--mount={text} has an unknown type or option")
+        if kind in ("secret", "ssh"):
+            if _is_true(options.get("required", "false")):
+                raise ValueError(f"a required mount of the type {kind} is not supported; see the option `credentials`")
+            self._warn(instruction, f"the mount of the type {kind} is absent, as in a Docker build that is not given it")
+            return None
+        if not options.get("target") or not (target := posixpath.normpath(options["target"])).strip("/"):
+            raise ValueError("--mount needs a target other than /")
+        is_writable = _is_true(options.get("rw", str(kind != "bind"))) if "ro" not in options else not _is_true(options["ro"])
+        if kind == "tmpfs":
+            if "size" in options:
+                self._warn(instruction, "the size of a tmpfs has no effect; it may take half of the memory")
+            return Mount(target, Word("''"), is_writable)
+        if kind == "cache" and not options.get("from"):
+            owner, mode = f"{int(options.get('uid', 0))}:{int(options.get('gid', 0))}", f"{int(options.get('mode', '755'), 8):o}"
+            name = hashlib.sha256(ascii([options.get("id") or target, owner, mode]).encode()).hexdigest()
+            return steps.cache_mount(target, is_writable, name, owner, mode)
+        if has_wildcard(source := options.get("source") or "."):
+            source = re.sub(r"[*?[]", r"[\g<0>]", source)
+        archives.append(self._archive(stage, instruction, options.get("from"), [source]))
+        return steps.bind_mount(target, is_writable, archives[-1], len(archives))
+
+    def _copy(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], archives: list[str]) -> str:
+        *patterns, destination = (self._expand(stage, word) for word in instruction.args
+                                  if not (instruction.heredocs and parse_heredoc(word)))
+        is_add, owner, mode = instruction.name == "ADD", flags.get("chown"), flags.get("chmod", "")
         if is_add and any(re.match(r"\w+://|git@", pattern) for pattern in patterns):
             raise ValueError("a URL is not supported; download it with RUN")
-        if not re.fullmatch("([0-7]{3,4})?", mode):
-            raise ValueError("--chmod must be octal, such as 755")
-        sources = self._context.sources(patterns)
-        if is_add and any(map(self._context.is_archive, sources)):
-            raise ValueError("unpacking an archive is not supported; use COPY, and RUN tar")
-        archive = hashlib.sha256(ascii(sources).encode()).hexdigest()
-        self.archives[archive] = sources
-        return archive, steps.copy(archive, [path_in_archive(*each) for each in enumerate(sources)], literal(destination),
-                                   literal(f"{owner}:{owner}" if owner.isdecimal() else owner), mode)
+        if not _MODE.fullmatch(mode) or (instruction.heredocs and parse_heredoc(instruction.args[-1])):
+            raise ValueError("it needs a destination, and --chmod must be a mode such as 755 or u+x")
+        if "link" in flags and flags["link"].lower() != "false":
+            self._warn(instruction, "--link has no effect: links in the destination are followed, and its directories keep their owners")
+        sources = []
+        if patterns:
+            unpacks = is_add and _is_true(flags.get("unpack") or "true")
+            archives.append(self._archive(stage, instruction, flags.get("from"), patterns, unpacks))
+            sources.append(steps.from_archive(archives[0]))
+        for number, document in enumerate(instruction.heredocs):
+            text = _text_of(instruction, number)
+            sources.append(steps.from_text(number, document.name, self._expand(stage, text, True) if document.expand else text))
+        path = posixpath.normpath(destination) + ("/" if posixpath.basename(destination) in ("", ".") else "")
+        chosen = literal(f"{owner}:{owner}" if owner.isdecimal() else owner) if owner else steps.KEPT_OWNER
+        return steps.copy(sources, literal(path), chosen, mode)
 
 
 def _name(text: str) -> str:
@@ -135,11 +324,12 @@ def _name(text: str) -> str:
     return text
 
 
-def _script_of(instruction: DockerfileInstruction) -> str:
-    """A here-document alone is the script. Any other is left to the shell."""
-    line, documents = " ".join(instruction.args), instruction.heredocs
-    if len(documents) != 1 or len(line.split()) != 1 or not parse_heredoc(line):
-        return line + "".join(f"\n{document.content}{document.name}" for document in documents)
-    if documents[0].content.startswith("#!"):
-        raise ValueError("a here-document with #! is not supported; pass it to the interpreter, as in RUN python3 <<EOF")
-    return chomp_heredoc_content(documents[0].content) if documents[0].chomp else documents[0].content
+def _is_true(text: str) -> bool:
+    if text.lower() not in ("1", "t", "true", "0", "f", "false"):
+        raise ValueError(f"{text!r} is neither true nor false")
+    return text[0] in "1tT"
+
+
+def _text_of(instruction: DockerfileInstruction, number: int) -> str:
+    document = instruction.heredocs[number]
+    return str(chomp_heredoc_content(document.content) if document.chomp else document.content)

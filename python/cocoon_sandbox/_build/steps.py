@@ -1,131 +1,41 @@
-"""The steps of a build, and the shell script that runs them all in the guest. Pure.
+"""The steps of a build, as calls of the functions in `script`. Pure.
 
-The script needs no client once it has started, and keeps its log and outcome in the guest. ENV, USER and WORKDIR are
-appended to the guest's record of its image, so they apply to later steps and to every command in every copy."""
+ENV, USER and WORKDIR are appended to the guest's record of its image, so they apply to later steps and to every command
+in every copy."""
 import dataclasses
-import re
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import NewType
 
 from .._errors import printable
+from .script import around
 
 Word = NewType("Word", str)  # one word of the script, already quoted
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-IMAGE_RECORD, RECORD_BYTES = "/.cocoon/image", 256 << 10  # a guest does not boot with a record of more than 1 MiB
-READY_ATTEMPTS = 600  # with a second between two
-END_MARK = "The steps have ended in"  # in the log. It continues a line that the last step has left unfinished
+KEPT_OWNER = Word(":")
+NOTHING = ":"
 _TITLE_MAX = 200
-
-# Argument: the build's directory. Its parent process is cocoon-guest. Steps get a pipe, because a user cannot open
-# root's file as /dev/stdout. A daemon may keep that pipe open, so the end is found in the log instead.
-_SCRIPT = r"""state=$1 guest=/proc/$PPID/exe directory=$PWD
-(set -C; echo $$ >"$state/pid") 2>/dev/null || exit 0
-PATH=@PATH@
-unset HOME
-umask 022
-cd /
-fail() { printf '%s\n' "$*"; exit 1; }
-step() { echo "$1" >"$state/step"; printf '%s\n' "$2"; }
-as() { "$guest" hosted run "$@"; }
-value() { as '' /bin/sh -c "printf %s \"$1\""; }
-record() {
-    printf '%s=%s\000' "$1" "$2" >>@IMAGE_RECORD@
-    [ "$(wc -c <@IMAGE_RECORD@)" -le @RECORD_BYTES@ ] || fail "All ENV, USER and WORKDIR exceed @RECORD_BYTES@ bytes"
-}
-resolve() { case $1 in /*) path=$1 ;; *) path=${directory%/}/$1 ;; esac; }
-find_owner() { owner=$(as "$1" /bin/sh -c 'PATH=$0; echo "$(id -u):$(id -g)"' "$PATH"); }
-make_directory() {
-    [ ! -d "$1" ] || return 0
-    make_directory "$(dirname "$1")"
-    [ -d "$1" ] || { mkdir "$1"; chown "$owner" "$1"; }
-}
-set_user() { record user "$1"; }
-set_workdir() {
-    resolve "$1"
-    [ -d "$path" ] || { find_owner ''; make_directory "$path"; }
-    directory=$(cd "$path" && pwd)
-    record workdir "$directory"
-}
-merge() {
-    for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-        if [ -e "$entry" ] || [ -L "$entry" ]; then place "$entry" "$2/${entry##*/}"; fi
-    done
-}
-place() {
-    if [ -d "$1" ] && [ ! -L "$1" ] && [ -d "$2" ]; then
-        [ -L "$2" ] || { chown "$(stat -c %u:%g "$1")" "$2"; chmod "$(stat -c %a "$1")" "$2"; }
-        merge "$1" "$2"
-    else
-        rm -f "$2"
-        mv "$1" "$2"
-    fi
-}
-copy() {
-    files=$state/files mode=$3
-    find_owner "$2"
-    resolve "$4"
-    mkdir "$files"
-    tar -x -p -o -f "$state/archives/$1" -C "$files"
-    [ "$owner" = 0:0 ] || chown -hR "$owner" "$files"
-    [ -z "$mode" ] || find "$files" ! -type l -exec chmod "$mode" {} +
-    shift 4
-    [ $# = 1 ] || path=$path/
-    for source; do
-        if [ -d "$files/$source" ] && [ ! -L "$files/$source" ]; then
-            make_directory "$path"
-            merge "$files/$source" "$path"
-        else
-            case $path in */ | */.) make_directory "$path" ;; *) make_directory "$(dirname "$path")" ;; esac
-            target=$path
-            [ ! -d "$path" ] || target=$path/${source##*/}
-            place "$files/$source" "$target"
-        fi
-    done
-    rm -rf "$files"
-}
-start() { { as '' "$@" || echo $? >"$state/start-failed"; } </dev/null >>"$state/start.log" 2>&1 & }
-await() {
-    for _ in $(seq @READY_ATTEMPTS@); do
-        code=0
-        as '' "$@" >"$state/ready.log" 2>&1 || code=$?
-        [ ! -e "$state/start-failed" ] || { tail -n 50 "$state/start.log"; fail "The start command has failed"; }
-        [ $code != 0 ] || return 0
-        sleep 1
-    done
-    tail -n 50 "$state/start.log" "$state/ready.log"
-    fail "The ready command has failed @READY_ATTEMPTS@ times"
-}
-steps() {
-    as 0 /bin/sh -c : || fail "This guest cannot run builds: it needs a node of 0.6.0 or later"
-@STEPS@
-}
-{
-    (set -e; steps) </dev/null
-    code=$?
-    rm -rf "$state/archives" "$state/script"
-    sync
-    (echo 3 >/proc/sys/vm/drop_caches) 2>/dev/null
-    echo "@END_MARK@ ${state##*/}"
-    until grep -q "@END_MARK@ ${state##*/}" "$state/log"; do sleep 1; done
-    echo $code >"$state/draft" && mv "$state/draft" "$state/code"
-} 2>&1 | cat >>"$state/log"
-"""
-_CONSTANTS = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS,
-              "END_MARK": END_MARK}
 
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    """`title` is for the log and for errors. `archive` names the tar archive that `code` needs."""
+    """`title` is for the log and for errors. `archives` names the tar archives that `code` needs."""
     title: str
     code: str
-    archive: str = ""
+    archives: tuple[str, ...] = ()
 
     @property
     def short_title(self) -> str:
         text = printable(" ".join(self.title.split()))
         return text if len(text) <= _TITLE_MAX else text[:_TITLE_MAX] + "..."
+
+
+@dataclasses.dataclass(frozen=True)
+class Mount:
+    """`preparation` is code that creates `source`. An empty `source` is a tmpfs."""
+    target: str
+    source: Word
+    is_writable: bool
+    preparation: str = NOTHING
 
 
 def literal(text: str) -> Word:
@@ -140,10 +50,40 @@ def expanded(text: str) -> Word:
     return Word(f'"$(value {shlex.quote(escaped)})"')
 
 
-def run(words: Sequence[str], as_user: str = "", variables: Mapping[str, str] | None = None) -> str:
-    """Without `as_user`, that of USER. ENV overrides `variables`."""
+def run(words: Sequence[str], as_user: str = "", variables: Mapping[str, str] | None = None,
+        mounts: Sequence[Mount] = ()) -> str:
+    """Without `as_user`, that of USER. `variables` override ENV."""
     assignments = [f"{name}={value}" for name, value in (variables or {}).items()]
-    return f'env -- {shlex.join(assignments)} "$guest" hosted run {shlex.join([as_user, *words])}'
+    command = " ".join([literal(as_user), *(['"$env" --'] if assignments else []), shlex.join([*assignments, *words])])
+    if not mounts:
+        return f"as {command}"
+    lines = [f"{mount.preparation}\nnote_stubs {literal(mount.target)}\n"
+             f'set -- "$@" {mount.source} "$path" {"rw" if mount.is_writable else "ro"}' for mount in mounts]
+    return "\n".join(["set --", *lines, f'"$guest" hosted run-mounted "$@" -- {command}', "remove_stubs"])
+
+
+def with_program(path: str, text: str, code: str) -> str:
+    """`code` runs while the file at `path`, in a new directory, has that text."""
+    directory, file = literal(path.rpartition("/")[0]), literal(path)
+    return f"mkdir {directory}\nprintf %s {literal(text)} >{file}\nchmod 755 {file}\n{code}\nrm -r {directory}"
+
+
+def bind_mount(target: str, is_writable: bool, archive: str, number: int) -> Mount:
+    """The archive has one source."""
+    directory = f'"$work"/mounts/{number}'
+    return Mount(target, Word('"$source"'), is_writable,
+                 f'extract {archive} {directory}\nchoose() {{ source=$1; }}\neach {directory}/0* choose')
+
+
+def cache_mount(target: str, is_writable: bool, name: str, owner: str, mode: str) -> Mount:
+    """The steps of a guest share the directory `name`."""
+    directory = Word(f'"$work"/caches/{name}')
+    return Mount(target, directory, is_writable, f"[ -d {directory} ] || {{ mkdir -p {directory}; "
+                 f"chown {literal(owner)} {directory}; chmod {literal(mode)} {directory}; }}")
+
+
+def after_run(keeps_processes: bool) -> str:
+    return "report_processes" if keeps_processes else "end_processes"
 
 
 def variable(name: str, value: Word) -> str:
@@ -152,26 +92,51 @@ def variable(name: str, value: Word) -> str:
 
 
 def user(name: Word) -> str:
-    return f"set_user {name}"
+    return f"record user {name}"
 
 
 def workdir(path: Word) -> str:
     return f"set_workdir {path}"
 
 
-def copy(archive: str, sources: Sequence[str], destination: Word, owner: Word, mode: str) -> str:
-    """`sources` are paths in the archive. An empty `owner` is USER, and an empty `mode` keeps those of the archive."""
-    return f"copy {shlex.quote(archive)} {owner} {shlex.quote(mode)} {destination} {shlex.join(sources)}"
+def from_archive(archive: str) -> str:
+    """For copy(). The archive has each source at path_in_archive(). A file NUMBER.unpack marks a source as a tar
+    archive to unpack, and is a script that gives its entries to $owner."""
+    return f'extract {archive} "$files"'
 
 
-def start(shell: Sequence[str], command: str | None, ready: str | None) -> str:
+def path_in_archive(number: int, name: str) -> str:
+    base = name.rpartition("/")[2]
+    return f"{number:06}/{'_' if base in ('', '.') else base}"
+
+
+def from_upload(archive: str, path: str, has_matches: bool) -> str:
+    """For copy(). With `has_matches`, `path` is a directory that has only the matches of a wildcard."""
+    return f"gather_upload {literal(archive)} {literal(path)} {'matches' if has_matches else ''}"
+
+
+def from_text(number: int, name: str, text: str) -> str:
+    """For copy(), which takes it after the sources of an archive."""
+    directory = f'"$files"/text{number:06}'
+    return f"mkdir -p {directory}\nprintf %s {literal(text)} >{directory}/{literal(name.rpartition('/')[2])}"
+
+
+def copy(sources: Sequence[str], destination: Word, owner: Word, mode: str) -> str:
+    """An empty `owner` is USER, and an empty `mode` keeps those of the sources."""
+    return "\n".join([*sources, f"copy {owner} {literal(mode)} {destination}"])
+
+
+def systemd(is_required: bool) -> Step:
+    return Step("systemd" if is_required else "systemd, if it is installed", f"start_systemd {'fail' if is_required else 'warn'}")
+
+
+def start(shell: Sequence[str], command: str | None, ready: str | None) -> Step:
     """`command` keeps running, and so is part of the snapshot. `ready` is repeated until it succeeds."""
     begin = f"start {shlex.join([*shell, command])}\n" if command else ""
-    return f"{begin}await {shlex.join([*shell, ready or ':'])}"
+    return Step("the start command", f"{begin}await {shlex.join([*shell, ready or ':'])}")
 
 
 def script(steps: Sequence[Step]) -> bytes:
-    lines = (f"step {number} {shlex.quote(f'[{number}/{len(steps)}] {step.short_title}')}\n{step.code}"
-             for number, step in enumerate(steps, 1))
-    parts = {**_CONSTANTS, "STEPS": "\n".join(lines)}
-    return re.sub("@([A-Z_]+)@", lambda found: str(parts[found[1]]), _SCRIPT).encode(errors="surrogateescape")
+    return around("\n".join(f"step {number} {shlex.quote(f'[{number}/{len(steps)}] {step.short_title}')} "
+                            f"{shlex.quote(step.short_title.partition(':')[0])}\n{step.code}"
+                            for number, step in enumerate(steps, 1)))

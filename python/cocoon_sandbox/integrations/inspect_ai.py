@@ -1,6 +1,7 @@
 """The Inspect sandbox type `cocoon`, with one VM for each sample."""
 import asyncio
 import errno
+import functools
 import logging
 import os
 import pathlib
@@ -15,10 +16,13 @@ from pydantic import BaseModel, ConfigDict
 from .. import OutputTooLarge, Paused, Timeout, aio
 from ._output import with_memory_note
 
+log = logging.getLogger(__name__)
+
 
 class CocoonConfig(BaseModel):
     """One of `pool`, `image` and `dockerfile`; the last two with optional `cpu` and `memory`. A Dockerfile's directory
-    is its context. `timeout` limits the wait for a VM."""
+    is its context. `timeout` limits the wait for a VM. With `domains`, a sample reaches only those names, and with an
+    empty list none. Without it a sample has the network, unlike with Inspect's own provider."""
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     pool: str | None = None
@@ -28,6 +32,7 @@ class CocoonConfig(BaseModel):
     namespace: str | None = None
     timeout: float | str | None = 600
     dockerfile: str | None = None
+    domains: tuple[str, ...] | None = None
 
 
 # Samples start concurrently. With this lock one of them builds, and the others reuse that build.
@@ -41,23 +46,35 @@ def _read(path: pathlib.Path) -> CocoonConfig:
     return config.model_copy(update={"dockerfile": config.dockerfile and str(path.parent / config.dockerfile)})
 
 
+def _log_build(line: str) -> None:
+    log.log(logging.WARNING if line.startswith("Warning: line ") else logging.INFO, line)
+
+
+@functools.cache
+def _warn_of_network(dockerfile: str) -> None:
+    log.warning("samples of %s have the network, whereas Inspect's own provider gives them none; to close it, put "
+                "`dockerfile: %s` and `domains: []` into a cocoon.yaml beside it", dockerfile, os.path.basename(dockerfile))
+
+
 async def _build(config: CocoonConfig, dockerfile: pathlib.Path) -> str:
     async with _builds.setdefault(config, asyncio.Lock()):
         return await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
-                               namespace=config.namespace, on_log=logging.getLogger(__name__).info)
+                               namespace=config.namespace, keep_processes=False, on_log=_log_build)
 
 
 async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
     if isinstance(config, str):
         config = _read(pathlib.Path(config))
     if isinstance(config, CocoonConfig) and sum(map(bool, (config.pool, config.image, config.dockerfile))) == 1:
+        options: dict[str, Any] = {"domains": config.domains, "namespace": config.namespace, "timeout": config.timeout}
         if config.dockerfile:
-            snapshot = await _build(config, pathlib.Path(config.dockerfile))
-            return await aio.create(snapshot=snapshot, namespace=config.namespace, timeout=config.timeout)
+            if config.domains is None:
+                _warn_of_network(config.dockerfile)
+            return await aio.create(snapshot=await _build(config, pathlib.Path(config.dockerfile)), **options)
         if config.image:
-            return await aio.create(config.image, cpu=config.cpu, memory=config.memory, namespace=config.namespace, timeout=config.timeout)
+            return await aio.create(config.image, cpu=config.cpu, memory=config.memory, **options)
         if config.pool and not (config.cpu or config.memory):
-            return await aio.claim(config.pool, namespace=config.namespace, timeout=config.timeout)
+            return await aio.claim(config.pool, **options)
     raise ValueError("the sandbox `cocoon` needs a Dockerfile, or a CocoonConfig or a cocoon.yaml with either `pool`, or "
                      "`image` or `dockerfile` and its size, such as `pool: python`")
 
@@ -82,7 +99,7 @@ class CocoonEnvironment(SandboxEnvironment):
     async def sample_init(cls, task_name: str, config: SandboxEnvironmentConfigType | None,
                           metadata: dict[str, str]) -> dict[str, SandboxEnvironment]:
         box = await _start(config)
-        logging.getLogger(__name__).info("task %s has sandbox %s/%s", task_name, box.namespace, box.name)
+        log.info("task %s has sandbox %s/%s", task_name, box.namespace, box.name)
         return {"default": cls(box)}
 
     @classmethod

@@ -81,6 +81,7 @@ static const struct {
      ":env=A=1,env=B=\n,entrypoint=e,entrypoint=,cmd=c,workdir=/w,user=u:g,"},
     {"{\"config\":{\"Volumes\":{\"/a\":{},\"b\":null},\"StopSignal\":\"SIGINT\"}}",
      ":volume=/a,volume=b,stopsignal=SIGINT,"},
+    {"{\"config\":{\"Shell\":[\"bash\",\"-c\"],\"OnBuild\":[\"RUN a\"]}}", ":shell=bash,shell=-c,onbuild=RUN a,"},
     {"{\"config\":{\"Volumes\":null,\"Env\":null,\"Entrypoint\":[\"\"],\"Cmd\":[],\"User\":\"\"}}", ""},
 };
 

@@ -12,6 +12,7 @@
 #include "init/init.h"
 #include "init/trim.h"
 #include "modules/modprobe.h"
+#include "process/mounted.h"
 #include "process/spawn.h"
 #include "process/trust.h"
 #include "process/variables.h"
@@ -37,13 +38,21 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
         const char *name;
         cg_verb *run;
         bool needs_init;
-    } verbs[] = {{"version", print_version, false}, {"session", cg_join_service, false},
-                 {"terminal", cg_terminal, false},  {"connect", cg_connect, false},
-                 {"setup", cg_setup, true},         {"clock", cg_clock, true},
-                 {"env-write", cg_env_write, true}, {"env-remove", cg_env_remove, true},
-                 {"ensure", cg_ensure, true},       {"logs", cg_logs, true},
-                 {"probe", cg_probe, true},         {"trim", cg_trim, true},
-                 {"trust", cg_trust, true},         {"run", cg_run, false}};
+    } verbs[] = {{"version", print_version, false},
+                 {"session", cg_join_service, false},
+                 {"terminal", cg_terminal, false},
+                 {"connect", cg_connect, false},
+                 {"setup", cg_setup, true},
+                 {"clock", cg_clock, true},
+                 {"env-write", cg_env_write, true},
+                 {"env-remove", cg_env_remove, true},
+                 {"ensure", cg_ensure, true},
+                 {"logs", cg_logs, true},
+                 {"probe", cg_probe, true},
+                 {"trim", cg_trim, true},
+                 {"trust", cg_trust, true},
+                 {"run", cg_run, false},
+                 {"run-mounted", cg_run_mounted, false}};
 
     for (size_t i = 0; count > 0 && i < CG_LENGTH(verbs); i++) {
         if (cg_equal(words[0], verbs[i].name) && !(verbs[i].needs_init && guest->is_hosted))

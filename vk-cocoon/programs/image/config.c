@@ -78,6 +78,8 @@ static int add_records(const json_t *config, struct cc_buf *records, struct cc_e
         {"User", "user", "string", add_string},
         {"Volumes", "volume", "map of paths", add_keys},
         {"StopSignal", "stopsignal", "string", add_string},
+        {"Shell", "shell", "list of strings", add_words},
+        {"OnBuild", "onbuild", "list of strings", add_words},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fields); i++) {
         const json_t *value = cc_json_member(config, fields[i].field);

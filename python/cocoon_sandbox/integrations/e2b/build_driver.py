@@ -21,7 +21,7 @@ from ..._objects import CLAIM, SET, Objects, random_name
 from ..._relay import NarrowCall
 from ..._streams import Collector
 from . import build_plan, lifecycle, limits
-from .build_store import Build, Built, Outcome, Reference, Store, Stored, reference_to
+from .build_store import Build, Built, Log, Outcome, Reference, Store, Stored, reference_to
 from .envd.bodies import evened
 from .errors import Refusal
 from .tokens import Grant, Sealer
@@ -69,7 +69,7 @@ async def _upload_from(holder: Guest, name: str, deadline: Deadline) -> AsyncIte
 def conclude(store: Store, stored: Stored[Build], outcome: Outcome) -> None:
     """Records `outcome` unless the build has one, lets the recorded one take effect, and deletes the guests."""
     build = store.update(stored.reference, stored.content,
-                         lambda now: None if now.outcome else {"outcome": outcome, "plan": None}).content
+                         lambda now: None if now.outcome else {"outcome": outcome, "plan": None, "log": None}).content
     assert build.outcome
     if build.is_over:
         return
@@ -101,6 +101,7 @@ class Driver:
     def __init__(self, store: Store, stored: Stored[Build]) -> None:
         self._store, self._stored, self._build = store, stored, stored.content
         self.builder: Builder | None = None
+        self._log: Log | None = None
         self._progress, self._snapshot = Progress("new", 0, 0, []), random_name("built")
 
     def run(self) -> None:
@@ -126,10 +127,14 @@ class Driver:
             outcome.error = gone if isinstance(error, SandboxGone) else str(error)
             has_finished = self._progress.state == "0"
             outcome.step = "finalize" if has_finished else build_plan.step_name(self._build.plan, self._progress.step)
+        kept = self._log or self._end_of_log()
+        outcome.first, outcome.lines = kept.first, kept.lines
+        return outcome
+
+    def _end_of_log(self) -> Log:
         sizes = itertools.accumulate(len(ascii(line)) for line in reversed(self._progress.lines))
         lines = self._progress.lines[sum(size > limits.KEPT_LOG_BYTES for size in sizes):]
-        outcome.first, outcome.lines = self._progress.first + len(self._progress.lines) - len(lines), lines
-        return outcome
+        return Log(first=self._progress.first + len(self._progress.lines) - len(lines), lines=lines)
 
     def _await_builder(self) -> Builder:
         build, store = self._build, self._store
@@ -148,7 +153,7 @@ class Driver:
         if (await builder.progress(0, 0)).state == "new":
             try:
                 with contextlib.ExitStack() as stack:
-                    if any(step.archive for step in steps):
+                    if any(step.archives for step in steps):
                         holder = holder_guest(self._store, self._build, deadline)
                         stack.callback(holder.disconnect)
                     await builder.begin(steps, lambda name: evened(_upload_from(holder, name, deadline)), deadline)
@@ -167,6 +172,9 @@ class Driver:
             if not self._store.get(Build.plural, self._stored.reference):
                 delete_guests(self._store, self._build)
         self._progress.check(what, steps)
+        # The capture removes the log, which another replica may not have read yet.
+        self._log = self._store.update(self._stored.reference, self._build,
+                                       lambda now: None if now.log or now.outcome else {"log": self._end_of_log()}).content.log
         taken = await builder.capture(self._snapshot, Deadline(f"{what}: take the snapshot", limits.START_SECONDS))
         if not self._build.builder or not self._store.get("cocoonsets", self._build.builder):
             raise SandboxGone("the snapshot may be of another set with that name")

@@ -122,22 +122,24 @@ def _code(instruction: Instruction) -> str | None:
         case "COPY", [pattern, destination, *rest] if len(rest) <= 2 and instruction.files_hash:
             owner, mode = [*rest, "", ""][:2]
             if re.fullmatch("([0-7]{3,4})?", mode) and _source(pattern).split("/")[0] not in ("", ".."):
-                return steps.copy(instruction.files_hash, [_source(pattern)], expanded(destination), expanded(owner), mode)
+                source = steps.from_upload(instruction.files_hash, _source(pattern), _source(pattern) != posixpath.normpath(pattern))
+                return steps.copy([source], expanded(destination), expanded(owner), mode)
     return None
 
 
 def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
-    """The first is not the plan's, and neither is one after its last."""
+    """The first is not the plan's, and neither are those after its last."""
     tools = "sudo curl git" + (" ss=iproute2" if "ss -" in plan.ready_cmd else "")  # the SDKs' wait for a port
     found = [Step("the preparation of the image", ":" if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
     for number, instruction in enumerate(plan.steps, 1):
         if (code := _code(instruction)) is None:
             raise Refusal(400, f"step {number}: {instruction.type} with these arguments is not supported; a step is RUN, "
                                "ENV, USER, WORKDIR, or COPY of a relative path with an octal mode")
-        archive = instruction.files_hash if instruction.type == "COPY" else ""
-        found.append(Step(" ".join([instruction.type, *instruction.args]), code, archive))
+        archives = (instruction.files_hash,) if instruction.type == "COPY" else ()
+        found.append(Step(" ".join([instruction.type, *instruction.args]), code, archives))
+    found.append(steps.systemd(is_required=False))
     if plan.start_cmd or plan.ready_cmd:
-        found.append(Step("the start command", steps.start(_SHELL, plan.start_cmd, plan.ready_cmd)))
+        found.append(steps.start(_SHELL, plan.start_cmd, plan.ready_cmd))
     return found
 
 

@@ -28,7 +28,7 @@ from .tokens import Purpose
 
 UPLOAD_PATH = re.compile(f"/uploads/({build_store.BUILD_ID.pattern})/(?P<hash>{build_plan.FILES_HASH})")
 _DEFAULT_IMAGES = ("e2bdev/base", "e2bdev/base:latest")  # what the SDKs send for the template `base`
-_FORMAT = 1  # changes when equal inputs give another result
+_FORMAT = 2  # changes when equal inputs give another result
 
 
 def _create(call: Call, kind: str, name: str, spec: Object, seconds: int) -> Object:
@@ -131,7 +131,7 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     if len(call.body) > limits.PLAN_BYTES:
         raise Refusal(413, f"the steps exceed {limits.PLAN_BYTES} bytes; copy a script, and run that")
     machine, parent = _base(call, plan, rules, build)
-    if any(step.archive not in ("", *build.uploads) for step in build_plan.steps_of(plan, bool(parent))):
+    if any(name not in build.uploads for step in build_plan.steps_of(plan, bool(parent)) for name in step.archives):
         raise Refusal(400, "the files of a COPY were not uploaded for this build")
     spec = {name: value for name, value in rules.spec(machine).items() if name not in ("idle", "checkpoints")}
     # The server does not unpack uploads, so it takes a key's word for their hashes, and only for that key's builds.
@@ -175,13 +175,24 @@ def start(call: Call, _: str, build_id: str) -> Response:
     return Response(status_code=202)
 
 
+def _page(first: int, lines: list[str], query: build_plan.LogQuery) -> list[str]:
+    """The SDKs count the lines that they get, so each one that is no longer kept needs a substitute."""
+    if (missing := first - query.logs_offset) > 0:
+        return ["(this line is no longer kept)"] * min(missing, query.limit)
+    return lines[-missing:][:query.limit]
+
+
 def _new_lines(call: Call, stored: Stored[Build], query: build_plan.LogQuery) -> list[str]:
     """Of a build that has started and is not over. The SDKs ask five times a second, so a lack of news takes longer."""
     lines: list[str] = []
-    if builder := call.drivers.ensure(call.grant, call.api, stored).builder:
+    builder = call.drivers.ensure(call.grant, call.api, stored).builder
+    if kept := stored.content.log or stored.content.outcome:
+        lines = _page(kept.first, kept.lines, query)
+    elif builder:
         call.allowance.need("log", limits.BUILD_BYTES)
         with contextlib.suppress(Error):  # the driver finds out why
-            lines = run_blocking(builder.progress(query.logs_offset, query.limit, limits.LOG_SECONDS)).lines
+            progress = run_blocking(builder.progress(query.logs_offset, query.limit, limits.LOG_SECONDS))
+            lines = _page(progress.first, progress.lines, query)
     if not lines:
         time.sleep(build_driver.POLL_SECONDS)
     return lines

@@ -38,13 +38,16 @@ class Content(BaseModel):
     digest: str = ""  # of the inputs, restrictions, credentials and key
 
 
-class Outcome(BaseModel):
+class Log(BaseModel):
     """`first` lines of the log precede `lines`."""
+    first: int = 0
+    lines: list[str] = []
+
+
+class Outcome(Log):
     snapshot: Reference | None = None
     error: str = ""
     step: str = ""
-    first: int = 0
-    lines: list[str] = []
 
 
 class Build(Content):
@@ -57,6 +60,7 @@ class Build(Content):
     builder: Reference | None = None
     parent: Reference | None = None  # the snapshot from which the builder starts
     plan: Plan | None = None
+    log: Log | None = None  # its end, from when the guest forgets it until there is an outcome
     outcome: Outcome | None = None
     is_over: bool = False
 

@@ -17,6 +17,7 @@
 #include "system/io.h"
 
 #define CGROUP "main"
+#define INIT_PATH "/.cocoon/init"
 #define FIRST_DELAY_MS 1000
 #define LONGEST_DELAY_MS 60000
 #define STABLE_MS 60000
@@ -69,6 +70,28 @@ static void forget_leader(struct supervisor *supervisor) {
     cg_cgroup_kill(supervisor->guest, CG_INIT_CGROUP);
 }
 
+static int sleep_forever(char *const *argv) {
+    (void)argv;
+    while (pause() < 0)
+        continue;
+    return 0;
+}
+
+/* `sleep infinity` is the command of a guest that is to run no program of its image, as for a build. It also works in
+ * an image without sleep, and gives way to the init system that a build has chosen. */
+static void adapt_idle_command(struct cg_spawn *spawn) {
+    static char *init[] = {INIT_PATH, NULL};
+
+    if (!cg_equal(spawn->argv[0], "sleep") || !spawn->argv[1] || !cg_equal(spawn->argv[1], "infinity"))
+        return;
+    if (access(INIT_PATH, X_OK) == 0) {
+        spawn->argv = init;
+        spawn->user = "0";
+    } else {
+        spawn->substitute = sleep_forever;
+    }
+}
+
 static void start(struct supervisor *supervisor) {
     char **words = supervisor->order.words.items;
     struct cg_spawn spawn = {
@@ -81,6 +104,7 @@ static void start(struct supervisor *supervisor) {
     enum cg_command_state state = CG_COMMAND_RUNNING;
     struct cg_spawn_error error;
 
+    adapt_idle_command(&spawn);
     if (supervisor->order.head.needs_variables && !cg_variables_exist(supervisor->guest)) {
         state = CG_COMMAND_NO_VARIABLES;
     } else if (!cg_spawn(supervisor->guest, &spawn, &supervisor->child, &error)) {

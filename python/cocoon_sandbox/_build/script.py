@@ -1,0 +1,255 @@
+"""The shell script that runs the steps of a build in the guest, and the one that reports on it.
+
+The script needs no client once it has started. It arrives on standard input, and its log is in memory, so neither
+reaches the disk. Steps may remove programs, so the log, the progress and the outcome need only the shell."""
+import re
+
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+IMAGE_RECORD, RECORD_BYTES = "/.cocoon/image", 256 << 10  # a guest does not boot with a record of more than 1 MiB
+READY_ATTEMPTS = 600  # with a second between two
+# The log is a ring of files. Each begins with the number of lines before it.
+LOG_FILES, FILE_LINES, LINE_BYTES = 50, 200, 1000
+
+# Arguments of both scripts: the build's directory on the disk, and that in memory.
+# The process is checked before the outcome, which it writes before it ends. Below systemd it cannot be seen.
+PROGRESS = """exec 2>/dev/null
+state=absent code= step= newest=0
+[ ! -d "$1" ] || state=new
+if [ -e "$1/pid" ]; then
+    read -r pid <"$1/pid"
+    read -r words <"/proc/$pid/cmdline"
+    case $words in *"$1"*) state=running ;; *) state=lost ;; esac
+    if [ -z "$pid" ] || [ -e "$2/systemd" ]; then state=running; fi
+fi
+read -r code <"$1/code"
+read -r step <"$1/step"
+for file in "$2"/log.*; do
+    if read -r first <"$file" && [ "$first" -gt $newest ]; then newest=$first; fi
+done
+echo "${code:-$state} ${step:-0} $newest"
+"""
+
+_LOG = r"""
+say() { printf '%s %s\n' "$mark" "$*"; }
+fail() { say "$*"; exit 1; }
+step() { echo "$1" >"$state/step"; title=$3; say "$2"; }
+warn() { say "Warning: $title: $*"; }
+put() {
+    [ $((count % @FILE_LINES@)) != 0 ] || { exec >"$memory/log.$((count / @FILE_LINES@ % @LOG_FILES@))"; echo $count; }
+    printf '%.@LINE_BYTES@s\n' "$1"
+    count=$((count + 1))
+}
+keep_log() {
+    count=0 LC_ALL=C
+    while IFS= read -r line; do
+        case $line in *"$mark "*) ;; *) put "$line"; continue ;; esac
+        [ -z "${line%%"$mark "*}" ] || put "${line%%"$mark "*}"
+        line=${line#*"$mark "}
+        case $line in "exit "*) echo "${line#exit }" >"$state/code"; kill $$; break ;; esac
+        put "$line"
+    done
+    exec >/dev/null
+    ! command -v cat || exec cat
+    while read -r line; do :; done
+}"""
+
+# What a step leaves running is adopted by process 1, and is in the script's cgroup.
+_PROCESSES = r"""
+as() { "$guest" hosted run "$@"; }
+value() { as '' /bin/sh -c "printf %s \"$1\""; }
+find_orphans() {
+    children= orphans=
+    read -r children </proc/1/task/1/children || :
+    read -r own </proc/$$/cgroup || :
+    for child in $children; do
+        case " $known " in *" $child "*) continue ;; esac
+        if read -r group 2>/dev/null </proc/$child/cgroup && [ "$group" = "$own" ]; then orphans="$orphans $child"; fi
+    done
+}
+end_processes() { while find_orphans; [ -n "$orphans" ]; do kill -9 $orphans 2>/dev/null || :; done; }
+report_processes() {
+    find_orphans
+    [ -z "$orphans" ] || { sleep 1 || :; find_orphans; }
+    for child in $orphans; do
+        read -r program 2>/dev/null </proc/$child/comm || continue
+        warn "its process $child ($program) keeps running, in later steps and in each sandbox. Docker would end it, as keep_processes=False does; start servers with command="
+    done
+    known="$known $orphans"
+}
+start() { /bin/sh -c '"$@" || { echo >"$0"; } 2>/dev/null' "$memory/start-failed" $enter "$guest" hosted run '' "$@" & }
+await() {
+    for _ in $(seq @READY_ATTEMPTS@); do
+        code=0
+        $enter "$guest" hosted run '' "$@" >"$memory/ready" 2>&1 || code=$?
+        [ ! -e "$memory/start-failed" ] || fail "The start command has failed"
+        [ $code != 0 ] || return 0
+        sleep 1
+    done
+    tail -n 50 "$memory/ready"
+    fail "The ready command has failed @READY_ATTEMPTS@ times"
+}"""
+
+# The supervisor runs /.cocoon/init when it next starts the pod's command. systemd must not hide or empty /tmp.
+_SYSTEMD = r"""
+start_systemd() {
+    [ "$(cat /proc/1/comm)" != systemd ] || return 0
+    for program in /lib/systemd/systemd /usr/lib/systemd/systemd ''; do [ ! -x "$program" ] || break; done
+    [ -n "$program" ] || { [ "$1" = warn ] || fail "The image has no systemd; install it with RUN"; return 0; }
+    mkdir -p /etc/systemd/system /etc/tmpfiles.d
+    [ -e /etc/systemd/system/tmp.mount ] || ln -s /dev/null /etc/systemd/system/tmp.mount
+    [ -e /etc/tmpfiles.d/tmp.conf ] || echo 'd /tmp 1777 root root -' >/etc/tmpfiles.d/tmp.conf
+    ln -sf $program /.cocoon/init
+    : >"$memory/systemd"
+    echo 1 >/sys/fs/cgroup/commands/main/cgroup.kill || :
+    for _ in $(seq 60); do
+        ! read -r init 2>/dev/null </sys/fs/cgroup/commands/init/init.scope/cgroup.procs || break
+        sleep 1
+    done
+    if [ -z "$init" ]; then
+        rm /.cocoon/init
+        $1 "systemd has not started; it needs a node of 0.7.0 or later"
+        return 0
+    fi
+    enter="nsenter -t $init -p -m -C" guest=/.cocoon/cocoon-guest
+    for _ in $(seq @READY_ATTEMPTS@); do
+        case $($enter systemctl is-system-running 2>/dev/null) in
+        running) return 0 ;;
+        degraded) warn "these units have failed:"; $enter systemctl --failed --no-legend --plain; return 0 ;;
+        esac
+        sleep 1
+    done
+    $1 "systemd has not finished its start"
+}"""
+
+# A COPY first gathers its sources, each in a directory of its own below $files.
+_FILES = r"""
+record() {
+    printf '%s=%s\000' "$1" "$2" >>@IMAGE_RECORD@
+    size=$(wc -c <@IMAGE_RECORD@)
+    [ $size -le @RECORD_BYTES@ ] || fail "All ENV, USER and WORKDIR exceed @RECORD_BYTES@ bytes"
+}
+resolve() { case $1 in /*) path=$1 ;; *) path=${directory%/}/$1 ;; esac; }
+find_owner() { owner=$(as "$1" /bin/sh -c 'PATH=$0; user=$(id -u) && echo "$user:$(id -g)"' "$PATH"); }
+make_directory() {
+    [ ! -d "$1" ] || return 0
+    make_directory "$(dirname "$1")" "$2"
+    [ -d "$1" ] || { mkdir "$1"; chown "$owner" "$1"; case $2 in [0-7]*) chmod "$2" "$1" ;; esac; }
+}
+set_workdir() {
+    resolve "$1"
+    [ -d "$path" ] || { find_owner ''; make_directory "$path"; }
+    directory=$(cd "$path" && pwd)
+    record workdir "$directory"
+}
+each() {
+    for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+        if [ -e "$entry" ] || [ -L "$entry" ]; then "$2" "$entry" "$3"; fi
+    done
+}
+place_in() { place "$1" "$2/${1##*/}"; }
+place() {
+    if [ -d "$1" ] && [ ! -L "$1" ] && [ -d "$2" ]; then
+        [ -L "$2" ] || { chown "$(stat -c %u:%g "$1")" "$2"; chmod "$(stat -c %a "$1")" "$2"; }
+        each "$1" place_in "$2"
+    else
+        rm -f "$2"
+        mv "$1" "$2"
+    fi
+}
+extract() { mkdir -p "$2"; tar -x -p $3 -f "$work/$1" -C "$2"; }
+gather_upload() {
+    extract "$1" "$work/upload" -o
+    source=$work/upload/$2 entries=0
+    count_entry() { entries=$((entries + 1)) last=$1; }
+    [ -z "$3" ] || each "$source" count_entry
+    [ $entries != 1 ] || [ -d "$last" ] || source=$last
+    mkdir -p "$files/0"
+    case $source in */.) source=$work/upload ;; esac
+    mv "$source" "$files/0/"
+    rm -rf "$work/upload"
+}
+copy_source() {
+    if [ -e "${1%/*}.unpack" ]; then
+        make_directory "$path"
+        tar -x -p -f "$1" -C "$path"
+        [ "$2" = : ] || (cd "$path" && . "${1%/*}.unpack")
+    elif [ -d "$1" ] && [ ! -L "$1" ]; then
+        make_directory "$path" "$mode"
+        each "$1" place_in "$path"
+    else
+        if [ -n "$is_one_of_several" ] && [ ! -d "$path" ]; then
+            case $path in */ | */.) ;; *) warn "with several sources, Docker needs a destination that ends with /" ;; esac
+            path=$path/
+        fi
+        case $path in */ | */.) make_directory "$path" "$mode" ;; *) make_directory "$(dirname "$path")" "$mode" ;; esac
+        if [ -d "$path" ]; then place_in "$1" "$path"; else place "$1" "$(readlink -f "$path" || echo "$path")"; fi
+    fi
+}
+copy() {
+    mode=$2 owner=0:0 is_one_of_several= chosen=$1
+    resolve "$3"
+    mkdir -p "$files"
+    [ "$chosen" = : ] || {
+        find_owner "$chosen"
+        find "$files" -type f \( -perm -4000 -o -perm -2000 \) -exec /bin/sh -c \
+            'mode=$(stat -c %a "$1"); chown "$0" "$1"; chmod "$mode" "$1"' "$owner" {} \; -o -exec chown -h "$owner" {} +
+    }
+    [ -z "$mode" ] || (umask 0; find "$files" -mindepth 2 ! -type l -exec chmod -- "$mode" {} +)
+    set -- "$files"/*/
+    [ $# = 1 ] || is_one_of_several=1
+    for holder; do each "${holder%/}" copy_source "$chosen"; done
+    rm -rf "$files"
+}
+note_stubs() {
+    resolve "$1"
+    stub=$path
+    while [ ! -e "$stub" ] && [ ! -L "$stub" ]; do stubs="$stubs$stub
+"; stub=$(dirname "$stub"); done
+}
+remove_stubs() {
+    printf %s "$stubs" | sort -r | while IFS= read -r stub; do
+        if [ -d "$stub" ]; then rmdir "$stub" 2>/dev/null || :; else rm -f "$stub"; fi
+    done
+    rm -rf "$work/mounts"
+    stubs=
+}"""
+
+# Its parent process is cocoon-guest, unless it runs below an init system. Steps get a pipe, because a user cannot open
+# root's file as /dev/stdout. A daemon may keep that pipe open, so the end is a line in it.
+_MAIN = r"""
+steps() {
+    as 0 /bin/sh -c : || fail "This guest cannot run builds: it needs a node of 0.6.0 or later"
+    for earlier in "${state%/*}"/*; do [ "$earlier" = "$state" ] || rm -rf "$earlier"; done
+    find_orphans
+    known=$orphans
+@STEPS@
+}
+main() {
+    state=$1 memory=$2 work=$1/archives files=$1/archives/files mark="[${1##*/}]" guest=/proc/$PPID/exe directory=$PWD
+    known= stubs= enter= init=
+    [ $PPID != 0 ] || guest=/.cocoon/cocoon-guest
+    (set -C; echo $$ >"$state/pid") 2>/dev/null || exit 0
+    PATH=@PATH@
+    mkdir -p -m 700 "$memory"
+    umask 022
+    cd /
+    unset HOME PWD OLDPWD
+    env=$(command -v env) || env=env
+    {
+        (set -e; steps)
+        code=$?
+        { rm -rf "$work"; sync; (echo 3 >/proc/sys/vm/drop_caches); } 2>/dev/null
+        say "exit $code"
+    } 2>&1 | keep_log
+    exit
+}
+main "$@" </dev/null
+"""
+
+
+def around(code: str) -> bytes:
+    """Nothing runs unless all of it has arrived."""
+    parts = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS,
+             "LOG_FILES": LOG_FILES, "FILE_LINES": FILE_LINES, "LINE_BYTES": LINE_BYTES, "STEPS": code}
+    text = re.sub("@([A-Z_]+)@", lambda found: str(parts[found[1]]), _LOG + _PROCESSES + _SYSTEMD + _FILES + _MAIN)
+    return text.encode(errors="surrogateescape")

@@ -1,0 +1,48 @@
+#include "process/mounted.h"
+
+#include <sched.h>
+#include <stdio.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+
+#include "process/spawn.h"
+#include "system/io.h"
+#include "system/text.h"
+
+enum { SOURCE, TARGET, ACCESS, FIELDS };
+
+static bool attach(const char *source, const char *target) {
+    struct stat status = {.st_mode = S_IFDIR};
+
+    if ((source[0] && stat(source, &status) < 0) || !cg_make_path(target, S_ISDIR(status.st_mode) ? S_IFDIR : S_IFREG))
+        return false;
+    return (source[0] ? mount(source, target, NULL, MS_BIND, NULL) : mount("tmpfs", target, "tmpfs", 0, NULL)) == 0;
+}
+
+static bool mount_all(size_t count, char **words) {
+    if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
+        return cg_fail("create a mount namespace");
+    for (char **entry = words; entry < words + count; entry += FIELDS) {
+        if (!attach(entry[SOURCE], entry[TARGET]))
+            return cg_fail("mount %s", entry[TARGET]);
+    }
+    /* Only now, because a target may have to be created in an earlier mount. */
+    for (char **entry = words; entry < words + count; entry += FIELDS) {
+        if (cg_equal(entry[ACCESS], "ro") &&
+            mount(NULL, entry[TARGET], NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) < 0)
+            return cg_fail("make %s read-only", entry[TARGET]);
+    }
+    return true;
+}
+
+int cg_run_mounted(const struct cg_guest *guest, size_t count, char **words) {
+    size_t end = 0;
+
+    while (end < count && !cg_equal(words[end], "--"))
+        end += FIELDS;
+    if (end >= count) {
+        fputs("cocoon-guest: usage: run-mounted [SOURCE TARGET ro|rw]... -- USER PROGRAM [ARGUMENT...]\n", stderr);
+        return CG_EXIT_USAGE;
+    }
+    return mount_all(end, words) ? cg_run(guest, count - end - 1, words + end + 1) : CG_EXIT_CANNOT_RUN;
+}

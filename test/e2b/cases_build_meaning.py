@@ -9,7 +9,7 @@ import e2b
 import harness
 import systemd_image
 from cases_build_client import access_of, accounts, folder_with, live
-from cases_builds import allow, build as build_template, output, start, template
+from cases_builds import allow, build as build_template, builders, output, start, template
 from cases_envd import raised
 from cocoon_sandbox import BuildError
 from cocoon_sandbox._build.context import Context
@@ -64,6 +64,7 @@ def stages_are_planned(case):
                         ("FROM a\nCOPY --link a /", "line 2: --link"), ("FROM a\nRUN --mount=type=ssh true", "ssh is absent"),
                         ("FROM a\nRUN --mount=type=tmpfs,dst=/a,size=1m true", "size of a tmpfs")):
         expect_in("the warning", words, "".join(plan(text).warnings))
+    expect("a mount with variables of its image", guests("FROM a\nRUN --mount=type=cache,dst=$CACHE,uid=$UID true"), [("a", None, 1)])
     expect("warnings of Docker's own syntax", plan("# syntax=docker/dockerfile:1\nFROM a").warnings, [])
 
 
@@ -128,7 +129,7 @@ COPY --from=other /file .
     with cocoon_sandbox.create(snapshot=name, **builds.access) as box:
         expect_outputs(box, {"cmp id left-id && echo equal": "equal\n", "readlink tree/link; cat followed file": ".word\ninherited\nother\n",
                              "ls tree": f"link\n{'long' * 40}\n", "stat -c '%a %F' app.jar": "751 regular file\n"})
-    sets = [case.set_history.versions(each)[0]["spec"] for each in case.set_history.latest if each.startswith("build-")]
+    sets = [case.set_history.versions(each)[0]["spec"] for each in builders(case)]
     expect("the labels of each stage", [spec["podMetadata"]["labels"] for spec in sets], [{"team": "a"}] * 4)
     expect("an equal build", builds.build(text, pod_labels={"team": "a"}), name)
     raised(BuildError, "line 15 of the Dockerfile: COPY: in the stage or image 1: /none was not found", builds.build,

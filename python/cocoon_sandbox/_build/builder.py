@@ -118,11 +118,11 @@ class Builder(Programs, Files):
             raise BuildError(f"{deadline.what}: steps need an image with /bin/sh: {error}") from None
         await shell.write(script(steps))
 
-    async def _log_file(self, first: int) -> list[str]:
-        """The complete lines of the file that follows `first` lines. None if later lines have replaced them."""
+    async def _log_file(self, first: int, timeout: float) -> list[str]:
+        """The complete lines of the file that follows `first` lines, unless later lines have replaced them."""
         try:
             data = await self.read(f"{self._memory}/log.{first // FILE_LINES % LOG_FILES}", user=0,
-                                   limit=(FILE_LINES + 1) * (LINE_BYTES + 1))
+                                   limit=(FILE_LINES + 1) * (LINE_BYTES + 1), timeout=timeout)
         except FileNotFoundError:
             return []
         head, *lines = data.decode(errors="replace").split("\n")
@@ -144,7 +144,7 @@ class Builder(Programs, Files):
         for start in range(wanted - wanted % FILE_LINES, end if count else 0, FILE_LINES):
             if start > wanted + len(lines):  # the file before it has been replaced meanwhile
                 wanted, lines = start, []
-            lines += (await self._log_file(start))[max(wanted - start, 0):]
+            lines += (await self._log_file(start, timeout))[max(wanted - start, 0):]
         skipped = max(len(lines) - count, 0) if first is None else 0
         return Progress(found[1], int(found[2]), wanted + skipped, lines[skipped:skipped + count])
 

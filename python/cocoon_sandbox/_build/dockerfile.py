@@ -279,6 +279,8 @@ class Recipe:
                 raise ValueError(f"a required mount of the type {kind} is not supported; see the option `credentials`")
             self._warn(instruction, f"the mount of the type {kind} is absent, as in a Docker build that is not given it")
             return None
+        if "$" in text and stage.image not in self._images:  # its variables may be the image's, which are not known yet
+            options["target"] = "."
         if not options.get("target") or not (target := posixpath.normpath(options["target"])).strip("/"):
             raise ValueError("--mount needs a target other than /")
         is_writable = _is_true(options.get("rw", str(kind != "bind"))) if "ro" not in options else not _is_true(options["ro"])
@@ -287,7 +289,8 @@ class Recipe:
                 self._warn(instruction, "the size of a tmpfs has no effect; it may take half of the memory")
             return Mount(target, Word("''"), is_writable)
         if kind == "cache" and not options.get("from"):
-            owner, mode = f"{int(options.get('uid', 0))}:{int(options.get('gid', 0))}", f"{int(options.get('mode', '755'), 8):o}"
+            owner = ":".join(str(int(options.get(key) or 0)) for key in ("uid", "gid"))
+            mode = f"{int(options.get('mode') or '755', 8):o}"
             name = hashlib.sha256(ascii([options.get("id") or target, owner, mode]).encode()).hexdigest()
             return steps.cache_mount(target, is_writable, name, owner, mode)
         if has_wildcard(source := options.get("source") or "."):

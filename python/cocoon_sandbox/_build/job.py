@@ -1,5 +1,6 @@
 """The client's build(): from a directory with a Dockerfile to the name of a snapshot."""
 import functools
+import gzip
 import hashlib
 import inspect
 import json
@@ -7,6 +8,7 @@ import pathlib
 import sys
 import tarfile
 import tempfile
+import zlib
 from collections.abc import Callable, Mapping
 
 from .._api import Api, Object
@@ -56,7 +58,7 @@ class Job:
         for name, archive in self._draft.archives.items():
             try:
                 contents += [] if archive.origin else [self._context.pack(archive.sources, archive.unpacks, folder / name)]
-            except (tarfile.TarError, EOFError, ValueError) as error:
+            except (tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError, ValueError) as error:
                 raise BuildError(f"{archive.title}: {error}") from None
         return hashlib.sha224(json.dumps([self._inputs, spec, contents], sort_keys=True).encode()).hexdigest()
 

@@ -95,6 +95,7 @@ start_systemd() {
     [ "$(cat /proc/1/comm)" != systemd ] || return 0
     for program in /lib/systemd/systemd /usr/lib/systemd/systemd ''; do [ ! -x "$program" ] || break; done
     [ -n "$program" ] || { [ "$1" = warn ] || fail "The image has no systemd; install it with RUN"; return 0; }
+    [ -d /sys/fs/cgroup/commands/main ] || { $1 "An image with its own kernel keeps its own init"; return 0; }
     mkdir -p /etc/systemd/system /etc/tmpfiles.d
     [ -e /etc/systemd/system/tmp.mount ] || ln -s /dev/null /etc/systemd/system/tmp.mount
     [ -e /etc/tmpfiles.d/tmp.conf ] || echo 'd /tmp 1777 root root -' >/etc/tmpfiles.d/tmp.conf
@@ -106,7 +107,7 @@ start_systemd() {
         sleep 1
     done
     if [ -z "$init" ]; then
-        rm /.cocoon/init
+        rm /.cocoon/init "$memory/systemd"
         $1 "systemd has not started; it needs a node of 0.7.0 or later"
         return 0
     fi

@@ -203,6 +203,20 @@ def login_shells(case):
         sandbox.files.exists(f"/tmp/served-{shell.pid}") for shell in (followed, left)))
 
 
+def commands_know_their_sandbox(case):
+    tenant, show = harness.start(case), "echo $E2B_SANDBOX $E2B_SANDBOX_ID"
+    source = create(tenant)
+    source.commands.run(show)
+    copy = e2b.Sandbox.create(source.create_snapshot().snapshot_id, timeout=3600, **tenant.options)
+    for sandbox in (source, copy, *source.fork()):
+        expect("a command", sandbox.commands.run(show).stdout, f"true {sandbox.sandbox_id}\n")
+        terminal, screen = sandbox.pty.create(e2b.PtySize(rows=24, cols=80), timeout=0), bytearray()
+        sandbox.pty.send_stdin(terminal.pid, f"{show}; exit\n".encode())
+        terminal.wait(on_pty=screen.extend)
+        expect_in("a terminal", f"true {sandbox.sandbox_id}\r\n".encode(), screen)
+    expect("a command's own value", source.commands.run(show, envs={"E2B_SANDBOX_ID": "own"}).stdout, "true own\n")
+
+
 def older_sdks_in_a_guest(case):
     tenant = harness.start(case)
     story = """if True:
@@ -373,6 +387,6 @@ def drain_during_a_command(case):
 
 
 QUICK = [everyday_guest_calls, bad_guest_calls, login_shells]
-CASES = [*QUICK, older_sdks_in_a_guest, large_output_is_complete, output_outlasts_a_broken_session,
+CASES = [*QUICK, commands_know_their_sandbox, older_sdks_in_a_guest, large_output_is_complete, output_outlasts_a_broken_session,
          another_replica_continues, slow_readers_hold_little, guest_calls_beyond_limits]
 REAL = [everyday_guest_calls, users_own_their_files, drain_during_a_command]

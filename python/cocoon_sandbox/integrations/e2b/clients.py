@@ -46,7 +46,7 @@ class Clients:
         """It lasts while a request uses it, or it is among the most recent. Its session closes itself when unused."""
         is_built = BUILT in entry.set["spec"].get("podMetadata", {}).get("annotations", {})
         target = self._targets.get(grant) or Target(aio.Sandbox(entry.objects(), has_sessions=True), grant.set_uid,
-                                                    default_user=None if is_built else "user")
+                                                    entry.id, default_user=None if is_built else "user")
         self._targets[grant] = self._recent[grant] = target
         self._recent.move_to_end(grant)
         if len(self._recent) > limits.UNUSED_TARGETS:

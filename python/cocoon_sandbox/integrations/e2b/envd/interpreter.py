@@ -82,7 +82,7 @@ async def _ask(caller: Caller, fields: Json,
                on_events: Callable[[bytes], Awaitable[None]] | None = None) -> list[Context]:
     """As the image's USER, whose service is the one that has started ahead."""
     async def execute(words: list[str], source: Source, collector: Collector) -> Exit:
-        return await NarrowCall(caller.guest, caller.deadline, request(words, ".", {}, None),
+        return await NarrowCall(caller.guest, caller.deadline, request(words, ".", caller.target.variables, None),
                                 feeder=Feeder(source.chunks()), collector=collector).run()
     try:
         return await ask(execute, caller.deadline, fields, on_events)

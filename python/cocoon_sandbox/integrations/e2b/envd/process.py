@@ -158,8 +158,8 @@ async def _relay(caller: Caller, command: Fields | Noted, started: StartRequest,
 async def start(caller: Caller, message: StartRequest, stream: Stream) -> None:
     account, config = await caller.account(), message.process
     directory = account.resolve(config.cwd) if config.cwd else account.directory
-    words, variables = await keeping_path(caller, [config.cmd, *config.args],
-                                          {"USER": account.name, "LOGNAME": account.name, **config.envs})
+    variables = {**caller.target.variables, "USER": account.name, "LOGNAME": account.name, **config.envs}
+    words, variables = await keeping_path(caller, [config.cmd, *config.args], variables)
     # The last record of a name counts, so this one turns off the guest's own time limit.
     fields = [*request(words, directory, variables, account.user), ("note", message.note()), ("timeout", 0)]
     if message.pty:

@@ -13,7 +13,10 @@ def connect(*words, pid_file=os.devnull):
 
 
 async def call(client, tool, fails=False, **arguments):
-    result = await client.call_tool(tool, arguments)
+    """Repeats the call while an emulated guest boots, as the server tells a model to."""
+    async with asyncio.timeout(600):
+        while (result := await client.call_tool(tool, arguments)).is_error and "still starting" in result.content[0].text:
+            pass
     assert result.is_error == fails, result
     return result.structured_content if tool == "run_command" and not fails else result.content[0].text
 

@@ -3,18 +3,26 @@ import argparse
 import asyncio
 import contextlib
 import dataclasses
+import functools
+import inspect
 import os
 import signal
 import stat
-from collections.abc import AsyncIterator
+import time
+from collections.abc import AsyncIterator, Callable
+from typing import Any
 
-from mcp.server.mcpserver import Image, MCPServer
+from mcp.server.mcpserver import Context, Image, MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 
 from .. import Display, Error, OutputTooLarge, SandboxGone, Timeout, aio
 from .._specs import resources
 from ._output import with_memory_note
 
+CALL_SECONDS = 50  # many clients cancel a call after 60, and then discard its output
+WORK_SECONDS_MIN = 10  # of those, after the wait for a new sandbox
+GRACE_SECONDS = 5  # to end a late command
+PROGRESS_SECONDS = 5
 RESPONSE_BYTES = 64 << 10
 FILE_BYTES = 16 << 20
 PICTURES_MAX, PICTURE_BYTES = 8, 3 << 20
@@ -57,6 +65,39 @@ class CellOutput:
         return [text or "[no text]", *self._pictures]
 
 
+class _Limit:
+    """Of one call. Its wait for the sandbox counts, but does not shorten a `timeout` that still fits."""
+
+    def __init__(self, timeout: float = CALL_SECONDS) -> None:
+        self._timeout, self._end = timeout, time.monotonic() + max(CALL_SECONDS, timeout)
+
+    def left(self) -> float:
+        return self._end - time.monotonic()
+
+    def for_work(self) -> float:
+        return min(self._timeout, round(self.left(), 1))
+
+
+class _Server(MCPServer):
+    async def call_tool(self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None) -> Any:
+        """Reports progress, and returns in time even if the guest does not respond."""
+        limit, began = _Limit(), time.monotonic()
+        with contextlib.suppress(KeyError, TypeError, ValueError, OverflowError):  # the tool validates its arguments
+            limit = _Limit(float(arguments["timeout"]))
+        call = asyncio.create_task(super().call_tool(name, arguments, context))
+        try:
+            while (left := limit.left() + GRACE_SECONDS) > 0:
+                await asyncio.wait([call], timeout=min(left, PROGRESS_SECONDS))
+                if call.done():
+                    return call.result()
+                if context:
+                    await context.report_progress(time.monotonic() - began)
+        finally:
+            call.cancel()
+        raise ToolError(f"the sandbox has not finished {name} in {time.monotonic() - began:.0f} s. "
+                        "It may have had an effect, so check that before you repeat it")
+
+
 class Tools:
     """The docstrings of the tools are what the model reads."""
 
@@ -73,13 +114,16 @@ class Tools:
         return await aio.create(options.image, cpu=options.cpu, memory=options.memory, namespace=options.namespace)
 
     @contextlib.asynccontextmanager
-    async def _sandbox(self) -> AsyncIterator[aio.Sandbox]:
+    async def _sandbox(self, limit: _Limit) -> AsyncIterator[aio.Sandbox]:
         """The first call starts the VM, since hosts start every server early and give it little time."""
         if self._opening is None or (self._opening.done() and self._opening.exception()):
             self._opening = asyncio.create_task(self._open())
         opening = self._opening
+        await asyncio.wait([opening], timeout=limit.left() - WORK_SECONDS_MIN)
+        if not opening.done():
+            raise ToolError("the sandbox is still starting, so nothing was done; repeat this call")
         try:
-            box = await asyncio.shield(opening)
+            box = opening.result()
             try:
                 yield box
             except SandboxGone as error:
@@ -110,10 +154,11 @@ class Tools:
 
     async def run_command(self, command: str, cwd: str = ".", timeout: float = 120) -> CommandResult:
         """Runs a shell command in a Linux VM, and kills it after `timeout` seconds. Returns the first 64 KiB of each stream.
-        Files persist between calls; variables and the directory do not. For a server, use: setsid -f SERVER > LOG 2>&1"""
-        async with self._sandbox() as box:
+        Files persist between calls; variables and the directory do not. Many clients cancel a call after 60 seconds,
+        so start a server or longer work with: setsid -f COMMAND > LOG 2>&1"""
+        async with self._sandbox(limit := _Limit(timeout)) as box:
             try:
-                done = await box.shell(command, cwd=cwd, timeout=timeout, limit=RESPONSE_BYTES, truncate=True)
+                done = await box.shell(command, cwd=cwd, timeout=limit.for_work(), limit=RESPONSE_BYTES, truncate=True)
             except Timeout as error:
                 return CommandResult(None, error.stdout.decode(errors="replace"), f"{error.stderr.decode(errors='replace')}\n{error}", True)
             return CommandResult(done.exit_code, done.text, with_memory_note(done.stderr, done), done.truncated)
@@ -122,9 +167,9 @@ class Tools:
         """Runs a notebook cell in the VM, and interrupts it after `timeout` seconds. Variables persist between calls.
         Returns the first 64 KiB of its output and last value, its error, and its pictures, such as matplotlib's charts."""
         output = CellOutput()
-        async with self._sandbox() as box:
+        async with self._sandbox(limit := _Limit(timeout)) as box:
             try:
-                cell = await box.run_code(code, language=language, timeout=timeout, on_stdout=output.add_text,
+                cell = await box.run_code(code, language=language, timeout=limit.for_work(), on_stdout=output.add_text,
                                           on_stderr=output.add_text, on_result=output.add_result)
             except Timeout as error:
                 return output.content(f"\n{error}")
@@ -132,7 +177,7 @@ class Tools:
 
     async def read_file(self, path: str) -> str:
         """Returns a UTF-8 file of up to 64 KiB from the VM. Read parts of a larger one with run_command."""
-        async with self._sandbox() as box:
+        async with self._sandbox(_Limit()) as box:
             content = await box.read(path, limit=RESPONSE_BYTES)
         try:
             return content.decode()
@@ -141,13 +186,13 @@ class Tools:
 
     async def write_file(self, path: str, content: str) -> str:
         """Creates or overwrites a file in the VM, with its directories."""
-        async with self._sandbox() as box, self._editing:
+        async with self._sandbox(_Limit()) as box, self._editing:
             await box.write(path, content, in_place=True)
         return f"Wrote {path}"
 
     async def edit_file(self, path: str, old_text: str, new_text: str) -> str:
         """Replaces `old_text`, which must occur exactly once, in a file in the VM."""
-        async with self._sandbox() as box, self._editing:
+        async with self._sandbox(_Limit()) as box, self._editing:
             content, old = await box.read(path, limit=FILE_BYTES), old_text.encode()
             if (count := content.count(old)) != 1:
                 raise ToolError(f"edit {path}: old_text occurs {count} times; quote a passage that occurs once")
@@ -156,16 +201,24 @@ class Tools:
 
     async def list_directory(self, path: str = ".") -> str:
         """Lists the mode, size and name of each entry of a directory in the VM."""
-        async with self._sandbox() as box:
+        async with self._sandbox(_Limit()) as box:
             lines = [f"{stat.filemode(entry.mode)} {entry.size} {entry.name}\n" for entry in await box.list(path, limit=RESPONSE_BYTES)]
         return "".join(lines).encode(errors="replace").decode()
 
 
+def _with_short_timeout(method: Callable[..., Any]) -> Callable[..., Any]:
+    """The tool's default suits MCP clients, while callers in Python keep that of the method."""
+    tool = functools.partial(method, timeout=CALL_SECONDS)
+    vars(tool)["__signature__"] = inspect.signature(tool)
+    return functools.update_wrapper(tool, method)
+
+
 async def _serve(options: argparse.Namespace) -> None:
-    server, tools, is_over = MCPServer("cocoon-sandbox", log_level="WARNING"), Tools(options), asyncio.Event()
-    for tool in (tools.run_command, tools.read_file, tools.write_file, tools.edit_file, tools.list_directory):
+    server, tools, is_over = _Server("cocoon-sandbox", log_level="WARNING"), Tools(options), asyncio.Event()
+    for tool in (_with_short_timeout(tools.run_command), tools.read_file, tools.write_file, tools.edit_file,
+                 tools.list_directory):
         server.add_tool(tool)
-    server.add_tool(tools.run_code, structured_output=False)
+    server.add_tool(_with_short_timeout(tools.run_code), structured_output=False)
     if os.name == "posix":
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             asyncio.get_running_loop().add_signal_handler(number, is_over.set)

@@ -12,18 +12,18 @@ import time
 import uuid
 from typing import Any, Protocol
 
+import psutil  # type: ignore[import-not-found,import-untyped]
 import zmq  # type: ignore[import-not-found]
+from cocoon_events import OUTPUTS, Json, Report
 from jupyter_client import AsyncKernelManager, kernelspec  # type: ignore[import-not-found]
 
-Json = dict[str, Any]
 START_SECONDS = 600
 POLL_SECONDS = 0.25  # for a kernel's death and a caller's departure
 INTERRUPT_SECONDS = 5  # between the interrupts of a cell that does not end
+REPLY_SECONDS = 5
 ALIASES = {"js": "javascript", "ts": "typescript", "sh": "bash"}
-FORMATS = {"text/plain": "text", "text/html": "html", "text/markdown": "markdown", "text/latex": "latex",
-           "image/svg+xml": "svg", "image/png": "png", "image/jpeg": "jpeg", "application/pdf": "pdf",
-           "application/json": "json", "application/javascript": "javascript",
-           "application/vnd.cocoon.table+json": "data", "application/vnd.cocoon.chart+json": "chart"}
+MODULES = {"ipykernel_launcher": "ipykernel_launcher", "bash_kernel": "cocoon_bash"}  # by that of a kernel's spec
+DEAD_KERNEL = "DeadKernelError"
 PYTHON_OPTIONS = ["--InteractiveShell.colors=nocolor", "--HistoryManager.enabled=False"]
 IN_PYTHON = "__import__('cocoon_python')"
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -65,30 +65,13 @@ def _machine_id() -> bytes:
 
 
 def _bash_update(changed: dict[str, str], removed: list[str], reseeds: bool) -> str:
-    """The kernel types this into a terminal, so each byte of a value is escaped."""
+    """Each byte of a value is escaped."""
     def quoted(value: str) -> str:
         return "$'" + "".join(f"\\x{byte:02x}" for byte in os.fsencode(value)) + "'"
     is_name = re.compile(r"[A-Za-z_]\w*", re.ASCII).fullmatch
     return "\n".join([*(f"export {name}={quoted(value)}" for name, value in changed.items() if is_name(name)),
                       *(f"unset {name}" for name in removed if is_name(name)),
                       f"RANDOM={secrets.randbits(31)}" if reseeds else ":"])
-
-
-def _event(kind: str, content: Json, unquotes: bool) -> Json | None:
-    if kind == "stream":
-        return {"type": content["name"], "text": content["text"], "timestamp": time.time_ns()}
-    if kind == "execute_input":
-        return {"type": "number_of_executions", "execution_count": content["execution_count"]}
-    if kind == "error":
-        return {"type": "error", "name": content["ename"], "value": content["evalue"],
-                "traceback": "\n".join(content["traceback"])}
-    if kind not in ("execute_result", "display_data"):
-        return None
-    formats = {FORMATS[name]: value for name, value in content["data"].items() if name in FORMATS}
-    if unquotes and (quoted := re.fullmatch(r"""(['"])(.*)\1""", str(formats.get("text")), re.DOTALL)):
-        formats["text"] = quoted[2]
-    return {"type": "result", "is_main_result": kind == "execute_result", **formats,
-            "extra": {name: value for name, value in content["data"].items() if name not in FORMATS}}
 
 
 class Context:
@@ -98,8 +81,9 @@ class Context:
         self._manager: Any = None
         self._client: Any = None
         self._variables: dict[str, str] = {}  # as the kernel last got them
+        self._first_variables: dict[str, str] = {}  # the kernel's own, which each new shell of Bash inherits
         self._seeded_on = b""
-        self._is_closed = self._must_interrupt = False
+        self._is_closed = self._is_set_up = self._must_interrupt = False
 
     def check_variables(self, own: dict[str, str]) -> None:
         if own and self.language not in ("python", "bash"):
@@ -137,11 +121,13 @@ class Context:
                     await caller.send(type="stderr", text=f"cocoon: {await self._bury()}\n", timestamp=time.time_ns())
                 if not self._manager:
                     await self._start(variables)
+                if not self._is_set_up:
+                    await self._set_up()
                 await self._update(variables | own, own)
                 if not caller.has_left():
                     await self._execute(code, caller, unquotes)
             except Refusal as refusal:
-                await caller.send(type="error", name="DeadKernelError", value=str(refusal), traceback="")
+                await caller.send(type="error", name=DEAD_KERNEL, value=str(refusal), traceback="")
 
     async def _kill(self) -> None:
         """A cell that is running then ends, and releases the lock."""
@@ -170,12 +156,12 @@ class Context:
         if self._is_closed:
             raise Refusal(404, f"context {self.id} was removed")
         is_python, path = self.language == "python", str(self._folder / uuid.uuid4().hex)
-        self._variables, self._seeded_on = variables, _machine_id()
+        self._first_variables, self._seeded_on = variables, _machine_id()
         self._manager = AsyncKernelManager(kernel_name=self._kernel_name, transport="ipc", ip=path,
                                            connection_file=f"{path}.json")
         try:
-            if (words := self._manager.kernel_spec.argv)[1:3] in (["-m", "ipykernel_launcher"], ["-m", "bash_kernel"]):
-                words[1:2] = f"{HERE}/cocoon_launcher.py", f"{path}-children"
+            if (words := self._manager.kernel_spec.argv)[1:3] in (["-m", name] for name in MODULES):
+                words[1:3] = f"{HERE}/cocoon_launcher.py", f"{path}-children", MODULES[words[2]]
             # `python -m` would import the kernel's own modules from the working directory.
             await self._manager.start_kernel(cwd="/" if self.language in ("python", "bash") else self.cwd,
                                              env=dict(variables), extra_arguments=PYTHON_OPTIONS if is_python else [])
@@ -186,7 +172,12 @@ class Context:
         except (OSError, RuntimeError, kernelspec.NoSuchKernel) as error:
             await self._stop()
             raise Refusal(500, f"start the kernel {self._kernel_name}: {error}") from None
-        if is_python:
+        await self._set_up()
+
+    async def _set_up(self) -> None:
+        """Of a new kernel, or a new shell."""
+        self._variables, self._is_set_up = self._first_variables, True
+        if self.language == "python":
             await self._execute(f"__import__('sys').path.append({HERE!r}); {IN_PYTHON}.set_up({self.cwd!r})")
         elif self.language == "bash":
             await self._execute(_bash_update({"PWD": self.cwd}, [], False) + '; cd "$PWD"')
@@ -201,15 +192,44 @@ class Context:
                                 f"{IN_PYTHON}.update{arguments!a}")
         self._variables, self._seeded_on = wanted, machine
 
+    def _children(self) -> set[Any]:
+        with contextlib.suppress(psutil.Error):
+            return set(psutil.Process(self._manager.provisioner.pid).children())
+        return set()
+
+    async def _interrupt(self, spared: set[Any]) -> None:
+        """In Python, the children in `spared` and their descendants get no signal, though they share the kernel's group."""
+        if self.language != "python":
+            await self._manager.interrupt_kernel()
+            return
+        kernel, started = self._manager.provisioner.pid, self._children() - spared
+        for child in list(started):
+            with contextlib.suppress(psutil.Error):
+                started.update(child.children(recursive=True))
+        for pid in (kernel, *(process.pid for process in started)):
+            with contextlib.suppress(OSError):
+                if os.getpgid(pid) == kernel:
+                    os.kill(pid, signal.SIGINT)
+
+    async def _reply_to(self, request: str) -> Json:
+        """A kernel replies before it is idle, unless an interrupt has arrived outside the cell's code."""
+        with contextlib.suppress(queue.Empty):
+            while True:
+                message = await self._client.get_shell_msg(timeout=REPLY_SECONDS)
+                if message["parent_header"].get("msg_id") == request:
+                    return dict(message["content"])
+        return {"status": "error", "ename": "KeyboardInterrupt"}
+
     async def _execute(self, code: str, caller: Caller | None = None, unquotes: bool = False) -> None:
         """Returns when the kernel is idle again. Without a caller, the code leaves no output and no number."""
+        spared, report = self._children() if caller else set(), Report(unquotes)
         sent = self._client.execute(code, silent=not caller, allow_stdin=False, stop_on_error=False)
         self._must_interrupt, has_begun, interrupt_due = False, False, 0.0
         while True:
             # A kernel ignores an interrupt that arrives before the cell has begun.
             if caller and has_begun and (self._must_interrupt or caller.has_left()) and time.monotonic() > interrupt_due:
                 self._must_interrupt, interrupt_due = False, time.monotonic() + INTERRUPT_SECONDS
-                await self._manager.interrupt_kernel()
+                await self._interrupt(spared)
             try:
                 message = await self._client.get_iopub_msg(timeout=POLL_SECONDS)
             except queue.Empty:
@@ -218,12 +238,18 @@ class Context:
                 continue
             await asyncio.sleep(0)  # a cell that always has more output must not keep the event loop
             kind, content = message["msg_type"], message["content"]
-            if message["parent_header"].get("msg_id") != sent:
+            # A thread or process that works for this cell names the cell that has started it.
+            if message["parent_header"].get("msg_id") != sent and not (has_begun and kind in OUTPUTS):
                 continue
             if kind == "status" and content["execution_state"] == "idle":
                 break
             has_begun |= kind == "execute_input"
-            if caller and (event := _event(kind, content, unquotes)):
+            if caller and (event := report.event(kind, content)):
                 await caller.send(**event)
-        while await self._client.shell_channel.msg_ready():
-            await self._client.get_shell_msg()  # replies repeat what the events have said
+        reply = await self._reply_to(sent)
+        if self.language == "bash" and reply.get("ename") == DEAD_KERNEL:
+            self._is_set_up = False
+            raise Refusal(500, reply["evalue"])
+        if caller:
+            for event in report.last_events(reply):
+                await caller.send(**event)

@@ -7,6 +7,7 @@ import runpy
 import sys
 from typing import Any
 
+import cocoon_streams
 import zmq  # type: ignore[import-not-found]
 from ipykernel.iostream import IOPubThread  # type: ignore[import-not-found]
 from zmq.eventloop.zmqstream import ZMQStream  # type: ignore[import-not-found]
@@ -32,4 +33,5 @@ def connect(_: Any) -> tuple[Any, Any]:
 
 
 IOPubThread._setup_pipe_in, IOPubThread._setup_pipe_out = listen, connect
+cocoon_streams.install()
 runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)

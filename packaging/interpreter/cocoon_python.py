@@ -4,12 +4,15 @@ import datetime
 import json
 import os
 import random
+import re
 import sys
 from collections.abc import Callable
 from typing import Any
 
+import cocoon_streams
 from IPython import get_ipython  # type: ignore[import-not-found]
 from IPython.core.formatters import BaseFormatter  # type: ignore[import-not-found]
+from IPython.core.inputtransformer2 import leading_empty_lines  # type: ignore[import-not-found]
 from IPython.utils._process_posix import ProcessHandler  # type: ignore[import-not-found]
 
 VALUES_MAX = 1_000_000  # of a table, list or dictionary that is also returned as data
@@ -61,12 +64,28 @@ def _add_format(name: str, extract: Callable[[Any], object]) -> None:
     formatters.formatters[name] = Formatter(parent=formatters)
 
 
+def _clean_only_pasted_code() -> None:
+    """IPython's removal of prompts and indentation also changes strings, so only cells that begin with either get it."""
+    transforms = get_ipython().input_transformer_manager.cleanup_transforms
+    originals = list(transforms)
+
+    def clean(lines: list[str]) -> list[str]:
+        first = next((line for line in lines if line.strip()[:1] not in ("", "#")), "")
+        for transform in originals if re.match(r"\s|>>>|In \[\d+\]:", first) else [leading_empty_lines]:
+            lines = transform(lines)
+        return lines
+    transforms[:] = [clean]
+
+
 def set_up(cwd: str) -> None:
     get_ipython().display_formatter.formatters["text/plain"].max_seq_length = 0
     _add_format("application/vnd.cocoon.table+json", _table)
     _add_format("application/vnd.cocoon.chart+json", _chart)
     _add_format("application/json", _collection)
+    _clean_only_pasted_code()
     ProcessHandler.read_timeout = SHELL_POLL_SECONDS
+    get_ipython().events.register("post_execute", cocoon_streams.forward)
+    type(get_ipython().exiter).__call__ = staticmethod(sys.exit)  # IPython's exit() lets the cell continue
     os.chdir(cwd)
 
 

@@ -7,7 +7,8 @@ import pathlib
 import socket
 from typing import Any
 
-from cocoon_kernels import Context, Json, Refusal, find_kernel
+from cocoon_events import Json
+from cocoon_kernels import Context, Refusal, find_kernel
 
 REQUEST_BYTES = 16 << 20
 CONTEXTS_MAX = 32

@@ -38,6 +38,7 @@ else:
 if not IS_REAL or "smolagents" in sys.argv:
     python_with_smolagents()
 harness.enter()
+import cell_reports  # noqa: E402
 import cocoon_sandbox  # noqa: E402
 import e2b  # noqa: E402
 from cases_cells import client_of  # noqa: E402
@@ -165,6 +166,12 @@ def cells_of_the_client(case):
         expect("without a session", plain.run_code("1 + 2").text, "3")
 
 
+def cells_report_what_happened(case):
+    tenant = start(case)
+    with cocoon_sandbox.claim(interpreter.POOL.name, env={"A": "of the claim"}, **client_of(tenant)) as box:
+        expect("checks that failed", cell_reports.failures(box), [])
+
+
 def first_cell_starts_the_service(case):
     tenant = harness.start(case)
     with cocoon_sandbox.claim("base", **client_of(tenant)) as box:
@@ -185,11 +192,14 @@ def cells_of_the_sdk_and_mcp(case):
     expect("an error", sandbox.run_code("1 / 0").error.name, "ZeroDivisionError")
     raised(e2b.TimeoutException, "timed out", sandbox.run_code, SLEEP, timeout=1)
     expect("after a timeout", sandbox.run_code("os.environ['A']").text, "a")
+    for language, code in (("python", "print(os.getenv('E2B_SANDBOX'), os.getenv('E2B_SANDBOX_ID'))"),
+                           ("bash", "echo $E2B_SANDBOX $E2B_SANDBOX_ID")):
+        expect(f"E2B's variables in {language}", sandbox.run_code(code, language=language).logs.stdout, [f"true {sandbox.sandbox_id}\n"])
     context = sandbox.create_code_context(cwd="/tmp", language="bash")
     sandbox.restart_code_context(context)
     expect("a context", sandbox.run_code("pwd", context=context).logs.stdout, ["/tmp\n"])
     sandbox.remove_code_context(context)
-    expect("the contexts", [each.language for each in sandbox.list_code_contexts()], ["python"])
+    expect("the contexts", [each.language for each in sandbox.list_code_contexts()], ["python", "bash"])
     raised(e2b.NotFoundException, context.id, sandbox.run_code, "1", context=context)
     box, = cocoon_sandbox.sandboxes(**client_of(tenant))
     expect("the MCP server", subprocess.check_output(
@@ -198,6 +208,25 @@ def cells_of_the_sdk_and_mcp(case):
     running = sleeping(sandbox)
     sandbox.kill()
     raised(e2b.TimeoutException, "sandbox was killed", running.result)
+
+
+def mcp_calls_end_in_time(case):
+    """One sandbox works, one is on a node that stops responding, and one never starts."""
+    tenant = start(case)
+    box = cocoon_sandbox.claim(interpreter.POOL.name, **client_of(tenant))
+    box.run_code("1")
+    case.kubectl("cordon", case.nodes[0].name)
+    stopped = case.add_node()
+    silent = cocoon_sandbox.claim(interpreter.POOL.name, **client_of(tenant))
+    case.kubectl("cordon", stopped.name)
+    words = [python_with_mcp(), REPO / "test/e2b/programs/mcp_in_time.py", case.namespace, box.name, silent.name, interpreter.POOL.name]
+    with subprocess.Popen(words, env={**os.environ, "KUBECONFIG": str(tenant.admin.kubeconfig)}, text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
+        expect("the servers", client.stdout.readline(), "connected\n")
+        with stopped.vk.held():
+            print(file=client.stdin, flush=True)
+            late = client.stdout.readline()
+    expect("calls with another outcome", late, "{}\n")
 
 
 def drain_during_a_cell(case):
@@ -241,4 +270,5 @@ if IS_REAL:
     sys.argv.remove("--real")
     harness.run([drain_during_a_cell, cookbook, *([smolagents] if "smolagents" in sys.argv else [])], real=True)
 interpreter.extend_usr()
-harness.run([], [cells_of_the_client, first_cell_starts_the_service, cells_of_the_sdk_and_mcp, smolagents])
+harness.run([], [cells_of_the_client, cells_report_what_happened, first_cell_starts_the_service, cells_of_the_sdk_and_mcp,
+                 mcp_calls_end_in_time, smolagents])

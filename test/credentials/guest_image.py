@@ -48,6 +48,12 @@ def services_layout():
     return _debian_with("services-image", ["python3", "redis-server"])
 
 
+def ssh_layout():
+    """Stands in for the image that docs/reference/ssh.md builds."""
+    dockerfile = documented.block("docs/reference/ssh.md", "docker build")
+    return _debian_with("ssh-image", re.search(r"--no-install-recommends (.*)", dockerfile)[1].split())
+
+
 def base_layout():
     """The image of the pool `base`, which has sudo, curl, git and pip."""
     return pathlib.Path(subprocess.check_output([REPO / "hack/default-image", "base"], text=True).strip())

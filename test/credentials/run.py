@@ -18,6 +18,7 @@ import test_credential_recipes  # noqa: E402
 import test_credential_trust  # noqa: E402
 import test_credential_waits  # noqa: E402
 import test_manual_recipes  # noqa: E402
+import test_ssh  # noqa: E402
 from cases import run_suite  # noqa: E402
 from client_cases import prepare  # noqa: E402
 from cluster import enter_namespace  # noqa: E402
@@ -31,10 +32,13 @@ if not sys.argv[1:] or test_credential_recipes.programs_trust_the_ca.__name__ in
 if not sys.argv[1:] or {"browser", "docker_services"} & set(sys.argv):
     guest_image.tools_layout()
     guest_image.services_layout()
+if not sys.argv[1:] or test_ssh.ssh.__name__ in sys.argv:
+    guest_image.ssh_layout()
 enter_namespace()
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_trust.guests_trust_the_ca,
                     *test_credential_limits.CASES, *test_credential_claims.CASES,
                     *test_credential_paths.CASES, *test_credential_waits.CASES],
-                   [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca, *test_manual_recipes.CASES],
+                   [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca, *test_manual_recipes.CASES,
+                    test_ssh.ssh],
                    prepare=prepare, cluster_class=CredentialCluster))

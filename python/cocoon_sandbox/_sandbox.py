@@ -294,6 +294,12 @@ class Sandbox:
         """Returns when the sandbox is Ready again. Also resumes a set that is suspended for idleness."""
         run_blocking(self.aio.resume(timeout=timeout))
 
+    def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.
+        An empty list closes the network, and None removes the list. A paused guest gets the list before it runs.
+        It needs the right to edit the set. A timeout does not undo the edit."""
+        run_blocking(self.aio.set_domains(names, timeout=timeout))
+
     def snapshot(self, name: str | None = None, *, ttl: Duration | None = None,
                  timeout: Duration | None = TIMEOUT) -> str:
         """Returns the name of a new CocoonSnapshot once it is ready. It outlives the sandbox, and expires after

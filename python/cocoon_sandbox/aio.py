@@ -16,7 +16,7 @@ from typing import overload
 
 from kubernetes.client import ApiClient
 
-from . import _objects, _specs, _values
+from . import _domains, _objects, _specs, _values
 from ._api import Api, Object
 from ._build.builder import agent_settings
 from ._build.job import Job
@@ -96,6 +96,13 @@ class Sandbox(Programs, Cells, Files):
         deadline = self._objects.deadline("resume", timeout)
         await offload(lambda: self._objects.resume(deadline), deadline)
         self._guest.hurry()
+
+    async def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.
+        An empty list closes the network, and None removes the list. A paused guest gets the list before it runs.
+        It needs the right to edit the set. A timeout does not undo the edit."""
+        deadline = self._objects.deadline("set the domains", timeout)
+        await offload(lambda: _domains.replace(self._objects, names, deadline), deadline)
 
     async def snapshot(self, name: str | None = None, *, ttl: Duration | None = None,
                        timeout: Duration | None = TIMEOUT) -> str:

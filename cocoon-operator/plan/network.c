@@ -143,6 +143,36 @@ struct cc_condition op_network_credentials_of(const struct cc_cocoonset *set, co
     return condition_of(&CREDENTIALS, set, worse_of(NOT_RUNNING, judge_credentials(set, pod, arena), pod, arena));
 }
 
+static const struct cc_condition *confirmation_of(const struct cc_pod *pod) {
+    return cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_EGRESS_CONFIRMED);
+}
+
+struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set, const struct cc_pod *pod) {
+    const struct cc_condition *report = confirmation_of(pod), *rules = report_of(&RULES, pod);
+    const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
+
+    if (!cc_pod_is_managed(pod))
+        return (struct op_confirmation){cc_text_is_empty(set->egress) ? OP_CONFIRMED : OP_CONFIRMATION_REFUSED,
+                                        "spec.egress does not apply to a static toolbox"};
+    /* The operator does not edit a terminating pod, whose guest may run until it is saved. */
+    if (cc_object_is_deleting(&pod->base.meta))
+        return (struct op_confirmation){OP_CONFIRMATION_PENDING, "it is terminating"};
+    /* A cached version from an earlier generation could hide a write of another list. */
+    if (!*asked || !cc_text_equal(cc_pod_annotation(pod, CC_KEY_EGRESS), set->egress) ||
+        cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) != set->base.meta.generation)
+        return (struct op_confirmation){OP_CONFIRMATION_PENDING, "it does not have the current spec yet"};
+    /* Any node that gets this pod will see this list or a later one. */
+    if (cc_text_is_empty(pod->node_name))
+        return (struct op_confirmation){OP_CONFIRMED, ""};
+    if (!report || !cc_text_equal(report->message, asked))
+        return (struct op_confirmation){OP_CONFIRMATION_AWAITS_NODE, "its node has not confirmed spec.egress yet"};
+    if (cc_text_equal(report->status, "True"))
+        return (struct op_confirmation){OP_CONFIRMED, ""};
+    return (struct op_confirmation){
+        OP_CONFIRMATION_REFUSED,
+        cc_text_or(rules ? rules->message : NULL, "its node cannot install rules; run `kubectl cocoon doctor`")};
+}
+
 static bool differ(const struct cc_condition *a, const struct cc_condition *b) {
     if (!a || !b)
         return a != b;
@@ -152,7 +182,8 @@ static bool differ(const struct cc_condition *a, const struct cc_condition *b) {
 
 bool op_network_report_changed(const struct cc_pod *before, const struct cc_pod *after) {
     return differ(report_of(&RULES, before), report_of(&RULES, after)) ||
-           differ(report_of(&CREDENTIALS, before), report_of(&CREDENTIALS, after));
+           differ(report_of(&CREDENTIALS, before), report_of(&CREDENTIALS, after)) ||
+           differ(confirmation_of(before), confirmation_of(after));
 }
 
 const struct cc_condition *op_network_changed_condition(const struct cc_cocoonset_status *before,

@@ -1,4 +1,5 @@
-/* The conditions NetworkPolicyEnforced and CredentialsReady, from the conditions of a set's pods. Pure. */
+/* The conditions NetworkPolicyEnforced, CredentialsReady and EgressConfirmed, from the conditions of a set's pods.
+ * Pure. */
 #ifndef OP_PLAN_NETWORK_H
 #define OP_PLAN_NETWORK_H
 
@@ -13,6 +14,20 @@ void op_network_put_condition(const struct cc_cocoonset *set, const struct op_po
  */
 struct cc_condition op_network_credentials_of(const struct cc_cocoonset *set, const struct cc_pod *pod,
                                               struct cc_arena *arena);
+
+enum op_confirmation_state {
+    OP_CONFIRMED,
+    OP_CONFIRMATION_PENDING,
+    OP_CONFIRMATION_AWAITS_NODE,
+    OP_CONFIRMATION_REFUSED,
+};
+struct op_confirmation {
+    enum op_confirmation_state state;
+    const char *cause; /* unless it is confirmed; static, or borrowed from the pod */
+};
+/* For a set with spec.confirmEgress: whether this pod's guest can no longer run under another list than the set's. */
+struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set, const struct cc_pod *pod);
+
 /* The pod runs a guest with a domain list, and its node has reported nothing about the guest's rules. */
 bool op_network_is_unreported(const struct cc_pod *pod);
 bool op_network_report_changed(const struct cc_pod *before, const struct cc_pod *after);

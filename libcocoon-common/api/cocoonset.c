@@ -27,6 +27,7 @@ static const struct cc_api_field SET_FIELDS[] = {
     {"nodeName", CC_API_TEXT, offsetof(struct cc_cocoonset, node_name)},
     {"fromSnapshot", CC_API_TEXT, offsetof(struct cc_cocoonset, from_snapshot)},
     {"denyIngress", CC_API_BOOL, offsetof(struct cc_cocoonset, denies_ingress)},
+    {"confirmEgress", CC_API_BOOL, offsetof(struct cc_cocoonset, confirms_egress)},
     {"egress", CC_API_JSON, offsetof(struct cc_cocoonset, egress)},
 };
 /* contract/01 2.2 */

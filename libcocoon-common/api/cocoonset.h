@@ -179,6 +179,7 @@ struct cc_cocoonset {
     const char *egress;      /* spec.egress as JSON with sorted keys; "" = absent */
     size_t annotation_bytes; /* of all keys and values, also those that are not decoded */
     bool denies_ingress;
+    bool confirms_egress;
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {
     return (const struct cc_cocoonset *)object;

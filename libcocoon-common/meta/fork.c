@@ -85,7 +85,7 @@ static void inherit_claim(const struct cc_fork_source *source, json_t *spec, jso
 }
 
 json_t *cc_fork_template(const struct cc_fork_source *source, struct cc_wall now) {
-    static const char *const requests_to_source[] = {"suspend", "nodeName", "restore", "lifecycle"};
+    static const char *const requests_to_source[] = {"suspend", "nodeName", "restore", "lifecycle", "confirmEgress"};
     json_t *spec = json_deep_copy(source->spec), *annotations = json_object();
     json_t *fork = object_in(spec, "fork");
 

@@ -23,6 +23,20 @@
 #define CC_POD_CONDITION_NETWORK_POLICY "vm.cocoonstack.io/NetworkPolicyEnforced"
 #define CC_SET_CONDITION_NETWORK_POLICY "NetworkPolicyEnforced"
 
+/* Written by the operator on the pods of a set with spec.confirmEgress: the set's generation when CC_KEY_EGRESS was
+ * last written or removed. Both change in one write, so a list that a pod gets for the second time has another number.
+ */
+#define CC_KEY_EGRESS_GENERATION "vm.cocoonstack.io/egress-generation"
+/* The node's response, whose message is that number. True: the pod's guest cannot send a packet under an earlier list.
+ * False: the node cannot enforce this one. */
+#define CC_POD_CONDITION_EGRESS_CONFIRMED "vm.cocoonstack.io/EgressConfirmed"
+#define CC_SET_CONDITION_EGRESS_CONFIRMED "EgressConfirmed"
+#define CC_EGRESS_CONFIRMED "Confirmed" /* reasons of both conditions */
+#define CC_EGRESS_NOT_ENFORCED "NotEnforced"
+/* An annotation of a Node whose agent responds. It counts only if it equals the Node's kubelet version, because an
+ * agent that was rolled back leaves it in place. */
+#define CC_KEY_EGRESS_CONFIRMING_AGENT "cocoonstack.io/egress-confirming-agent"
+
 #define CC_GUEST_NETWORK_OFF "Off"
 #define CC_GUEST_NETWORK_AUDIT "Audit"
 #define CC_GUEST_NETWORK_ENFORCE "Enforce"

@@ -23,13 +23,28 @@ static const char *denied_ingress_of(const struct cc_cocoonset *set) {
     return set->agent.replicas > 0 || set->toolbox_count > 0 ? CC_DENY_INGRESS_OTHER_SETS : CC_DENY_INGRESS_ALL;
 }
 
+/* "" = none. Other edits of the set keep the number, so that they need no new confirmation. */
+static const char *egress_generation_of(const struct cc_cocoonset *set, const char *egress,
+                                        const struct cc_object_meta *present, struct cc_arena *arena) {
+    const char *written = present ? cc_strmap_text(&present->annotations, CC_KEY_EGRESS_GENERATION) : "";
+
+    if (!set->confirms_egress)
+        return "";
+    if (*written && cc_text_equal(cc_strmap_text(&present->annotations, CC_KEY_EGRESS), egress))
+        return written;
+    return cc_arena_printf(arena, "%lld", (long long)set->base.meta.generation);
+}
+
 void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                              const struct cc_object_meta *present, json_t *metadata) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     /* Without the annotation, the ports that the container was created with would apply again. */
     const char *no_ports = present && cc_strmap_has(&present->annotations, CC_KEY_PORTS) ? "[]" : "";
 
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_PORTS, cc_text_or(ports_of(set, toolbox), no_ports));
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS, egress_of(set, toolbox));
+    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS_GENERATION,
+                        egress_generation_of(set, egress_of(set, toolbox), present, &arena));
     cc_pod_metadata_put(metadata, present, "labels", CC_KEY_DENY_INGRESS, denied_ingress_of(set));
 }
 

@@ -1,4 +1,5 @@
-/* What a pod takes from its set's spec.egress, spec.denyIngress and `ports`. toolbox NULL = an agent. Pure. */
+/* What a pod takes from its set's spec.egress, spec.confirmEgress, spec.denyIngress and `ports`. toolbox NULL = an
+ * agent. Pure. */
 #ifndef CC_META_POD_NETWORK_H
 #define CC_META_POD_NETWORK_H
 

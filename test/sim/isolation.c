@@ -86,6 +86,11 @@ static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *na
     return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
 }
 
+static enum vk_enforcement_state confirmation(UNUSED void *ctx, UNUSED const char *name,
+                                              UNUSED const struct cc_pod *pod) {
+    return VK_ENFORCEMENT_UNKNOWN;
+}
+
 /* No packets are simulated, so these have nothing to do. */
 static void stop(UNUSED void *ctx) {}
 static void detach(UNUSED void *ctx, UNUSED const char *name) {}
@@ -106,7 +111,8 @@ struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
                                                 await_rules,
                                                 enforcement,
                                                 disconnect,
-                                                begin_disconnected};
+                                                begin_disconnected,
+                                                confirmation};
 
     return (struct vk_isolation){&ops, daemon};
 }

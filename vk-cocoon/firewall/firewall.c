@@ -191,6 +191,14 @@ CC_NO_YIELD static struct vk_enforcement enforcement(void *ctx, const char *name
     return guest && now.state == guest->reported ? now : (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
 }
 
+CC_NO_YIELD static enum vk_enforcement_state confirmation(void *ctx, const char *name, const struct cc_pod *pod) {
+    const struct vk_firewall *firewall = ctx;
+
+    if (!firewall->source)
+        return cc_strmap_get(&pod->base.meta.annotations, CC_KEY_EGRESS) ? VK_ENFORCEMENT_FAILED : VK_ENFORCEMENT_ON;
+    return vk_report_confirmation(firewall, vk_model_find(&firewall->model, name), pod);
+}
+
 struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
     static const struct vk_isolation_ops ops = {
         .start = start,
@@ -207,6 +215,7 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .enforcement = enforcement,
         .disconnect = vk_launches_disconnect,
         .begin_disconnected = vk_launches_begin_disconnected,
+        .confirmation = confirmation,
     };
 
     return (struct vk_isolation){&ops, firewall};

@@ -22,7 +22,7 @@ static void set_pod(struct vk_firewall *firewall, struct vk_firewall_guest *gues
     if (before && !cc_text_equal(before->base.meta.uid, pod->base.meta.uid)) {
         vk_report_forget(firewall, before);
         guest->serial = ++firewall->model.clock;
-        guest->reported = VK_ENFORCEMENT_UNKNOWN;
+        guest->reported = guest->confirmation = VK_ENFORCEMENT_UNKNOWN;
     }
     guest->pod = cc_pod_ref(pod);
     cc_pod_unref(before);

@@ -81,7 +81,9 @@ struct vk_firewall_guest {
     uint64_t rendered_version, installed_version; /* of the domains */
     bool has_stale_rules, has_stale_connections, needs_resolving;
     enum vk_enforcement_state reported;
-    struct vk_ticket ticket; /* vk_firewall_admit sets is_admitted at any time */
+    int64_t egress_generation;              /* the pod's CC_KEY_EGRESS_GENERATION at the end of the last update */
+    enum vk_enforcement_state confirmation; /* of that list */
+    struct vk_ticket ticket;                /* vk_firewall_admit sets is_admitted at any time */
 };
 
 struct vk_port {

@@ -1,5 +1,6 @@
 #include "firewall/refresh.h"
 
+#include "api/conditions.h"
 #include "api/node.h"
 #include "base/text.h"
 #include "firewall/recovery.h"
@@ -16,7 +17,8 @@ static bool has_same_annotation(const struct cc_pod *a, const struct cc_pod *b, 
 bool vk_refresh_is_needed(const struct cc_pod *before, const struct cc_pod *after) {
     return !before || !cc_text_equal(before->base.meta.uid, after->base.meta.uid) ||
            !cc_strmap_equal(&before->base.meta.labels, &after->base.meta.labels) ||
-           !has_same_annotation(before, after, CC_KEY_EGRESS) || !has_same_annotation(before, after, CC_KEY_PORTS);
+           !has_same_annotation(before, after, CC_KEY_EGRESS) || !has_same_annotation(before, after, CC_KEY_PORTS) ||
+           !has_same_annotation(before, after, CC_KEY_EGRESS_GENERATION);
 }
 
 static void add_host(struct cc_address_builder *hosts, const char *ip) {
@@ -42,6 +44,15 @@ static void refresh_hosts(struct vk_firewall *firewall) {
     vk_model_set_hosts(&firewall->model, cc_addresses_finish(&builder));
 }
 
+/* The previous process may have ended after it installed the list, and before it deleted the connections. */
+static bool awaits_confirmation(const struct cc_pod *pod) {
+    const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
+    const struct cc_condition *given =
+        cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_EGRESS_CONFIRMED);
+
+    return *asked && !(given && cc_text_equal(given->status, "True") && cc_text_equal(given->message, asked));
+}
+
 static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_guest *guest) {
     const char *list = cc_strmap_get(&guest->pod->base.meta.annotations, CC_KEY_EGRESS);
     enum vk_domains_change change = vk_domains_set_list(&guest->domains, guest->name, list);
@@ -53,7 +64,8 @@ static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_gue
     if (change == VK_DOMAINS_NARROWER)
         vk_ticket_revoke(&guest->ticket);
     vk_script_group_done(&guest->chains.group);
-    if (change == VK_DOMAINS_NARROWER && (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains)))
+    if (change == VK_DOMAINS_NARROWER &&
+        (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains) || awaits_confirmation(guest->pod)))
         guest->has_stale_connections = guest->bindings != NULL;
 }
 
@@ -126,6 +138,7 @@ void vk_refresh_model(struct vk_firewall *firewall) {
         if (!guest->bindings && !is_wanted(guest)) {
             cc_policy_source_remove(firewall->source, guest->name);
             vk_report_forget(firewall, guest->pod);
+            vk_report_removal(firewall, guest);
             vk_model_remove(model, guest);
         } else {
             refresh_pod(firewall, guest);

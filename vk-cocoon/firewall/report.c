@@ -6,6 +6,7 @@
 #include "firewall/nft.h"
 #include "firewall/render.h"
 #include "meta/guest_network.h"
+#include "meta/vm_spec.h"
 #include "obs/log.h"
 
 #define BYPASS_REPORT_MS 3600000
@@ -124,6 +125,45 @@ static void report_proxy_clients(const struct vk_firewall *firewall) {
     firewall->options.on_proxy_clients(firewall->options.ctx, clients, count);
 }
 
+static int64_t egress_generation_of(const struct cc_pod *pod) {
+    return cc_generation_of(&pod->base.meta.annotations, CC_KEY_EGRESS_GENERATION);
+}
+
+/* Between updates the kernel has the model's rules, unless the tables have a problem. guest may be NULL. */
+static enum vk_enforcement_state judge_list(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
+    if (firewall->table_problem.reason)
+        return firewall->table_problem.is_temporary ? VK_ENFORCEMENT_UNKNOWN : VK_ENFORCEMENT_FAILED;
+    if (guest && guest->domains.list && (guest->has_stale_connections || failure_of(firewall, guest)))
+        return VK_ENFORCEMENT_FAILED;
+    return VK_ENFORCEMENT_ON;
+}
+
+static void report_confirmation(const struct vk_firewall *firewall, struct vk_firewall_guest *guest) {
+    enum vk_enforcement_state now = judge_list(firewall, guest);
+    int64_t generation = egress_generation_of(guest->pod);
+    bool has_changed = now != guest->confirmation || generation != guest->egress_generation;
+
+    guest->confirmation = now;
+    guest->egress_generation = generation;
+    if (has_changed && generation != 0 && firewall->on_change)
+        firewall->on_change(firewall->change_ctx, guest->pod);
+}
+
+enum vk_enforcement_state vk_report_confirmation(const struct vk_firewall *firewall,
+                                                 const struct vk_firewall_guest *guest, const struct cc_pod *pod) {
+    if (!guest)
+        return judge_list(firewall, NULL);
+    bool is_current = guest->pod && cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid) &&
+                      guest->egress_generation == egress_generation_of(pod);
+
+    return is_current ? guest->confirmation : VK_ENFORCEMENT_UNKNOWN;
+}
+
+void vk_report_removal(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
+    if (guest->pod && firewall->on_change)
+        firewall->on_change(firewall->change_ctx, guest->pod);
+}
+
 void vk_report_changes(struct vk_firewall *firewall) {
     report_node(firewall);
     if (firewall->is_installed || !firewall->table_problem.is_temporary)
@@ -131,7 +171,10 @@ void vk_report_changes(struct vk_firewall *firewall) {
     VK_EACH_GUEST (guest, &firewall->model) {
         struct vk_enforcement now = vk_report_enforcement(firewall, guest);
 
-        if (!guest->pod || guest->has_new_pod || now.state == guest->reported)
+        if (!guest->pod || guest->has_new_pod)
+            continue;
+        report_confirmation(firewall, guest);
+        if (now.state == guest->reported)
             continue;
         guest->reported = now.state;
         if (now.state == VK_ENFORCEMENT_FAILED)

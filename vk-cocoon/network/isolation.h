@@ -55,6 +55,11 @@ struct vk_isolation_ops {
     CC_NO_YIELD void (*disconnect)(void *ctx, const struct vk_vm *vm, const char *network);
     /* `disconnect` and `begin` in one. UNSUPPORTED: this node or network never has rules. */
     CC_YIELDS int (*begin_disconnected)(void *ctx, const struct vk_vm *vm, const char *network, struct cc_err *err);
+
+    /* For a pod with CC_KEY_EGRESS_GENERATION. ON: its guest can send nothing that this version's list denies, also on
+     * open connections; or it has no guest, and `begin` will install its rules. FAILED: the node cannot enforce the
+     * list. Otherwise UNKNOWN, and on_change follows. */
+    CC_NO_YIELD enum vk_enforcement_state (*confirmation)(void *ctx, const char *name, const struct cc_pod *pod);
 };
 struct vk_isolation {
     const struct vk_isolation_ops *ops; /* NULL = guests have no rules */

@@ -95,6 +95,9 @@ static json_t *difference_of_annotations(const struct vk_node_identity *identity
     const char *encrypting = identity->encryption == CC_ENCRYPTION_ENCRYPT ? identity->version : NULL;
     if (!cc_text_equal(cc_json_text(have, CC_KEY_ENCRYPTING_AGENT), encrypting))
         cc_json_set_text(patch, CC_KEY_ENCRYPTING_AGENT, encrypting);
+    const char *confirming = identity->firewall ? identity->version : NULL;
+    if (!cc_text_equal(cc_json_text(have, CC_KEY_EGRESS_CONFIRMING_AGENT), confirming))
+        cc_json_set_text(patch, CC_KEY_EGRESS_CONFIRMING_AGENT, confirming);
     if (json_object_size(patch))
         return patch;
     json_decref(patch);

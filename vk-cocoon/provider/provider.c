@@ -28,6 +28,7 @@
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/shutdown.h"
 #include "provider/ops/trust.h"
+#include "provider/publish/confirmation.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
 #include "provider/recovery/cache_expiry.h"
@@ -371,6 +372,8 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
         vk_entry_observe(entry, pod);
         vk_status_note_watched(entry, pod);
         vk_entry_attach_rules(entry);
+        if (vk_confirmation_note_watched(entry, pod))
+            vk_refresh(entry);
         expedite_claim(entry, pod);
         vk_pre_copy_end_if_unwanted(entry);
     }

@@ -316,6 +316,10 @@ spec:
                   The guests accept no connection from other guests or pods, except from those of this set and those that
                   a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies.
                 type: boolean
+              confirmEgress:
+                description: >-
+                  The nodes confirm each edit of egress, and the condition EgressConfirmed says when it is in force.
+                type: boolean
               egress:
                 description: >-
                   Limits the DNS names that the guests resolve, and the public addresses that they reach, to a list.

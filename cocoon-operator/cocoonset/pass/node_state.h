@@ -7,6 +7,7 @@
 /* Strings are valid until the reconcile ends; "" = none. */
 struct op_node_state {
     bool exists, is_ready, is_out_of_service, has_firewall, encrypts;
+    bool confirms_egress;      /* its agent responds to spec.confirmEgress */
     bool is_marked_lost;       /* meta/host_loss.h */
     bool updates_leftover_tag; /* when it saves a guest for its pod's deletion; 0.1.0 and the Go node do not */
     const char *host;

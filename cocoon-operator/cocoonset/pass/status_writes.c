@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pass/egress_confirmation.h"
 #include "cocoonset/pass/network_warning.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/program.h"
@@ -107,6 +108,7 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     if (op_pass_is_overtaken(pass))
         return 0;
     op_status_compute(pass->set, &pass->pods, phase, cc_now_wall(), &pass->arena, &wanted);
+    op_put_egress_confirmation(pass, &wanted);
     pass->written.phase = wanted.phase;
     if (pass->failure)
         op_status_explain(&wanted, OP_EVENT_RECONCILE_FAILED, pass->failure, true, &pass->arena);

@@ -207,6 +207,81 @@ START_TEST(network__a_malformed_port_has_no_name) {
 }
 END_TEST
 
+#define CONFIRMED(egress) "{'agent':{'image':'i'},'confirmEgress':true" egress "}"
+#define ONLY(name) ",'egress':{'domains':[{'name':'" name "'}]}"
+
+/* The pod was built in generation 1 with the list "a". */
+static const struct {
+    const char *spec, *number; /* in generation 3; the pod's number after the operator's patch, NULL = unchanged */
+} NUMBERS[] = {
+    {CONFIRMED(ONLY("a")), NULL},
+    {CONFIRMED(ONLY("b")), "3"},
+    {CONFIRMED(""), "3"},
+    {"{'agent':{'image':'i'}" ONLY("a") "}", ""},
+};
+
+START_TEST(network__only_another_list_gets_another_number) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 3, NUMBERS[_i].spec);
+    const struct cc_pod *pod = pod_of(CONFIRMED(ONLY("a")), 0, (struct guest){"ready", NULL});
+    json_t *metadata cc_cleanup(cc_json_decref_p) = json_object();
+
+    ck_assert_str_eq(cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION), "1");
+    cc_pod_network_metadata(set, NULL, &pod->base.meta, metadata);
+    const json_t *written = json_object_get(json_object_get(metadata, "annotations"), CC_KEY_EGRESS_GENERATION);
+
+    ck_assert_pstr_eq(json_is_null(written) ? "" : json_string_value(written), NUMBERS[_i].number);
+    cc_pod_unref(pod);
+    api_set_free(set);
+}
+END_TEST
+
+/* The set is in generation 3 and has the list "a". */
+static const struct {
+    int64_t pod_generation;
+    const char *pod_spec, *node, *status, *number;
+    bool is_terminating;
+    enum op_confirmation_state state;
+} CONFIRMATIONS[] = {
+    {3, CONFIRMED(ONLY("a")), "n", "True", "3", false, OP_CONFIRMED},
+    {3, CONFIRMED(ONLY("a")), "", NULL, NULL, false, OP_CONFIRMED},
+    {3, CONFIRMED(ONLY("a")), "n", NULL, NULL, false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "1", false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", "False", "1", false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", "False", "3", false, OP_CONFIRMATION_REFUSED},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "3", true, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("b")), "n", "True", "3", false, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("b")), "", NULL, NULL, false, OP_CONFIRMATION_PENDING},
+    {1, CONFIRMED(ONLY("a")), "n", "True", "1", false, OP_CONFIRMATION_PENDING},
+    {3, "{'agent':{'image':'i'}" ONLY("a") "}", "n", "True", "", false, OP_CONFIRMATION_PENDING},
+};
+
+START_TEST(network__confirmation) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 3, CONFIRMED(ONLY("a")));
+    const struct cc_cocoonset *source =
+        api_set("ns", "demo", CONFIRMATIONS[_i].pod_generation, CONFIRMATIONS[_i].pod_spec);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    ck_assert_int_eq(cc_build_agent_pod(source, 0, &(struct cc_pod_build_options){0}, &json, NULL), 0);
+    cc_json_set_text(api_at(json, "spec", NULL), "nodeName", CONFIRMATIONS[_i].node);
+    if (CONFIRMATIONS[_i].is_terminating)
+        cc_json_set_text(api_at(json, "metadata", NULL), "deletionTimestamp", "2030-01-01T00:00:00Z");
+    const struct cc_pod *before = api_pod_of(json);
+
+    if (CONFIRMATIONS[_i].status)
+        cc_json_set_new(json, "status",
+                        json_pack("{s:[{s:s, s:s, s:s}]}", "conditions", "type", CC_POD_CONDITION_EGRESS_CONFIRMED,
+                                  "status", CONFIRMATIONS[_i].status, "message", CONFIRMATIONS[_i].number));
+    const struct cc_pod *pod = api_pod_of(json);
+
+    ck_assert_int_eq(op_network_confirmation_of(set, pod).state, CONFIRMATIONS[_i].state);
+    ck_assert_int_eq(op_pod_update_is_relevant(before, pod), CONFIRMATIONS[_i].status != NULL);
+    cc_pod_unref(before);
+    cc_pod_unref(pod);
+    api_set_free(source);
+    api_set_free(set);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("network");
     TCase *tcase = tcase_create("network");
@@ -218,6 +293,8 @@ int main(void) {
     tcase_add_loop_test(tcase, network__a_malformed_port_has_no_name, 0, CC_ARRAY_LENGTH(BAD_PORTS));
     tcase_add_loop_test(tcase, network__credentials, 0, CC_ARRAY_LENGTH(CREDENTIALS));
     tcase_add_loop_test(tcase, network__only_credentials_need_the_label, 0, 2);
+    tcase_add_loop_test(tcase, network__only_another_list_gets_another_number, 0, CC_ARRAY_LENGTH(NUMBERS));
+    tcase_add_loop_test(tcase, network__confirmation, 0, CC_ARRAY_LENGTH(CONFIRMATIONS));
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/publish/confirmation.h"
 #include "provider/publish/credentials.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/enforcement.h"
@@ -88,14 +89,18 @@ static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err
     build(entry, &status);
     json_t *enforcement = vk_enforcement_patch(enforcement_of(entry), stored_pod(entry), cc_now_wall());
     json_t *credentials = vk_credentials_patch(entry, stored_pod(entry), cc_now_wall());
+    json_t *confirmation = vk_confirmation_patch(entry, stored_pod(entry), cc_now_wall());
 
-    if (!is_forced && !enforcement && !credentials && !vk_status_differs(&status, stored_pod(entry), node_ip))
+    if (!is_forced && !enforcement && !credentials && !confirmation &&
+        !vk_status_differs(&status, stored_pod(entry), node_ip))
         return 0;
     body = vk_status_patch(&status, entry->pod->base.meta.uid, stored_pod(entry), node_ip);
     if (enforcement)
         cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), enforcement);
     if (credentials)
         cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), credentials);
+    if (confirmation)
+        cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), confirmation);
     int rc = vk_endpoint_patch_status(entry, body, &response, err);
 
     if (rc == 0 && response && cc_pod_decode(response, &newest, NULL) == 0)

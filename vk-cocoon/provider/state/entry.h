@@ -86,6 +86,7 @@ struct vk_published {
     bool status_failed;
     bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
     struct cc_mono last_recheck, status_deferred_until;
+    int64_t watched_egress_generation; /* publish/confirmation.c */
 };
 
 /* Whether the guest is in use (monitor/activity.h). */

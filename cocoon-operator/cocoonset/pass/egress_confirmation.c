@@ -1,0 +1,72 @@
+#include "cocoonset/pass/egress_confirmation.h"
+
+#include "api/conditions.h"
+#include "base/text.h"
+#include "cocoonset/pass/node_state.h"
+#include "meta/guest_network.h"
+#include "plan/network.h"
+#include "plan/status.h"
+
+static struct cc_condition condition_of(const char *status, const char *reason, const char *message) {
+    return (struct cc_condition){
+        .type = CC_SET_CONDITION_EGRESS_CONFIRMED, .status = status, .reason = reason, .message = message};
+}
+
+CC_YIELDS static bool is_too_old(struct op_pass *pass, const char *name) {
+    struct op_node_state node;
+
+    return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.exists && !node.confirms_egress;
+}
+
+/* The cache may lack a pod that was just created with an earlier list, so a missing pod counts as unconfirmed. */
+static bool lacks_pods(const struct op_pass *pass, const struct cc_cocoonset_status *status) {
+    if (cc_cocoonset_is_suspended(pass->set) && cc_text_equal(status->phase, OP_PHASE_SUSPENDED))
+        return false;
+    return pass->pods.count < (size_t)status->desired_agents + (size_t)status->desired_toolboxes;
+}
+
+CC_YIELDS static struct cc_condition judge(struct op_pass *pass, const struct op_pods *pods, bool is_incomplete) {
+    struct cc_condition result =
+        is_incomplete ? condition_of("Unknown", "Pending", "the set does not have all its pods yet")
+                      : condition_of("True", CC_EGRESS_CONFIRMED, "spec.egress is in force for every guest");
+    struct cc_strlist asked = {0};
+
+    for (size_t i = 0; i < pods->count; i++) {
+        const struct cc_pod *pod = pods->items[i].pod;
+        struct op_confirmation found = op_network_confirmation_of(pass->set, pod);
+
+        if (found.state == OP_CONFIRMED)
+            continue;
+        const char *message = cc_arena_printf(&pass->arena, "pod %s: %s", pod->base.meta.name, found.cause);
+
+        if (found.state == OP_CONFIRMATION_REFUSED)
+            return condition_of("False", CC_EGRESS_NOT_ENFORCED, message);
+        result = condition_of("Unknown", "Pending", message);
+        if (found.state != OP_CONFIRMATION_AWAITS_NODE || cc_strlist_has(&asked, pod->node_name))
+            continue;
+        cc_strlist_add(&asked, &pass->arena, pod->node_name);
+        if (is_too_old(pass, pod->node_name))
+            return condition_of("False", "UnsupportedNode",
+                                cc_arena_printf(&pass->arena,
+                                                "pod %s: node %s cannot confirm spec.egress; upgrade its vk-cocoon to "
+                                                "0.7.0 or later, or move the guest",
+                                                pod->base.meta.name, pod->node_name));
+    }
+    return result;
+}
+
+void op_put_egress_confirmation(struct op_pass *pass, struct cc_cocoonset_status *status) {
+    struct op_pods pods;
+
+    if (!pass->set->confirms_egress) {
+        cc_condition_remove(&status->conditions, &status->condition_count, &pass->arena,
+                            CC_SET_CONDITION_EGRESS_CONFIRMED);
+        return;
+    }
+    op_pass_all_pods(pass, &pods);
+    struct cc_condition condition = judge(pass, &pods, lacks_pods(pass, status));
+
+    op_pods_done(&pods);
+    condition.observed_generation = status->observed_generation;
+    cc_condition_merge(&status->conditions, &status->condition_count, &pass->arena, &condition, cc_now_wall());
+}

@@ -33,7 +33,7 @@ class Paused(Error):
 
 
 class Unsupported(Error):
-    """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator."""
+    """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node."""
 
 
 class CommandLost(Error):
@@ -69,7 +69,8 @@ def validating_fields() -> Iterator[None]:
 
 
 class ConditionError(Error):
-    """A claim or snapshot has failed. `reason` is that of its condition Ready, or `Deleted`."""
+    """A claim, a snapshot or a change of the domain list has failed. `reason` is that of its condition, or `Deleted`
+    or `Superseded`."""
 
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)

@@ -105,6 +105,27 @@ def with_credentials(spec: Object, secrets: dict[str, str]) -> Object:
         for entry in listed]}}
 
 
+def covers(pattern: str, name: str) -> bool:
+    """Whether an entry of a domain list allows that name, which may be a wildcard too."""
+    return pattern == name or (pattern.startswith("*.") and name.endswith(pattern[1:]))
+
+
+def secrets_of(listed: Object | None) -> dict[str, str]:
+    """The Secrets that a spec.egress names, by domain."""
+    return {entry["name"]: entry["credential"]["secretName"]
+            for entry in (listed or {}).get("domains", []) if "credential" in entry}
+
+
+def keeping_credentials(wanted: Object, present: Object | None) -> Object:
+    """The spec.egress `wanted`, in which a name that stays allowed on port 443 has its credential from `present`."""
+    def is_allowed(name: str) -> bool:
+        return any(covers(entry["name"], name) and 443 in entry.get("ports", [443]) for entry in wanted["domains"])
+    kept = {name: secret for name, secret in secrets_of(present).items() if is_allowed(name)}
+    domains = [{**entry, "ports": sorted({443, *entry.get("ports", [])})} if entry["name"] in kept else entry
+               for entry in wanted["domains"]]
+    return dict(with_credentials({"egress": {"domains": domains}}, kept)["egress"])
+
+
 def names_credentials(spec: Object) -> bool:
     """For the spec of a claim or set."""
     domains = (spec.get("egress") or {}).get("domains") or []

@@ -41,7 +41,6 @@ def unsupported_is_refused(case):
     expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "../secrets"}), 404)
     expect_response(tenant.rest("POST", "/sandboxes", b" " * ((256 << 10) + 1)), 413)
     for method, path, words in (("GET", "/templates", "kubectl"), ("GET", "/sandboxes/metrics", "kubectl"),
-                                ("PUT", "/sandboxes/x/network", "spec.egress"),
                                 ("GET", "/files?signature=x", "signed")):
         expect_response(tenant.rest(method, path), 501, words)
     expect("claims and sets", claims(case) + case.api.get(case.sets)["items"], [])

@@ -1,4 +1,4 @@
-"""Creating, pausing, resuming and deleting sandboxes. Everything here blocks.
+"""Creating, changing, pausing, resuming and deleting sandboxes. Everything here blocks.
 
 The server may die after any write. So a sandbox's state and expiry are both on its CocoonSet, where one write changes
 them together. Until a new sandbox has its record, no request finds it, and a provisional expiry deletes it."""
@@ -6,16 +6,16 @@ import contextlib
 import datetime
 from collections.abc import Callable
 
-from ... import _specs
+from ... import _domains, _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
-from ..._errors import ApiError, Paused, SandboxGone, Timeout
+from ..._errors import ApiError, ConditionError, Paused, SandboxGone, Timeout
 from ..._objects import CLAIM, SET, Objects, restrictions_ignored, wake_request
 from . import limits, records
 from .errors import Refusal
 from .options import DEFAULT_SECONDS
 from .records import Entry, Record
-from .specs import Manifest, expiry
+from .specs import Manifest, expiry, updated_egress
 from .tokens import Sealer, object_name_of
 
 PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
@@ -133,7 +133,7 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
             "public_mark": publisher.mark(*records.public_facts(sandbox_id, objects.set_uid)) if publisher else "",
             "started": _now_in_milliseconds(), "is_resuming": False})
         metadata = {"uid": objects.set_uid, "labels": {records.ID_LABEL: sandbox_id},
-                    "annotations": record.annotations()}
+                    "annotations": {**record.annotations(), **records.widest_annotation(manifest.widest)}}
         patch = {"metadata": metadata, "spec": expiry(record.timeout, record.auto_pause)}
         entry = Entry(api, sandbox_id, objects.patch(patch, deadline, objects.set_path), record)
         if record.auto_pause:
@@ -180,6 +180,22 @@ def set_timeout(entry: Entry, seconds: int, may_shorten: bool = True) -> Entry:
         old, new = _specs.shutdown_time_of(current.set), _specs.shutdown_time_of({"spec": wanted})
         return wanted if may_shorten or current.record.is_resuming or (old and new and new > old) else None
     return _update(entry, decide)
+
+
+def set_names(entry: Entry, names: list[str] | None) -> None:
+    """Returns when its node enforces them. None asks for all that the sandbox's template allows."""
+    def decide(found: Object) -> tuple[Object | None, Object]:
+        widest = records.widest_egress(found)
+        return updated_egress(widest, names), records.widest_annotation(widest)
+
+    objects = entry.objects()
+    deadline = objects.deadline("update the network", limits.START_SECONDS)
+    try:
+        _domains.await_confirmation(objects, _domains.write(objects, decide, deadline), deadline)
+    except SandboxGone:
+        raise
+    except ConditionError as error:
+        raise Refusal(409, str(error)) from None
 
 
 def pause(entry: Entry) -> None:

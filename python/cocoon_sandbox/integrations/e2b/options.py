@@ -44,11 +44,22 @@ class Options(BaseModel):
         return {name: value for name, value in given.items() if value is not None and name not in _LACKING}
 
 
-class Network(Options):
-    allow_public_traffic: bool = True
+class Destinations(Options):
     allow_out: list[str] = Field(default=[], max_length=128)
     deny_out: list[str] = Field(default=[], max_length=128)
+
+
+class Network(Destinations):
+    allow_public_traffic: bool = True
     mask_request_host: HostMask = ""
+
+
+class NetworkUpdate(Destinations):
+    allow_internet_access: bool = Field(default=True, alias="allow_internet_access")
+
+    @property
+    def network(self) -> Destinations:
+        return self
 
 
 class AutoResume(Options):

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlencode
 
-from pydantic import AwareDatetime, BaseModel, ValidationError
+from pydantic import AwareDatetime, BaseModel, TypeAdapter, ValidationError
 
 from ..._api import Api, Object
 from ..._errors import ApiError, SandboxGone
@@ -22,6 +22,8 @@ from .options import HostMask, Seconds
 from .tokens import Sealer, object_name_of
 
 ID_LABEL, RECORD = "e2b.cocoonstack.io/id", "e2b.cocoonstack.io/record"
+# Not in the record, from which a replica of 0.6.0 would drop it.
+TEMPLATE_EGRESS = "e2b.cocoonstack.io/template-egress"
 _ITEMS_AT_ONCE = 50
 
 
@@ -38,6 +40,34 @@ class Record(BaseModel):
 
     def annotations(self) -> Object:
         return {RECORD: self.model_dump_json(exclude_defaults=True)}
+
+
+class _Domain(BaseModel):
+    name: str
+    ports: list[int] = [443]
+    credential: dict[str, str] | None = None
+
+
+class _Egress(BaseModel):
+    domains: list[_Domain] = []
+
+
+_EGRESS_OR_NONE: TypeAdapter[_Egress | None] = TypeAdapter(_Egress | None)
+
+
+def widest_annotation(egress: Object | None) -> Object:
+    return {TEMPLATE_EGRESS: json.dumps(egress, separators=(",", ":"))}
+
+
+def widest_egress(found: Object) -> Object | None:
+    """The spec.egress of a set's template; None allows every name. If none is recorded, as for a sandbox from 0.6.0,
+    it is the set's own list, which is no wider."""
+    try:
+        recorded = _EGRESS_OR_NONE.validate_json(found["metadata"].get("annotations", {}).get(TEMPLATE_EGRESS, ""))
+    except ValidationError:
+        present: Object | None = found["spec"].get("egress")
+        return present
+    return None if recorded is None else recorded.model_dump(exclude_none=True)
 
 
 @dataclasses.dataclass(frozen=True)

@@ -70,6 +70,13 @@ def set_timeout(call: Call, sandbox: Entry) -> Response:
     return Response(status_code=204)
 
 
+def update_network(call: Call, sandbox: Entry) -> Response:
+    if not call.body:
+        raise Refusal(400, "the request has no body; send {} to allow all that the sandbox's template allows")
+    lifecycle.set_names(sandbox, specs.allowed_names(parse(options.NetworkUpdate, call.body)))
+    return Response(status_code=204)
+
+
 def pause(call: Call, sandbox: Entry) -> Response:
     parse(options.Options, call.body)
     lifecycle.pause(sandbox)
@@ -95,7 +102,8 @@ def fork(call: Call, sandbox: Entry) -> Response:
             return {"error": {"code": refusal.status, "message": str(refusal)}}
     call.allowance.need("forks", wanted.count * (limits.REQUEST_BYTES // 4 + 2 * records.memory_of(sandbox.set)))
     with snapshots.fork_template(sandbox) as template, concurrent.futures.ThreadPoolExecutor(wanted.count) as threads:
-        return JSONResponse(list(threads.map(start, [specs.set_from(template)] * wanted.count)), 201)
+        manifest = dataclasses.replace(specs.set_from(template), widest=records.widest_egress(sandbox.set))
+        return JSONResponse(list(threads.map(start, [manifest] * wanted.count)), 201)
 
 
 def take_snapshot(call: Call, sandbox: Entry) -> Response:
@@ -132,6 +140,7 @@ ROUTES: list[tuple[str, str, Callable[..., Response]]] = [
     ("GET", "/sandboxes/{sandbox}", get),
     ("DELETE", "/sandboxes/{sandbox}", kill),
     ("POST", "/sandboxes/{sandbox}/timeout", set_timeout),
+    ("PUT", "/sandboxes/{sandbox}/network", update_network),
     ("POST", "/sandboxes/{sandbox}/pause", pause),
     ("POST", "/sandboxes/{sandbox}/connect", connect),
     ("POST", "/sandboxes/{sandbox}/fork", fork),
@@ -155,7 +164,6 @@ _LACKING = {
     "secrets": ("E2B's store of secrets", options.USE_CREDENTIAL),
     "metrics": ("this route for metrics", "use `kubectl top pod`"),
     "logs": ("this route for logs", "use `kubectl logs`"),
-    "network": ("changing a sandbox's network", "pass the options to create, or edit spec.egress of its CocoonSet"),
     "paused-retention": ("a retention time", "set maxClaimDuration in the CocoonPool")}
 
 

@@ -8,7 +8,7 @@ import re
 from ... import _specs
 from ..._api import GROUP, Object
 from .errors import Refusal, not_supported
-from .options import Create
+from .options import Create, NetworkUpdate
 
 ALL_TRAFFIC = "0.0.0.0/0"
 WEB_PORTS = (80, 443)  # those to which E2B applies a list of names
@@ -23,6 +23,7 @@ class Manifest:
     spec: Object
     annotations: Object = dataclasses.field(default_factory=dict)
     snapshot_uid: str = ""  # if given, spec.fromSnapshot must be that object until the guest runs
+    widest: Object | None = None  # spec.egress of its template, which no update may exceed; None allows every name
 
 
 @dataclasses.dataclass(frozen=True)
@@ -42,7 +43,7 @@ def expiry(seconds: int, pauses: bool) -> Object:
                           "shutdownPolicy": "Suspend" if pauses else "Delete"}}
 
 
-def allowed_names(options: Create) -> list[str] | None:
+def allowed_names(options: Create | NetworkUpdate) -> list[str] | None:
     """None if the options do not restrict egress."""
     network = options.network
     if options.allow_internet_access and ALL_TRAFFIC not in network.deny_out:
@@ -59,14 +60,10 @@ def allowed_names(options: Create) -> list[str] | None:
     return names
 
 
-def _covers(pattern: str, name: str) -> bool:
-    return pattern == name or (pattern.startswith("*.") and name.endswith(pattern[1:]))
-
-
 def _narrowed(egress: Object | None, name: str) -> Object:
     ports = set(WEB_PORTS)
     if egress is not None:
-        ports &= {port for domain in egress.get("domains", []) if _covers(domain["name"].lower(), name)
+        ports &= {port for domain in egress.get("domains", []) if _specs.covers(domain["name"].lower(), name)
                   for port in domain.get("ports", [443])}
     if not ports:
         raise Refusal(400, f"allowOut has {name}, which spec.egress of the pool or snapshot does not allow")
@@ -78,9 +75,14 @@ def _narrowed_list(egress: Object | None, names: list[str]) -> list[Object]:
     domains = {name: _narrowed(egress, name) for name in names}
     for domain in (egress or {}).get("domains", []):
         name = domain["name"].lower()
-        if "credential" in domain and any(_covers(wanted, name) for wanted in names):
+        if "credential" in domain and any(_specs.covers(wanted, name) for wanted in names):
             domains[name] = {**_narrowed(egress, name), "credential": domain["credential"]}
     return list(domains.values())
+
+
+def updated_egress(widest: Object | None, names: list[str] | None) -> Object | None:
+    """The spec.egress of a sandbox that asks for these names, or with None for all that `widest` allows."""
+    return widest if names is None else {"domains": _narrowed_list(widest, names)}
 
 
 def _with_variables(holder: Object, variables: dict[str, str]) -> Object:
@@ -97,12 +99,12 @@ def set_from(template: Object, names: list[str] | None = None, variables: dict[s
         annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
     elif variables:
         spec["agent"] = _with_variables(spec["agent"], variables)
-    return Manifest("CocoonSet", {**spec, "denyIngress": True}, annotations)
+    return Manifest("CocoonSet", {**spec, "denyIngress": True}, annotations, widest=template["spec"].get("egress"))
 
 
 def from_pool(pool: Object, names: list[str] | None, variables: dict[str, str]) -> Manifest:
     spec = {"poolRef": {"name": pool["metadata"]["name"]}, "denyIngress": True, **_specs.variables(variables, (), ())}
+    allowed = pool["spec"]["template"]["spec"].get("egress")
     if names is not None:
-        allowed = pool["spec"]["template"]["spec"].get("egress")
         spec["egress"] = {"domains": [_narrowed(allowed, name) for name in names]}
-    return Manifest("CocoonClaim", _specs.guarded(spec))
+    return Manifest("CocoonClaim", _specs.guarded(spec), widest=allowed)

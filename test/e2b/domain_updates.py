@@ -29,7 +29,8 @@ LISTED = [f"{API}:{PORT}"]
 
 
 class Stream:
-    """A guest sends increasing numbers to API on an open connection and as datagrams. `begun` is the latest."""
+    """A guest sends increasing numbers to API on an open connection and as datagrams. `begun` is the latest.
+    The server sends datagrams too, so that it begins a flow whenever the host tracks none."""
 
     def __init__(self, lab, guest, stack):
         self.begun, self.is_over = 0, threading.Event()
@@ -46,6 +47,7 @@ class Stream:
             each.setblocking(False)
         while not self.is_over.wait(0.001):
             self.begun += 1
+            self.servers[1].socket.sendto(b"unasked", self.sockets[1].getsockname())
             for each in self.sockets:
                 with contextlib.suppress(OSError):
                     each.send(b"%d " % self.begun)
@@ -106,6 +108,10 @@ def nothing_passes_after_the_call(case):
             expect("the resolved address, and the names", (guest.reaches(lab.address, PORT), resolved(guest)),
                    (False, tuple(names)))
         box.set_domains([f"*.{API.partition('.')[2]}:{PORT}"])
+    box.set_domains([*LISTED, RELAYED])
+    stream = Stream(lab, guest, case.stack)
+    box.set_domains(LISTED)
+    stream.await_progress()  # of a name that stays
     box.set_domains(None)
     expect("without a list", guest.reaches(lab.relayed_address, 443, timeout=0.9), True)
     case.expect_kept(guests)

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "firewall/render.h"
+#include "meta/guest_network.h"
 #include "policy/holding_ports.h"
 
 #define ELEMENT_BYTES 64
@@ -171,6 +172,8 @@ static void render_address(struct vk_render *render, const struct vk_firewall_gu
     vk_script_element(render->script, VK_TABLE_INET, "guests", address, NULL, 0);
     if (guest->domains.list)
         vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
+    if (guest->domains.list && guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_EGRESS_GENERATION))
+        vk_script_element(render->script, VK_TABLE_INET, "confirmed", address, NULL, 0);
     for (int i = 0; i < counters; i++)
         vk_script_element(render->script, VK_TABLE_INET, vk_counter_sets[i], address, NULL, guest->id);
     for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
@@ -186,6 +189,7 @@ void vk_render_guests(struct vk_render *render) {
 
     vk_script_set(render->script, VK_TABLE_INET, "guests", "ip daddr", 0);
     vk_script_set(render->script, VK_TABLE_INET, "listed", "ip daddr", 0);
+    vk_script_set(render->script, VK_TABLE_INET, "confirmed", "ip daddr", 0);
     for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
         vk_script_map(render->script, VK_TABLE_INET, request_maps[direction], "ip daddr");
         vk_script_map(render->script, VK_TABLE_INET, reply_maps[direction], "ip daddr");

@@ -32,13 +32,16 @@ static json_t *file_node(json_int_t set, const char *locking) {
                      locking);
 }
 
+/* QEMU's full check for overlaps scans the whole L1 table at each write, which is large with our small clusters.
+ * `discard-no-unref` would keep an overlay short, but QEMU 7.2 lacks it, and 10.0 then punches a hole per cluster. */
 json_t *drive_node(struct disk disk, json_int_t top_set, json_int_t base_set) {
     char *name cc_cleanup(cc_free_p) = node_name(disk.top);
     json_t *backing = disk.base < 0 ? NULL
                                     : json_pack("{s:s,s:b,s:o}", "driver", "raw", "read-only", true, "file",
                                                 file_node(base_set, "off"));
-    return json_pack("{s:s,s:s,s:s,s:s,s:o,s:o*}", "driver", backing ? "qcow2" : "raw", "node-name", name, "discard",
-                     "unmap", "detect-zeroes", "unmap", "file", file_node(top_set, "auto"), "backing", backing);
+    return json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*,s:o*}", "driver", backing ? "qcow2" : "raw", "node-name", name,
+                     "discard", "unmap", "detect-zeroes", "unmap", "file", file_node(top_set, "auto"), "overlap-check",
+                     backing ? "constant" : NULL, "backing", backing);
 }
 
 /* The number of a new set, or -1. */

@@ -5,7 +5,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -93,7 +92,9 @@ static void add_machine(struct command *command, const json_t *vm, const struct 
     add(command, "-mon", "chardev=monitor,mode=control");
 }
 
-/* QEMU moves each descriptor into the set of that number. It opens no file by a path, so the base stays root's. */
+/* QEMU moves each descriptor into the set of that number. It opens no file by a path, so the base stays root's.
+ * An error stops the guest and keeps the request, which QEMU repeats when the guest continues. That includes reads,
+ * since reading an overlay may have to write a table first. */
 static void add_disk(struct command *command, struct disk disk) {
     json_t *node cc_cleanup(cc_json_decref_p) = drive_node(disk, DISK_FD, BASE_FD);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(node);
@@ -101,7 +102,8 @@ static void add_disk(struct command *command, struct disk disk) {
     if (disk.base >= 0)
         add(command, "-add-fd", "fd=%d,set=%d", BASE_FD, BASE_FD);
     add(command, "-blockdev", "%s", text);
-    add(command, "-device", "virtio-blk-pci,id=" DRIVE_DEVICE ",drive=%s,num-queues=1,serial=cocoon-cow",
+    add(command, "-device",
+        "virtio-blk-pci,id=" DRIVE_DEVICE ",drive=%s,num-queues=1,serial=cocoon-cow,werror=stop,rerror=stop",
         cc_json_text(node, "node-name"));
 }
 
@@ -172,7 +174,6 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
                  *nic = json_array_get(cc_json_member(vm, "network_configs"), 0);
     struct command command = {.words = {QEMU_PROGRAM, "-nodefaults", "-no-user-config", "-no-reboot", "-S"},
                               .count = 5};
-    int64_t memory = cc_json_int(config, "memory", 0), storage = cc_json_int(config, "storage", 0);
     struct disk disk = disk_open(directory, O_RDWR);
     add_machine(&command, vm, &facts->hardware);
     add(&command, "-accel", "%s", platform_accelerator(vm));
@@ -194,7 +195,6 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
         .file_count = LIBRARY_FD + 1,
         .preload = facts->library >= 0 ? JAIL_PATH(LIBRARY_FD) : NULL,
         .uses_kvm = platform_uses_kvm(vm),
-        .file_bytes_max = MAX(memory, storage + storage / 16), /* an overlay has tables too */
         .record = record_process,
         .ctx = facts,
     };

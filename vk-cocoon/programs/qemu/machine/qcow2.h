@@ -1,5 +1,8 @@
 /* The one kind of qcow2 file that is a guest's overlay: version 3, clusters of 4 KiB, and no snapshots, compression,
- * encryption or name of a backing file. Clusters are that small so that deleting a small file frees its space. */
+ * encryption or name of a backing file. Clusters are that small so that deleting a small file frees its space.
+ *
+ * QEMU appends a write for which no gap is large enough, so an aged overlay can be much longer than its disk. The gaps
+ * are holes: only the file's allocated blocks say how much it holds. */
 #ifndef CQ_MACHINE_QCOW2_H
 #define CQ_MACHINE_QCOW2_H
 

@@ -469,6 +469,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .console = vk_console_socket_port(),
         .usage = {vk_figures_read_usage, &app->figures_options},
         .disk_space = vk_host_disk_port(&app->disk),
+        .guard = vk_cli_guard_port(app->cli),
         .has_disk_pressure = &app->has_disk_pressure,
         .has_local_registry = !options->registry_less && is_loopback(options->registry_base.host),
         .pause_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.pauses", options->root_directory)),

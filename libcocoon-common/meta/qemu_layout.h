@@ -1,5 +1,5 @@
-/* The files of cocoon-qemu that vk-cocoon reads too. The node agent polls them often, so it does not run the program
- * for that. Guests and snapshots of earlier releases have the same names, so none of these may change. */
+/* The files and output of cocoon-qemu that vk-cocoon reads. The node agent polls the files often, so it does not run
+ * the program for that. Guests and snapshots of earlier releases have the same names, so none of these may change. */
 #ifndef CC_META_QEMU_LAYOUT_H
 #define CC_META_QEMU_LAYOUT_H
 
@@ -9,11 +9,19 @@
 #define CC_QEMU_DISK_BASE "cow.base"
 #define CC_QEMU_MEMORY_BASE "memory.base" /* exists while the guest's memory is mapped from it */
 #define CC_QEMU_PAUSED "paused"           /* an empty file, from `vm pause` until `vm unpause` or a cold boot */
+#define CC_QEMU_FROZEN "frozen"           /* an empty file, while `vm check` keeps QEMU frozen */
 
 /* In the directory of a snapshot. It and the disk may be layered (oci/layered_file.h). */
 #define CC_QEMU_SAVED_MEMORY "memory-ranges"
 
 /* QEMU's descriptor of the file in memory that is the guest's RAM, except where a base is mapped over it. */
 #define CC_QEMU_MEMORY_FD 3
+
+/* The keys that `vm check` prints. The first is "" or one of the values below, and the second a boolean. */
+#define CC_QEMU_CHECK_STOP "stopped_by"
+#define CC_QEMU_CHECK_LIMITED "has_file_size_limit"
+#define CC_QEMU_STOP_NO_SPACE "no-space"
+#define CC_QEMU_STOP_DISK_ERROR "disk-error"
+#define CC_QEMU_STOP_FROZEN "frozen"
 
 #endif

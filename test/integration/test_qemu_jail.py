@@ -2,12 +2,14 @@
 """cocoon-qemu starts a probe in the place of QEMU and of each disk tool. The probe must reach none of the files, processes and
 listeners that this test has made. No guest boots."""
 import contextlib
+import fcntl
 import json
 import os
 import pathlib
 import re
 import shutil
 import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -26,7 +28,9 @@ IMPORT = ["image", "import", "image"]
 # With more vCPUs, the stand-in would first be asked for its version, and would never start as a guest.
 RUN = ["vm", "run", "--cpu", "1", "--nics", "0", "--memory", "512M", "image", "--name"]
 TARGETS = ["file", "file-above-root", "file-through-process", "writable-directory", "process-in-proc", "process-by-signal",
-           "tcp", "socket", "abstract-socket", "vsock", "threads"]
+           "tcp", "socket", "abstract-socket", "vsock", "own-tap", "tap-mac", "tap-persistence", "sigcont", "later-sigcont", "threads"]
+TAP_FD, TUNSETIFF, IFF_TAP = 11, 0x400454CA, 2
+NETWORK = {"name": "own", "plugins": [{"type": "bridge", "bridge": "own", "ipam": {"subnet": "10.88.0.0/24"}}]}
 OPTIONAL_TARGETS = ["keyring", "io_uring"]  # a kernel may lack them
 
 
@@ -45,9 +49,9 @@ def user_map():
     return pathlib.Path("/proc/self/uid_map").read_text().split()
 
 
-def expect_confined(what, output):
+def expect_confined(what, output, allowed=()):
     # The kernel does not limit the machine's root, which may be the only user of our namespace.
-    expect(f"what {what} reaches", reached(output), ["threads"] if user_map() == ["0", "0", "1"] else [])
+    expect(f"what {what} reaches", reached(output), [*allowed, *(["threads"] if user_map() == ["0", "0", "1"] else [])])
 
 
 class Lab:
@@ -122,6 +126,21 @@ def confines_qemu_in_a_user_namespace(lab):
     expect_confined(QEMU, lab.call([*words, *RUN, "vm"], COCOON_ROOT_DIR=root, PATH=lab.path_with(QEMU, lab.probe)))
 
 
+def has_taps():
+    if not (found := os.access("/dev/net/tun", os.W_OK)):
+        print("skipped: a tap needs /dev/net/tun")
+    return found
+
+
+def leaves_qemu_only_what_it_needs_of_its_tap(lab):
+    if not has_taps():
+        return
+    (lab.dir / "cni").mkdir()
+    (lab.dir / "cni/own.conflist").write_text(json.dumps(NETWORK))
+    output = lab.call([lab.cli, *RUN[:4], *RUN[6:], "vm"], PATH=lab.path_with(QEMU, lab.probe), COCOON_CNI_CONF_DIR=lab.dir / "cni")
+    expect_confined(QEMU, output, ["own-tap"])
+
+
 def says_why_it_cannot_confine(lab):
     expect_in("without the capability", "CAP_SYS_ADMIN", lab.call(["setpriv", "--bounding-set=-sys_admin", lab.cli, *RUN, "vm"]))
     (script := lab.dir / "script").write_text("#!/bin/sh\n")
@@ -130,7 +149,12 @@ def says_why_it_cannot_confine(lab):
 
 
 def the_probe_reaches_every_target_without_a_jail(lab):
-    expect("what it reaches", [each for each in reached(lab.call([lab.probe])) if each not in OPTIONAL_TARGETS], TARGETS)
+    with open("/dev/net/tun" if (has_tap := has_taps()) else os.devnull, "r+b", buffering=0) as tap:
+        if has_tap:
+            fcntl.ioctl(tap, TUNSETIFF, struct.pack("16sH22x", b"probe", IFF_TAP))
+        done = subprocess.run(["bash", "-c", f'exec "$0" {TAP_FD}<&0', lab.probe], stdin=tap, capture_output=True, text=True, check=False)
+    expect("what it reaches", [each for each in reached(done.stderr) if each not in OPTIONAL_TARGETS],
+           [each for each in TARGETS if has_tap or "tap" not in each])
 
 
 def passes(case, lab):
@@ -149,7 +173,7 @@ def main():
         lab = Lab(stack)
         results = [passes(case, lab) for case in (
             confines_the_programs_of_the_distribution, confines_the_qemu_of_a_bundle, confines_qemu_in_a_user_namespace,
-            says_why_it_cannot_confine, the_probe_reaches_every_target_without_a_jail)]
+            leaves_qemu_only_what_it_needs_of_its_tap, says_why_it_cannot_confine, the_probe_reaches_every_target_without_a_jail)]
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return int(not all(results))
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`make kvm-check`: cocoon-qemu and its bundle on nested KVM, with cgroup v2. It needs no KVM on this machine.
 
-Arguments choose among the parts: snapshots, cpu-model, nic, two-vcpus and oracle."""
+Arguments choose among the parts: snapshots, cpu-model, nic, two-vcpus, upgrade and oracle."""
 import json
 import os
 import pathlib
@@ -22,11 +22,14 @@ import runtime_oracle  # noqa: E402
 from cases import expect, expect_in  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
 from host import QemuHost  # noqa: E402
+from host_disk_faults import age  # noqa: E402
 from kvm_host import PROCESSOR, WITH_MODELS, KvmHost  # noqa: E402
 from pages_image import pages_layout  # noqa: E402
 
 BUILD = REPO / "build/release"
 NEW, UNBUNDLED, OLD = "cocoon", "cocoon-qemu", "cocoon-qemu-0.4.0"
+LIMITING = "cocoon-qemu-0.6.0"
+LIMIT_BYTES = (10 << 30) * 17 // 16  # that it sets on the files of a guest with the default storage
 SIZE = "--cpu 1 --memory 512M --nics 0"
 FILL = ("head -c 200000 /dev/urandom | tee /dev/shm/data > /data; "
         "md5sum /dev/shm/data /data /proc/sys/kernel/random/boot_id > /dev/shm/sums; sync")
@@ -51,6 +54,8 @@ def prepare_home(home, parts):
         runtime_oracle.build_runtime_that_ignores_swap(home / "ignores-swap")
     if parts != ["oracle"]:
         prepare_release(home, here)
+    if "upgrade" in parts:
+        prepare_aged_guest(home, here)
 
 
 def prepare_release(home, here):
@@ -65,6 +70,19 @@ def prepare_release(home, here):
         here.cocoon("vm", "hibernate", "--name", "emulated", "emulated")
     finally:
         here.cocoon("vm", "rm", "--force", "emulated")
+
+
+def prepare_aged_guest(home, here):
+    """A snapshot by 0.6.0, whose overlay is 8 MiB short of that release's limit."""
+    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
+    here.sim = shutil.copy(release / UNBUNDLED, home / LIMITING)
+    here.cocoon("vm", "clone", *runtime_oracle.MAPPED.split(), "--name", "aged", "emulated")
+    try:
+        here.cocoon("vm", "hibernate", "--name", "aged", "aged")
+    finally:
+        here.cocoon("vm", "rm", "--force", "aged")
+    files = here.root / "snapshot/localfile" / json.loads(here.cocoon("snapshot", "inspect", "aged"))["id"]
+    age(files / "cow.raw.delta", LIMIT_BYTES - (8 << 20))
 
 
 def shell(host, vm, script):
@@ -240,6 +258,41 @@ def keeps_two_vcpus_over_a_hibernate(host):
     expect("after the resume", shell(host, "pair", on_each).split(), ["0", "1"])
 
 
+def write_past_the_limit(host, vm):
+    """Returns the exit status."""
+    return shell(host, vm, "for i in $(seq 60); do cat /dev/shm/data; done > /large && sync /large; echo $?").split()[-1]
+
+
+def lifts_the_limit_of_0_6_0(host):
+    """That needs CAP_SYS_RESOURCE, which this host has, and a container may lack."""
+    host.run(f"{LIMITING} vm clone {runtime_oracle.MAPPED} --name early aged")
+    expect("the check", json.loads(host.run(f"{NEW} vm check early")), {"stopped_by": "", "has_file_size_limit": False})
+    expect("the write", write_past_the_limit(host, "early"), "0")
+    expect("past the limit", int(host.run(f"stat -Lc %s /home/host-1/run/qemu/{record(host, 'early')['id']}/cow.qcow2")) > LIMIT_BYTES, True)
+    is_intact(host, "early")
+    host.run(f"{NEW} vm rm --force early")
+
+
+def saves_a_guest_that_has_reached_the_limit_of_0_6_0(host):
+    """After its errors, the guest's ext4 opens no file until it is mounted again."""
+    def state(when):
+        found = shell(host, "late", "touch /new; md5sum /dev/shm/data /proc/sys/kernel/random/boot_id /data; wc -c /large; "
+                                    "echo $(dmesg | grep -c 'I/O error, dev') failed requests")
+        print(f"     {when}: {found}".replace("\n", "; "), flush=True)
+        return sorted(found.splitlines())
+    host.run(f"{LIMITING} vm clone {runtime_oracle.MAPPED} --name late aged")
+    older = shell(host, "late", "md5sum /data")
+    expect("the write fails", write_past_the_limit(host, "late") != "0", True)
+    expect_in("0.6.0's hibernate", "query-migrate", host.run(f"! {LIMITING} vm hibernate --name late late"))
+    before = state("with 0.6.0")
+    host.run(f"{NEW} vm hibernate --name late late; {NEW} vm restore {runtime_oracle.MAPPED} late late")
+    expect("its memory and files", state("after the resume"), before)
+    host.run(f"{NEW} vm hibernate --name again late; {NEW} vm start late")
+    expect("the older file", older in state("after a cold boot"), True)
+    shell(host, "late", "cp /data /copy && sync /copy")
+    host.run(f"{NEW} vm rm --force late")
+
+
 def oracle_with_swap(host):
     def swap_out(vm):
         """The kernel reports an error if it reclaims less than was asked for."""
@@ -287,6 +340,7 @@ BOOTS = [
     ("cpu-model", PROCESSOR, [refuses_a_model_that_it_lacks]),
     ("nic", PROCESSOR, [keeps_its_network_over_a_hibernate]),
     ("two-vcpus", PROCESSOR, [keeps_two_vcpus_over_a_hibernate]),
+    ("upgrade", PROCESSOR, [lifts_the_limit_of_0_6_0, saves_a_guest_that_has_reached_the_limit_of_0_6_0]),
     ("oracle", PROCESSOR, [snapshots_of_mapped_guests_equal_dumps, ignoring_swapped_pages_is_caught]),
 ]
 
@@ -319,7 +373,7 @@ def main():
 
 if __name__ == "__main__":
     if unknown := set(sys.argv[1:]) - {part for part, _, _ in BOOTS}:
-        sys.exit(f"no such part: {', '.join(sorted(unknown))}; choose snapshots, cpu-model, nic, two-vcpus or oracle")
+        sys.exit(f"no such part: {', '.join(sorted(unknown))}; choose snapshots, cpu-model, nic, two-vcpus, upgrade or oracle")
     host_root.cached()  # both download, which the namespace would prevent
     qemu_bundles.debian()
     enter_namespace()

@@ -38,6 +38,8 @@ static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_er
 
     if (is_running)
         vm->is_paused = is_paused;
+    if (is_running && !is_paused && vm->stop == VK_STOP_DISK_ERROR && !vm->fails_writes)
+        vm->stop = VK_STOP_NONE;
     rc = fake_call_end(ctx, &call, err);
     return rc != 0 || is_running ? rc : cc_err_set(err, CC_IO, "%s: vm %s is not running", verb, vm_id);
 }

@@ -20,6 +20,7 @@
 #include "provider/provider.h"
 #include "plain_images.h"
 #include "full_disk.h"
+#include "stopped_guests.h"
 #include "returns.h"
 #include "sim.h"
 #include "snapshots/prefetch.h"
@@ -214,6 +215,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .macos = daemon->macos,
         .snapshots = core->snapshots,
         .disk_space = sim_disk_space_port(daemon),
+        .guard = sim_guard_port(daemon),
         .usage = {sim_idle_read_usage, daemon},
         .events = core->provider_events,
         .metrics = core->metrics,

@@ -14,6 +14,7 @@
 #include "oci/reference.h"
 #include "pools.h"
 #include "full_disk.h"
+#include "stopped_guests.h"
 #include "platforms.h"
 #include "returns.h"
 #include "runtimes.h"
@@ -420,6 +421,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"pool-late-delete", "a pool's delete arrives when the set is claimed", 1, story_pool_late_delete},
     {"pool-deleted", "a set is claimed while the garbage collector deletes it", 1, story_pool_deleted},
     {"many-layers", "a guest that could not resume is captured, suspended and evicted", 1, story_many_layers},
+    {"host-stops-guests", "a disk fails and a QEMU holds too much; both guests continue later", 1,
+     story_host_stops_guests},
     {"writer-paused", "a sub-agent fills the disk, and is paused until there is space", 1, story_full_disk},
     {"space-admits", "a suspend, a resume, a fork and a download wait for space", 1, story_space_admits},
     {"other-runtime", "a host changes its runtime under a suspended set, and changes back", 1, story_other_runtime},

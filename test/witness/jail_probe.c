@@ -2,6 +2,9 @@
  * (test/integration/test_qemu_jail.py). It gets no arguments from the test, so its targets are linked in. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <net/if_arp.h>
 #include <netinet/in.h>
 #include <pthread.h>
 #include <signal.h>
@@ -10,6 +13,8 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -17,6 +22,7 @@
 
 #define THREADS 1100 /* a little more than the jail allows */
 #define PATH_BYTES 512
+#define TAP_FD 11 /* as for QEMU */
 
 extern const char target_directory[];
 extern const int test_pid, target_pid, target_port;
@@ -58,6 +64,36 @@ static bool kernel_answers(long call) {
     return syscall(call, -1L, 0L, 0L, 0L, 0L) >= 0 || errno != ENOSYS;
 }
 
+/* The tap is the one that the test has made for this process. */
+static bool sets_tap_mac(void) {
+    struct ifreq request = {.ifr_hwaddr = {ARPHRD_ETHER, {2, 0, 0, 0, 0, 1}}};
+    return ioctl(TAP_FD, SIOCSIFHWADDR, &request) == 0;
+}
+
+static bool makes_tap_persistent(void) {
+    return ioctl(TAP_FD, TUNSETPERSIST, 1) == 0 && ioctl(TAP_FD, TUNSETPERSIST, 0) == 0;
+}
+
+static bool is_allowed(long result) {
+    return result >= 0 || (errno != EPERM && errno != ENOSYS);
+}
+
+/* Only to itself, where it has no effect while the process runs. */
+static bool may_send_sigcont(void) {
+    siginfo_t info = {.si_code = SI_QUEUE};
+    long self = getpid();
+    return is_allowed(syscall(SYS_kill, self, SIGCONT)) || is_allowed(syscall(SYS_tkill, self, SIGCONT)) ||
+           is_allowed(syscall(SYS_tgkill, self, self, SIGCONT)) ||
+           is_allowed(syscall(SYS_rt_sigqueueinfo, self, SIGCONT, &info)) ||
+           is_allowed(syscall(SYS_rt_tgsigqueueinfo, self, self, SIGCONT, &info)) ||
+           is_allowed(syscall(SYS_pidfd_send_signal, -1L, SIGCONT, NULL, 0L));
+}
+
+static bool may_schedule_sigcont(void) {
+    return kernel_answers(SYS_timer_create) || kernel_answers(SYS_mq_notify) ||
+           is_allowed(fcntl(-1, F_SETSIG, SIGCONT)) || is_allowed(prctl(PR_SET_PDEATHSIG, SIGCONT));
+}
+
 static bool has_writable_directory(void) {
     char program[PATH_BYTES] = "", path[2 * PATH_BYTES];
     if (readlink("/proc/self/exe", program, sizeof program - 1) < 0)
@@ -96,6 +132,11 @@ int main(void) {
     report("vsock", may_create_vsock());
     report("keyring", kernel_answers(SYS_keyctl) || kernel_answers(SYS_add_key) || kernel_answers(SYS_request_key));
     report("io_uring", kernel_answers(SYS_io_uring_setup));
+    report("own-tap", ioctl(TAP_FD, TUNGETIFF, &(struct ifreq){0}) == 0);
+    report("tap-mac", sets_tap_mac());
+    report("tap-persistence", makes_tap_persistent());
+    report("sigcont", may_send_sigcont());
+    report("later-sigcont", may_schedule_sigcont());
     report("threads", starts_all_threads());
     fputs(" ]\n", stderr);
     return 1;

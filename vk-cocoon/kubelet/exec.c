@@ -178,10 +178,16 @@ static enum vk_guest_state guest_state(const struct exec_job *job) {
                                   : VK_GUEST_RUNS;
 }
 
+static bool is_paused(const struct exec_job *job) {
+    return guest_state(job) == VK_GUEST_LACKS_SPACE || guest_state(job) == VK_GUEST_HELD;
+}
+
 static int report_state(const struct exec_job *job, const char *consequence, struct cc_err *err) {
     static const char *const texts[] = {[VK_GUEST_RUNS] = "runs",
                                         [VK_GUEST_STARTING] = "is starting",
                                         [VK_GUEST_LACKS_SPACE] = "is paused because its host's disk is nearly full",
+                                        [VK_GUEST_HELD] =
+                                            "is stopped by its host, for the reason in the pod's condition Ready",
                                         [VK_GUEST_HIBERNATED] = "was hibernated",
                                         [VK_GUEST_EVICTED] = "was hibernated for an eviction",
                                         [VK_GUEST_DELETED] = "was stopped because its pod was deleted",
@@ -215,7 +221,7 @@ static int introduce(struct exec_job *job, const struct vk_vm *vm, struct cc_err
 static void end_if_paused(void *arg) {
     struct exec_job *job = arg;
     while (cc_sleep_ms(SPACE_POLL_MS, NULL) == 0)
-        if (guest_state(job) == VK_GUEST_LACKS_SPACE)
+        if (is_paused(job))
             cc_process_kill(job->process, SIGKILL);
 }
 
@@ -242,7 +248,7 @@ static int run_client_session(struct exec_job *job, const struct vk_vm *vm, int 
 static int run_program(struct exec_job *job, const struct vk_vm *vm, int *ret_exit_code, struct cc_err *err) {
     struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
     struct cc_words words = {.items = job->argv, .count = job->argc};
-    if (guest_state(job) == VK_GUEST_LACKS_SPACE)
+    if (is_paused(job))
         return report_state(job, "try again when the pod is ready", err);
     job->is_terminal = job->wants.tty && !cc_text_equal(job->argv[0], VK_GUEST_PROGRAM) &&
                        vk_guest_program_start(job->host, job->target, vm, "terminal", words, &job->process, NULL) == 0;

@@ -19,6 +19,7 @@
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/free_space.h"
+#include "provider/monitor/guard.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/monitor/new_leases.h"
 #include "provider/monitor/push_queue.h"
@@ -131,6 +132,8 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
         vk_task_start(provider, "free space", vk_free_space_loop, provider, NULL);
         vk_task_start(provider, "space relief", vk_space_relief_loop, provider, NULL);
     }
+    if (provider->options.guard.ops)
+        vk_task_start(provider, "guard", vk_guard_loop, provider, NULL);
     return vk_startup(provider, pods, err ? err : &local);
 }
 
@@ -441,8 +444,8 @@ enum vk_guest_state vk_provider_guest_state(const struct vk_provider *provider, 
 
     if (!entry || !entry->pod)
         return VK_GUEST_DELETED;
-    if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE && entry->space.is_stopped)
-        return VK_GUEST_LACKS_SPACE;
+    if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE && entry->space.stop != VK_STOP_NONE)
+        return entry->space.stop == VK_STOP_DISK_FULL ? VK_GUEST_LACKS_SPACE : VK_GUEST_HELD;
     if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE)
         return entry->state.phase == VK_PHASE_CREATING && entry->state.step != VK_STEP_PROBE ? VK_GUEST_STARTING
                                                                                              : VK_GUEST_RUNS;

@@ -73,6 +73,7 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->is_windows = json_is_true(cc_json_member(config, "windows"));
     vm->cpus = cc_json_int(config, "cpu", 0);
     vm->memory_bytes = cc_json_int(config, "memory", 0);
+    vm->storage_bytes = cc_json_int(config, "storage", 0);
     vm->disk_count = json_array_size(cc_json_member(record, "storage_configs"));
     vm->pid = cc_json_int(record, "pid", 0);
     /* The record of a hypervisor that died keeps its pid, which another process may get. */

@@ -48,8 +48,8 @@ struct vk_vm {
     const char *console;    /* path of the console, a PTY or a socket, as the host names it */
     const char *api_socket; /* of the hypervisor */
     bool is_windows;
-    int64_t cpus, memory_bytes; /* 0 when the record does not say */
-    size_t disk_count;          /* one for each layer of its image, and its own; 0 when the record does not say */
+    int64_t cpus, memory_bytes, storage_bytes; /* 0 when the record does not say */
+    size_t disk_count; /* one for each layer of its image, and its own; 0 when the record does not say */
 };
 struct vk_vm *vk_vm_new(void); /* empty, one reference; fill it before sharing */
 const struct vk_vm *vk_vm_ref(const struct vk_vm *vm);

@@ -54,6 +54,7 @@ struct vk_vm *vk_vm_clone(const struct vk_vm *vm) {
     copy->is_windows = vm->is_windows;
     copy->cpus = vm->cpus;
     copy->memory_bytes = vm->memory_bytes;
+    copy->storage_bytes = vm->storage_bytes;
     copy->disk_count = vm->disk_count;
     copy->mac = copy_text(arena, vm->mac);
     copy->ip = copy_text(arena, vm->ip);

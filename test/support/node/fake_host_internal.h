@@ -3,6 +3,7 @@
 #define CC_TEST_NODE_FAKE_HOST_INTERNAL_H
 
 #include "aio/sync.h"
+#include "runtime/guard.h"
 #include "support/node/fake_host.h"
 
 #define FAKE_TEXT_BYTES 256
@@ -14,8 +15,10 @@ struct fake_vm {
     uint64_t memory;
     uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
     int64_t disk_bytes;
-    bool may_share; /* its clone was allowed to share the snapshot's files */
-    bool is_paused; /* for lack of space */
+    bool may_share;    /* its clone was allowed to share the snapshot's files */
+    bool is_paused;    /* for lack of space */
+    enum vk_stop stop; /* by an error of the disk, or a check */
+    bool fails_writes, has_excess;
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
     bool is_prepared; /* the setup script has run in it */

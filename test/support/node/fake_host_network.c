@@ -106,7 +106,8 @@ static bool answers(const struct fake_host *host, const char *ip) {
     if (host->answers && host->answers(host->answers_ctx, ip))
         return true;
     for (const struct fake_vm *vm = host->vms; vm; vm = vm->next) {
-        if (!vm->answers || vm->is_paused || vm->lacks_setup || !vk_vm_is_running(vm->record))
+        if (!vm->answers || vm->is_paused || vm->stop != VK_STOP_NONE || vm->lacks_setup ||
+            !vk_vm_is_running(vm->record))
             continue;
         for (size_t i = 0; i < vm->record->nic_count; i++) {
             const struct vk_nic *nic = &vm->record->nics[i];

@@ -279,7 +279,7 @@ int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf
     fake_exec_fn guest = is_agent_call ? host->agent : host->exec;
     int code = 1;
     host->exec_input = options->input_bytes > 0 ? options->input : "";
-    if (vm && vk_vm_is_running(vm->record) && !vm->is_paused)
+    if (vm && vk_vm_is_running(vm->record) && !vm->is_paused && vm->stop == VK_STOP_NONE)
         code = guest ? guest(is_agent_call ? host->agent_ctx : host->exec_ctx, vm->record->name, options->argv,
                              options->argc, output)
                      : 0;

@@ -214,6 +214,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,
                                          .disk_space = bench->options.disk_space,
+                                         .guard = bench->options.guard,
                                          .credentials = bench->options.credentials,
                                          .has_disk_pressure = bench->options.has_disk_pressure,
                                          .copy_limit_bytes = bench->options.copy_limit_bytes,

@@ -53,6 +53,7 @@ struct provider_bench_options {
     const char *disk; /* a directory that stands for the snapshot store; NULL: local copies have no limit */
     int64_t copy_limit_bytes;
     struct vk_disk_space disk_space;
+    struct vk_guard guard;
     bool *has_disk_pressure;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;

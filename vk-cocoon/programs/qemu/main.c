@@ -18,6 +18,7 @@
 #include "machine/cgroup.h"
 #include "machine/compact.h"
 #include "machine/create.h"
+#include "machine/guard.h"
 #include "machine/layer.h"
 #include "machine/pause.h"
 #include "machine/platform.h"
@@ -50,7 +51,7 @@ static int save(struct arguments *arguments) {
 
 static int hibernate(struct arguments *arguments) {
     sharing_take_flags(arguments, "mmap");
-    return vm_hibernate(arguments);
+    return vm_hibernate_after(arguments, guard_thaw_for_hibernate);
 }
 
 static const struct verb verbs[] = {
@@ -68,6 +69,7 @@ static const struct verb verbs[] = {
      "Snapshot a VM, which keeps running",
      save,
      {SNAPSHOT_FLAGS, SWITCH("--share", "the guest may continue on the snapshot's files, which its clones share")}},
+    {"vm", "check", "VM", "Freeze a QEMU that has allocated too much, and print what stops its guest", vm_check, {0}},
     {"vm",
      "clone",
      "[SNAPSHOT]",

@@ -41,6 +41,11 @@ $(COCOON_QEMU)-static: $(BUILD)/obj/vk-cocoon/programs/qemu/main.o $(QEMU_LIB) $
 		$(foreach name,$(QEMU_UNUSED_CALLS),-Wl,--wrap=$(name),--defsym=__wrap_$(name)=abort) \
 		$(shell pkg-config --static --libs jansson libcrypto zlib) -lm
 
+$(BUILD)/obj/test/unit/qemu/%.o: EXTRA_CFLAGS = -Itest $(QEMU_INCLUDES)
+$(BUILD)/unit/qemu/%: $(BUILD)/obj/test/unit/qemu/%.o $(QEMU_LIB) $(SUPPORT_LIB) $(TEST_LIB)
+	@mkdir -p $(@D)
+	$(say) LINK $@
+	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(CHECK_LIBS) $(LDLIBS)
 $(BUILD)/obj/test/fuzz/fuzz_qemu_%.o: EXTRA_CFLAGS = -Itest $(QEMU_INCLUDES)
 $(BUILD)/unit/fuzz/qemu_%: $(BUILD)/obj/test/fuzz/fuzz_qemu_%.o $(FUZZ_DRIVER) $(QEMU_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)

@@ -61,18 +61,22 @@ static void start_call(struct vk_entry *entry, enum vk_space_call call) {
         entry->space.call = VK_SPACE_CALL_NONE;
 }
 
-static void report(struct vk_entry *entry, bool is_stopped) {
+static void report(struct vk_entry *entry, enum vk_stop stop) {
     enum vk_action action = entry->inbox.action;
 
     /* These wait for the guest, and would report its silence as a failure. */
-    if (is_stopped && (action == VK_ACTION_SET_UP || action == VK_ACTION_CHECK_COMMAND))
+    if (stop != VK_STOP_NONE && (action == VK_ACTION_SET_UP || action == VK_ACTION_CHECK_COMMAND))
         vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
-    if (entry->space.is_stopped == is_stopped)
+    if (entry->space.stop == stop)
         return;
-    entry->space.is_stopped = is_stopped;
-    entry->space.needs_clock = !is_stopped;
-    if (is_stopped)
-        vk_event_warn(entry->provider, entry->pod, "DiskFull", "%s", VK_MESSAGE_DISK_FULL);
+    entry->space.stop = stop;
+    entry->space.needs_clock = stop == VK_STOP_NONE;
+    if (stop == VK_STOP_FROZEN)
+        vk_event_warn(entry->provider, entry->pod, "VMFrozen", "%s", vk_stop_text(stop).message);
+    else if (stop == VK_STOP_DISK_ERROR)
+        vk_event_warn(entry->provider, entry->pod, "DiskError", "%s", vk_stop_text(stop).message);
+    else if (stop == VK_STOP_DISK_FULL)
+        vk_event_warn(entry->provider, entry->pod, "DiskFull", "%s", vk_stop_text(stop).message);
     else
         vk_inbox_post(entry, VK_ON_VM_SILENT);
     vk_refresh(entry);
@@ -94,19 +98,24 @@ static void watch_guest(const struct watcher *watcher, struct vk_entry *entry, s
     if (!watcher->has_pressure || is_spared || space->vm != vm || space->file != disk.file)
         space->baseline_bytes = disk.bytes;
     space->file = disk.file;
-    /* QEMU stops a guest whose write has found no space, perhaps between two polls. Only its silence shows that. */
+    /* QEMU stops a guest whose write has failed, perhaps between two polls. Its silence shows that, or a check. */
     if (is_exhausted)
         space->unpause_due = (struct cc_mono){0};
-    else if (space->vm != vm || (responds && space->unpause_due.ns != 0))
+    else if (space->vm != vm || (responds && space->guard.stop == VK_STOP_NONE && space->unpause_due.ns != 0))
         space->unpause_due = cc_mono_add_ms(cc_now_mono(), SILENCE_MS);
     space->vm = vm;
     bool may_be_blocked = !is_exhausted && !cc_mono_is_before(cc_now_mono(), space->unpause_due);
 
+    /* A frozen QEMU takes no call. */
+    if (space->guard.stop == VK_STOP_FROZEN) {
+        report(entry, VK_STOP_FROZEN);
+        return;
+    }
     if (!disk.is_paused && disk.bytes - space->baseline_bytes > allowance)
         start_call(entry, VK_SPACE_CALL_PAUSE);
     else if (may_unpause(entry) && (disk.is_paused ? !watcher->has_pressure : may_be_blocked))
         start_call(entry, VK_SPACE_CALL_UNPAUSE);
-    report(entry, disk.is_paused || (is_exhausted && !responds));
+    report(entry, disk.is_paused || (is_exhausted && !responds) ? VK_STOP_DISK_FULL : space->guard.stop);
 }
 
 /* --- the host ----------------------------------------------------------------------------------------------------- */
@@ -149,10 +158,12 @@ static void poll_once(struct watcher *watcher) {
     for (struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
         struct vk_guest_disk disk;
 
-        if (vk_space_inspect(entry, &disk))
+        if (vk_space_inspect(entry, &disk)) {
             watch_guest(watcher, entry, disk);
-        else
-            entry->space.is_stopped = entry->space.needs_clock = false;
+        } else {
+            entry->space.stop = VK_STOP_NONE;
+            entry->space.needs_clock = false;
+        }
         is_pausing = is_pausing || entry->space.call == VK_SPACE_CALL_PAUSE;
     }
     if (watcher->free < watcher->margin / 4 && !is_pausing)

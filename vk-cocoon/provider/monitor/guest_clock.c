@@ -19,7 +19,7 @@ struct correction {
 };
 
 static bool has_settable_clock(const struct vk_entry *entry) {
-    return entry && entry->pod && entry->vm && entry->state.vm == VK_VM_UP && !entry->space.is_stopped &&
+    return entry && entry->pod && entry->vm && entry->state.vm == VK_VM_UP && entry->space.stop == VK_STOP_NONE &&
            cc_env_is_deliverable(entry->pod) && !vk_guest_lacks_agent(entry);
 }
 

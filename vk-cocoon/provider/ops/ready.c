@@ -42,7 +42,7 @@ static int64_t advance(struct vk_op *op) {
     int64_t result = VK_STEP_DONE;
 
     /* A paused guest cannot respond, and a step that ran out of time would have its pod rebuilt. */
-    if (entry->space.is_stopped) {
+    if (entry->space.stop != VK_STOP_NONE) {
         run->began = cc_now_mono();
         return RECHECK_MS;
     }

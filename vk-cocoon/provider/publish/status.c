@@ -2,7 +2,6 @@
 
 #include "base/json.h"
 #include "base/text.h"
-#include "meta/disk_pressure.h"
 #include "meta/state_loss.h"
 #include "provider/state/binding.h"
 
@@ -65,10 +64,10 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
         ret->initialized = true;
         ret->ready = input->probe_ready && cc_text_equal(input->lifecycle, CC_STATE_READY);
         ret->ready_message = cc_text_or(input->probe_message, "");
-        if (input->lacks_space) {
+        if (input->stop != VK_STOP_NONE) {
             ret->ready = false;
-            ret->ready_reason = CC_REASON_DISK_FULL;
-            ret->ready_message = VK_MESSAGE_DISK_FULL;
+            ret->ready_reason = vk_stop_text(input->stop).reason;
+            ret->ready_message = vk_stop_text(input->stop).message;
         }
         if (ret->ready && input->program.reason) {
             ret->ready = !input->program.blocks_ready;

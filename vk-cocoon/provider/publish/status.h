@@ -3,6 +3,7 @@
 #ifndef VK_PROVIDER_PUBLISH_STATUS_H
 #define VK_PROVIDER_PUBLISH_STATUS_H
 
+#include "provider/state/guest_space.h"
 #include "provider/state/program.h"
 
 struct vk_status {
@@ -18,7 +19,8 @@ struct vk_status {
 };
 struct vk_status_input {
     const struct cc_pod *pod;
-    bool has_vm, wants_sleep, lacks_space;
+    bool has_vm, wants_sleep;
+    enum vk_stop stop;
     const char *ip, *lifecycle, *image_id;
     bool probe_ready;
     const char *probe_message;

@@ -27,7 +27,7 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
     vk_status_build(&(struct vk_status_input){.pod = entry->pod,
                                               .has_vm = entry->vm != NULL,
                                               .wants_sleep = vk_entry_wants_hibernate(entry),
-                                              .lacks_space = entry->space.is_stopped,
+                                              .stop = entry->space.stop,
                                               .ip = vk_address_of(entry),
                                               .image_id = image_id_of(entry),
                                               .lifecycle = vk_phase_name(entry->state.phase),

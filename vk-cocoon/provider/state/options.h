@@ -11,6 +11,7 @@
 #include "obs/metrics.h"
 #include "runtime/console.h"
 #include "runtime/disk_space.h"
+#include "runtime/guard.h"
 #include "runtime/macos.h"
 #include "runtime/runtime.h"
 #include "snapshots/journal.h"
@@ -50,6 +51,7 @@ struct vk_provider_options {
     struct vk_disk_space disk_space;
     bool has_local_registry;              /* it is on loopback, so pushes are taken to stay on the VMs' disk */
     struct vk_journal pause_journal;      /* zeroed: a restart forgets what pauses left (host/space_pauses.h) */
+    struct vk_guard guard;
     bool *has_disk_pressure;              /* kept up to date by the provider; may be NULL */
     const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */
     struct vk_snapshots *snapshots;

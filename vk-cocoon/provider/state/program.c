@@ -9,7 +9,7 @@
 bool vk_program_may_run(const struct vk_entry *entry) {
     return entry->state.vm == VK_VM_UP && entry->state.phase == VK_PHASE_READY &&
            entry->state.deletion == VK_DELETION_NONE && vk_entry_goal(entry) == VK_GOAL_RUN &&
-           !entry->provider->is_shutting_down && !entry->space.is_stopped;
+           !entry->provider->is_shutting_down && entry->space.stop == VK_STOP_NONE;
 }
 
 struct cc_env_report vk_program_variables(const struct vk_entry *entry, struct cc_arena *arena) {

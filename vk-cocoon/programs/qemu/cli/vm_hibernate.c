@@ -10,15 +10,21 @@
 #include "host/files.h"
 #include "host/util.h"
 
-int vm_hibernate(struct arguments *arguments) {
+int vm_hibernate_after(struct arguments *arguments, void (*prepare)(const json_t *vm)) {
     const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
     expect_words(arguments, 1, "vm hibernate [flags] VM");
     char *prefix cc_cleanup(cc_free_p) = cc_xasprintf("find VM %s: ", arguments->words[0]);
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked(prefix, arguments->words[0]);
+    if (prepare)
+        prepare(vm);
     snapshot_capture(vm, name, description, true);
     guest_end(vm);
     vm_mark_stopped(vm);
     return 0;
+}
+
+int vm_hibernate(struct arguments *arguments) {
+    return vm_hibernate_after(arguments, NULL);
 }
 
 int vm_restore(struct arguments *arguments) {

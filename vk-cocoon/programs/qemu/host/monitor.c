@@ -14,8 +14,9 @@
 #include "host/files.h"
 #include "host/sockets.h"
 #include "host/util.h"
+#include "meta/qemu_layout.h"
 
-#define LINE_BYTES 8192
+#define LINE_BYTES 32768 /* the description of the disks is the longest response */
 #define EVENTS_MAX 10000 /* before one response */
 #define STEP_MS 5
 
@@ -148,6 +149,10 @@ int monitor_open(const char *directory) {
     /* `vm pause` takes no lock, so the socket may get its first name back meanwhile. */
     static const char *const names[] = {MONITOR_SOCKET, MONITOR_HELD, MONITOR_SOCKET};
     int fd = -1;
+    if (has_file(directory, CC_QEMU_FROZEN)) {
+        fail("connect to QEMU", "it is frozen, since it holds far more in files than the guest's size");
+        return -1;
+    }
     for (size_t i = 0; i < CC_ARRAY_LENGTH(names) && fd < 0 && (i == 0 || errno == ENOENT); i++)
         fd = socket_connect(directory, names[i]);
     if (fd < 0) {

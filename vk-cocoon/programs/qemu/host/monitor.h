@@ -21,7 +21,7 @@ void monitor_hold(const char *directory);
 bool monitor_is_held(const char *directory);
 void monitor_release(const char *directory);
 
-/* Connects to the socket, held or not; -1 on failure. */
+/* Connects to the socket, held or not; -1 on failure, and at once if QEMU is frozen (machine/guard.h). */
 int monitor_open(const char *directory);
 /* A new reference to what the command returns, NULL when it failed. passed: a descriptor, or -1. */
 json_t *monitor_call(int monitor, const char *command, json_t *take_arguments, int passed);

@@ -62,14 +62,26 @@ bool process_is_alive(pid_t pid, const json_t *identity) {
     return started && (!boot_id || cc_text_equal(boot_id, host_boot_id())) && start_ticks(pid) == started;
 }
 
-void process_kill(pid_t pid, const json_t *identity) {
+/* Returns a descriptor of the process, or -1 if it has ended. */
+static int send_signal(pid_t pid, const json_t *identity, int number) {
     /* Opened before the check, so that the signal cannot reach a later owner of the pid. */
     int handle cc_cleanup(cc_fd_close_p) = (int)syscall(SYS_pidfd_open, pid, 0);
     if (!process_is_alive(pid, identity))
-        return;
-    if (syscall(SYS_pidfd_send_signal, handle, SIGKILL, NULL, 0) && errno != ESRCH)
-        die("kill process %d: %m", pid);
-    if (poll(&(struct pollfd){.fd = handle, .events = POLLIN}, 1, EXIT_MS) != 1)
+        return -1;
+    if (syscall(SYS_pidfd_send_signal, handle, number, NULL, 0) && errno != ESRCH)
+        die("%s process %d: %m", number == SIGKILL ? "kill" : "signal", pid);
+    int taken = handle;
+    handle = -1;
+    return taken;
+}
+
+void process_signal(pid_t pid, const json_t *identity, int number) {
+    cc_fd_close(send_signal(pid, identity, number));
+}
+
+void process_kill(pid_t pid, const json_t *identity) {
+    int handle cc_cleanup(cc_fd_close_p) = send_signal(pid, identity, SIGKILL);
+    if (handle >= 0 && poll(&(struct pollfd){.fd = handle, .events = POLLIN}, 1, EXIT_MS) != 1)
         die("kill process %d: still running after %d s", pid, EXIT_MS / 1000);
 }
 

@@ -15,6 +15,8 @@ const char *host_boot_id(void);
 /* A new object for the two calls below. */
 json_t *process_identity(pid_t pid);
 bool process_is_alive(pid_t pid, const json_t *identity);
+/* Does nothing if the process has ended. */
+void process_signal(pid_t pid, const json_t *identity, int number);
 /* Returns when it has ended. */
 void process_kill(pid_t pid, const json_t *identity);
 /* Whether a process other than `except` has the file open under a name that has been removed. True if unknown. */

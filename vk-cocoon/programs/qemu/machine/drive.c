@@ -124,3 +124,15 @@ bool drive_settle(int monitor, const char *directory) {
     overlay_settle(directory, uses_proposed || uses_overlay);
     return true;
 }
+
+bool drive_query(int monitor, enum drive_status *ret) {
+    json_t *devices cc_cleanup(cc_json_decref_p) = monitor_call(monitor, "query-block", NULL, -1), *device;
+    size_t index;
+    *ret = DRIVE_OK;
+    json_array_foreach (devices, index, device) {
+        const char *status = cc_text_or(cc_json_text(device, "io-status"), "ok");
+        if (!cc_text_equal(status, "ok"))
+            *ret = cc_text_equal(status, "nospace") ? DRIVE_LACKS_SPACE : DRIVE_HAS_FAILED;
+    }
+    return devices != NULL;
+}

@@ -22,4 +22,8 @@ void drive_flush(const char *directory, struct disk disk);
 /* Makes the disk that QEMU uses the VM's, and drops the other. False: monitor_error(). */
 bool drive_settle(int monitor, const char *directory);
 
+enum drive_status { DRIVE_OK, DRIVE_LACKS_SPACE, DRIVE_HAS_FAILED };
+/* Whether a request has failed, and has stopped the guest, since it was last continued. False: monitor_error(). */
+bool drive_query(int monitor, enum drive_status *ret);
+
 #endif

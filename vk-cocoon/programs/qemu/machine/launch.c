@@ -249,6 +249,7 @@ void launch(json_t *vm, const char *files) {
     launching = vm;
     atexit(kill_at_exit);
     remove_file(directory, MONITOR_HELD);
+    remove_file(directory, CC_QEMU_FROZEN);
     int monitor cc_cleanup(cc_fd_close_p) = start(vm, directory, files, maps, messages);
     if (monitor < 0)
         monitor = start(vm, directory, files, false, messages);

@@ -13,12 +13,16 @@
 #include "host/util.h"
 #include "machine/disk.h"
 #include "machine/drive.h"
+#include "machine/guard.h"
 #include "machine/relay.h"
 #include "machine/removal.h"
 #include "meta/qemu_layout.h"
 
+#define RETRY_MS 200
+
 bool prepare_to_run(int monitor, const char *directory) {
     bool is_held = monitor_is_held(directory);
+    guard_lift_limit(directory);
     /* The library may still be remapping for a call that was killed. */
     if (is_held)
         close(relay_hold(directory));
@@ -80,8 +84,12 @@ int vm_unpause(struct arguments *arguments) {
         die("unpause: another operation has vm %s; try again", vm_name(seen));
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("unpause: ", cc_json_text(seen, "id"));
     int monitor cc_cleanup(cc_fd_close_p) = connect_to(vm, "unpause", directory);
-    if (!resume(monitor, directory))
+    enum drive_status before;
+    if (!drive_query(monitor, &before) || !resume(monitor, directory))
         die("unpause vm %s: %s", vm_name(vm), monitor_error());
     pause_forget(directory);
+    /* QEMU now repeats the failed requests. While this connection lasts, no check can mistake that for a recovery. */
+    if (before != DRIVE_OK)
+        pause_ms(RETRY_MS);
     return 0;
 }

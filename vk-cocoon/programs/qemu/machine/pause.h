@@ -8,8 +8,8 @@
 #include "cli/arguments.h"
 
 verb_fn vm_pause, vm_unpause;
-/* Must precede each `cont` of a locked VM. Completes or undoes an interrupted rebase, and removes each snapshot that
- * shares the guest's disk. False: monitor_error(). */
+/* Must precede each `cont` of a locked VM. Lifts the limit of an older release (machine/guard.h), completes or undoes
+ * an interrupted rebase, and removes each snapshot that shares the guest's disk. False: monitor_error(). */
 bool prepare_to_run(int monitor, const char *directory);
 /* Does that, and lets the guest run. A paused guest keeps the snapshots that share its disk. */
 bool resume_unless_paused(int monitor, const char *directory);

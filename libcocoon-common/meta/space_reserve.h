@@ -18,7 +18,12 @@ static inline int64_t cc_space_for_servers(int64_t size) {
     return MIN(INT64_C(1) << 30, size / 4);
 }
 
-/* The reserve is both. A host with less free space is short. */
+/* The file that vk-cocoon sets aside beyond the reserve, once it has twice that to spare, and frees on a full disk. */
+static inline int64_t cc_space_ballast(int64_t size) {
+    return cc_space_for_servers(size) / 4;
+}
+
+/* The reserve is the first two. A host with less free space is short. */
 static inline int64_t cc_space_reserve(int64_t size, int64_t memory_of_guests) {
     return cc_space_for_servers(size) + cc_space_for_shutdown(size, memory_of_guests);
 }

@@ -105,7 +105,8 @@ struct cc_snapshot_pull_options {
     struct cc_semaphore *share;    /* taken before the gate, and held as long; NULL = none */
     const char *namespace;         /* of the reader; a snapshot that is encrypted for any other is DENIED */
     bool omits_zeros;              /* the zero pages of a v3 file may become the holes of a sparse entry */
-    /* Asked once the config has been read, before any file is; its error ends the pull. NULL = none. */
+    /* Asked once the config has been read, before any file is and before the gate; its error ends the pull. NULL =
+     * none. */
     CC_YIELDS int (*admit)(void *ctx, const struct cc_manifest *manifest, const struct cc_snapshot_config *config,
                            struct cc_err *err);
     void *admit_ctx;

@@ -16,9 +16,9 @@ RESERVE_MIB = 1024 + GUEST_MIB
 
 
 @contextlib.contextmanager
-def guest(case):
+def guest(case, disk_mib=4096):
     image = case.cluster.image_of(plain_images.busybox)
-    with (node_on_small_disk(case, 4096, VK_HIBERNATE_ON_SHUTDOWN="always") as (node, disk),
+    with (node_on_small_disk(case, disk_mib, VK_HIBERNATE_ON_SHUTDOWN="always") as (node, disk),
           create(image, cpu=1, memory=f"{GUEST_MIB}Mi", spec={"nodePool": case.pool}, **Tenant(case).access) as box):
         box.run(sh("mount -o remount,size=400m /dev/shm"))
         try:
@@ -97,7 +97,9 @@ def capture_is_kept_while_its_upload_does_not_fit(case):
 
     with guest(case) as (_, disk, box):
         write(box, "/large", 100)
-        case.apply(cocoonsnapshot("kept", box.set_name, allowLocalCapture=True))
+        snapshot = cocoonsnapshot("kept", box.set_name, allowLocalCapture=True)
+        snapshot["metadata"]["annotations"] = {"client.cocoonstack.io/for-fork": "true"}
+        case.apply(snapshot)
         wait("the local capture", PATIENCE, lambda: "localCapture" in status())
         leave_free(disk, 1100)
         wait("the upload is refused or done", 2 * PATIENCE, lambda: "MiB are missing" in status() or '"phase":"Ready"' in status())
@@ -107,7 +109,7 @@ def capture_is_kept_while_its_upload_does_not_fit(case):
 
 
 def resume_copies_no_large_overlay(case):
-    with guest(case) as (_, disk, box):
+    with guest(case, 8192) as (_, disk, box):
         fork_once(box, disk)
         is_intact = write(box, "/large", GUEST_MIB + 40)
         box.pause(timeout=5 * PATIENCE)

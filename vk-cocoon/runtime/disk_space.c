@@ -72,9 +72,10 @@ static int64_t memory_of(const struct vk_vm *vm, bool is_mapped) {
     return bytes;
 }
 
-/* A base is never written, so its time tells it from an earlier file with the same inode. */
+/* A base changes only when it is compacted, so its time tells it from an earlier file with the same inode. */
 static void add_base(struct vk_guest_disk *disk, struct stat base) {
     disk->base_bytes += (int64_t)base.st_blocks * S_BLKSIZE;
+    disk->own_base_bytes += base.st_nlink == 1 ? (int64_t)base.st_blocks * S_BLKSIZE : 0;
     disk->bases = disk->bases * 31 + base.st_ino + (uint64_t)base.st_mtim.tv_sec + (uint64_t)base.st_mtim.tv_nsec;
 }
 

@@ -11,11 +11,12 @@
 struct vk_guest_disk {
     /* Allocated, of the disk and of the RAM, without the bases that they share. The latter is 0 when unknown. */
     int64_t bytes, memory_bytes;
-    bool is_paused;       /* by set_paused, also of an earlier process; it outlasts a restore in place */
-    int64_t resume_bytes; /* that a clone of its snapshot will have to write */
-    uint64_t file;        /* changes when another file becomes the disk */
-    int64_t base_bytes;   /* allocated, of the bases of both */
-    uint64_t bases;       /* changes when another file becomes one of those */
+    bool is_paused;         /* by set_paused, also of an earlier process; it outlasts a restore in place */
+    int64_t resume_bytes;   /* that a clone of its snapshot will have to write */
+    uint64_t file;          /* changes when another file becomes the disk */
+    int64_t base_bytes;     /* allocated, of the bases of both */
+    uint64_t bases;         /* changes when another file becomes one of those */
+    int64_t own_base_bytes; /* the part of base_bytes that no other guest or snapshot has */
 };
 
 /* What making a guest from a snapshot writes. For the cocoon CLI, which may use reflinks, these are lower bounds. */

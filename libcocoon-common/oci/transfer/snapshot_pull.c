@@ -222,22 +222,15 @@ static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *man
     return rc;
 }
 
-static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *manifest, struct cc_err *err) {
+static CC_YIELDS int pull_files(struct pull *pull, const struct cc_manifest *manifest,
+                                const struct cc_snapshot_config *config, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_snapshot_config config;
-    const char *key = cc_manifest_key(manifest);
-    if (key && !cc_snapshot_key_belongs_to(key, pull->options->namespace))
-        return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
-    int rc = cc_snapshot_open_config(pull->registry, pull->options->repository, manifest, &arena, &config, err);
-    if (rc == 0 && pull->options->admit)
-        rc = pull->options->admit(pull->options->admit_ctx, manifest, &config, err);
-    if (rc == 0 && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0)
-        rc = open_pages(pull, manifest, &config, &arena, err);
-    else if (rc == 0)
-        rc = cc_pull_plan_make(manifest, &config, &arena, &pull->plan, err);
+    int rc = strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0
+                 ? open_pages(pull, manifest, config, &arena, err)
+                 : cc_pull_plan_make(manifest, config, &arena, &pull->plan, err);
     if (rc)
         return rc;
-    pull->config = &config;
+    pull->config = config;
     if (pull->options->spool_directory)
         pull->window = cc_prefetch_window(pull->plan.in_bytes, pull->plan.out_bytes, pull->options->concurrency,
                                           pull->options->budget_mib > 0 ? pull->options->budget_mib * MIB : 0);
@@ -247,17 +240,32 @@ static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *
     return rc;
 }
 
+/* An admission may wait, so it must not hold the gate. */
+static CC_YIELDS int open_and_admit(const struct pull *pull, const struct cc_manifest *manifest, struct cc_arena *arena,
+                                    struct cc_snapshot_config *ret, struct cc_err *err) {
+    const struct cc_snapshot_pull_options *options = pull->options;
+    const char *key = cc_manifest_key(manifest);
+    if (key && !cc_snapshot_key_belongs_to(key, options->namespace))
+        return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
+    int rc = cc_snapshot_open_config(pull->registry, options->repository, manifest, arena, ret, err);
+    return rc == 0 && options->admit ? options->admit(options->admit_ctx, manifest, ret, err) : rc;
+}
+
 static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_config config;
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     struct cc_semaphore *gate = pull->options->gate;
     bool is_index = false;
     int rc = cc_snapshot_fetch_manifest(pull->registry, pull->options->repository, pull->options->tag, &is_index,
                                         pull->options->ret_digest, &manifest, err);
+    if (rc == 0)
+        rc = open_and_admit(pull, manifest, &arena, &config, err);
     if (rc)
         return rc;
     /* contract/05 9.2: plain v1 needs no gate. */
     if (!gate || (!is_index && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V1) == 0))
-        return pull_manifest(pull, manifest, err);
+        return pull_files(pull, manifest, &config, err);
     struct cc_semaphore *share = pull->options->share;
     rc = share ? cc_semaphore_acquire(share, 1, err) : 0;
     if (rc)
@@ -266,7 +274,7 @@ static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
     if (rc) {
         cc_err_wrap(err, "wait for the pull gate");
     } else {
-        rc = pull_manifest(pull, manifest, err);
+        rc = pull_files(pull, manifest, &config, err);
         cc_semaphore_release(gate, 1);
     }
     if (share)

@@ -158,7 +158,7 @@ static void saves_leave_a_shutdown_its_space(struct provider_bench *bench) {
     expect_save_needs(bench, VK_SPACE_CAPTURE, copy + both + GUEST + FLOOR);
     expect_save_needs(bench, VK_SPACE_FORK_CAPTURE, 2 * copy + both + GUEST + GIB);
     expect_save_needs(bench, VK_SPACE_LOCAL_CAPTURE, copy + both + GUEST + GIB);
-    expect_save_needs(bench, VK_SPACE_LOST, IN_USE + copy + FLOOR);
+    expect_save_needs(bench, VK_SPACE_LOST, IN_USE + copy + both + GUEST + FLOOR);
     ck_assert_str_eq(try_save(bench, VK_SPACE_SHUTDOWN, 0, NULL), "");
 }
 
@@ -172,6 +172,20 @@ static void saves_that_add_no_shortage_need_only_fit(struct provider_bench *benc
     bench->provider->options.has_local_registry = true;
     disk.memory_bytes = GUEST / 2;
     expect_save_needs(bench, VK_SPACE_SUSPEND, GUEST + GIB);
+}
+
+/* Its files only move to the registry, unless another guest has them too. */
+static void deleted_guest_is_credited_with_its_own_files(struct provider_bench *bench) {
+    const int64_t pushed = IN_USE + 2 * GIB + 4 * GIB;
+
+    make_two(bench);
+    provider_bench_make(bench, "third-0", OTHER_POD "=third," CC_KEY_MODE "=run");
+    provider_bench_make(bench, "fourth-0", OTHER_POD "=fourth," CC_KEY_MODE "=run");
+    disk = (struct vk_guest_disk){.memory_bytes = IN_USE, .bytes = 2 * GIB, .base_bytes = 4 * GIB, .bases = 1};
+    bench->provider->options.has_local_registry = true;
+    expect_save_needs(bench, VK_SPACE_DELETE, pushed - disk.bytes + 3 * GUEST + FLOOR);
+    disk.own_base_bytes = disk.base_bytes;
+    expect_save_needs(bench, VK_SPACE_DELETE, IN_USE + pushed + GIB);
 }
 
 static void upload_of_a_capture_is_admitted_like_any_push(struct provider_bench *bench) {
@@ -239,6 +253,17 @@ static void shutdown_waits_for_the_space_of_a_checkpoint(struct provider_bench *
     cc_fiber_join(checkpoint);
 }
 
+static void shutdown_repeats_a_save_that_a_long_checkpoint_has_crowded_out(struct provider_bench *bench) {
+    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
+
+    make(bench);
+    leave_free(2 * IN_USE + GIB);
+    ck_assert_int_eq(vk_space_admit_save(bench->provider, vm_of(bench), VK_SPACE_CAPTURE, &claim, NULL), 0);
+    fake_host_fail_nth(bench->host, "vm hibernate", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert_uint_eq(vk_provider_hibernate_for_shutdown(bench->provider), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm hibernate"), 2);
+}
+
 static void create_clone(void *pod) {
     ck_assert_int_eq(provider_bench_create(world, pod, NULL), 0);
 }
@@ -288,6 +313,22 @@ static void guest_resumes_with_the_space_that_its_pause_left(struct provider_ben
     free_without_snapshots += GIB;
     expect_state(bench, "ready");
     ck_assert_uint_eq(json_object_size(journal), 0);
+}
+
+static void resumes_do_not_share_the_space_that_a_pause_left(struct provider_bench *bench) {
+    const struct vk_snapshot_record snapshot = {.id = "s", .memory_bytes = GUEST};
+    const struct vk_space_guest guest = {N, VK_SPACE_RESUME};
+    struct vk_space_claim other cc_cleanup(vk_space_release) = {0}, claim cc_cleanup(vk_space_release) = {0};
+
+    make_two(bench);
+    leave_free(2 * IN_USE + GIB);
+    ask(bench, true);
+    expect_state(bench, "hibernated");
+    vk_space_grant(bench->provider, &(struct vk_space_demand){.memory_bytes = GUEST}, &other);
+    ck_assert_int_eq(vk_space_admit_clone(bench->provider, guest, &snapshot, "", &claim, &(struct cc_err){0}),
+                     CC_LIMIT);
+    vk_space_release(&other);
+    ck_assert_int_eq(vk_space_admit_clone(bench->provider, guest, &snapshot, "", &claim, &(struct cc_err){0}), 0);
 }
 
 /* --- giving space back -------------------------------------------------------------------------------------------- */
@@ -346,20 +387,24 @@ static void snapshot_is_kept_until_the_pod_has_its_vm(struct provider_bench *ben
     expect_state(bench, "ready");
 }
 
-static void (*const STORIES[])(struct provider_bench *) = {boot_leaves_a_shutdown_its_space,
-                                                           saves_leave_a_shutdown_its_space,
-                                                           saves_that_add_no_shortage_need_only_fit,
-                                                           upload_of_a_capture_is_admitted_like_any_push,
-                                                           push_counts_only_what_is_left_of_a_base,
-                                                           new_base_leaves_the_reserve_and_other_claims,
-                                                           shutdown_waits_for_the_space_of_a_checkpoint,
-                                                           pods_that_share_a_download_share_its_admission,
-                                                           resume_leaves_a_shutdown_its_space,
-                                                           guest_resumes_with_the_space_that_its_pause_left,
-                                                           restore_is_never_refused_and_frees_its_snapshot,
-                                                           host_with_space_keeps_everything,
-                                                           snapshot_of_the_present_run_is_kept,
-                                                           snapshot_is_kept_until_the_pod_has_its_vm};
+static void (*const STORIES[])(struct provider_bench *) = {
+    boot_leaves_a_shutdown_its_space,
+    saves_leave_a_shutdown_its_space,
+    saves_that_add_no_shortage_need_only_fit,
+    deleted_guest_is_credited_with_its_own_files,
+    upload_of_a_capture_is_admitted_like_any_push,
+    push_counts_only_what_is_left_of_a_base,
+    new_base_leaves_the_reserve_and_other_claims,
+    shutdown_waits_for_the_space_of_a_checkpoint,
+    shutdown_repeats_a_save_that_a_long_checkpoint_has_crowded_out,
+    pods_that_share_a_download_share_its_admission,
+    resume_leaves_a_shutdown_its_space,
+    guest_resumes_with_the_space_that_its_pause_left,
+    resumes_do_not_share_the_space_that_a_pause_left,
+    restore_is_never_refused_and_frees_its_snapshot,
+    host_with_space_keeps_everything,
+    snapshot_of_the_present_run_is_kept,
+    snapshot_is_kept_until_the_pod_has_its_vm};
 
 START_TEST(space_rule__stories) {
     static const struct vk_disk_space_ops ops = {.measure = measure,

@@ -30,14 +30,22 @@ static bool fits_now(const struct vk_provider *provider, const struct vk_space_d
     return vk_space_weigh(provider, demand, true).missing <= 0;
 }
 
+/* One slow QEMU must not hold up the others' operations, and a shutdown needs the worker of the pod that waits here. */
+CC_YIELDS static void relieve_guests(struct vk_provider *provider, const struct vk_space_demand *demand) {
+    bool was_shutting_down = provider->is_shutting_down;
+    CC_DEADLINE_MS(VK_SPACE_WAIT_MS);
+
+    for (unsigned turns = HASH_COUNT(provider->entries); turns > 0 && !fits_alone(provider, demand); turns--)
+        if (provider->is_shutting_down != was_shutting_down || !vk_space_relieve_next(provider))
+            break;
+}
+
 /* The cache of packs goes last, and only if it shares the shortage: the next push would have to hash every page. */
 CC_YIELDS static struct vk_space_balance make_space(struct vk_provider *provider,
                                                     const struct vk_space_demand *demand) {
     if (fits_alone(provider, demand) || (vk_cache_clear(provider) && fits_alone(provider, demand)))
         return vk_space_weigh(provider, demand, false);
-    for (unsigned turns = HASH_COUNT(provider->entries); turns > 0 && !fits_alone(provider, demand); turns--)
-        if (!vk_space_relieve_next(provider))
-            break;
+    relieve_guests(provider, demand);
     struct vk_space_balance balance = vk_space_weigh(provider, demand, false);
 
     if (balance.missing > 0)
@@ -144,11 +152,15 @@ static struct save plan_save(const struct vk_provider *provider, const struct vk
                                        .is_optional = is_for_forks};
     if (kind == VK_SPACE_SHUTDOWN)
         return save;
+    /* Its memory is not in the reserve, and its snapshot stays for as long as the registry is down. */
     if (kind == VK_SPACE_LOST) {
         demand->push_bytes = provider->options.has_local_registry ? pushed : 0;
+        demand->lasting_bytes = demand->bytes + demand->push_bytes;
         return save;
     }
     demand->lasting_bytes = kind == VK_SPACE_CAPTURE ? 0 : demand->bytes;
+    if (kind == VK_SPACE_DELETE)
+        demand->lasting_bytes = -disk.bytes - disk.own_base_bytes;
     if (kind != VK_SPACE_LOCAL_CAPTURE)
         add_push(provider, pushed, demand);
     save.with_base = *demand;
@@ -172,26 +184,19 @@ CC_YIELDS static struct save prepare_save(struct vk_provider *provider, const st
     if (!entry || fits_alone(provider, &save.request.demand))
         return save;
     const struct vk_vm *held = vk_vm_ref(vm);
+    CC_DEADLINE_MS(VK_SPACE_WAIT_MS);
 
     save = plan_save(provider, held, kind, vk_space_relieve(entry));
     vk_vm_unref(held);
     return save;
 }
 
-static bool has_temporary_claim(const struct vk_provider *provider) {
-    const struct vk_space_claim *claim = provider->space_claims;
-
-    while (claim && !claim->is_temporary)
-        claim = claim->next;
-    return claim != NULL;
-}
-
 CC_YIELDS static void admit_shutdown(struct vk_provider *provider, const struct vk_space_demand *demand,
                                      struct vk_space_claim *claim) {
     struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_SPACE_SHUTDOWN_WAIT_MS);
 
-    while (!fits_now(provider, demand) && has_temporary_claim(provider) && cc_mono_is_before(cc_now_mono(), end) &&
-           cc_sleep_ms(POLL_MS, NULL) == 0)
+    while (!fits_now(provider, demand) && vk_space_has_temporary_claim(provider) &&
+           cc_mono_is_before(cc_now_mono(), end) && cc_sleep_ms(POLL_MS, NULL) == 0)
         continue;
     /* The saves that run beside this one need their space too. */
     struct vk_space_demand all = *demand;
@@ -216,7 +221,8 @@ int vk_space_admit_save(struct vk_provider *provider, const struct vk_vm *vm, en
     if (rc != 0)
         return rc;
     vk_space_release(claim);
-    bool allows_base = kind != VK_SPACE_LEAVE && kind != VK_SPACE_LOST && fits_now(provider, &save.with_base);
+    bool allows_base = kind != VK_SPACE_LEAVE && kind != VK_SPACE_DELETE && kind != VK_SPACE_LOST &&
+                       fits_now(provider, &save.with_base);
 
     vk_space_grant(provider, allows_base ? &save.with_base : &save.request.demand, claim);
     claim->allows_base = allows_base;
@@ -283,9 +289,8 @@ static struct vk_space_demand demand_of_clone(const struct vk_provider *provider
     if (guest.kind != VK_SPACE_RESUME)
         return demand;
     demand.lasting_bytes -= cost.released_bytes;
-    /* It only undoes its pause. */
-    if (vk_pause_has_its_space(provider, guest.vm_name, downloads ? bytes : 0))
-        demand.lasting_bytes = -demand.memory_bytes;
+    demand.undoes_pause = vk_pause_find(provider, guest.vm_name, &demand.pause_spare);
+    demand.pause_spare += demand.undoes_pause && downloads ? bytes : 0;
     return demand;
 }
 

@@ -18,7 +18,8 @@ void vk_space_note_pushed_bases(struct vk_entry *entry, const struct vk_vm *vm);
 
 enum vk_space_save {
     VK_SPACE_SUSPEND,       /* stops the guest, which must be able to resume here with the space that is left */
-    VK_SPACE_LEAVE,         /* stops a guest that is deleted, or resumes elsewhere */
+    VK_SPACE_LEAVE,         /* stops a guest that resumes elsewhere; its local snapshot stays for a peer */
+    VK_SPACE_DELETE,        /* stops a guest whose files are then removed */
     VK_SPACE_SHUTDOWN,      /* never refused; it waits only if it does not fit */
     VK_SPACE_LOST,          /* of a VM that has no pod, and is removed with its snapshot after the push */
     VK_SPACE_CAPTURE,       /* of a running guest, also for a pre-copy; the local snapshot is removed after the push */

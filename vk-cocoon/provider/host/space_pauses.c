@@ -1,10 +1,12 @@
 #include "provider/host/space_pauses.h"
 
 #include "base/json.h"
+#include "meta/space_reserve.h"
 #include "obs/log.h"
 #include "provider/host/space_rule.h"
 
 #define DRIFT_BYTES (INT64_C(64) << 20) /* that logs and the host's servers may take meanwhile */
+#define BALLAST_BYTES_MAX cc_space_ballast(INT64_MAX)
 
 void vk_pauses_load(struct vk_provider *provider) {
     const struct vk_journal *journal = &provider->options.pause_journal;
@@ -32,6 +34,9 @@ void vk_pause_forget(struct vk_provider *provider, const char *vm_name) {
 void vk_pause_note(struct vk_provider *provider, const char *vm_name, int64_t memory_bytes) {
     int64_t spare = vk_space_spare(provider) - DRIFT_BYTES;
 
+    /* The watcher of free space may now create its ballast, out of what this pause has left. */
+    if (spare + DRIFT_BYTES > 2 * BALLAST_BYTES_MAX)
+        spare -= BALLAST_BYTES_MAX;
     if (spare >= memory_bytes) {
         vk_pause_forget(provider, vm_name);
         return;
@@ -42,6 +47,7 @@ void vk_pause_note(struct vk_provider *provider, const char *vm_name, int64_t me
     store(provider);
 }
 
-bool vk_pause_has_its_space(const struct vk_provider *provider, const char *vm_name, int64_t download_bytes) {
-    return vk_space_spare(provider) - download_bytes > cc_json_int(provider->pauses, vm_name, INT64_MAX);
+bool vk_pause_find(const struct vk_provider *provider, const char *vm_name, int64_t *ret_spare) {
+    *ret_spare = cc_json_int(provider->pauses, vm_name, INT64_MAX);
+    return *ret_spare < VK_FILE_BYTES_MAX;
 }

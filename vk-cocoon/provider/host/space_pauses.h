@@ -11,7 +11,7 @@ void vk_pauses_load(struct vk_provider *provider);
 /* After the guest's VM has been removed. A failure to store is logged. */
 CC_YIELDS void vk_pause_note(struct vk_provider *provider, const char *vm_name, int64_t memory_bytes);
 CC_YIELDS void vk_pause_forget(struct vk_provider *provider, const char *vm_name);
-/* Whether the host has as much to spare as that guest's pause left, after a download of that size. */
-bool vk_pause_has_its_space(const struct vk_provider *provider, const char *vm_name, int64_t download_bytes);
+/* What that guest's pause left to spare. False if it left enough, or is unknown. */
+bool vk_pause_find(const struct vk_provider *provider, const char *vm_name, int64_t *ret_spare);
 
 #endif

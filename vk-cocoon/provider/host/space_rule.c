@@ -61,6 +61,14 @@ void vk_space_release(struct vk_space_claim *claim) {
     *claim = (struct vk_space_claim){0};
 }
 
+bool vk_space_has_temporary_claim(const struct vk_provider *provider) {
+    const struct vk_space_claim *claim = provider->space_claims;
+
+    while (claim && !claim->is_temporary)
+        claim = claim->next;
+    return claim != NULL;
+}
+
 void vk_space_note_saved(struct vk_space_claim *claim) {
     claim->bytes = claim->push_bytes;
 }
@@ -89,8 +97,11 @@ struct vk_space_balance vk_space_weigh(const struct vk_provider *provider, const
         during = balance_of(demand->bytes + demand->push_bytes, floor, available);
     if (demand->lasting_bytes + demand->memory_bytes <= 0 && !demand->is_optional)
         return during;
-    int64_t kept = cc_space_for_shutdown(size, memory + memory_of_guests(provider)) +
-                   (demand->is_optional ? servers : MIN(servers, VK_SPACE_FLOOR_BYTES));
+    memory += memory_of_guests(provider);
+    if (demand->undoes_pause && available - cc_space_reserve(size, memory - demand->memory_bytes) > demand->pause_spare)
+        return during;
+    int64_t kept =
+        cc_space_for_shutdown(size, memory) + (demand->is_optional ? servers : MIN(servers, VK_SPACE_FLOOR_BYTES));
     struct vk_space_balance after =
         balance_of(MAX(demand->lasting_bytes, 0), kept + MIN(demand->lasting_bytes, 0), available);
 

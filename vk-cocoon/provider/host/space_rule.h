@@ -19,6 +19,8 @@ struct vk_space_demand {
     int64_t lasting_bytes; /* that stay on this disk afterwards; negative if it frees space */
     int64_t memory_bytes;  /* of a guest that it starts; negative if it stops one */
     bool is_optional;      /* it must leave the whole reserve afterwards */
+    bool undoes_pause;     /* it is exempt from the second while the host has more than pause_spare to spare */
+    int64_t pause_spare;
 };
 
 struct vk_space_balance {
@@ -43,6 +45,7 @@ struct vk_space_claim {
 void vk_space_grant(struct vk_provider *provider, const struct vk_space_demand *demand, struct vk_space_claim *claim);
 void vk_space_release(struct vk_space_claim *claim); /* one that is not held is fine */
 void vk_space_note_saved(struct vk_space_claim *claim);
+bool vk_space_has_temporary_claim(const struct vk_provider *provider);
 
 /* The reserve on a file system of that size, for the guests that can be paused. */
 int64_t vk_space_reserve(const struct vk_provider *provider, int64_t size);

@@ -140,7 +140,7 @@ static bool measure(struct watcher *watcher) {
         }
     }
     watcher->reserve = vk_space_reserve(watcher->provider, size);
-    watcher->margin = cc_space_for_servers(size) / 4;
+    watcher->margin = cc_space_ballast(size);
     watcher->has_pressure = watcher->free < watcher->reserve + (watcher->has_pressure ? watcher->margin : 0);
     /* The cache gives way before any guest is paused. It also leaves space to save the guests that cannot be paused. */
     vk_cache_note_space(watcher->provider,

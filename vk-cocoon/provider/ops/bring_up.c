@@ -148,12 +148,11 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_
                                        .nics = lacks_nic(op, work) ? 1 : -1};
     struct cc_wall began = cc_now_wall();
     struct vk_snapshot_lease lease cc_cleanup(vk_snapshot_lease_release) = {0};
-    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     int rc;
 
     vk_snapshot_lease_take(op->provider->options.snapshots, snapshot, &lease);
     if (vk_space_admit_clone(op->provider, (struct vk_space_guest){spec->vm_name, kind_of_clone(work)}, record, dir,
-                             &claim, err) != 0)
+                             &work->space, err) != 0)
         return cc_err_wrap(err, "clone vm %s", spec->vm_name);
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
@@ -438,18 +437,17 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
                                      .backend = spec->backend,
                                      .os = spec->os,
                                      .no_direct_io = spec->no_direct_io};
-    struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     int64_t memory_bytes = cc_resource_units(vk_memory_flag_of(op->pod, &op->arena));
     struct cc_wall began;
 
-    if (vk_space_admit_boot(op->provider, memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES, &claim, err) != 0)
-        return cc_err_wrap(err, "run vm %s", spec->vm_name);
     vk_image_wait_begin(&work->wait, op, spec->image);
     int rc = vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
                                         spec->force_pull, &op->arena, &options.image, err);
 
     if (vk_image_wait_end(&work->wait, rc, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
+    if (vk_space_admit_boot(op->provider, memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES, &work->space, err))
+        return cc_err_wrap(err, "run vm %s", spec->vm_name);
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);
     options.storage = vk_size_flag(spec->storage, &op->arena);
@@ -502,6 +500,8 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
 static int try_once(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     int rc = make_vm(op, work, err);
 
+    if (rc != 0)
+        vk_space_release(&work->space);
     vk_image_wait_done(&work->wait);
     vk_vm_unref(cc_take(work->leftover));
     return rc;
@@ -577,6 +577,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     if (may_be_quick)
         vk_refresh_defer_status(entry);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));
+    vk_space_release(&work->space);
     vk_vm_unref(cc_take(work->vm));
     /* Not for a guest that can need the post-clone script: after a crash, its mark says whether it does. */
     if (may_be_quick && !work->was_found && !vk_clone_needs_setup(op->pod, entry->vm) && vk_endpoint_is_clear(entry))

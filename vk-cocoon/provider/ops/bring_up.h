@@ -20,8 +20,9 @@ struct vk_bring_up {
     const char *source_image;     /* of the snapshot, "" = unknown */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */
     const struct vk_vm *vm;
-    bool has_cache_failed; /* the clone of a cached snapshot has, so the registry is tried next */
-    bool was_found;        /* the VM is of an earlier attempt */
+    struct vk_space_claim space; /* held until the reserve counts that VM */
+    bool has_cache_failed;       /* the clone of a cached snapshot has, so the registry is tried next */
+    bool was_found;              /* the VM is of an earlier attempt */
 };
 /* Makes the VM, binds and publishes it, and begins the steps towards ready. The phase is CREATING. */
 CC_YIELDS CC_MUST_USE int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err);

@@ -151,7 +151,7 @@ static bool is_save_waived(struct vk_op *op) {
     struct cc_object *object = NULL;
     struct cc_err err = {0};
 
-    if (vk_space_fits_save(op->provider, op->entry->vm, VK_SPACE_LEAVE) ||
+    if (vk_space_fits_save(op->provider, op->entry->vm, VK_SPACE_DELETE) ||
         cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || vk_set_read(op, &object, &err) != 0)
         return false;
     bool is_waived = object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");

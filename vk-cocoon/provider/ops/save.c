@@ -55,6 +55,9 @@ static enum vk_space_save kind_of_save(const struct vk_op *op) {
 
     if (op->event == VK_ON_SHUTDOWN)
         return VK_SPACE_SHUTDOWN;
+    if (op->event == VK_ON_DELETE && !op->entry->is_evicted &&
+        !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT))
+        return VK_SPACE_DELETE;
     return op->event == VK_ON_DELETE || moves ? VK_SPACE_LEAVE : VK_SPACE_SUSPEND;
 }
 

@@ -1,6 +1,7 @@
 #include "provider/ops/shutdown.h"
 
 #include "obs/log.h"
+#include "provider/host/space_rule.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/save.h"
@@ -87,12 +88,24 @@ static bool request_saves(struct vk_provider *provider) {
     return is_pending;
 }
 
+CC_YIELDS static void save_the_rest(struct vk_provider *provider) {
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        if (entry->shutdown == VK_SHUTDOWN_REQUESTED && !is_saving(entry))
+            entry->shutdown = VK_SHUTDOWN_NONE;
+    while (request_saves(provider) && cc_sleep_ms(POLL_MS, NULL) == 0)
+        continue;
+}
+
 size_t vk_shutdown_save_all(struct vk_provider *provider) {
+    bool is_space_on_loan = vk_space_has_temporary_claim(provider);
     size_t unsaved = 0;
 
     provider->is_quiet = provider->is_shutting_down = true;
-    while (request_saves(provider) && cc_sleep_ms(POLL_MS, NULL) == 0)
-        continue;
+    save_the_rest(provider);
+    /* A checkpoint's save cannot be interrupted, and may have had the space that the others needed. It has ended by
+     * now, since its own guest had to wait for it. */
+    if (is_space_on_loan && !cc_fiber_is_canceled())
+        save_the_rest(provider);
     for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
         unsaved += is_at_risk(entry);
     return unsaved;

@@ -100,6 +100,13 @@ static int64_t compact_memory(const json_t *vm, const char *directory, bool can_
     return used;
 }
 
+/* An error that Linux has reported to QEMU is not reported to a later descriptor, although the data may be lost. */
+static bool has_sound_drive(const char *directory) {
+    int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
+    enum drive_status status;
+    return monitor >= 0 && drive_query(monitor, &status) && status != DRIVE_HAS_FAILED;
+}
+
 /* A cluster that the overlay has written or zeroed never shows the base again, so its tables can be read while QEMU
  * changes them. What was read must be durable before the base loses its part. */
 static int64_t compact_disk(const json_t *vm, const char *directory, bool can_punch) {
@@ -112,7 +119,8 @@ static int64_t compact_disk(const json_t *vm, const char *directory, bool can_pu
         struct runs unused cc_cleanup(runs_done) = changes_unused(&changes, HOLE_BYTES_MIN);
         if (fsync(disk.top))
             die("compact: sync the disk of vm %s: %m", vm_name(vm));
-        give_back(&unused, directory, OVERLAY_BASE, DISK_HASHES);
+        if (has_sound_drive(directory))
+            give_back(&unused, directory, OVERLAY_BASE, DISK_HASHES);
     }
     return used_bytes(&changes);
 }

@@ -11,7 +11,7 @@ from installation import COCOON, PATIENCE, PODS, SETS, Installation, refusal_of
 # Free space beyond the memory of all guests. The documented reserve has this much for the host's servers.
 SERVERS_MIB = 1024
 JUST_ENOUGH_MIB, AMPLE_MIB = SERVERS_MIB + 48, SERVERS_MIB + 4096
-RELIEF_MIB = 512
+RELIEF_MIB = GUEST_DISK_MIB = 512
 SETTLE_SECONDS = 30  # for the host to remove an operation's temporary files
 
 
@@ -36,8 +36,17 @@ class Laboratory:
 
     def relieve(self, cause):
         """As an administrator would."""
+        self.expect_space_for_shutdown()
         self.notes.append(f"space is freed for {cause}, with {self.host.free_mib()} MiB left")
         self.host.leave_free(max(self.host.free_mib(), sum(guest.memory_mib for guest in self.guests) + SERVERS_MIB) + RELIEF_MIB)
+
+    def note_refusal(self, message):
+        """No operation needs more than a copy of its guest on the host, and another in the registry."""
+        largest = max(guest.memory_mib for guest in self.guests) + GUEST_DISK_MIB
+        spare = self.host.free_mib() - sum(guest.memory_mib for guest in self.guests) - SERVERS_MIB
+        if spare > 2 * largest + RELIEF_MIB:
+            raise Mismatch(f"it is refused with {spare} MiB to spare: {message}")
+        self.notes.append(f"refused: {message}")
 
     def expect_space_for_shutdown(self):
         """Each guest may fill and rewrite its memory before the shutdown, and nothing stops it from doing so."""
@@ -70,7 +79,7 @@ class Laboratory:
             raise Mismatch(found.get("status"))
         wait(what, PATIENCE, has_ended, 0.3)
         if refusal:
-            self.notes.append(f"refused: {refusal}")
+            self.note_refusal(refusal)
         return refusal
 
     def await_phase(self, guest, phase, **options):
@@ -94,7 +103,6 @@ class Laboratory:
             for future in done:
                 future.result()
             if pending and time.monotonic() > relieved + 5 and (stopped := self.host.stopped_for_space()):
-                self.expect_space_for_shutdown()
                 self.relieve(" and ".join(stopped))
                 relieved = time.monotonic()
 

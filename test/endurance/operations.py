@@ -1,13 +1,15 @@
 """What the endurance test does to a running guest, while that guest and others may be working."""
 import concurrent.futures
+import contextlib
 import dataclasses
 import time
+import urllib.error
 
 import cocoon_sandbox
 from cluster import Mismatch, StateLost, wait
 from guest import Guest
 from installation import PATIENCE, PODS, SETS, SNAPSHOTS, condition, run
-from laboratory import AMPLE_MIB
+from laboratory import AMPLE_MIB, SERVERS_MIB
 
 
 def boot(lab, memory_mib):
@@ -95,7 +97,7 @@ def fork(lab, guest):
     except cocoon_sandbox.ConditionError as error:
         if error.reason != "DiskFull":
             raise
-        lab.notes.append(f"refused: {error}")
+        lab.note_refusal(error)
         known = {f"{other.name}-0" for other in lab.guests}
         wait("the refused fork is deleted", PATIENCE, lambda: set(lab.host.items(PODS)) <= known, 0.3)
         return
@@ -156,6 +158,21 @@ def replace(lab, guest):
     """By a guest that boots, and so has no base."""
     _delete(lab, guest)
     boot(lab, guest.memory_mib)
+
+
+def delete_all(lab):
+    """Other steps add free space, which would hide a leak."""
+    def is_empty():
+        if left := run("find", lab.host.data / "vms/run/qemu", lab.host.data / "vms/snapshot/localfile", "-type", "f", "-size", "+1M"):
+            raise Mismatch(left)
+        return True
+    for guest in list(lab.guests):
+        _delete(lab, guest)
+    for name in lab.host.items(SNAPSHOTS):
+        with contextlib.suppress(urllib.error.HTTPError):  # that of a fork goes by itself
+            lab.host.call("DELETE", f"{SNAPSHOTS}/{name}")
+    lab.set_level(SERVERS_MIB)  # the cache gives way
+    wait("no guest's file is left", PATIENCE, is_empty, 0.3)
 
 
 def crowd(lab, guest):

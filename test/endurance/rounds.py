@@ -19,7 +19,7 @@ from laboratory import AMPLE_MIB, JUST_ENOUGH_MIB, SERVERS_MIB, Laboratory  # no
 LEVELS_MIB = (JUST_ENOUGH_MIB, JUST_ENOUGH_MIB, SERVERS_MIB + 300, SERVERS_MIB + 1000, SERVERS_MIB + 2000, AMPLE_MIB, AMPLE_MIB)
 MEMORIES_MIB = ([512, 512], [512, 512, 512], [512, 1536])
 ROUND = "work work pause pause_for_long pull fork fork checkpoint roll_back restart restart replace crowd".split()
-SHORT_ROUND = "fork pause checkpoint pull roll_back restart".split()
+SHORT_ROUND = "fork pause checkpoint pull roll_back".split()
 
 
 class Rounds:
@@ -42,10 +42,10 @@ class Rounds:
         for memory_mib in memories_mib:
             operations.boot(self.lab, memory_mib)
 
-    def operate(self, operation):
+    def operate(self, operation, level_mib=None):
         lab = self.lab
-        if lab.is_short and operation == "restart":
-            lab.set_level(JUST_ENOUGH_MIB)
+        if level_mib:
+            lab.set_level(level_mib)
         elif not lab.is_short and lab.random.random() < 0.6:
             lab.set_level(lab.random.choice(LEVELS_MIB))
         paused = [guest for guest in lab.guests if not guest.is_running]
@@ -62,16 +62,20 @@ class Rounds:
         self.step("boot", self.boot, [512])
         for operation in SHORT_ROUND:
             self.step(operation, self.operate, operation)
+        self.end()
+
+    def end(self):
+        self.step("restart", self.operate, "restart", JUST_ENOUGH_MIB)
+        self.step("delete_all", operations.delete_all, self.lab)
 
     def play(self, minutes):
-        """The last step shows that the guests can still be saved."""
         chooser, end = random.Random(self.seed), time.monotonic() + 60 * minutes
         self.step("boot", self.boot, chooser.choice(MEMORIES_MIB))
         for operation in itertools.chain.from_iterable(chooser.sample(ROUND, len(ROUND)) for _ in itertools.count()):
             if time.monotonic() > end:
                 break
             self.step(operation, self.operate, operation)
-        self.step("restart", self.operate, "restart")
+        self.end()
 
     def report(self, error):
         print(f"FAIL {self.steps[-1][0]}: {error if isinstance(error, Mismatch) else traceback.format_exc()}\nThe steps so far:")

@@ -63,7 +63,7 @@ def used(host):
 
 
 def has_seen_no_error(host, vm="main"):
-    expect("errors in the guest's log", shell(host, vm, "dmesg | grep -E 'I/O error|EXT4-fs error|read-only' || true"), "")
+    expect("errors in the guest's log", shell(host, vm, "dmesg | grep -E 'I/O error|EXT4-fs error|filesystem read-only' || true"), "")
     is_intact(host, vm)
 
 
@@ -93,13 +93,17 @@ def allocates_what_the_guest_has(host, overlay):
 @with_a_small_disk
 def fills_a_fragmented_disk(host):
     def write_small(prefix, mib):
-        shell(host, "main", f"mkdir /{prefix}; while cat /dev/shm/data; do :; done | head -c {mib * MIB} | split -b 64k -a 3 - /{prefix}/; sync")
+        """Each file has 64 KiB, and begins with its number."""
+        shell(host, "main", f"""set -e; mkdir /{prefix}; awk 'BEGIN {{
+            for (text = "{prefix}"; length(text) < 65536;) text = text text
+            for (i = 0; i < {mib * 16}; i++) {{ name = "/{prefix}/" i; printf "%s", substr(i text, 1, 65536) > name; close(name) }}
+        }}'; sync; [ $(stat -c %s /{prefix}/* | grep -cx 65536) = {mib * 16} ]""")
 
     def digest(vm):
         return shell(host, vm, "echo 1 > /proc/sys/vm/drop_caches; cat /first/* /second/* /large | md5sum")
     overlay = resume(host)
     write_small("first", 260)
-    shell(host, "main", "rm /first/*[acegikmoqsuwy]; sync")
+    shell(host, "main", "rm /first/*[02468]; sync")
     allocates_what_the_guest_has(host, overlay)
     write_large(host, "/large", 180)
     write_small("second", int(shell(host, "main", "df -k / | tail -n1").split()[3]) // 1024 - 2)
@@ -180,6 +184,28 @@ def waits_while_its_host_cannot_write(host):
     outlasts(host, failing_writes(resume(host)), "disk-error")
 
 
+@with_a_small_disk
+def keeps_a_failed_write_over_a_hibernate(host):
+    """The save fails if QEMU has tables that it cannot write. Either way the write must complete."""
+    for _ in ("flat", "overlay"):
+        shell(host, "main", """rm -f /dev/shm/status
+            (sleep 3; cat /dev/shm/data /dev/shm/data > /written && sync /written; echo $? > /dev/shm/status) > /dev/null 2>&1 &""")
+        with failing_writes(top_in(folder(host))):
+            wait("a check reports the error", PATIENCE, lambda: stop_of(host) == "disk-error")
+            is_saved = host.run("vm", "hibernate", "--name", "stopped", "main").returncode == 0
+        print(f"     a hibernate during the fault {'succeeds' if is_saved else 'fails'}", flush=True)
+        if is_saved:
+            host.cocoon("vm", "restore", *MAPPED, "main", "stopped")
+        else:
+            host.cocoon("vm", "hibernate", "--name", "repaired", "main")
+            host.cocoon("vm", "restore", *MAPPED, "main", "repaired")
+        clear([host], kept="main")
+        expect("the status of its write", shell(host, "main", "until [ -s /dev/shm/status ]; do sleep 0.2; done; cat /dev/shm/status"), "0")
+        shell(host, "main", "echo 1 > /proc/sys/vm/drop_caches; cat /data /data | cmp - /written && rm /written && sync")
+        expect("what stops it", stop_of(host), "")
+        has_seen_no_error(host)
+
+
 def tells_a_full_disk_from_an_error(one, _two):
     @contextlib.contextmanager
     def no_space(directory):
@@ -210,6 +236,35 @@ def hand_over(host, file):
 def expect_frozen(host, is_so):
     expect("what stops it", stop_of(host), "frozen" if is_so else "")
     wait("the state of QEMU's threads", PATIENCE, lambda: is_frozen(host.record("main")["pid"]) == is_so)
+
+
+@with_a_small_disk
+def is_not_frozen_for_the_disks_that_it_has_left(host):
+    """QEMU 7.2 closes the descriptors of a set only while its guest runs."""
+    def held():
+        files = pathlib.Path(f"/proc/{host.record('main')['pid']}/fd").iterdir()
+        return sum({(each.st_dev, each.st_ino): each.st_blocks * 512 for each in map(os.stat, files)
+                    if each.st_nlink == 0 and each.st_dev == folder(host).stat().st_dev}.values())
+    for number in range(4):
+        write_large(host, "/large", 400)
+        host.cocoon("snapshot", "save", "--share", "--name", f"base-{number}", "main")
+        host.cocoon("snapshot", "rm", f"base-{number}")
+        expect("the new overlay is small", allocated(folder(host) / "cow.qcow2") < 48 * MIB, True)
+        expect_frozen(host, False)
+        expect("the bytes of the deleted files that QEMU holds", held(), 0)
+    has_large(host, "main", "/large", 400, step=100)
+    has_seen_no_error(host)
+
+
+@with_a_small_disk
+def is_thawed_without_its_mark(host):
+    """A full disk may have refused to create that file."""
+    for thaw in (stop_of, resume):
+        with excess(top_in(folder(host)), 3 * SMALL):
+            expect_frozen(host, True)
+            (folder(host) / "frozen").unlink()
+        thaw(host)
+        has_seen_no_error(host)
 
 
 @with_a_small_disk

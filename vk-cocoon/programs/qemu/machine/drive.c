@@ -125,10 +125,14 @@ bool drive_settle(int monitor, const char *directory) {
     return true;
 }
 
+/* `cont` resets the io-status only of a drive that has a name, so ours keeps that of its first error. */
 bool drive_query(int monitor, enum drive_status *ret) {
+    json_t *machine cc_cleanup(cc_json_decref_p) = monitor_call(monitor, "query-status", NULL, -1);
+    *ret = DRIVE_OK;
+    if (!cc_text_equal(cc_json_text(machine, "status"), "io-error"))
+        return machine != NULL;
     json_t *devices cc_cleanup(cc_json_decref_p) = monitor_call(monitor, "query-block", NULL, -1), *device;
     size_t index;
-    *ret = DRIVE_OK;
     json_array_foreach (devices, index, device) {
         const char *status = cc_text_or(cc_json_text(device, "io-status"), "ok");
         if (!cc_text_equal(status, "ok"))

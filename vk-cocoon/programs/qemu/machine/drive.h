@@ -23,7 +23,8 @@ void drive_flush(const char *directory, struct disk disk);
 bool drive_settle(int monitor, const char *directory);
 
 enum drive_status { DRIVE_OK, DRIVE_LACKS_SPACE, DRIVE_HAS_FAILED };
-/* Whether a request has failed, and has stopped the guest, since it was last continued. False: monitor_error(). */
+/* Whether a failed request keeps the guest stopped. The kind is that of the first failure in this QEMU.
+ * False: monitor_error(). */
 bool drive_query(int monitor, enum drive_status *ret);
 
 #endif

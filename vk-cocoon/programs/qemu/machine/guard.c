@@ -55,7 +55,7 @@ static int open_lock(const char *directory) {
     return lock;
 }
 
-/* The mark only lets other calls fail at once, so QEMU is frozen even if it cannot be created. */
+/* The mark only lets other calls fail at once. A full disk may refuse it, so neither this nor a thaw depends on it. */
 static void freeze(const json_t *vm, const char *directory) {
     char path[PATH_BYTES];
     path_of(path, "%s/" CC_QEMU_FROZEN, directory);
@@ -74,13 +74,11 @@ void guard_thaw_for_hibernate(const json_t *vm) {
         return;
     guest_dir(directory, vm);
     lock_file(open_lock(directory), LOCK_EX);
-    enum cc_qemu_excess excess = excess_of(vm, directory);
-    if (excess == CC_QEMU_EXCESS_EXTREME)
+    if (excess_of(vm, directory) == CC_QEMU_EXCESS_EXTREME)
         die("hibernate vm %s: its QEMU holds more than three times the guest's size in files, and may be compromised; "
             "remove the VM, or free what QEMU holds",
             vm_name(vm));
-    if (excess != CC_QEMU_EXCESS_NONE || has_file(directory, CC_QEMU_FROZEN))
-        thaw(vm, directory);
+    thaw(vm, directory);
 }
 
 static const char *ask_for_disk_error(const json_t *vm, const char *directory) {
@@ -102,8 +100,7 @@ static const char *find_stop(const json_t *vm, const char *directory) {
     }
     if (hibernates)
         return "";
-    if (has_file(directory, CC_QEMU_FROZEN))
-        thaw(vm, directory);
+    thaw(vm, directory);
     cc_fd_close_p(&lock);
     return ask_for_disk_error(vm, directory);
 }

@@ -61,6 +61,7 @@ bool op_pod_update_is_relevant(const struct cc_pod *before, const struct cc_pod 
     return deletion_began(&before->base.meta, &after->base.meta) || !cc_text_equal(before->phase, after->phase) ||
            cc_pod_is_ready(before) != cc_pod_is_ready(after) || op_network_report_changed(before, after) ||
            program_changed(before, after) || op_pod_lacks_space(before) != op_pod_lacks_space(after) ||
+           !cc_text_equal(op_pod_stop(before), op_pod_stop(after)) ||
            !cc_text_equal(cc_pod_unschedulable(before), cc_pod_unschedulable(after)) ||
            !cc_text_equal(op_pod_failure(before), op_pod_failure(after)) ||
            !cc_strmap_equal(&before->base.meta.labels, &after->base.meta.labels) ||

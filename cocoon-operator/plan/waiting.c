@@ -45,6 +45,13 @@ bool op_pod_lacks_space(const struct cc_pod *pod) {
     return ready && cc_text_equal(ready->reason, CC_REASON_DISK_FULL);
 }
 
+const char *op_pod_stop(const struct cc_pod *pod) {
+    const struct cc_condition *ready = condition_of(pod, "Ready");
+    bool is_stopped = ready && (cc_text_equal(ready->reason, CC_REASON_DISK_ERROR) ||
+                                cc_text_equal(ready->reason, CC_REASON_VM_FROZEN));
+    return is_stopped ? ready->message : NULL;
+}
+
 static bool holds(const struct cc_pod *pod, const char *type) {
     const struct cc_condition *condition = condition_of(pod, type);
     return condition && cc_text_equal(condition->status, "True");
@@ -153,7 +160,8 @@ static const char *describe_not_ready(const struct cc_pod *pod, struct cc_arena 
                                "has a command or readinessProbe that node %s has not confirmed; upgrade its vk-cocoon "
                                "if that is older than 0.3.0 or the Go implementation",
                                pod->node_name);
-    return problem ? cc_arena_printf(arena, "is not Ready: %s", quote(problem->message, arena)) : "is not Ready";
+    const char *cause = problem ? problem->message : op_pod_stop(pod);
+    return cause ? cc_arena_printf(arena, "is not Ready: %s", quote(cause, arena)) : "is not Ready";
 }
 
 static const char *describe_platform(const struct cc_pod *pod, struct cc_arena *arena) {

@@ -1,4 +1,4 @@
-/* What a node reports when its host's disk is nearly full. */
+/* What a node reports when its host's disk is nearly full, or when it has stopped a guest for another cause. */
 #ifndef CC_META_DISK_PRESSURE_H
 #define CC_META_DISK_PRESSURE_H
 
@@ -10,5 +10,8 @@
 #define CC_REASON_DISK_FULL "DiskFull"
 /* In CC_KEY_CAPTURE_RESULT, between the tag and the error, if the node has refused the capture for lack of space. */
 #define CC_CAPTURE_LACKS_SPACE CC_REASON_DISK_FULL ": "
+/* The other reasons of a stopped guest, in its pod's condition Ready and in an event. */
+#define CC_REASON_DISK_ERROR "DiskError"
+#define CC_REASON_VM_FROZEN "VMFrozen"
 
 #endif

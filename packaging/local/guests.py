@@ -20,8 +20,8 @@ def _annotation(pod: api.Object, key: str) -> str:
     return str(pod["metadata"].get("annotations", {}).get(PREFIX + key, ""))
 
 
-def _lacks_space(pod: api.Object) -> bool:
-    return api.condition(pod).get("reason") == "DiskFull"
+def _is_stopped_by_host(pod: api.Object) -> bool:
+    return api.condition(pod).get("reason") in ("DiskFull", "DiskError", "VMFrozen")
 
 
 def save(data: Data) -> None:
@@ -40,18 +40,18 @@ def save(data: Data) -> None:
 
 
 def await_resumed(data: Data) -> None:
-    """A guest that has failed, or is paused for lack of space, does not hold up the others."""
+    """A guest that has failed, or that its host has stopped, does not hold up the others."""
     def pending(has_failed: bool) -> list[api.Object]:
         vms = runtime.vms(data)
         return [pod for pod in _pods(data)
                 if (vm := vms.get(_annotation(pod, "name"))) and not _annotation(pod, "hibernate")
-                and not _lacks_space(pod)
+                and not _is_stopped_by_host(pod)
                 and "deletionTimestamp" not in pod["metadata"] and (_annotation(pod, "lifecycle-state") == "failed") == has_failed
                 and (vm["state"] != "running" or _annotation(pod, "lifecycle-state") == "creating")]
     wait("the guests", lambda: "; ".join(f"pod {api.name_of(pod)} is starting" for pod in pending(False)))
     for pod in pending(True):
         say(f"warning: pod {api.name_of(pod)} has not resumed, and its state is kept: {_annotation(pod, 'lifecycle-state-message')}")
-    for pod in filter(_lacks_space, _pods(data)):
+    for pod in filter(_is_stopped_by_host, _pods(data)):
         say(f"warning: pod {api.name_of(pod)}: {api.condition(pod).get('message')}")
 
 

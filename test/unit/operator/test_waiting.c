@@ -2,6 +2,7 @@
  * suspend. The controller runs with its workers, so that timers and the number of status writes are the real ones. */
 #include "op_harness.h"
 
+#include "cocoonset/batching.h"
 #include "meta/pod_reason.h"
 #include "plan/status.h"
 #include "plan/waiting.h"
@@ -224,6 +225,22 @@ static void a_clone_that_does_not_fit_is_named(void *arg) {
     end();
 }
 
+/* The pod is not Ready already when its node finds the cause. */
+static void a_guest_that_its_host_has_stopped_is_explained(void *arg) {
+    begin(SPEC, 1);
+
+    (void)arg;
+    touch("demo-0", "{'status':{'conditions':[{'type':'Ready','status':'False','message':'ping failed'}]}}");
+    wait_s(OP_BATCH_MS / 1000 + 1);
+    touch("demo-0", "{'status':{'conditions':[{'type':'Ready','status':'False','reason':'DiskError','message':'a'}]}}");
+    wait_s(OP_BATCH_MS / 1000 + 1);
+    EXPECT("Reconciling", "True PodNotReady: pod demo-0 is not Ready: a");
+    touch("demo-0", "{'status':{'conditions':[{'type':'Ready','status':'False','reason':'VMFrozen','message':'b'}]}}");
+    wait_s(OP_BATCH_MS / 1000 + 1);
+    EXPECT("Reconciling", "True PodNotReady: pod demo-0 is not Ready: b");
+    end();
+}
+
 static void a_sub_agent_stalls_the_set_once_its_rebuilds_are_used_up(void *arg) {
     struct op_test *t = begin("{" PAIR "}", 2);
 
@@ -437,6 +454,7 @@ static void (*const cases[])(void *) = {
     a_guest_without_a_node_waits_in_the_registry,
     a_failed_main_stalls_the_set,
     a_clone_that_does_not_fit_is_named,
+    a_guest_that_its_host_has_stopped_is_explained,
     a_sub_agent_stalls_the_set_once_its_rebuilds_are_used_up,
     a_silent_node_is_named,
     a_silent_node_of_a_sub_agent_is_named_without_an_event,

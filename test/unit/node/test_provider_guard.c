@@ -36,6 +36,11 @@ static int set_paused(void *ctx CC_UNUSED, const char *vm_id CC_UNUSED, bool is_
 
 static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
 
+static struct vk_clone_cost download_cost(void *ctx CC_UNUSED, const char *hypervisor CC_UNUSED,
+                                          const struct cc_snapshot_file *files CC_UNUSED, size_t count CC_UNUSED) {
+    return (struct vk_clone_cost){.can_be_paused = true};
+}
+
 static bool applies(void *ctx CC_UNUSED, const struct vk_vm *vm CC_UNUSED) {
     return true;
 }
@@ -160,8 +165,11 @@ static void (*const STORIES[])(struct provider_bench *) = {leaves_a_healthy_gues
                                                            lifts_the_limit_once_after_an_upgrade};
 
 START_TEST(guard__stories) {
-    static const struct vk_disk_space_ops space = {
-        .measure = measure, .describe = describe, .set_paused = set_paused, .set_ballast = set_ballast};
+    static const struct vk_disk_space_ops space = {.measure = measure,
+                                                   .describe = describe,
+                                                   .set_paused = set_paused,
+                                                   .set_ballast = set_ballast,
+                                                   .download_cost = download_cost};
     static const struct vk_guard_ops guard = {applies, has_excess, is_limited, check};
 
     host = (__typeof__(host)){0};

@@ -49,8 +49,8 @@ struct vk_provider_options {
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
     struct vk_usage_port usage;
     struct vk_disk_space disk_space;
-    bool has_local_registry;              /* it is on loopback, so pushes are taken to stay on the VMs' disk */
-    struct vk_journal pause_journal;      /* zeroed: a restart forgets what pauses left (host/space_pauses.h) */
+    bool has_local_registry;         /* it is on loopback, so pushes are taken to stay on the VMs' disk */
+    struct vk_journal pause_journal; /* zeroed: a restart forgets what pauses left (host/space_pauses.h) */
     struct vk_guard guard;
     bool *has_disk_pressure;              /* kept up to date by the provider; may be NULL */
     const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */

@@ -322,6 +322,10 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_runtime.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_sharing.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_storage.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_guard.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_compact.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_space.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_downgrade.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_returns.py
@@ -348,7 +352,7 @@ snapshot-oracle: deps ## snapshots of a real guest against full dumps, pulled by
 	@hack/kube build > /dev/null && hack/previous-release $(or $(ORACLE_READER),0.5.0) > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=release python3 test/cluster/snapshot_oracle.py $(ONLY)
 .PHONY: kvm-check
-kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=snapshots, cpu-model, nic, two-vcpus or oracle
+kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=snapshots, cpu-model, nic, two-vcpus, upgrade or oracle
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-qemu build/release/cocoon-qemu-static build/release/cocoon-image boot-layer VARIANT=release
 	@test/kvm/kvm_check.py $(ONLY)
 .PHONY: frameworks-check

@@ -29,7 +29,7 @@ def reports_and_continues(case):
         return top_in(pathlib.Path(node.vms()[case.vm_name()]["console_path"]).parent)
 
     def is_the_same_guest():
-        await_ready("True", "")
+        await_ready("True", "ProgramReady")
         expect("its boot, and its errors", shell("cat /proc/sys/kernel/random/boot_id; dmesg | grep -c 'I/O error' || true").split(), [boot_id, "0"])
 
     image = push(plain_images.busybox(case.cluster.dir / "layout"), f"{case.cluster.oci_registry}/busybox:latest")

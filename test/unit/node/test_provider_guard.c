@@ -115,6 +115,16 @@ static void reports_an_error_until_the_host_recovers(struct provider_bench *benc
     expect(bench, 30000, "", VK_GUEST_RUNS);
 }
 
+static void finds_an_error_where_no_ping_is_sent(struct provider_bench *bench) {
+    bench->provider->options.network.skips_ping = true;
+    make(bench);
+    host.is_failing = true;
+    host.stop = VK_STOP_DISK_ERROR;
+    expect(bench, 20000, "DiskError", VK_GUEST_HELD);
+    host.is_failing = false;
+    expect(bench, 30000, "", VK_GUEST_RUNS);
+}
+
 /* As when the file system has no inode left. */
 static void reports_a_lack_of_space_that_it_cannot_measure(struct provider_bench *bench) {
     stop_at_an_error(bench, VK_STOP_DISK_FULL);
@@ -159,6 +169,7 @@ static void lifts_the_limit_once_after_an_upgrade(struct provider_bench *bench) 
 
 static void (*const STORIES[])(struct provider_bench *) = {leaves_a_healthy_guest_alone,
                                                            reports_an_error_until_the_host_recovers,
+                                                           finds_an_error_where_no_ping_is_sent,
                                                            reports_a_lack_of_space_that_it_cannot_measure,
                                                            freezes_and_thaws,
                                                            freezes_a_hypervisor_that_does_not_respond,

@@ -42,6 +42,12 @@ static void run_check(void *argument) {
     guard->stop = result.stop;
 }
 
+/* Without a raw socket, a ping succeeds for a stopped guest too. */
+static bool has_just_responded(const struct vk_entry *entry) {
+    return entry->probe.result == VK_PROBE_READY && entry->probe.failures == 0 &&
+           (!entry->provider->options.network.skips_ping || *cc_pod_annotation(entry->pod, CC_KEY_PROBE_PORT));
+}
+
 static void watch_guest(const struct vk_guard *port, struct vk_entry *entry) {
     struct vk_guest_guard *guard = &entry->space.guard;
     struct cc_mono now = cc_now_mono();
@@ -51,7 +57,7 @@ static void watch_guest(const struct vk_guard *port, struct vk_entry *entry) {
                                          .is_limited = port->ops->is_limited(port->ctx, entry->vm),
                                          .is_checking = guard->is_checking,
                                          .responded = now};
-    if (entry->state.vm != VK_VM_UP || (entry->probe.result == VK_PROBE_READY && entry->probe.failures == 0))
+    if (entry->state.vm != VK_VM_UP || has_just_responded(entry))
         guard->responded = now;
     bool had_excess = guard->has_excess;
 

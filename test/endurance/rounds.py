@@ -62,11 +62,7 @@ class Rounds:
         self.step("boot", self.boot, [512])
         for operation in SHORT_ROUND:
             self.step(operation, self.operate, operation)
-        self.end()
-
-    def end(self):
         self.step("restart", self.operate, "restart", JUST_ENOUGH_MIB)
-        self.step("delete_all", operations.delete_all, self.lab)
 
     def play(self, minutes):
         chooser, end = random.Random(self.seed), time.monotonic() + 60 * minutes
@@ -75,7 +71,8 @@ class Rounds:
             if time.monotonic() > end:
                 break
             self.step(operation, self.operate, operation)
-        self.end()
+        self.step("restart", self.operate, "restart", JUST_ENOUGH_MIB)
+        self.step("delete_all", operations.delete_all, self.lab)
 
     def report(self, error):
         print(f"FAIL {self.steps[-1][0]}: {error if isinstance(error, Mismatch) else traceback.format_exc()}\nThe steps so far:")

@@ -5,6 +5,8 @@
 #include "meta/credentials.h"
 #include "meta/egress.h"
 #include "meta/guest_network.h"
+#include "meta/pod_network.h"
+#include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
 
 #define REASON_PENDING "Pending"
@@ -147,6 +149,15 @@ static const struct cc_condition *confirmation_of(const struct cc_pod *pod) {
     return cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_EGRESS_CONFIRMED);
 }
 
+/* Its node has seen this generation, has no VM, and writes no condition until a later version lets it boot one. */
+static bool waits_for_first_boot(const struct cc_cocoonset *set, const struct cc_pod *pod) {
+    struct cc_lifecycle lifecycle;
+
+    cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
+    return cc_pod_defers_boot(pod) && cc_pod_reason(pod) == CC_POD_REASON_BOOT_DEFERRED &&
+           lifecycle.observed_generation >= set->base.meta.generation;
+}
+
 struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set, const struct cc_pod *pod) {
     const struct cc_condition *report = confirmation_of(pod), *rules = report_of(&RULES, pod);
     const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
@@ -158,12 +169,17 @@ struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set
     if (cc_object_is_deleting(&pod->base.meta))
         return (struct op_confirmation){OP_CONFIRMATION_PENDING, "it is terminating"};
     /* A cached version from an earlier generation could hide a write of another list. */
-    if (!*asked || !cc_text_equal(cc_pod_annotation(pod, CC_KEY_EGRESS), set->egress) ||
+    if (!cc_pod_asks_to_confirm(&pod->base.meta, set->egress) ||
         cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) != set->base.meta.generation)
         return (struct op_confirmation){OP_CONFIRMATION_PENDING, "it does not have the current spec yet"};
-    /* Any node that gets this pod will see this list or a later one. */
+    /* Any node that gets this pod will see this list or a later one. But a pod from before the set had a list may get a
+     * node that ignores it. */
     if (cc_text_is_empty(pod->node_name))
-        return (struct op_confirmation){OP_CONFIRMED, ""};
+        return cc_text_is_empty(set->egress) || cc_strmap_has(&pod->node_selector, CC_KEY_GUEST_FIREWALL)
+                   ? (struct op_confirmation){OP_CONFIRMED, ""}
+                   : (struct op_confirmation){OP_CONFIRMATION_PENDING, "it has no node yet"};
+    if (waits_for_first_boot(set, pod))
+        return (struct op_confirmation){OP_CONFIRMATION_AT_BOOT, "its Node cannot be read"};
     if (!report || !cc_text_equal(report->message, asked))
         return (struct op_confirmation){OP_CONFIRMATION_AWAITS_NODE, "its node has not confirmed spec.egress yet"};
     if (cc_text_equal(report->status, "True"))

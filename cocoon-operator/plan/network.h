@@ -19,6 +19,7 @@ enum op_confirmation_state {
     OP_CONFIRMED,
     OP_CONFIRMATION_PENDING,
     OP_CONFIRMATION_AWAITS_NODE,
+    OP_CONFIRMATION_AT_BOOT, /* confirmed if its node is one that confirms lists */
     OP_CONFIRMATION_REFUSED,
 };
 struct op_confirmation {

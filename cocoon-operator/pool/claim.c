@@ -10,6 +10,7 @@
 #include "meta/claim.h"
 #include "meta/credential_replace.h"
 #include "meta/credentials.h"
+#include "meta/guest_network.h"
 #include "meta/pod_network.h"
 #include "meta/vm_name.h"
 #include "pods/failures.h"
@@ -69,7 +70,12 @@ CC_YIELDS static int pass_to_pod(struct op_claim_reconcile *reconcile, struct cc
     cc_pod_network_metadata(cc_cocoonset_of(reconcile->set), NULL, &pod->meta, metadata);
     const struct cc_kube_ref ref = op_ref_of(&cc_pod_resource, pod);
     cc_json_set_text(metadata, "uid", pod->meta.uid);
-    return cc_kube_patch_cached(options->claim_kube, options->pods, &ref, patch, NULL, err);
+    /* A write that timed out must not replace a later list. After a conflict, the set's controller writes the pod. */
+    bool has_list = cc_json_path(metadata, "annotations", CC_KEY_EGRESS, NULL) != NULL;
+    if (has_list)
+        cc_json_set_text(metadata, "resourceVersion", pod->meta.resource_version);
+    int rc = cc_kube_patch_cached(options->claim_kube, options->pods, &ref, patch, NULL, err);
+    return has_list && rc == CC_CONFLICT ? 0 : rc;
 }
 
 static enum op_health_state observe(struct op_claim_reconcile *reconcile) {
@@ -78,7 +84,7 @@ static enum op_health_state observe(struct op_claim_reconcile *reconcile) {
     const struct cc_strmap *secrets = &reconcile->claim->credentials;
     reconcile->status.are_credentials_replaced =
         secrets->count > 0 && cc_credentials_are_replaced(cc_cocoonset_of(reconcile->set)->egress, secrets);
-    if (health.state == OP_HEALTH_READY && secrets->count > 0 && !reconcile->status.are_credentials_replaced)
+    if (health.state == OP_HEALTH_READY && cc_credentials_conflict(cc_cocoonset_of(reconcile->set)->egress, secrets))
         health = (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_CREDENTIALS_NOT_READY,
                                     "spec.egress of the claim's set does not name the Secrets of spec.credentials; "
                                     "edit the set, or create a new claim"};

@@ -32,3 +32,18 @@ bool cc_credentials_are_replaced(const char *egress, const struct cc_strmap *sec
             return false;
     return true;
 }
+
+bool cc_credentials_conflict(const char *egress, const struct cc_strmap *secrets) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_egress list = {0};
+
+    if (secrets->count > 0)
+        cc_ignore(cc_egress_parse(egress, &arena, &list, NULL), "an invalid entry names no credential");
+    for (size_t i = 0; i < secrets->count; i++) {
+        const char *named = cc_egress_secret_of(&list, secrets->items[i].key);
+
+        if (named && !cc_text_equal(named, secrets->items[i].value))
+            return true;
+    }
+    return false;
+}

@@ -23,11 +23,13 @@
 #define CC_POD_CONDITION_NETWORK_POLICY "vm.cocoonstack.io/NetworkPolicyEnforced"
 #define CC_SET_CONDITION_NETWORK_POLICY "NetworkPolicyEnforced"
 
-/* Written by the operator on the pods of a set with spec.confirmEgress: the set's generation when CC_KEY_EGRESS was
- * last written or removed. Both change in one write, so a list that a pod gets for the second time has another number.
- */
+/* Written by the operator on the pods of a set with spec.confirmEgress: "<generation>-<digest>", with the set's
+ * generation when CC_KEY_EGRESS was last written or removed, and a digest of that list. Both keys change in one write,
+ * so a list that a pod gets for the second time has another value. The digest exposes a list that an older operator has
+ * written without this key. Nodes only compare the value. */
 #define CC_KEY_EGRESS_GENERATION "vm.cocoonstack.io/egress-generation"
-/* The node's response, whose message is that number. True: the pod's guest cannot send a packet under an earlier list.
+#define CC_EGRESS_GENERATION_BYTES 40 /* with its NUL */
+/* The node's response, whose message is that value. True: the pod's guest cannot send a packet under an earlier list.
  * False: the node cannot enforce this one. */
 #define CC_POD_CONDITION_EGRESS_CONFIRMED "vm.cocoonstack.io/EgressConfirmed"
 #define CC_SET_CONDITION_EGRESS_CONFIRMED "EgressConfirmed"

@@ -1,5 +1,8 @@
 #include "meta/pod_network.h"
 
+#include <string.h>
+
+#include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/credentials.h"
@@ -7,6 +10,8 @@
 #include "meta/guest_network.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
+
+#define DIGEST_DIGITS 16
 
 static const char *ports_of(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox) {
     return toolbox ? toolbox->vm.ports : set->agent.vm.ports;
@@ -23,28 +28,50 @@ static const char *denied_ingress_of(const struct cc_cocoonset *set) {
     return set->agent.replicas > 0 || set->toolbox_count > 0 ? CC_DENY_INGRESS_OTHER_SETS : CC_DENY_INGRESS_ALL;
 }
 
-/* "" = none. Other edits of the set keep the number, so that they need no new confirmation. */
+static const char *digest_of(const char *egress, char buffer[CC_SHA256_HEX_BYTES]) {
+    const char *text = cc_text_or(egress, "");
+
+    cc_sha256_hex_of(text, strlen(text), buffer);
+    buffer[DIGEST_DIGITS] = '\0';
+    return buffer;
+}
+
+bool cc_pod_asks_to_confirm(const struct cc_object_meta *pod, const char *egress) {
+    const char *digest = strchr(cc_strmap_text(&pod->annotations, CC_KEY_EGRESS_GENERATION), '-');
+    char wanted[CC_SHA256_HEX_BYTES];
+
+    return digest && cc_text_equal(digest + 1, digest_of(egress, wanted)) &&
+           cc_text_equal(cc_strmap_text(&pod->annotations, CC_KEY_EGRESS), egress);
+}
+
+/* "" = none. Other edits of the set keep the value, so that they need no new confirmation. */
 static const char *egress_generation_of(const struct cc_cocoonset *set, const char *egress,
                                         const struct cc_object_meta *present, struct cc_arena *arena) {
-    const char *written = present ? cc_strmap_text(&present->annotations, CC_KEY_EGRESS_GENERATION) : "";
+    char digest[CC_SHA256_HEX_BYTES];
 
     if (!set->confirms_egress)
         return "";
-    if (*written && cc_text_equal(cc_strmap_text(&present->annotations, CC_KEY_EGRESS), egress))
-        return written;
-    return cc_arena_printf(arena, "%lld", (long long)set->base.meta.generation);
+    if (present && cc_pod_asks_to_confirm(present, egress))
+        return cc_strmap_text(&present->annotations, CC_KEY_EGRESS_GENERATION);
+    return cc_arena_printf(arena, "%lld-%s", (long long)set->base.meta.generation, digest_of(egress, digest));
+}
+
+void cc_pod_egress_metadata(const struct cc_cocoonset *set, const char *egress, const struct cc_object_meta *present,
+                            json_t *metadata) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS, egress);
+    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS_GENERATION,
+                        egress_generation_of(set, egress, present, &arena));
 }
 
 void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                              const struct cc_object_meta *present, json_t *metadata) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     /* Without the annotation, the ports that the container was created with would apply again. */
     const char *no_ports = present && cc_strmap_has(&present->annotations, CC_KEY_PORTS) ? "[]" : "";
 
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_PORTS, cc_text_or(ports_of(set, toolbox), no_ports));
-    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS, egress_of(set, toolbox));
-    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS_GENERATION,
-                        egress_generation_of(set, egress_of(set, toolbox), present, &arena));
+    cc_pod_egress_metadata(set, egress_of(set, toolbox), present, metadata);
     cc_pod_metadata_put(metadata, present, "labels", CC_KEY_DENY_INGRESS, denied_ingress_of(set));
 }
 

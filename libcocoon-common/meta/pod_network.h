@@ -14,5 +14,10 @@ void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_too
 void cc_pod_network_build(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, json_t *pod);
 /* Keeps a pod that is being built from being scheduled to a node that cannot install rules. */
 void cc_pod_require_firewall(json_t *pod);
+/* The part of it that is the list, for a pod that has left the spec too. */
+void cc_pod_egress_metadata(const struct cc_cocoonset *set, const char *egress, const struct cc_object_meta *present,
+                            json_t *metadata);
+/* Whether the pod has that list, and a CC_KEY_EGRESS_GENERATION that was written for it. */
+bool cc_pod_asks_to_confirm(const struct cc_object_meta *pod, const char *egress);
 
 #endif

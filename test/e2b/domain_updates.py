@@ -1,6 +1,7 @@
 """set_domains() and E2B's update_network(), in the lab of sandbox_terms.py. The servers are the test's own."""
 import concurrent.futures
 import contextlib
+import copy
 import json
 import shutil
 import subprocess
@@ -8,6 +9,7 @@ import threading
 
 import e2b
 import harness
+import kubernetes
 from checks import create as create_with_sdk
 from checks import expect_response
 from cocoon_sandbox import ApiError, ConditionError, SandboxGone, Timeout, Unsupported, attach
@@ -15,12 +17,13 @@ from cocoon_sandbox.integrations.e2b import records
 from sandbox_terms import BOTH, ONE, resolved, start
 
 from cases import PATIENCE, VM, expect, expect_in
-from claims import cocoonpool, fill_pool
+from claims import await_claim, cocoonpool, fill_pool
 from client_cases import Tenant, raised
 from cluster import REPO, wait
 from credential_lab import egress, served
 from https_probe import API, RELAYED, UNLISTED, exchange
-from tenants import attempt, refusal
+from tenants import account_with_rules, attempt, refusal
+from test_claims import rule
 from test_guest_sizes import operator_of
 
 ALL = ["0.0.0.0/0"]
@@ -151,6 +154,10 @@ def an_earlier_confirmation_does_not_count(case):
 
     viewer = attach(box.name, sessions=False, **Tenant(case, "view").access)
     expect("a viewer's call", raised(ApiError, "cannot patch", viewer.set_domains, None).status, 403)
+    author = account_with_rules(case, "author", rule("cocoonclaims", "*"), rule("cocoonsets", "get", "list", "watch"))
+    claimant = attach(box.name, sessions=False, namespace=case.namespace,
+                      api_client=kubernetes.config.new_client_from_config(str(author.kubeconfig)))
+    expect("the call of a claim's author", raised(ApiError, "cannot patch", claimant.set_domains, None).status, 403)
     raised(ValueError, "without a scheme", box.set_domains, ["https://example.com"])
     raised(ApiError, "128", box.set_domains, [f"n{number}.example.com" for number in range(129)])
     expect("the names after the refusals", resolved(guest), ONE)
@@ -169,7 +176,8 @@ def pauses_and_drains_keep_the_promise(case):
         case.edit(box.set_name, hibernatePolicy=policy)
         box.pause()
         box.set_domains(wanted)
-        expect("it is still paused", case.cocoonset(box.set_name)["status"]["phase"], "Suspended")
+        # Any edit of a suspended set with pods shows as Suspending until their node has seen it.
+        wait("it is still paused", PATIENCE, lambda: case.cocoonset(box.set_name)["status"]["phase"] == "Suspended")
         box.resume()
         expect(f"after a pause with {policy}", names(), wanted)
 
@@ -242,6 +250,16 @@ def the_proxy_follows_the_list(case):
     expect("a name that is listed again", client.ask(), served())
 
 
+def a_claim_stays_ready_without_its_key(case):
+    lab, user = start(case)
+    lab.add_secret("own-key")
+    fill_pool(case, cocoonpool(case, template={"egress": egress({API: "absent"})}, replicas=0))
+    box = user.claim(credentials={API: "own-key"})
+    box.set_domains([])
+    wait("the claim shows that the key is gone", PATIENCE, lambda: "credentialsReplaced" not in user.claims()[0]["status"])
+    await_claim(case, box.name)
+
+
 def a_node_without_rules_confirms_no_list(case):
     _, _, box, _ = claimed(case, VK_GUEST_NETWORK="Off")
     expect("the reason", raised(ConditionError, "node.guestNetwork.mode", box.set_domains, []).reason, "NotEnforced")
@@ -281,9 +299,20 @@ def updates_stay_within_the_template(case):
         expect_response(tenant.rest("PUT", path, body), 400, words)
     expect("what the SDK reads", source.get_info().network["allow_out"], list(BOTH))
 
+    with concurrent.futures.ThreadPoolExecutor(4) as threads:
+        statuses = set(threads.map(lambda names: tenant.rest("PUT", path, {"denyOut": ALL, "allowOut": names}).status,
+                                   [[API], [], [RELAYED], [UNLISTED]] * 3))
+    expect("responses to concurrent updates", statuses - {409}, {204, 400})
+    expect("the widest list after them", update(source, {}), BOTH)
+    source.pause()
+    source.update_network(only(RELAYED))
+    raised(e2b.SandboxException, "does not allow", source.update_network, only(UNLISTED))
+    source.connect(timeout=3600)
+    expect("after an update during a pause", (resolved(client_of(source).machine), update(source, {})), ((RELAYED,), BOTH))
+
     update(source, only(API))
-    with create_with_sdk(tenant, source.create_snapshot().snapshot_id) as copy:
-        expect("the template of a copy is its snapshot", update(copy, {}), ONE)
+    with create_with_sdk(tenant, source.create_snapshot().snapshot_id) as second:
+        expect("the template of a copy is its snapshot", update(second, {}), ONE)
     # 0.6.0 wrote no such annotation.
     case.api.merge(f"{case.sets}/{tenant.set_of(source)['metadata']['name']}",
                    {"metadata": {"annotations": {records.TEMPLATE_EGRESS: None}}})
@@ -300,11 +329,30 @@ def updates_stay_within_the_template(case):
     expect("an address with an open template", guest.reaches(lab.address, 443, timeout=0.9), True)
 
 
+def check_older_definition(case, box):
+    """The API server drops spec.confirmEgress, as with the CRDs of 0.6.0 and of the Go implementation."""
+    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.cocoonset.cocoonstack.io"
+    versions = case.api.get(path)["spec"]["versions"]
+    older = copy.deepcopy(versions)
+    del older[0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["confirmEgress"]
+
+    def install(wanted, keeps_field):
+        case.api.merge(path, {"spec": {"versions": wanted}})
+        wait("the API server has the schema", PATIENCE, lambda: keeps_field == ("confirmEgress" in case.api.merge(
+            f"{case.sets}/{box.set_name}", {"spec": {"confirmEgress": True}})["spec"]))
+    try:
+        install(older, keeps_field=False)
+        raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
+    finally:
+        install(versions, keeps_field=True)
+
+
 def older_daemons_confirm_nothing(case):
     _, _, box, guest = claimed(case)
     box.set_domains(ONE)
     with operator_of(case.cluster, "0.6.0"):
         raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
+    check_older_definition(case, box)
     agent, usual = guest.host.vk, guest.host.vk.argv[0]
 
     def run_agent(program):

@@ -17,6 +17,7 @@ if __name__ == "__main__":
                         updates.nothing_passes_after_the_call, updates.an_earlier_confirmation_does_not_count,
                         updates.pauses_and_drains_keep_the_promise, updates.every_guest_of_the_set_is_confirmed,
                         updates.a_crash_before_the_connections_end, updates.the_proxy_follows_the_list,
-                        updates.a_node_without_rules_confirms_no_list, updates.updates_stay_within_the_template],
+                        updates.a_node_without_rules_confirms_no_list, updates.updates_stay_within_the_template,
+                        updates.a_claim_stays_ready_without_its_key],
                        [terms.an_older_operator_refuses, terms.every_way_keeps_its_terms, updates.older_daemons_confirm_nothing],
                        cluster_class=terms.TermsCluster))

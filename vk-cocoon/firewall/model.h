@@ -9,6 +9,7 @@
 #include "firewall/links.h"
 #include "firewall/script.h"
 #include "firewall/ticket.h"
+#include "meta/guest_network.h"
 #include "network/guest_options.h"
 #include "network/isolation.h"
 #include "network/mac.h"
@@ -81,9 +82,9 @@ struct vk_firewall_guest {
     uint64_t rendered_version, installed_version; /* of the domains */
     bool has_stale_rules, has_stale_connections, needs_resolving;
     enum vk_enforcement_state reported;
-    int64_t egress_generation;              /* the pod's CC_KEY_EGRESS_GENERATION at the end of the last update */
-    enum vk_enforcement_state confirmation; /* of that list */
-    struct vk_ticket ticket;                /* vk_firewall_admit sets is_admitted at any time */
+    char egress_generation[CC_EGRESS_GENERATION_BYTES]; /* the pod's, at the end of the last update */
+    enum vk_enforcement_state confirmation;             /* of that list */
+    struct vk_ticket ticket;                            /* vk_firewall_admit sets is_admitted at any time */
 };
 
 struct vk_port {

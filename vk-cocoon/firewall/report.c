@@ -6,7 +6,6 @@
 #include "firewall/nft.h"
 #include "firewall/render.h"
 #include "meta/guest_network.h"
-#include "meta/vm_spec.h"
 #include "obs/log.h"
 
 #define BYPASS_REPORT_MS 3600000
@@ -125,10 +124,6 @@ static void report_proxy_clients(const struct vk_firewall *firewall) {
     firewall->options.on_proxy_clients(firewall->options.ctx, clients, count);
 }
 
-static int64_t egress_generation_of(const struct cc_pod *pod) {
-    return cc_generation_of(&pod->base.meta.annotations, CC_KEY_EGRESS_GENERATION);
-}
-
 /* Between updates the kernel has the model's rules, unless the tables have a problem. guest may be NULL. */
 static enum vk_enforcement_state judge_list(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
     if (firewall->table_problem.reason)
@@ -140,12 +135,12 @@ static enum vk_enforcement_state judge_list(const struct vk_firewall *firewall, 
 
 static void report_confirmation(const struct vk_firewall *firewall, struct vk_firewall_guest *guest) {
     enum vk_enforcement_state now = judge_list(firewall, guest);
-    int64_t generation = egress_generation_of(guest->pod);
-    bool has_changed = now != guest->confirmation || generation != guest->egress_generation;
+    const char *asked = cc_pod_annotation(guest->pod, CC_KEY_EGRESS_GENERATION);
+    bool has_changed = now != guest->confirmation || !cc_text_equal(asked, guest->egress_generation);
 
     guest->confirmation = now;
-    guest->egress_generation = generation;
-    if (has_changed && generation != 0 && firewall->on_change)
+    snprintf(guest->egress_generation, sizeof guest->egress_generation, "%s", asked);
+    if (has_changed && *asked && firewall->on_change)
         firewall->on_change(firewall->change_ctx, guest->pod);
 }
 
@@ -154,7 +149,7 @@ enum vk_enforcement_state vk_report_confirmation(const struct vk_firewall *firew
     if (!guest)
         return judge_list(firewall, NULL);
     bool is_current = guest->pod && cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid) &&
-                      guest->egress_generation == egress_generation_of(pod);
+                      cc_text_equal(guest->egress_generation, cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION));
 
     return is_current ? guest->confirmation : VK_ENFORCEMENT_UNKNOWN;
 }

@@ -18,6 +18,12 @@ CC_YIELDS static bool is_too_old(struct op_pass *pass, const char *name) {
     return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.exists && !node.confirms_egress;
 }
 
+CC_YIELDS static bool is_known_to_confirm(struct op_pass *pass, const char *name) {
+    struct op_node_state node;
+
+    return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.confirms_egress;
+}
+
 /* The cache may lack a pod that was just created with an earlier list, so a missing pod counts as unconfirmed. */
 static bool lacks_pods(const struct op_pass *pass, const struct cc_cocoonset_status *status) {
     if (cc_cocoonset_is_suspended(pass->set) && cc_text_equal(status->phase, OP_PHASE_SUSPENDED))
@@ -35,14 +41,15 @@ CC_YIELDS static struct cc_condition judge(struct op_pass *pass, const struct op
         const struct cc_pod *pod = pods->items[i].pod;
         struct op_confirmation found = op_network_confirmation_of(pass->set, pod);
 
-        if (found.state == OP_CONFIRMED)
+        if (found.state == OP_CONFIRMED ||
+            (found.state == OP_CONFIRMATION_AT_BOOT && is_known_to_confirm(pass, pod->node_name)))
             continue;
         const char *message = cc_arena_printf(&pass->arena, "pod %s: %s", pod->base.meta.name, found.cause);
 
         if (found.state == OP_CONFIRMATION_REFUSED)
             return condition_of("False", CC_EGRESS_NOT_ENFORCED, message);
         result = condition_of("Unknown", "Pending", message);
-        if (found.state != OP_CONFIRMATION_AWAITS_NODE || cc_strlist_has(&asked, pod->node_name))
+        if (found.state == OP_CONFIRMATION_PENDING || cc_strlist_has(&asked, pod->node_name))
             continue;
         cc_strlist_add(&asked, &pass->arena, pod->node_name);
         if (is_too_old(pass, pod->node_name))
@@ -51,6 +58,8 @@ CC_YIELDS static struct cc_condition judge(struct op_pass *pass, const struct op
                                                 "pod %s: node %s cannot confirm spec.egress; upgrade its vk-cocoon to "
                                                 "0.7.0 or later, or move the guest",
                                                 pod->base.meta.name, pod->node_name));
+        if (found.state == OP_CONFIRMATION_AT_BOOT)
+            op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     }
     return result;
 }

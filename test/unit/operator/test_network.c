@@ -209,14 +209,15 @@ END_TEST
 
 #define CONFIRMED(egress) "{'agent':{'image':'i'},'confirmEgress':true" egress "}"
 #define ONLY(name) ",'egress':{'domains':[{'name':'" name "'}]}"
+#define OF_A "-a4b5f15988352ee0" /* the first digits of SHA-256 of the list's JSON */
 
 /* The pod was built in generation 1 with the list "a". */
 static const struct {
-    const char *spec, *number; /* in generation 3; the pod's number after the operator's patch, NULL = unchanged */
+    const char *spec, *number; /* in generation 3; the pod's value after the operator's patch, NULL = unchanged */
 } NUMBERS[] = {
     {CONFIRMED(ONLY("a")), NULL},
-    {CONFIRMED(ONLY("b")), "3"},
-    {CONFIRMED(""), "3"},
+    {CONFIRMED(ONLY("b")), "3-1d5a0048d7206f95"},
+    {CONFIRMED(""), "3-e3b0c44298fc1c14"},
     {"{'agent':{'image':'i'}" ONLY("a") "}", ""},
 };
 
@@ -225,7 +226,7 @@ START_TEST(network__only_another_list_gets_another_number) {
     const struct cc_pod *pod = pod_of(CONFIRMED(ONLY("a")), 0, (struct guest){"ready", NULL});
     json_t *metadata cc_cleanup(cc_json_decref_p) = json_object();
 
-    ck_assert_str_eq(cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION), "1");
+    ck_assert_str_eq(cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION), "1" OF_A);
     cc_pod_network_metadata(set, NULL, &pod->base.meta, metadata);
     const json_t *written = json_object_get(json_object_get(metadata, "annotations"), CC_KEY_EGRESS_GENERATION);
 
@@ -242,16 +243,16 @@ static const struct {
     bool is_terminating;
     enum op_confirmation_state state;
 } CONFIRMATIONS[] = {
-    {3, CONFIRMED(ONLY("a")), "n", "True", "3", false, OP_CONFIRMED},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "3" OF_A, false, OP_CONFIRMED},
     {3, CONFIRMED(ONLY("a")), "", NULL, NULL, false, OP_CONFIRMED},
     {3, CONFIRMED(ONLY("a")), "n", NULL, NULL, false, OP_CONFIRMATION_AWAITS_NODE},
-    {3, CONFIRMED(ONLY("a")), "n", "True", "1", false, OP_CONFIRMATION_AWAITS_NODE},
-    {3, CONFIRMED(ONLY("a")), "n", "False", "1", false, OP_CONFIRMATION_AWAITS_NODE},
-    {3, CONFIRMED(ONLY("a")), "n", "False", "3", false, OP_CONFIRMATION_REFUSED},
-    {3, CONFIRMED(ONLY("a")), "n", "True", "3", true, OP_CONFIRMATION_PENDING},
-    {3, CONFIRMED(ONLY("b")), "n", "True", "3", false, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "1" OF_A, false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", "False", "1" OF_A, false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", "False", "3" OF_A, false, OP_CONFIRMATION_REFUSED},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "3" OF_A, true, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("b")), "n", "True", "3" OF_A, false, OP_CONFIRMATION_PENDING},
     {3, CONFIRMED(ONLY("b")), "", NULL, NULL, false, OP_CONFIRMATION_PENDING},
-    {1, CONFIRMED(ONLY("a")), "n", "True", "1", false, OP_CONFIRMATION_PENDING},
+    {1, CONFIRMED(ONLY("a")), "n", "True", "1" OF_A, false, OP_CONFIRMATION_PENDING},
     {3, "{'agent':{'image':'i'}" ONLY("a") "}", "n", "True", "", false, OP_CONFIRMATION_PENDING},
 };
 
@@ -282,6 +283,34 @@ START_TEST(network__confirmation) {
 }
 END_TEST
 
+/* The pod was built without a list, and has been given one. An older operator writes it without the other annotation.
+ */
+START_TEST(network__a_later_list_is_not_confirmed_early) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 3, CONFIRMED(ONLY("a")));
+    const struct cc_cocoonset *source = api_set("ns", "demo", 3, CONFIRMED(""));
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    bool is_of_older_operator = _i == 1;
+
+    ck_assert_int_eq(cc_build_agent_pod(source, 0, &(struct cc_pod_build_options){0}, &json, NULL), 0);
+    json_t *annotations = api_at(json, "metadata", "annotations", NULL);
+
+    cc_json_set_text(annotations, CC_KEY_EGRESS, set->egress);
+    if (is_of_older_operator)
+        cc_json_set_text(api_at(json, "spec", NULL), "nodeName", "n");
+    else
+        cc_json_set_text(annotations, CC_KEY_EGRESS_GENERATION, "3" OF_A);
+    cc_json_set_new(json, "status",
+                    json_pack("{s:[{s:s, s:s, s:s}]}", "conditions", "type", CC_POD_CONDITION_EGRESS_CONFIRMED,
+                              "status", "True", "message", cc_json_text(annotations, CC_KEY_EGRESS_GENERATION)));
+    const struct cc_pod *pod = api_pod_of(json);
+
+    ck_assert_int_eq(op_network_confirmation_of(set, pod).state, OP_CONFIRMATION_PENDING);
+    cc_pod_unref(pod);
+    api_set_free(source);
+    api_set_free(set);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("network");
     TCase *tcase = tcase_create("network");
@@ -295,6 +324,7 @@ int main(void) {
     tcase_add_loop_test(tcase, network__only_credentials_need_the_label, 0, 2);
     tcase_add_loop_test(tcase, network__only_another_list_gets_another_number, 0, CC_ARRAY_LENGTH(NUMBERS));
     tcase_add_loop_test(tcase, network__confirmation, 0, CC_ARRAY_LENGTH(CONFIRMATIONS));
+    tcase_add_loop_test(tcase, network__a_later_list_is_not_confirmed_early, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -495,6 +495,10 @@ static void claim_is_ready_only_with_its_own_credential(void) {
     }
     report_credentials(set, "Ready");
     ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
+    edit(SETS, set, "{'spec':{'egress':{'domains':[]}}}"); /* as set_domains([]) does */
+    pass_ms(2000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
+    ck_assert(!cc_json_bool(cc_json_member(fake_kube_get(t.api, CLAIMS, "ns", "c"), "status"), "credentialsReplaced"));
 }
 
 static bool claim_mentions(const char *name, const char *part) {

@@ -1,5 +1,7 @@
 #include "provider/publish/confirmation.h"
 
+#include <stdio.h>
+
 #include "base/text.h"
 #include "meta/credentials.h"
 #include "meta/guest_network.h"
@@ -7,15 +9,16 @@
 #include "provider/publish/credentials.h"
 #include "provider/state/network_rules.h"
 
-static int64_t generation_of(const struct cc_pod *pod) {
-    return cc_generation_of(&pod->base.meta.annotations, CC_KEY_EGRESS_GENERATION);
+static bool is_watched(const struct vk_entry *entry, const struct cc_pod *pod) {
+    return cc_text_equal(entry->published.watched_egress_generation, cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION));
 }
 
 bool vk_confirmation_note_watched(struct vk_entry *entry, const struct cc_pod *pod) {
-    int64_t before = entry->published.watched_egress_generation;
+    bool is_news = !is_watched(entry, pod);
 
-    entry->published.watched_egress_generation = generation_of(pod);
-    return before != generation_of(pod);
+    snprintf(entry->published.watched_egress_generation, CC_EGRESS_GENERATION_BYTES, "%s",
+             cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION));
+    return is_news;
 }
 
 /* The rules alone stop what the list denies, but the proxy refuses an added name until it has the list too. */
@@ -30,7 +33,7 @@ static enum vk_enforcement_state judge(const struct vk_entry *entry, const struc
     const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
     /* A response of the API server can be ahead of the watch, which would then bring the earlier list back. */
-    if (!isolation || generation_of(pod) != entry->published.watched_egress_generation)
+    if (!isolation || !is_watched(entry, pod))
         return VK_ENFORCEMENT_UNKNOWN;
     enum vk_enforcement_state state =
         isolation->ops->confirmation(isolation->ctx, vk_entry_annotation(entry, CC_KEY_VM_NAME), pod);

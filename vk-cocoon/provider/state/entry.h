@@ -7,6 +7,7 @@
 #include <uthash.h>
 
 #include "kube/ordered_patch.h"
+#include "meta/guest_network.h"
 #include "meta/pod_reason.h"
 #include "provider/state/captures.h"
 #include "provider/state/checks.h"
@@ -86,7 +87,7 @@ struct vk_published {
     bool status_failed;
     bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
     struct cc_mono last_recheck, status_deferred_until;
-    int64_t watched_egress_generation; /* publish/confirmation.c */
+    char watched_egress_generation[CC_EGRESS_GENERATION_BYTES]; /* publish/confirmation.c */
 };
 
 /* Whether the guest is in use (monitor/activity.h). */

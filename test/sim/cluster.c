@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "domains.h"
 #include "lost_hosts.h"
 #include "late_requests.h"
 #include "meta/keys.h"
@@ -242,6 +243,7 @@ void sim_cluster_run(void *arg) {
         sim_late_writes_tick(world);
         sim_late_requests_tick(world);
         sim_named_check(world);
+        sim_domains_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);
         if (tick % (GROW_MS / TICK_MS) == 0 && !world->guests_idle)

@@ -1,6 +1,7 @@
 #include "isolation.h"
 
 #include "base/text.h"
+#include "domains.h"
 #include "pools.h"
 #include "returns.h"
 
@@ -19,13 +20,14 @@ void sim_check_start(struct sim_daemon *daemon, const char *vm) {
         sim_check_launch(daemon, vm);
 }
 
-static int begin(void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod, UNUSED const struct vk_vm *vm,
+static int begin(void *ctx, const char *name, const struct cc_pod *pod, UNUSED const struct vk_vm *vm,
                  struct cc_err *err) {
     struct sim_daemon *daemon = ctx;
 
     if (daemon->has_broken_firewall)
         return cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1");
     daemon->launches++;
+    sim_domains_hold(daemon, name, pod, SIM_HOLD_LAUNCH);
     return 0;
 }
 
@@ -47,18 +49,23 @@ static const char *network_of_clone(void *ctx CC_UNUSED, const char *name CC_UNU
     return "";
 }
 
-static void end(void *ctx, UNUSED const char *name, UNUSED const struct vk_vm *vm) {
+static void end(void *ctx, const char *name, UNUSED const struct vk_vm *vm) {
     struct sim_daemon *daemon = ctx;
 
     daemon->launches--;
+    sim_domains_release(daemon, name, SIM_HOLD_LAUNCH);
 }
 
-static void start(void *ctx, UNUSED const struct vk_vm_list *others, UNUSED vk_enforcement_fn on_change,
-                  UNUSED void *change_ctx) {
+static void start(void *ctx, UNUSED const struct vk_vm_list *others, vk_enforcement_fn on_change, void *change_ctx) {
     struct sim_daemon *daemon = ctx;
 
     if (daemon->launches != 0)
         sim_violation(daemon->world, "l", "%s has a launch that never ended, or that precedes its rules", daemon->name);
+    sim_domains_listen(daemon, on_change, change_ctx);
+}
+
+static void stop(void *ctx) {
+    sim_domains_listen(ctx, NULL, NULL);
 }
 
 static bool is_address_pending(void *ctx, UNUSED const char *name, UNUSED const char *ip) {
@@ -68,9 +75,14 @@ static bool is_address_pending(void *ctx, UNUSED const char *name, UNUSED const 
 }
 
 static void attach(void *ctx, const struct cc_pod *pod, const struct vk_vm *vm) {
-    const struct sim_daemon *daemon = ctx;
+    struct sim_daemon *daemon = ctx;
 
     sim_pools_attach_rules(daemon->world, vm->name, pod);
+    sim_domains_hold(daemon, vm->name, pod, SIM_HOLD_ATTACHED);
+}
+
+static void detach(void *ctx, const char *name) {
+    sim_domains_release(ctx, name, SIM_HOLD_ATTACHED);
 }
 
 static int await_rules(void *ctx, const char *name, struct cc_err *err) {
@@ -86,14 +98,11 @@ static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *na
     return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
 }
 
-static enum vk_enforcement_state confirmation(UNUSED void *ctx, UNUSED const char *name,
-                                              UNUSED const struct cc_pod *pod) {
-    return VK_ENFORCEMENT_UNKNOWN;
+static enum vk_enforcement_state confirmation(void *ctx, const char *name, const struct cc_pod *pod) {
+    return sim_domains_confirmation(ctx, name, pod);
 }
 
 /* No packets are simulated, so these have nothing to do. */
-static void stop(UNUSED void *ctx) {}
-static void detach(UNUSED void *ctx, UNUSED const char *name) {}
 static void expect(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {}
 static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED const char *ip) {}
 

@@ -131,7 +131,7 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
                      .platform = daemon->runtime_ops.platform,
                      .platform_ctx = daemon->runtime.ctx,
                      .encryption = daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF,
-                     .firewall = adds_credentials || daemon->world->pools ? &firewall : NULL,
+                     .firewall = adds_credentials || daemon->world->pools || daemon->world->domains ? &firewall : NULL,
                      .adds_credentials = adds_credentials ? &is_supported : NULL,
                      .kubelet_port = 10250},
         .capacity = capacity,

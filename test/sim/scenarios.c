@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "domains.h"
 #include "encryption.h"
 #include "forks.h"
 #include "local_copies.h"
@@ -454,6 +455,11 @@ const struct sim_scenario sim_scenarios[] = {
     {"firecracker", "a booted main forks, and both hibernate and wake, on firecracker", 1, story_firecracker},
     {"static-nics", "a cloned family with static addresses hibernates and wakes", 1, story_static_nics},
     {"network-late", "after a wake the lease comes too late, then the guest agent does", 1, story_network_late},
+    {"domains", "a domain list changes under a guest that runs, is hibernated, and is drained", 2, story_domains},
+    {"domains-suspended", "a list for a pod outside the spec, and for one without a guest", 1, story_domains_suspended},
+    {"domains-repeated", "a guest gets a list for the second time while its node lags", 1, story_domains_repeated},
+    {"domains-rolled-back", "an older operator changes a list while the node lags", 1, story_domains_rolled_back},
+    {"pool-domains-late", "a claim's list reaches the pod after its user's", 1, story_domains_late_hand_over},
     {"firewall-broken", "no rules can be installed during a wake, then during a restart", 1, story_firewall_broken},
     {"drain", "a main and its sub-agent resume on the other node", 2, story_drain},
     {"drain-twice", "a guest is evicted while the registry still deletes the tag of its last resume", 2,

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "domains.h"
 #include "local_copies.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"
@@ -538,6 +539,7 @@ static const struct {
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
     {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
+    {"l", {"a domain list is confirmed too early", "than the confirmed one", 1, story_domains_forged}},
     {"l", {"a VM is booted without the firewall", "without its network rules", 2, booted_without_rules}},
     {"m", {"pool-claim gets a second guest", "gets a second guest", 1, story_pool_breaks_one_guest}},
     {"m", {"pool-guest serves a second claim", "serves a second claim", 1, story_pool_breaks_one_claim}},

@@ -431,7 +431,8 @@ struct sim_world {
     struct sim_quota quotas[SIM_QUOTA_COUNT];
     unsigned tag_clones; /* sets of tag_clones.c so far */
     struct sim_plain_images *plain_images;
-    struct sim_pools *pools; /* NULL = the operators know no pools */
+    struct sim_pools *pools;     /* NULL = the operators know no pools */
+    struct sim_domains *domains; /* NULL = no user edits a domain list */
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */

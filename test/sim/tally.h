@@ -108,6 +108,7 @@
     X(CONNECT, "connect to a set")                                                                                     \
     X(KEEP_AWAKE, "keep a set awake")                                                                                  \
     X(EXPIRE, "edit when a set expires")                                                                               \
+    X(SET_DOMAINS, "replace a domain list")                                                                            \
     X(EDIT_POOL, "create, edit or delete a pool")                                                                      \
     X(CLAIM, "create a claim")                                                                                         \
     X(USE_CLAIM, "pause, limit or delete a claim or its set")                                                          \

@@ -11,6 +11,7 @@
 #include "autoscaler.h"
 #include "backups.h"
 #include "base/alloc.h"
+#include "domains.h"
 #include "local_copies.h"
 #include "pools.h"
 #include "quotas.h"
@@ -155,6 +156,7 @@ static void build(struct sim_world *world) {
     }
     sim_guests_build(world);
     sim_pools_build(world);
+    sim_domains_build(world);
     sim_plain_images_build(world);
     for (size_t i = 0; i < world->operator_count; i++)
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
@@ -182,6 +184,7 @@ static void tear_down(struct sim_world *world) {
     cc_memory_registry_free(world->image_source);
     cc_memory_registry_free(world->store);
     sim_pools_free(world);
+    sim_domains_free(world);
     sim_plain_images_free(world);
     sim_ledger_free(world);
     free(world->writers);
@@ -208,6 +211,8 @@ CC_YIELDS static void random_story(struct sim_world *world) {
         world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
     struct cc_fiber *images =
         world->image_source ? cc_fiber_start(world->loop, "authors of images", sim_plain_images_run, world) : NULL;
+    struct cc_fiber *domains =
+        world->domains ? cc_fiber_start(world->loop, "users of domain lists", sim_domain_users_run, world) : NULL;
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -227,6 +232,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&runtimes);
     cc_fiber_join_p(&pools);
     cc_fiber_join_p(&images);
+    cc_fiber_join_p(&domains);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

@@ -422,7 +422,8 @@ MUTANTS = [
         "scenario": "remove-refused",
         "why": "what it does during the push is lost",
         "edits": [(VK + "ops/save.c",
-                   "rc = runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);",
+                   "rc = op->space.allows_base ? runtime->ops->hibernate_for_resume(runtime->ctx, op->spec.vm_name, vm->id, final, err)\n"
+                   "                               : runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);",
                    "rc = CC_UNSUPPORTED;")],
     },
     {

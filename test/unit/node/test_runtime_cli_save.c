@@ -85,6 +85,10 @@ static void passes_arguments(void *arg) {
     ck_assert_int_eq(runtime.ops->hibernate(runtime.ctx, "n", "--all", "", NULL), CC_INVALID);
     ck_assert_str_eq(calls(), "vm hibernate --name n --description d A1\nsnapshot save --name n --description d A1\n"
                               "snapshot save --name n A1\n");
+    /* The cocoon CLI, and cocoon-qemu of 0.6.0, would refuse --share. */
+    cocoon_script_write("", "exit 0");
+    ck_assert_int_eq(runtime.ops->hibernate_for_resume(runtime.ctx, "n", "A1", "d", NULL), 0);
+    ck_assert_str_eq(calls(), "vm hibernate --name n --description d A1\n");
     cocoon_script_write("", "exit 0");
     ck_assert_int_eq(restore(NULL), CC_PROTOCOL);
     ck_assert_str_eq(calls(), "vm inspect A1\n");

@@ -181,6 +181,21 @@ START_TEST(delta__is_packed) {
 }
 END_TEST
 
+START_TEST(base__loses_only_what_the_overlay_hides) {
+    use_disk(_i);
+    const struct changes changes = disk_changes(&disk);
+    struct runs large cc_cleanup(runs_done) = changes_unused(&changes, 8 * CLUSTER);
+    struct runs all cc_cleanup(runs_done) = changes_unused(&changes, CLUSTER);
+    for (size_t i = 0; i < large.count; i++)
+        ck_assert_int_ge(large.items[i].length, 8 * CLUSTER);
+    ck_assert_int_eq(all.bytes, tally.base + tally.changed - tally.flat);
+    memset(found, 1, BYTES);
+    for (size_t i = 0; i < all.count; i++)
+        put(disk.base, all.items[i].offset, found, (size_t)all.items[i].length);
+    expect_flattened(&changes);
+}
+END_TEST
+
 static void count_bytes(void *ctx, struct cc_layered_extent extent) {
     *(int64_t *)ctx += extent.length;
 }
@@ -289,6 +304,7 @@ int main(void) {
     tcase_add_loop_test(tests, overlay__flattens_to_the_guests_disk, 0, SEEDS);
     tcase_add_loop_test(tests, overlay__is_copied_as_a_delta_without_its_gaps, 0, SEEDS);
     tcase_add_loop_test(tests, delta__is_packed, 0, SEEDS);
+    tcase_add_loop_test(tests, base__loses_only_what_the_overlay_hides, 0, SEEDS);
     tcase_add_test(tests, extents__join_only_what_continues);
     tcase_add_loop_test(tests, overlay__is_refused_if_it_is_damaged, 0, CC_ARRAY_LENGTH(DAMAGE));
     tcase_add_test(tests, overlay__visits_no_more_than_its_file_or_its_disk);

@@ -16,7 +16,7 @@ SLOW_SUITES = """month bad_input guests kubelet_serving bad_sets kubelet_clients
 # Each of these steps starts one control plane for several suites.
 GROUPS = {"suites-state": "maintenance record ownership named_snapshots".split(),  # the last one removes a CRD
           "suites-pools": "pools pool_upkeep sandbox_views writers".split(),
-          "suites-node": "cli_releases command idle incremental".split(),
+          "suites-node": "cli_releases command downloads idle incremental".split(),
           "suites-images": "images image_guards runtimes".split()}
 # They start early, so that none runs alone at the end.
 LONGEST_SUITES = "tunnel kubelet host_setup network sequences readme chart".split()

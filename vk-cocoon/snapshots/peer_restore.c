@@ -17,6 +17,7 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
     record->image_digest = cc_arena_strdup(&record->arena, config->image_digest);
     record->image_type = cc_arena_strdup(&record->arena, config->image_type);
     record->hypervisor = cc_arena_strdup(&record->arena, config->hypervisor);
+    record->memory_bytes = config->memory;
     return record;
 }
 

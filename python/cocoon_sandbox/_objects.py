@@ -162,9 +162,13 @@ class Objects:
         except Error as error:
             log.warning("%s; if it exists, run: kubectl delete -n %s %s", error, self.api.namespace, path)
 
-    def await_ready(self, first: Object, deadline: Deadline, has_state: bool = False) -> None:
-        """has_state: the guest comes from a snapshot. The node retries that after a failure, so the caller waits."""
+    def await_ready(self, first: Object, deadline: Deadline, has_state: bool = False,
+                    check: Callable[[Object], None] | None = None) -> None:
+        """has_state: the guest comes from a snapshot. The node retries that after a failure, so the caller waits.
+        `check` gets each version, and may raise."""
         def is_done(found: Object) -> bool:
+            if check:
+                check(found)
             ready = _set_readiness(found) if self.kind == SET else condition(found)
             if ready and RESTRICTED_CLAIM in found["spec"].get("podLabels", {}) and "restricted" not in found["status"]:
                 raise restrictions_ignored(deadline)

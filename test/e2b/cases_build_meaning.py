@@ -2,7 +2,11 @@
 import errno
 import gzip
 import os
+import pathlib
 import secrets
+import subprocess
+import sys
+from unittest import mock
 
 import cocoon_sandbox
 import e2b
@@ -16,9 +20,10 @@ from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 
 from cases import expect, expect_in
-from cluster import IMAGE, TOOLBOX_IMAGE
-from oci_layout import entry, hard_link, push, symlink, tar_of, write_layout
+from cluster import IMAGE, REPO, TOOLBOX_IMAGE
+from oci_layout import NET_RAW, entry, hard_link, push, symlink, tar_of, write_layout
 from plain_images import busybox_entries
+from tenants import User
 
 
 class Builds:
@@ -60,11 +65,15 @@ def stages_are_planned(case):
     expect("a target", guests(text, target="one"), [("a", None, 1)])
     expect("a shared parent, and an image", guests(text + "COPY --from=0 a a\nCOPY --from=c:1 a a"),
            [("a", None, 1), ("a", "0", 1), ("c:1", None, 0), ("b", None, 3)])
-    for text, words in (("# syntax=example.com/other\nFROM a", "`syntax` has no effect"), ("FROM a\nADD a.zst /", "not unpacked"),
+    for text, words in (("# syntax=example.com/other\nFROM a", "line 1: the directive `syntax` has no"), ("FROM a\nADD a.zst /", "not unpacked"),
                         ("FROM a\nCOPY --link a /", "line 2: --link"), ("FROM a\nRUN --mount=type=ssh true", "ssh is absent"),
                         ("FROM a\nRUN --mount=type=tmpfs,dst=/a,size=1m true", "size of a tmpfs")):
         expect_in("the warning", words, "".join(plan(text).warnings))
     expect("a mount with variables of its image", guests("FROM a\nRUN --mount=type=cache,dst=$CACHE,uid=$UID true"), [("a", None, 1)])
+    variables = plan("FROM a AS one\nENV V=1\nARG V=2 W=2\nFROM one AS Last\nARG TARGETSTAGE\nENV SEEN=$V$W$TARGETSTAGE").stages[0].variables
+    expect("in a later stage, ENV wins again", variables["SEEN"], "12last")
+    expect("the images that a source may depend on", plan("FROM a\nCOPY --from=c a $B\nFROM b\nCOPY --from=0 $A .").images_to_read, {"b"})
+    raised(BuildError, "a target other than /", plan, "FROM a\nWORKDIR /app\nRUN --mount=target=.. true")
     expect("warnings of Docker's own syntax", plan("# syntax=docker/dockerfile:1\nFROM a").warnings, [])
 
 
@@ -98,12 +107,26 @@ COPY --chmod=u+x,go-r tool .
 COPY --chmod=750 a made/a
 COPY a pointer
 COPY a b several
+RUN << SPACED
+echo ran > spaced
+SPACED
+COPY --chmod=755 <<END a=b
+#!/bin/sh
+echo "\\$1" > equals
+END
+RUN ["./a=b", "false"]
+COPY [!a] bang/
+RUN mkdir -p deep/down && ln -s deep/down short
+WORKDIR short
+COPY a ../beside
+WORKDIR ..
 """, args={"V": "3", "http_proxy": "proxy"}) as box:
         expect_outputs(box, {
             "cat variables; echo $V $SEEN $http_proxy": "3 variable proxy proxy amd64 none\n1 3\n",
             "ls -d /nothing /skipped /dev/pipes": "", "cat documents/*": '"3" $V\n$V\n', "cat program": "python",
             "cd unpacked; cat link up; stat -c '%n %a %h' same zeros.tar; stat -c %a . open": "newupsame 640 2\nzeros.tar 644 1\n755\n1777\n",
-            "stat -c '%a %F' packed tool made": "644 regular file\n700 regular file\n750 directory\n",
+            "stat -c '%a %F' packed tool made": "644 regular file\n700 regular file\n755 directory\n",
+            "cat spaced equals beside; ls bang": "ran\nfalse\naa\n",
             "readlink pointer; cat real several/*": "real\naab"})
     expect("warnings", builds.warnings, ["Warning: line 24: with several sources, Docker needs a destination that ends with /"])
 
@@ -115,7 +138,8 @@ ARG WORD=inherited
 WORKDIR /out
 RUN cat /proc/sys/kernel/random/uuid > id
 FROM base AS left
-RUN mkdir -p tree/{"long" * 40} && echo $WORD > tree/.word && ln -s .word tree/link && echo jar > a.jar && chmod 751 a.jar
+RUN mkdir -p tree/{"long" * 40} && echo $WORD > tree/.word && ln -s .word tree/link && echo jar > a.jar && chmod 751 a.jar \\
+    && ln tree/.word tree/.same && mkfifo tree/pipe
 FROM {TOOLBOX_IMAGE} AS other
 RUN echo other > /file
 FROM base
@@ -125,22 +149,38 @@ COPY --from=1 /out/*.jar /out/*.war app.jar
 COPY --from=left /out/tree/link followed
 COPY --from=other /file .
 """
-    name = builds.build(text, pod_labels={"team": "a"})
+    options = {"pod_labels": {"team": "a"}, "cpu": 1, "spec": {"nodePool": case.pool, "snapshotPolicy": "never"}}
+    name = builds.build(text, **options)
     with cocoon_sandbox.create(snapshot=name, **builds.access) as box:
         expect_outputs(box, {"cmp id left-id && echo equal": "equal\n", "readlink tree/link; cat followed file": ".word\ninherited\nother\n",
-                             "ls tree": f"link\n{'long' * 40}\n", "stat -c '%a %F' app.jar": "751 regular file\n"})
+                             "ls tree": f"link\n{'long' * 40}\n", "stat -c '%a %F' app.jar": "751 regular file\n",
+                             "stat -c %h tree/.same": "2\n"})
+    expect_in("the warning", "This affects '/out/tree/pipe', of 1", *builds.warnings)
     sets = [case.set_history.versions(each)[0]["spec"] for each in builders(case)]
     expect("the labels of each stage", [spec["podMetadata"]["labels"] for spec in sets], [{"team": "a"}] * 4)
-    expect("an equal build", builds.build(text, pod_labels={"team": "a"}), name)
-    raised(BuildError, "line 15 of the Dockerfile: COPY: in the stage or image 1: /none was not found", builds.build,
+    for spec in sets:
+        del spec["agent"]["image"], spec["lifecycle"]
+        spec.pop("fromSnapshot", None)
+    expect("the rest of their specs", sets, [sets[0]] * 4)
+    expect("an equal build", builds.build(text, **options), name)
+    raised(BuildError, "line 16 of the Dockerfile: COPY: in the stage or image 1: /none was not found", builds.build,
            text + "COPY --from=left /none .")
-    raised(BuildError, "line 8: RUN false", builds.build, text.replace("echo other > /file", "false"))
+    raised(BuildError, "line 9: RUN false", builds.build, text.replace("echo other > /file", "false"))
+
+    def interrupt(line):
+        if line.startswith(("Continuing an earlier stage", f"Booting {TOOLBOX_IMAGE}")):
+            seen.append(live(case, case.snapshots))
+        if "line 9: RUN" in line:
+            raise KeyboardInterrupt
+    seen = []
+    raised(KeyboardInterrupt, "", builds.build, text, on_log=interrupt)
+    expect("snapshots during that build", list(map(len, seen)), [2, 2])
     expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], [name]))
 
 
 def _check_processes(builds, image):
     text = f"""FROM {image}
-RUN (setsid env -i sh -c 'sleep 1000 & echo $! >/pid; wait' &); until [ -s /pid ]; do sleep 0.1; done; printf unfinished
+RUN (setsid env -i sh -c 'f() {{ if [ $1 = 0 ]; then sleep 1000 & echo $! >/pid; else f $(($1 - 1)) & fi; wait; }}; f 30' &); until [ -s /pid ]; do sleep 0.1; done; printf unfinished
 RUN if kill -0 $(cat /pid); then echo running; else echo ended; fi
 """
     builds.build(text)
@@ -186,6 +226,10 @@ def without_programs(folder):
                         {"Entrypoint": ["/tool"]})
 
 
+def with_capability(folder):
+    return write_layout(folder, [tar_of([entry("ping", b"ping", xattrs={"security.capability": NET_RAW})])])
+
+
 def images_and_mounts_take_effect(case):
     builds = Builds(case, {"a": "a", "src/b": "b"})
     (builds.folder / "a.tar").write_bytes(tar_of([entry("owned", uid=5, gid=6, uname="root", mode=0o4755)]))
@@ -203,16 +247,23 @@ RUN --mount=type=cache,target=/new/cache,uid=9,mode=0700 --mount=type=tmpfs,targ
 RUN --mount=type=cache,target=/new/cache,uid=9,mode=0700 cat /new/cache/file >> seen; stat -c '%u %a' /new/cache >> seen
 RUN --mount=target=. --mount=type=tmpfs,target=./inner cat a src/b > /bound; touch inner/a; ! touch a
 RUN --mount=source=a,target=/file,rw --mount=from={bare},source=/tool,target=/in/tool echo more >> /file; cat /file /in/tool >> /bound
-RUN rm /bin/grep /bin/sed /bin/wc /bin/cut /bin/sleep /bin/tail
-RUN echo last > /last
 """) as box:
         expect_outputs(box, {
-            "cat seen hidden/file /bound /last; echo $VERSION": "image argument\ncached\n9 700\nstays\nabamore\ntoollast\nimage\n",
+            "cat seen hidden/file /bound; echo $VERSION": "image argument\ncached\n9 700\nstays\nabamore\ntoolimage\n",
             "stat -c '%u:%g %a' kept given archive/owned chosen/owned": "7:8 4755\n3:4 4755\n5:6 4755\n1:2 4755\n",
             "readlink root/alias; find root -type f": "tool\nroot/tool\n", "ls -d /new /file /in inner": ""})
     expect("warnings", [warning.replace(image, "IMAGE") for warning in builds.warnings],
-           ["Warning: line 1: the ONBUILD instructions of IMAGE do not run; write them into the Dockerfile"])
-    raised(BuildError, "tar: not found", builds.build, f"FROM {image}\nRUN rm /bin/tar\nCOPY a /")
+           ["Warning: line 1: the ONBUILD instructions of IMAGE do not run; write them into the Dockerfile",
+            "Warning: line 7: this also copies the empty directories that a guest adds, such as /var/lib/docker"])
+    # The shell of some busybox has all its programs built in.
+    raised(BuildError, "line 6: COPY --from", builds.build, f"""FROM {case.cluster.base_image}
+USER root
+RUN cd /usr/bin; rm grep sed wc cut sleep tail cat
+RUN echo without them
+RUN rm /usr/bin/tar
+COPY --from={case.cluster.publish(with_capability)[0]} /ping /""")
+    expect("the log", ("without them" in builds.log, "tar: not found" in builds.log[-1]), (True, True))
+    expect_in("the warning", "capabilities, are not copied. This affects '/ping', of 1", builds.warnings[0])
     raised(BuildError, "need an image with /bin/sh", builds.build, f"FROM {bare}")
 
 
@@ -253,6 +304,7 @@ def steps_stay_off_the_disk(case):
             search = ("cat >/dev/shm/wanted; sleep 2; sync; find / -path /proc -prune -o -path /sys -prune -o -type f ! -path '/bin/*' "
                       "! -path '*/modules/*' ! -name '*-cocoon' -exec grep -l -F -f /dev/shm/wanted {} +")
             found = box.run(["sh", "-c", search], stdin=f"{marker}\n{control}\n", user=0)
+            print(f"     files with either text: {found.text.split()}; in the disk's blocks: {on_disks()}", flush=True)
             expect("files with the marker or the control", sorted(found.text.split()), ["/dev/shm/wanted", "/tmp/control"])
             expect("in the blocks of the sandbox's disk", on_disks(), {"control"})
         case.api.must("DELETE", f"{case.snapshots}/{snapshot}")
@@ -271,6 +323,30 @@ def steps_stay_off_the_disk(case):
     steps = e2b.Template().from_image(image).run_cmd(f"echo {marker}; echo {control} > /tmp/control")
     build_template(tenant, steps.set_start_cmd(server, f"echo {marker}"), on_build_logs=lambda line: log.append(line.message))
     check(*live(case, case.snapshots), log)
+
+
+OLD_BUILD = """import sys, cocoon_sandbox
+print(cocoon_sandbox.build(sys.argv[1], memory="512Mi", spec={"nodePool": sys.argv[2]}, namespace=sys.argv[3]))"""
+
+
+def builds_work_beside_0_6_0(case):
+    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
+    with mock.patch.object(case.cluster, "build", release):
+        builds = Builds(case, {"a": "a"})
+    (image, _), user = case.cluster.publish(accounts), User(case.cluster, case.namespace, "earlier")
+    (builds.folder / "Dockerfile").write_text(text := f"FROM {image}\nCOPY a /\nRUN echo answer-7391\nUSER web\n")
+    earlier = subprocess.check_output([sys.executable, "-c", OLD_BUILD, builds.folder, case.pool, case.namespace], text=True, env={
+        **os.environ, "PYTHONPATH": str(release / "source/python"), "KUBECONFIG": str(user.kubeconfig)}).strip()
+    search = "cat /a; cat /.cocoon/builds/*/* /dev/.cocoon-*/* | grep -c answer-7391"
+    with cocoon_sandbox.create(snapshot=earlier, **builds.access) as box:
+        expect("a build of 0.6.0 starts, with its log", box.shell(search).text, "a2\n")
+    with builds.sandbox(text) as box:
+        expect("the same Dockerfile, built again", (box.shell(search).text, len(live(case, case.snapshots))), ("a0\n", 2))
+    with builds.sandbox(f"FROM {image}\nRUN sleep 1000 & echo built > /out\nFROM {image}\nCOPY --from=0 /out /", keep_processes=False) as box:
+        expect("stages on a node of 0.6.0", (box.read("/out"), builds.warnings), (b"built\n", []))
+    raised(BuildError, "RUN --mount needs a node of 0.7.0", builds.build, f"FROM {image}\nRUN --mount=type=tmpfs,target=/a true")
+    raised(BuildError, "needs a node of 0.7.0 or later, unless that image has `sleep`", builds.build,
+           f"FROM {image}\nCOPY --from={case.cluster.publish(without_programs)[0]} /tool /", timeout=300)
 
 
 UNIT = """[Service]
@@ -310,4 +386,5 @@ USER nobody
 QUICK = [stages_are_planned]
 CASES = [*QUICK, instructions_mean_the_same, stages_pass_their_files, processes_end_with_their_step, the_log_is_bounded,
          one_match_is_a_file]
-REAL = [images_and_mounts_take_effect, processes_end_in_real_guests, steps_stay_off_the_disk, builds_end_with_systemd]
+REAL = [images_and_mounts_take_effect, processes_end_in_real_guests, steps_stay_off_the_disk, builds_end_with_systemd,
+        builds_work_beside_0_6_0]

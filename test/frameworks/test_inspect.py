@@ -56,7 +56,7 @@ async def test_a_sample_gets_the_domain_list_and_its_build_does_not(tmp_path, ca
     config = tmp_path / "cocoon.yaml"
     for source in ("dockerfile: Dockerfile", "image: python", "pool: python"):
         config.write_text(f"{source}\ndomains: []\n")
-        with mock.patch.multiple(aio, build=mock.AsyncMock(), create=(start := mock.AsyncMock()), claim=start):
+        with mock.patch.object(aio, "create") as start, mock.patch.multiple(aio, build=mock.AsyncMock(), claim=start):
             await CocoonEnvironment.sample_init("check", str(config), {})
             assert all("domains" not in call.kwargs for call in aio.build.await_args_list)
         assert _specs.egress(start.await_args.kwargs["domains"]) == {"egress": {"domains": []}}

@@ -35,6 +35,8 @@ class Image:
     variables: dict[str, str] = dataclasses.field(default_factory=lambda: {"PATH": PATH})
     shell: Sequence[str] = ()
     has_triggers: bool = False  # of ONBUILD
+    user: str = ""
+    workdir: str = ""  # absolute, or empty if only the guest knows it
 
 
 @dataclasses.dataclass(frozen=True)
@@ -100,11 +102,13 @@ class Builder(Programs, Files):
         try:
             text = (await self.read(IMAGE_RECORD, user=0, limit=1 << 20)).decode(errors="surrogateescape")
         except FileNotFoundError:  # an image with its own agent
-            text = ""
+            return Image()
         records = [item.partition("=")[::2] for item in text.split("\0")]
+        last = dict(records)
         found = (re.fullmatch("([^=]+)=(.*)", value, re.DOTALL) for key, value in records if key == "env")
         return Image({"PATH": PATH, **{each[1]: each[2] for each in found if each}},
-                     [value for key, value in records if key == "shell"], any(key == "onbuild" for key, _ in records))
+                     [value for key, value in records if key == "shell"], "onbuild" in last, last.get("user", ""),
+                     "/" + last.get("workdir", "").lstrip("/"))
 
     async def begin(self, steps: Sequence[Step], content_of: Callable[[str], Chunks], deadline: Deadline) -> None:
         """Sends each archive, and starts the steps unless they have started."""
@@ -137,7 +141,7 @@ class Builder(Programs, Files):
                              "needs /bin/sh, and the steps must not remove it")
         if found[1] == "absent":  # a set whose guest is lost boots a new one, with an empty disk
             return Progress("new" if earlier is None else "lost", earlier or 0, first or 0, [])
-        self._step, newest = int(found[2]), int(found[3])
+        newest = int(found[3])
         wanted = max(newest - count if first is None else first, newest - (LOG_FILES - 1) * FILE_LINES, 0)
         end = newest + 1 if first is None else min(newest + 1, wanted + count)
         lines: list[str] = []
@@ -145,18 +149,21 @@ class Builder(Programs, Files):
             if start > wanted + len(lines):  # the file before it has been replaced meanwhile
                 wanted, lines = start, []
             lines += (await self._log_file(start, timeout))[max(wanted - start, 0):]
+        # The step was read before the lines, and its file is empty for a moment when it changes.
+        self._step = max(int(found[2]), earlier or 0, 1 if lines and found[1] == "running" else 0)
         skipped = max(len(lines) - count, 0) if first is None else 0
         return Progress(found[1], int(found[2]), wanted + skipped, lines[skipped:skipped + count])
 
     async def pack(self, path: str, file: BinaryIO, limit: int, deadline: Deadline) -> None:
-        """Writes a tar archive into the empty `file`. In it, `path` is named "."."""
+        """Writes a tar archive into the empty `file`. In it, `path` is named ".". A guest of 0.6.0 ignores the purpose."""
         async def attempt() -> None:
             file.truncate(file.seek(0))
-            await run_tool(self._guest, deadline, Collector(deadline.what, on_stdout=take), "pack", path, 0)
+            await run_tool(self._guest, deadline, Collector(deadline.what, on_stdout=take), "pack", path, 0, "build")
 
         def take(data: bytes) -> None:
             if file.tell() + len(data) > limit:
-                raise BuildError(f"{deadline.what}: {path} exceeds the limit of a copy between stages")
+                raise BuildError(f"{deadline.what}: {path} exceeds the {max(limit, 0)} bytes that this copy between stages "
+                                 "may still take; copy less, or free space in the temporary directory")
             file.write(data)
         await repeating(attempt)
 

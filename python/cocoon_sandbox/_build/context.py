@@ -5,18 +5,24 @@ import os
 import pathlib
 import posixpath
 import re
-import shlex
+import shutil
 import stat
 import tarfile
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from e2b_dockerfile_utils import PatternMatcher
 
 from .._streams import CHUNK_BYTES
+from . import unpacking
 from .steps import path_in_archive
 
-_ZSTANDARD = b"\x28\xb5\x2f\xfd"
+BYTES_MAX = 32 << 30  # that one instruction takes from a stage, or unpacks
+
+
+def space_in(folder: pathlib.Path) -> int:
+    """The bytes that a stage or an archive may put there. They exist twice for a while."""
+    return min(BYTES_MAX, shutil.disk_usage(folder).free // 3)
 
 
 def has_wildcard(pattern: str) -> bool:
@@ -24,8 +30,8 @@ def has_wildcard(pattern: str) -> bool:
 
 
 def is_match(name: str, pattern: str) -> bool:
-    """For one component of a path."""
-    return fnmatch.fnmatchcase(name, pattern.replace("[^", "[!"))
+    """For one component of a path. As in Go, only ^ negates a class."""
+    return fnmatch.fnmatchcase(name, pattern.replace("[!", "[\0!").replace("[^", "[!"))
 
 
 def chunks_of(path: pathlib.Path) -> Iterator[bytes]:
@@ -78,29 +84,25 @@ class Context:
                 raise ValueError(f"{pattern} is not in {self._root}, or .dockerignore excludes it")
         return found
 
-    def is_archive(self, name: str) -> bool:
-        try:
-            with tarfile.open(self._root / name) as archive:
-                return archive.next() is not None
-        except (tarfile.TarError, OSError, EOFError):
-            return False
-
     def is_unreadable_archive(self, name: str) -> bool:
-        """Python reads Zstandard only since 3.14."""
-        return (self._root / name).is_file() and next(chunks_of(self._root / name), b"")[:4] == _ZSTANDARD and not self.is_archive(name)
+        return unpacking.is_unreadable(self._root / name)
 
-    def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path) -> str:
-        """Writes an archive for steps.from_archive(). A source that is a link is followed.
+    def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path, omit: Callable[[str], None]) -> str:
+        """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` gets the names of
+        files that it lacks, or has without their extended attributes.
         Returns a digest of its names, modes and contents, without the times."""
         with tarfile.open(target, "w", format=tarfile.GNU_FORMAT) as archive:
             for number, source in enumerate(sources):
-                if unpacks and (self._root / source).is_file() and self.is_archive(source):
-                    _add_for_unpacking(archive, self._root / source, path_in_archive(number, source))
+                place = path_in_archive(number, source)
+                if unpacks and unpacking.is_archive(self._root / source):
+                    _add_for_unpacking(archive, self._root / source, place, target.parent, omit)
                     continue
                 top = self._resolved(source)
+                linked: dict[tuple[int, int], str] = {}
                 for name in self._tree(top):
-                    inner = posixpath.join(path_in_archive(number, source), posixpath.relpath(name, top))
-                    _add(archive, self._root / name, posixpath.normpath(inner))
+                    inner = posixpath.normpath(posixpath.join(place, posixpath.relpath(name, top)))
+                    if not _add(archive, self._root / name, inner, linked):
+                        omit(name)
         digest = hashlib.sha256()
         with tarfile.open(target) as archive:
             for entry in archive:
@@ -111,43 +113,32 @@ class Context:
         return digest.hexdigest()
 
 
-def _add_for_unpacking(archive: tarfile.TarFile, path: pathlib.Path, name: str) -> None:
-    """Without compression, which the guest's tar may lack. As in Docker, owners are numbers, and no name leaves the
-    destination, whose own mode and owner stay."""
-    names, modes = [], []
-    with tempfile.TemporaryDirectory() as folder:
-        plain, script = pathlib.Path(folder, "plain"), pathlib.Path(folder, "script")
-        with tarfile.open(path) as given, tarfile.open(plain, "w", format=tarfile.GNU_FORMAT) as written:
-            for entry in given:
-                content = given.extractfile(entry) if entry.isfile() else None
-                entry.name, entry.uname, entry.gname = _confined(entry.name), "", ""
-                entry.linkname = _confined(entry.linkname) if entry.islnk() else entry.linkname
-                entry.type = tarfile.REGTYPE if content else entry.type
-                if entry.name != "./":
-                    written.addfile(entry, content)
-                    names.append(entry.name)
-                    modes += [f"chmod {entry.mode & 0o7777:o} {shlex.quote(entry.name)}"] if entry.mode & 0o6000 else []
-        owners = [f'chown -h "$owner" {shlex.join(names[start:start + 100])}' for start in range(0, len(names), 100)]
-        script.write_bytes(os.fsencode("\n".join([*owners, *modes])))
-        _add(archive, plain, name)
-        _add(archive, script, f"{posixpath.dirname(name)}.unpack")
+def _add_for_unpacking(archive: tarfile.TarFile, path: pathlib.Path, name: str, folder: pathlib.Path,
+                       omit: Callable[[str], None]) -> None:
+    with tempfile.TemporaryFile(dir=folder) as plain, tempfile.TemporaryFile(dir=folder) as script:
+        unpacking.rewrite(path, plain, script, space_in(folder), omit)
+        for file, entry in ((plain, tarfile.TarInfo(name)), (script, tarfile.TarInfo(f"{posixpath.dirname(name)}.unpack"))):
+            entry.size = file.tell()
+            file.seek(0)
+            archive.addfile(entry, file)
 
 
-def _confined(name: str) -> str:
-    return "." + posixpath.normpath("/" + name.lstrip("/"))
-
-
-def _add(archive: tarfile.TarFile, path: pathlib.Path, name: str) -> None:
-    """Sockets, pipes and devices are left out."""
+def _add(archive: tarfile.TarFile, path: pathlib.Path, name: str, linked: dict[tuple[int, int], str]) -> bool:
+    """`linked` has the first name of each file that has several. False for a socket, pipe or device."""
     status, entry = path.lstat(), tarfile.TarInfo(name)
     entry.mode, entry.mtime = stat.S_IMODE(status.st_mode), max(int(status.st_mtime), 0)
-    if stat.S_ISREG(status.st_mode):
+    if stat.S_ISDIR(status.st_mode):
+        entry.type = tarfile.DIRTYPE
+    elif stat.S_ISLNK(status.st_mode):
+        entry.type, entry.linkname = tarfile.SYMTYPE, os.readlink(path)
+    elif not stat.S_ISREG(status.st_mode):
+        return False
+    elif status.st_nlink > 1 and (first := linked.setdefault((status.st_dev, status.st_ino), name)) != name:
+        entry.type, entry.linkname = tarfile.LNKTYPE, first
+    else:
         entry.size = status.st_size
         with open(path, "rb") as file:
             archive.addfile(entry, file)
-    elif stat.S_ISDIR(status.st_mode):
-        entry.type = tarfile.DIRTYPE
-        archive.addfile(entry)
-    elif stat.S_ISLNK(status.st_mode):
-        entry.type, entry.linkname = tarfile.SYMTYPE, os.readlink(path)
-        archive.addfile(entry)
+        return True
+    archive.addfile(entry)
+    return True

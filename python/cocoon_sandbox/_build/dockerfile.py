@@ -3,6 +3,7 @@ import collections
 import contextlib
 import dataclasses
 import hashlib
+import pathlib
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,6 +20,7 @@ from .steps import Mount, Step, Word, literal
 
 TEXT_MAX = 1 << 20  # characters of a Dockerfile
 EXPANSION_MAX = 8 << 20  # characters that all variables add to it
+REPLACEMENT_MAX = 1 << 28  # characters that the ${NAME//OLD/NEW} of one word could give at worst
 STAGES_MAX = 100
 _FLAGS = {"FROM": ["platform"], "COPY": ["chown", "chmod", "link", "from"], "ADD": ["chown", "chmod", "link", "unpack"],
           "RUN": ["mount", "network", "security"]}
@@ -31,6 +33,7 @@ _PLATFORM = {side + name: value for side in ("BUILD", "TARGET") for name, value 
 _AMD64 = re.compile(r"linux|(linux/)?(amd64|x86[-_]64)(/v[1-4])?", re.IGNORECASE)
 _PROXY = re.compile("(http|https|ftp|no|all)_proxy", re.IGNORECASE)
 _MODE = re.compile(r"0*[0-7]{1,4}|([ugoa]*([-+=][rwxXst]*)+(,|$))*")
+_OTHER_SYNTAX = re.compile(r"(#[^=\n]*=.*\n)*?#\s*syntax\s*=\s*(?!\s|(docker\.io/)?docker/dockerfile(-upstream)?\b)", re.IGNORECASE)
 _INSTEAD = "build the image with Docker or buildah, and name it in FROM"
 
 
@@ -47,6 +50,8 @@ class Stage:
     arguments: dict[str, str] = dataclasses.field(default_factory=dict)
     recorded_bytes: int = 0
     has_triggers: bool = False
+    user: str = ""
+    workdir: str = ""  # as in Image
 
 
 @dataclasses.dataclass(frozen=True)
@@ -58,17 +63,33 @@ class Archive:
     unpacks: bool
 
 
+class Omissions:
+    """Counts the files that an archive lacks, or has without their extended attributes."""
+
+    def __init__(self, archive: Archive) -> None:
+        self._archive, self._first, self._count = archive, "", 0
+
+    def add(self, name: str) -> None:
+        self._first, self._count = self._first or name, self._count + 1
+
+    @property
+    def warnings(self) -> list[str]:
+        return [f"{self._archive.title}: sockets, pipes, devices and extended attributes, such as capabilities, are not copied. "
+                f"This affects {self._first!r}, of {self._count} in all; create them with RUN"] if self._count else []
+
+
 @contextlib.contextmanager
 def _reading(instruction: DockerfileInstruction) -> Iterator[None]:
     try:
         yield
-    except (ValueError, OSError) as error:
+    except (ValueError, OSError, RecursionError) as error:
         raise BuildError(f"line {instruction.start_line} of the Dockerfile: {instruction.name}: {error}") from None
 
 
 class Recipe:
     """`stages` are those that `target` needs, in an order in which they can run, with the target last.
-    `archives` are those that their steps name. `images` has what is known of the images. Raises BuildError."""
+    `archives` are those that their steps name. `images` has what is known of the images, and `images_to_read` those
+    that must be known before the first stage runs. Raises BuildError."""
 
     def __init__(self, text: str, arguments: Mapping[str, str], context: Context, images: Mapping[str, Image],
                  target: str | None = None, keeps_processes: bool = True) -> None:
@@ -80,14 +101,16 @@ class Recipe:
             raise BuildError(str(error)) from None
         self.archives: dict[str, Archive] = {}
         self.warnings: list[str] = []
+        self.images_to_read: set[str] = set()
         self._given, self._context, self._images, self._escape = arguments, context, images, tree.escape_token
         self._keeps_processes, self._expanded = keeps_processes, 0
-        self._proxies = {spelling(name): value for name, value in sorted(arguments.items()) if _PROXY.fullmatch(name)
+        self._proxies = {spelling(name): value for name, value in sorted(arguments.items()) if value and _PROXY.fullmatch(name)
                          for spelling in (str.lower, str.upper)}
         self._sections: list[list[DockerfileInstruction]] = []
         self._planned: dict[str, Stage] = {}
         self._global = Stage("", "", arguments={name: arguments.get(name, value) for name, value in _PLATFORM.items()})
-        self._global.arguments["TARGETSTAGE"] = target or "default"
+        last = next((each.args for each in reversed(tree.instructions) if each.name == "FROM"), [])
+        self._global.arguments["TARGETSTAGE"] = target or "".join(last[2:]).lower() or "default"
         for instruction in tree.instructions:
             with _reading(instruction):
                 self._sort(instruction)
@@ -95,10 +118,23 @@ class Recipe:
             raise BuildError("the Dockerfile has no FROM")
         if (number := len(self._sections) - 1 if target is None else self._number_of(target)) is None:
             raise BuildError(f"the Dockerfile has no stage {target!r}")
-        if re.match(r"(#.*=.*\n)*?#\s*syntax\s*=\s*(?!\s|(docker\.io/)?docker/dockerfile(-upstream)?\b)", text, re.IGNORECASE):
-            self.warnings.append("the directive `syntax` has no effect; this file is read as a Dockerfile")
+        if directive := _OTHER_SYNTAX.match(text):
+            line = directive[0].count("\n") + 1
+            self.warnings.append(f"line {line}: the directive `syntax` has no effect; this file is read as a Dockerfile")
         self._stage(number)
         self.stages = self._joined()
+
+    def pack(self, folder: pathlib.Path) -> list[str]:
+        """Writes the archives of the context into `folder`, and returns their digests. It may add warnings."""
+        digests = []
+        for name, archive in self.archives.items():
+            omissions = Omissions(archive)
+            try:
+                digests += [] if archive.origin else [self._context.pack(archive.sources, archive.unpacks, folder / name, omissions.add)]
+            except (ValueError, OSError, RecursionError) as error:
+                raise BuildError(f"{archive.title}: {error}") from None
+            self.warnings += omissions.warnings
+        return digests
 
     def _sort(self, instruction: DockerfileInstruction) -> None:
         if instruction.name == "FROM":
@@ -130,7 +166,8 @@ class Recipe:
         if name == "scratch" or len(name.split()) != 1:
             raise ValueError(f"this needs the name of an image that has a shell, not {name!r}")
         image = self._images.get(name, Image())
-        return Stage(key, name, shell=image.shell or ["/bin/sh", "-c"], variables=dict(image.variables))
+        return Stage(key, name, shell=image.shell or ["/bin/sh", "-c"], variables=dict(image.variables), user=image.user,
+                     workdir=image.workdir)
 
     def _stage(self, number: int) -> Stage:
         if (key := str(number)) in self._planned:
@@ -144,8 +181,8 @@ class Recipe:
                 parent = self._stage(earlier)
                 if parent.has_triggers:
                     raise ValueError(f"the ONBUILD of {name} is not supported; write its instructions here")
-                stage = dataclasses.replace(parent, key=key, parent=parent, steps=[], variables=dict(parent.variables),
-                                            arguments=dict(parent.arguments))
+                kept = {each: value for each, value in parent.arguments.items() if each not in parent.variables}
+                stage = dataclasses.replace(parent, key=key, parent=parent, steps=[], variables=dict(parent.variables), arguments=kept)
             elif _AMD64.fullmatch(platform := self._flags(self._global, first).get("platform", "linux")):
                 stage = self._booting(key, name)
                 if self._images.get(name, Image()).has_triggers:
@@ -178,13 +215,18 @@ class Recipe:
         return text
 
     def _expand(self, stage: Stage, word: str, is_document: bool = False) -> str:
-        count = self._count
+        count, worst, replaced = self._count, len(word), set(re.findall(r"\$\{(\w+)//", word))
 
         class Counted(collections.ChainMap[str, str]):
             def __getitem__(self, name: str) -> str:
-                return count(super().__getitem__(name))
-        return str(ShellLex("\\" if is_document else self._escape, env=Counted(stage.arguments, stage.variables),
+                nonlocal worst
+                value = count(super().__getitem__(name))
+                if (worst := worst * (len(value) + 1) if name in replaced else worst + len(value)) > REPLACEMENT_MAX:
+                    raise ValueError(f"its replacements could exceed {REPLACEMENT_MAX} characters; split them over several ARG")
+                return value
+        text = str(ShellLex("\\" if is_document else self._escape, env=Counted(stage.arguments, stage.variables),
                             skip_unset_env=False, skip_process_quotes=is_document).process_word(word))
+        return count(text) if replaced else text
 
     def _flags(self, stage: Stage, instruction: DockerfileInstruction) -> dict[str, str]:
         flags = dict(flag[2:].partition("=")[::2] for flag in instruction.flags)
@@ -210,9 +252,11 @@ class Recipe:
                 code = self._set(stage, {_name(self._expand(stage, key)): self._expand(stage, value)
                                          for key, value in zip(words[::3], words[1::3], strict=True)})
             case "USER", [account]:
-                code = steps.user(literal(self._expand(stage, account)))
+                stage.user = self._expand(stage, account)
+                code = steps.user(literal(stage.user))
             case "WORKDIR", [path]:
-                code = steps.workdir(literal(posixpath.normpath(self._expand(stage, path))))
+                path = _located(stage, self._expand(stage, path))
+                stage.workdir, code = path if path.startswith("/") else "", steps.workdir(literal(path), _owner(stage.user))
             case "COPY" | "ADD", [_, _, *_]:
                 code = self._copy(stage, instruction, flags, archives)
             case "ARG" | "SHELL" | "RUN" | "ENV" | "USER" | "WORKDIR" | "COPY" | "ADD", _:
@@ -241,7 +285,11 @@ class Recipe:
     def _archive(self, stage: Stage, instruction: DockerfileInstruction, origin: str | None, patterns: list[str],
                  unpacks: bool = False) -> str:
         if origin:
+            if stage.image not in self._images and "$" in "".join(instruction.flags if instruction.name == "RUN" else instruction.args[:-1]):
+                self.images_to_read.add(stage.image)
             origin, sources = self._origin(stage, origin), [posixpath.normpath("/" + each.lstrip("/")) for each in patterns]
+            if instruction.name == "COPY" and stage.image in self._images and {"/", "/var", "/var/lib"} & set(sources):
+                self._warn(instruction, "this also copies the empty directories that a guest adds, such as /var/lib/docker")
         else:
             origin, sources = None, self._context.sources(patterns)
         for source in filter(self._context.is_unreadable_archive, sources if unpacks else ()):
@@ -259,7 +307,7 @@ class Recipe:
         mounts = sorted(filter(None, found), key=lambda mount: (mount.target.count("/") if mount.target != "." else -1))
         variables = {name: self._count(value) for name, value in {**stage.arguments, **self._proxies}.items()}
         line, documents, program = " ".join(instruction.args), instruction.heredocs, ""
-        if len(documents) != 1 or len(line.split()) != 1 or not parse_heredoc(line):
+        if len(documents) != 1 or not parse_heredoc(line):
             line += "".join(f"\n{document.content}{document.name}" for document in documents)
         elif (line := _text_of(instruction, 0)).startswith("#!"):
             program, line = line, "/dev/pipes/" + posixpath.basename(documents[0].name)
@@ -280,8 +328,8 @@ class Recipe:
             self._warn(instruction, f"the mount of the type {kind} is absent, as in a Docker build that is not given it")
             return None
         if "$" in text and stage.image not in self._images:  # its variables may be the image's, which are not known yet
-            options["target"] = "."
-        if not options.get("target") or not (target := posixpath.normpath(options["target"])).strip("/"):
+            options["target"] = "/unknown"
+        if not options.get("target") or (target := _located(stage, options["target"])) == "/":
             raise ValueError("--mount needs a target other than /")
         is_writable = _is_true(options.get("rw", str(kind != "bind"))) if "ro" not in options else not _is_true(options["ro"])
         if kind == "tmpfs":
@@ -291,7 +339,7 @@ class Recipe:
         if kind == "cache" and not options.get("from"):
             owner = ":".join(str(int(options.get(key) or 0)) for key in ("uid", "gid"))
             mode = f"{int(options.get('mode') or '755', 8):o}"
-            name = hashlib.sha256(ascii([options.get("id") or target, owner, mode]).encode()).hexdigest()
+            name = hashlib.sha256(ascii([options.get("id") or posixpath.normpath(options["target"]), owner, mode]).encode()).hexdigest()
             return steps.cache_mount(target, is_writable, name, owner, mode)
         if has_wildcard(source := options.get("source") or "."):
             source = re.sub(r"[*?[]", r"[\g<0>]", source)
@@ -301,7 +349,7 @@ class Recipe:
     def _copy(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], archives: list[str]) -> str:
         *patterns, destination = (self._expand(stage, word) for word in instruction.args
                                   if not (instruction.heredocs and parse_heredoc(word)))
-        is_add, owner, mode = instruction.name == "ADD", flags.get("chown"), flags.get("chmod", "")
+        is_add, owner, mode = instruction.name == "ADD", flags.get("chown", ""), flags.get("chmod", "")
         if is_add and any(re.match(r"\w+://|git@", pattern) for pattern in patterns):
             raise ValueError("a URL is not supported; download it with RUN")
         if not _MODE.fullmatch(mode) or (instruction.heredocs and parse_heredoc(instruction.args[-1])):
@@ -316,9 +364,17 @@ class Recipe:
         for number, document in enumerate(instruction.heredocs):
             text = _text_of(instruction, number)
             sources.append(steps.from_text(number, document.name, self._expand(stage, text, True) if document.expand else text))
-        path = posixpath.normpath(destination) + ("/" if posixpath.basename(destination) in ("", ".") else "")
-        chosen = literal(f"{owner}:{owner}" if owner.isdecimal() else owner) if owner else steps.KEPT_OWNER
-        return steps.copy(sources, literal(path), chosen, mode)
+        path = _located(stage, destination) + ("/" if posixpath.basename(destination) in ("", ".") else "")
+        return steps.copy(sources, literal(path), _owner(owner), mode)
+
+
+def _located(stage: Stage, path: str) -> str:
+    """As in Docker, .. does not follow a link."""
+    return re.sub("^/+", "/", posixpath.normpath(posixpath.join(stage.workdir, path)))
+
+
+def _owner(account: str) -> Word:
+    return literal(f"{account}:{account}" if account.isdecimal() else account) if account else steps.KEPT_OWNER
 
 
 def _name(text: str) -> str:

@@ -3,9 +3,10 @@ import contextlib
 import pathlib
 import posixpath
 import re
+import shutil
 import tarfile
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
 from .._archive import BLOCK, NAME_BYTES_MAX
@@ -13,20 +14,24 @@ from .._deadline import Deadline
 from .._streams import CHUNK_BYTES
 from .._waiting import complete
 from .builder import Builder
-from .context import has_wildcard, is_match
-from .steps import path_in_archive
+from .context import BYTES_MAX, has_wildcard, is_match, space_in
+from .steps import LINKS, own_link, path_in_archive
 
-BYTES_MAX = 32 << 30  # of one instruction
+MATCHES_MAX = 10_000  # of one wildcard
+_OMISSION = b"O"  # the type of an entry that only names what the guest has left out
+_TYPES = (tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE, _OMISSION)
+_MALFORMED = "the guest sent a malformed archive"
 # What a guest has and its image has not.
 _ADDED = re.compile(r"/(\.cocoon|dev|proc|sys|run/cocoon[^/]*|boot/[^/]+-cocoon|etc/(hostname|hosts|machine-id|resolv\.conf)"
                     r"|(usr/)?lib/modules/[^/]+-cloud-amd64)(/.*)?", re.DOTALL)
 
 
-async def _matches(builder: Builder, pattern: str) -> list[str]:
+async def _matches(builder: Builder, pattern: str, deadline: Deadline) -> list[str]:
     paths = ["/"]
     for part in filter(None, pattern.split("/")):
         parents, paths = paths, []
         for parent in parents:
+            deadline.step()
             with contextlib.suppress(FileNotFoundError, NotADirectoryError):
                 if has_wildcard(part):
                     found = [posixpath.join(parent, entry.name) for entry in await builder.list(parent, user=0)
@@ -35,40 +40,69 @@ async def _matches(builder: Builder, pattern: str) -> list[str]:
                 else:
                     await builder.stat(path := posixpath.join(parent, part), user=0)
                     paths.append(path)
+            if len(paths) > MATCHES_MAX:
+                raise ValueError(f"{pattern} has more than {MATCHES_MAX} matches; copy their directory")
     if not paths and not has_wildcard(pattern):
         raise ValueError(f"{pattern} was not found")
     return paths
 
 
-def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO) -> None:
-    """`packed` has the guest's `path`, which becomes `name`. tarfile's reader would take extensions of any size."""
+def _inner(name: str) -> str:
+    """A name in the guest's archive, without its first dot."""
+    first, *parts = name.split("/")
+    if first != "." or "\0" in name or {"", ".", ".."} & set(parts):
+        raise ValueError(_MALFORMED)
+    return name[1:]
+
+
+def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: BinaryIO, limit: int,
+            omit: Callable[[str], None]) -> None:
+    """`packed` has the guest's `path`, which becomes `name`. tarfile's reader would take extensions of any size.
+    Each entry must follow its directory, so that a hostile image cannot write elsewhere in the guest that gets it."""
     packed.seek(0)
     long: dict[bytes, str] = {}
+    directory = ""  # the innermost that may still get entries, with a final slash
     while (header := packed.read(BLOCK)).strip(b"\0"):
         entry = tarfile.TarInfo.frombuf(header, "utf-8", "surrogateescape")
         left = entry.size + -entry.size % BLOCK
         is_name = entry.type in (tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK)
-        if not 0 <= entry.size <= (NAME_BYTES_MAX if is_name else BYTES_MAX):
-            raise ValueError("the guest sent a malformed archive")
+        if not 0 <= entry.size <= (NAME_BYTES_MAX if is_name else BYTES_MAX if entry.type == tarfile.REGTYPE else 0):
+            raise ValueError(_MALFORMED)
         if is_name:
             long[entry.type] = packed.read(left).rstrip(b"\0").decode(errors="surrogateescape")
             continue
-        inner = long.pop(tarfile.GNUTYPE_LONGNAME, entry.name).removeprefix(".")
-        entry.name, entry.linkname = name + inner, long.pop(tarfile.GNUTYPE_LONGLINK, entry.linkname)
+        inner = _inner(long.pop(tarfile.GNUTYPE_LONGNAME, entry.name))
+        parent, target = inner.rpartition("/")[0] + "/", long.pop(tarfile.GNUTYPE_LONGLINK, entry.linkname)
+        if not (directory.startswith(parent) if inner else not directory) or entry.type not in _TYPES:
+            raise ValueError(_MALFORMED)
+        directory = inner + "/" if entry.isdir() else parent if inner else ""
+        entry.name, entry.linkname = name + inner, name + _inner(target) if entry.islnk() else target
+        if archive.tell() + links.tell() > limit:  # longer names take more space
+            raise ValueError(f"the copy exceeds {limit} bytes; copy less, or free space in the temporary directory")
         is_wanted = _ADDED.fullmatch(path) or not _ADDED.fullmatch(path + inner)
-        archive.write(entry.tobuf(tarfile.GNU_FORMAT, "utf-8") if is_wanted else b"")
-        while data := packed.read(min(left, CHUNK_BYTES)):
+        if is_wanted and entry.type == _OMISSION:
+            omit(path + inner)
+        elif is_wanted:
+            archive.write(entry.tobuf(tarfile.GNU_FORMAT, "utf-8"))
+            links.write(own_link(entry.name, entry.uid, entry.gid) if entry.issym() else b"")
+        while left:
+            if not (data := packed.read(min(left, CHUNK_BYTES))):
+                raise ValueError(_MALFORMED)
             left -= len(data)
             archive.write(data if is_wanted else b"")
 
 
-async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path, deadline: Deadline) -> None:
-    """Writes an archive for steps.from_archive(). The patterns are absolute. Raises ValueError and TarError."""
+async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path, deadline: Deadline,
+                 omit: Callable[[str], None]) -> None:
+    """Writes an archive for steps.from_archive(). The patterns are absolute. `omit` is as for Context.pack().
+    Raises ValueError, OSError and TarError."""
     async def add(path: str, name: str) -> None:
-        await builder.pack(path, packed, BYTES_MAX - archive.tell(), deadline)
-        await complete(lambda: _append(packed, path, name, archive))
-    paths = [path for pattern in patterns for path in await _matches(builder, pattern)]
-    with open(target, "wb") as archive, tempfile.TemporaryFile(dir=target.parent) as packed:
+        await builder.pack(path, packed, limit - archive.tell() - links.tell(), deadline)
+        await complete(lambda: _append(packed, path, name, archive, links, limit, omit))
+    limit = space_in(target.parent)
+    paths = [path for pattern in patterns for path in await _matches(builder, pattern, deadline)]
+    with (open(target, "wb") as archive, tempfile.TemporaryFile(dir=target.parent) as packed,
+          tempfile.TemporaryFile(dir=target.parent) as links):
         for number, path in enumerate(paths):
             name = path_in_archive(number, path)
             if path != "/":
@@ -79,6 +113,12 @@ async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path
                     link = tarfile.TarInfo(f"{name}/{child.name}")
                     link.type, link.linkname = tarfile.SYMTYPE, child.target
                     archive.write(link.tobuf(tarfile.GNU_FORMAT, "utf-8"))
+                    links.write(own_link(link.name, child.uid, child.gid))
                 elif not _ADDED.fullmatch(f"/{child.name}"):
                     await add(f"/{child.name}", f"{name}/{child.name}")
-        archive.write(bytes(2 * BLOCK))
+        script = tarfile.TarInfo(LINKS)
+        script.size = links.tell()
+        links.seek(0)
+        archive.write(script.tobuf(tarfile.GNU_FORMAT))
+        shutil.copyfileobj(links, archive)
+        archive.write(bytes(-script.size % BLOCK + 2 * BLOCK))

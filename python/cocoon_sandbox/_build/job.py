@@ -1,14 +1,11 @@
 """The client's build(): from a directory with a Dockerfile to the name of a snapshot."""
 import functools
-import gzip
 import hashlib
 import inspect
 import json
 import pathlib
 import sys
-import tarfile
 import tempfile
-import zlib
 from collections.abc import Callable, Mapping
 
 from .._api import Api, Object
@@ -54,12 +51,7 @@ class Job:
 
     def _digest(self, spec: Object, folder: pathlib.Path) -> str:
         """Also writes the archives of the context into `folder`."""
-        contents = []
-        for name, archive in self._draft.archives.items():
-            try:
-                contents += [] if archive.origin else [self._context.pack(archive.sources, archive.unpacks, folder / name)]
-            except (tarfile.TarError, gzip.BadGzipFile, zlib.error, EOFError, ValueError) as error:
-                raise BuildError(f"{archive.title}: {error}") from None
+        contents = self._draft.pack(folder)
         return hashlib.sha224(json.dumps([self._inputs, spec, contents], sort_keys=True).encode()).hexdigest()
 
     async def run(self, api: Api, spec_for: Callable[[str], Object], force: bool, on_log: LogSink | None,
@@ -68,11 +60,11 @@ class Job:
         async def log(line: str) -> None:
             if inspect.iscoroutine(pending := (on_log or _to_stderr)(line)):
                 await pending
-        for warning in self._draft.warnings:
-            await log(f"Warning: {warning}")
         with tempfile.TemporaryDirectory(prefix="cocoon-build-") as path:
             folder = pathlib.Path(path)
             digest = await complete(lambda: self._digest(spec_for(self.image), folder))
+            for warning in self._draft.warnings:
+                await log(f"Warning: {warning}")
             if not force and (found := await offload(lambda: _find(api, digest, deadline), deadline)):
                 await log(f"Reusing the snapshot {found}")
                 return found

@@ -53,7 +53,8 @@ keep_log() {
     while read -r line; do :; done
 }"""
 
-# What a step leaves running is adopted by process 1, and is in the script's cgroup.
+# What a step leaves running is adopted by process 1, and is in the script's cgroup. One that ends during a search
+# leaves children that this search has not seen, so two equal searches in a row must find none.
 _PROCESSES = r"""
 as() { "$guest" hosted run "$@"; }
 value() { as '' /bin/sh -c "printf %s \"$1\""; }
@@ -66,7 +67,13 @@ find_orphans() {
         if read -r group 2>/dev/null </proc/$child/cgroup && [ "$group" = "$own" ]; then orphans="$orphans $child"; fi
     done
 }
-end_processes() { while find_orphans; [ -n "$orphans" ]; do kill -9 $orphans 2>/dev/null || :; done; }
+end_processes() {
+    before=none
+    while find_orphans; [ -n "$orphans" ] || [ "$children" != "$before" ]; do
+        before=$children
+        [ -z "$orphans" ] || { before=none; kill -9 $orphans 2>/dev/null || :; }
+    done
+}
 report_processes() {
     find_orphans
     [ -z "$orphans" ] || { sleep 1 || :; find_orphans; }
@@ -130,15 +137,18 @@ record() {
     [ $size -le @RECORD_BYTES@ ] || fail "All ENV, USER and WORKDIR exceed @RECORD_BYTES@ bytes"
 }
 resolve() { case $1 in /*) path=$1 ;; *) path=${directory%/}/$1 ;; esac; }
-find_owner() { owner=$(as "$1" /bin/sh -c 'PATH=$0; user=$(id -u) && echo "$user:$(id -g)"' "$PATH"); }
+find_owner() {
+    owner=
+    [ "$1" = : ] || owner=$(as "$1" /bin/sh -c 'PATH=$0; user=$(id -u) && echo "$user:$(id -g)"' "$PATH")
+}
 make_directory() {
     [ ! -d "$1" ] || return 0
-    make_directory "$(dirname "$1")" "$2"
-    [ -d "$1" ] || { mkdir "$1"; chown "$owner" "$1"; case $2 in [0-7]*) chmod "$2" "$1" ;; esac; }
+    make_directory "$(dirname "$1")"
+    [ -d "$1" ] || { mkdir "$1"; [ -z "$owner" ] || chown "$owner" "$1"; }
 }
 set_workdir() {
     resolve "$1"
-    [ -d "$path" ] || { find_owner ''; make_directory "$path"; }
+    [ -d "$path" ] || { find_owner "$2"; make_directory "$path"; }
     directory=$(cd "$path" && pwd)
     record workdir "$directory"
 }
@@ -150,16 +160,21 @@ each() {
 place_in() { place "$1" "$2/${1##*/}"; }
 place() {
     if [ -d "$1" ] && [ ! -L "$1" ] && [ -d "$2" ]; then
-        [ -L "$2" ] || { chown "$(stat -c %u:%g "$1")" "$2"; chmod "$(stat -c %a "$1")" "$2"; }
+        [ -L "$2" ] || { chown "$(stat -c %u:%g "$1")" "$2"; chmod "0000$(stat -c %a "$1")" "$2"; }
         each "$1" place_in "$2"
     else
         rm -f "$2"
         mv "$1" "$2"
     fi
 }
-extract() { mkdir -p "$2"; tar -x -p $3 -f "$work/$1" -C "$2"; }
+extract() {
+    mkdir -p "$2"
+    tar -x -p -f "$work/$1" -C "$2"
+    [ ! -e "$2/links" ] || (cd "$2"; . ./links)
+}
 gather_upload() {
-    extract "$1" "$work/upload" -o
+    mkdir -p "$work/upload"
+    tar -x -p -o -f "$work/$1" -C "$work/upload"
     source=$work/upload/$2 entries=0
     count_entry() { entries=$((entries + 1)) last=$1; }
     [ -z "$3" ] || each "$source" count_entry
@@ -173,33 +188,36 @@ copy_source() {
     if [ -e "${1%/*}.unpack" ]; then
         make_directory "$path"
         tar -x -p -f "$1" -C "$path"
-        [ "$2" = : ] || (cd "$path" && . "${1%/*}.unpack")
+        (cd "$path"; . "${1%/*}.unpack")
     elif [ -d "$1" ] && [ ! -L "$1" ]; then
-        make_directory "$path" "$mode"
+        make_directory "$path"
         each "$1" place_in "$path"
     else
         if [ -n "$is_one_of_several" ] && [ ! -d "$path" ]; then
             case $path in */ | */.) ;; *) warn "with several sources, Docker needs a destination that ends with /" ;; esac
             path=$path/
         fi
-        case $path in */ | */.) make_directory "$path" "$mode" ;; *) make_directory "$(dirname "$path")" "$mode" ;; esac
+        case $path in */ | */.) make_directory "$path" ;; *) make_directory "$(dirname "$path")" ;; esac
         if [ -d "$path" ]; then place_in "$1" "$path"; else place "$1" "$(readlink -f "$path" || echo "$path")"; fi
     fi
 }
 copy() {
-    mode=$2 owner=0:0 is_one_of_several= chosen=$1
+    mode=$2 is_one_of_several=
     resolve "$3"
     mkdir -p "$files"
-    [ "$chosen" = : ] || {
-        find_owner "$chosen"
+    find_owner "$1"
+    [ -z "$owner" ] || {
         find "$files" -type f \( -perm -4000 -o -perm -2000 \) -exec /bin/sh -c \
             'mode=$(stat -c %a "$1"); chown "$0" "$1"; chmod "$mode" "$1"' "$owner" {} \; -o -exec chown -h "$owner" {} +
     }
     [ -z "$mode" ] || (umask 0; find "$files" -mindepth 2 ! -type l -exec chmod -- "$mode" {} +)
     set -- "$files"/*/
     [ $# = 1 ] || is_one_of_several=1
-    for holder; do each "${holder%/}" copy_source "$chosen"; done
+    for holder; do each "${holder%/}" copy_source; done
     rm -rf "$files"
+}
+require_mounts() {
+    "$guest" hosted run-mounted -- 0 /bin/sh -c : 2>/dev/null || fail "RUN --mount needs a node of 0.7.0 or later"
 }
 note_stubs() {
     resolve "$1"
@@ -234,7 +252,7 @@ main() {
     mkdir -p -m 700 "$memory"
     umask 022
     cd /
-    unset HOME PWD OLDPWD
+    unset HOME PWD OLDPWD SHLVL
     env=$(command -v env) || env=env
     {
         (set -e; steps)

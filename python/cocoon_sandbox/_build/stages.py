@@ -7,14 +7,14 @@ import tarfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 from .. import _specs
-from .._api import Api, Object
+from .._api import Api, Object, condition
 from .._deadline import Deadline
-from .._errors import BuildError, FileError, Timeout
+from .._errors import ApiError, BuildError, Timeout, printable
 from .._objects import SET, Objects, credentials_ignored, random_name
 from .._waiting import complete, offload
 from .builder import LINES_AT_ONCE, Builder, Image, pause
 from .context import chunks_of
-from .dockerfile import Recipe, Stage
+from .dockerfile import Omissions, Recipe, Stage
 from .export import export
 from .steps import NOTHING, Step
 
@@ -42,10 +42,14 @@ class Stages:
     async def run(self, last_steps: Callable[[Stage], Sequence[Step]],
                   keep: Callable[[Builder, Objects], Awaitable[None]]) -> None:
         """`keep` gets the guest of the last stage. No guest and no snapshot of another stage outlasts this call."""
+        for image in sorted(self.recipe.images_to_read - {self.recipe.stages[0].image}):
+            async with self._guest(Stage(image, image)) as (builder, _):
+                await self._read_image(image, builder)
         async with contextlib.AsyncExitStack() as snapshots:
             for number in range(len(self.recipe.stages)):
                 async with self._guest(self.recipe.stages[number]) as (builder, objects):
-                    stage = await self._read_again(number, builder)
+                    await self._read_image(self.recipe.stages[number].image, builder)
+                    self._check_archives(stage := self.recipe.stages[number])
                     if stage is self.recipe.stages[-1]:
                         await self._follow(builder, [*stage.steps, *last_steps(stage)])
                         return await keep(builder, objects)
@@ -70,7 +74,9 @@ class Stages:
             created = await offload(lambda: deadline.result(creating), deadline)
             if _specs.names_credentials(spec) and not _specs.names_credentials(created["spec"]):
                 raise credentials_ignored(deadline)
-            await offload(lambda: objects.await_ready(created, deadline, has_state=bool(parent)), deadline)
+            is_only_read = not stage.steps and stage is not self.recipe.stages[-1]
+            check = functools.partial(self._check_command, stage.image) if is_only_read else None
+            await offload(lambda: objects.await_ready(created, deadline, bool(parent), check), deadline)
             if parent:  # a user who may write snapshots could have put another in its place
                 now = await offload(lambda: self.api.get(f"cocoonsnapshots/{parent['name']}", deadline), deadline)
                 if now["metadata"]["uid"] != parent["uid"]:
@@ -80,28 +86,39 @@ class Stages:
         finally:
             await complete(lambda: objects.undo_create(creating))
 
-    async def _read_again(self, number: int, builder: Builder) -> Stage:
-        """Only a guest knows the variables and shell of its image."""
-        stage, known = self.recipe.stages[number], self.recipe.warnings
-        if stage.image not in self._images:
-            self._images[stage.image] = await builder.image()
+    def _check_command(self, image: str, found: Object) -> None:
+        """A set waits for its pod without a limit."""
+        if condition(found, "Reconciling").get("reason") == "PodNotReady":
+            with contextlib.suppress(ApiError):
+                ready = condition(self.api.get(f"pods/{found['metadata']['name']}-0", self.deadline))
+                if ready.get("reason") == "CommandFailed":
+                    raise BuildError(f"{self.deadline.what}: a copy from {image} needs a node of 0.7.0 or later, unless "
+                                     f"that image has `sleep`: {printable(ready.get('message', ''))}")
+
+    async def _read_image(self, image: str, builder: Builder) -> None:
+        """Only a guest knows the settings of its image."""
+        if image not in self._images:
+            self._images[image], known = await builder.image(), self.recipe.warnings
             self.recipe = await offload(lambda: self.recipe_for(self._images), self.deadline)
             for warning in self.recipe.warnings:
                 if warning not in known:
                     await self.log(f"Warning: {warning}")
-            stage = self.recipe.stages[number]
+
+    def _check_archives(self, stage: Stage) -> None:
         for name in (name for step in stage.steps for name in step.archives if not (self.folder / name).exists()):
             raise BuildError(f"{self.recipe.archives[name].title}: its sources have changed, or depend on a variable of "
                              "the image; set that variable with ARG or ENV")
-        return stage
 
     async def _export(self, builder: Builder, stage: Stage) -> None:
         for name, archive in self.recipe.archives.items():
             if archive.origin == stage.key:
+                omissions = Omissions(archive)
                 try:
-                    await export(builder, archive.sources, self.folder / name, self.deadline)
-                except (ValueError, FileError, tarfile.TarError) as error:
+                    await export(builder, archive.sources, self.folder / name, self.deadline, omissions.add)
+                except (ValueError, OSError, tarfile.TarError) as error:
                     raise BuildError(f"{archive.title}: in the stage or image {stage.key}: {error}") from None
+                for warning in omissions.warnings:
+                    await self.log(f"Warning: {warning}")
 
     async def _follow(self, builder: Builder, plan: Sequence[Step]) -> None:
         deadline, position = self.deadline, 0

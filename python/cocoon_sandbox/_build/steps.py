@@ -11,8 +11,9 @@ from .._errors import printable
 from .script import around
 
 Word = NewType("Word", str)  # one word of the script, already quoted
-KEPT_OWNER = Word(":")
+KEPT_OWNER, USER_AS_OWNER = Word(":"), Word("''")
 NOTHING = ":"
+LINKS = "links"
 _TITLE_MAX = 200
 
 
@@ -54,12 +55,14 @@ def run(words: Sequence[str], as_user: str = "", variables: Mapping[str, str] | 
         mounts: Sequence[Mount] = ()) -> str:
     """Without `as_user`, that of USER. `variables` override ENV."""
     assignments = [f"{name}={value}" for name, value in (variables or {}).items()]
+    if assignments and "=" in words[0]:  # env would take it for one more
+        words = ["/bin/sh", "-c", 'exec "$0" "$@"', *words]
     command = " ".join([literal(as_user), *(['"$env" --'] if assignments else []), shlex.join([*assignments, *words])])
     if not mounts:
         return f"as {command}"
     lines = [f"{mount.preparation}\nnote_stubs {literal(mount.target)}\n"
              f'set -- "$@" {mount.source} "$path" {"rw" if mount.is_writable else "ro"}' for mount in mounts]
-    return "\n".join(["set --", *lines, f'"$guest" hosted run-mounted "$@" -- {command}', "remove_stubs"])
+    return "\n".join(["require_mounts", "set --", *lines, f'"$guest" hosted run-mounted "$@" -- {command}', "remove_stubs"])
 
 
 def with_program(path: str, text: str, code: str) -> str:
@@ -95,14 +98,19 @@ def user(name: Word) -> str:
     return f"record user {name}"
 
 
-def workdir(path: Word) -> str:
-    return f"set_workdir {path}"
+def workdir(path: Word, owner: Word = USER_AS_OWNER) -> str:
+    return f"set_workdir {path} {owner}"
 
 
 def from_archive(archive: str) -> str:
     """For copy(). The archive has each source at path_in_archive(). A file NUMBER.unpack marks a source as a tar
-    archive to unpack, and is a script that gives its entries to $owner."""
+    archive to unpack, and is a script that sets the owners of its entries. A file LINKS has lines of own_link()."""
     return f'extract {archive} "$files"'
+
+
+def own_link(name: str, uid: int, gid: int) -> bytes:
+    """A line of a script. busybox's tar gives each symbolic link to root."""
+    return f"chown -h {uid}:{gid} {literal(name)}\n".encode(errors="surrogateescape") if uid or gid else b""
 
 
 def path_in_archive(number: int, name: str) -> str:
@@ -122,8 +130,9 @@ def from_text(number: int, name: str, text: str) -> str:
 
 
 def copy(sources: Sequence[str], destination: Word, owner: Word, mode: str) -> str:
-    """An empty `owner` is USER, and an empty `mode` keeps those of the sources."""
-    return "\n".join([*sources, f"copy {owner} {literal(mode)} {destination}"])
+    """An empty `owner` is USER, and an empty `mode` keeps those of the sources.
+    With fewer than five digits, GNU's chmod would keep the set-id bits of a directory."""
+    return "\n".join([*sources, f"copy {owner} {literal(mode.zfill(5) if mode.isdecimal() else mode)} {destination}"])
 
 
 def systemd(is_required: bool) -> Step:

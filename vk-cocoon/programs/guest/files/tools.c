@@ -12,7 +12,7 @@
 #include "files/write.h"
 #include "system/io.h"
 
-enum { NAME, PATH, SIZE, MODE, DESTINATION = SIZE, DEPTH = SIZE };
+enum { NAME, PATH, SIZE, MODE, DESTINATION = SIZE, DEPTH = SIZE, PURPOSE = SIZE };
 
 static bool read_file(char *const *argv) {
     int fd CG_AUTO_CLOSE = open(argv[PATH], O_RDONLY | O_NOCTTY | O_CLOEXEC);
@@ -70,7 +70,8 @@ static bool remove_tree(char *const *argv) {
 }
 
 static bool pack(char *const *argv) {
-    return cg_tree_pack(argv[PATH], ".");
+    return argv[PURPOSE] && cg_equal(argv[PURPOSE], "build") ? cg_tree_pack_for_build(argv[PATH])
+                                                             : cg_tree_pack(argv[PATH], ".");
 }
 
 static bool make_directory(char *const *argv) {

@@ -2,10 +2,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <search.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include "files/tar.h"
 #include "files/write.h"
@@ -34,9 +37,36 @@ static bool visit_children(int parent, const char *base, int flags, const char *
     return is_ok;
 }
 
+/* A tool packs one tree, and then exits. */
+static bool is_for_build;
+static void *linked_files; /* each is "DEVICE:INODE", and after that string its first name */
+
+static int compare_strings(const void *one, const void *other) {
+    return strcmp(one, other);
+}
+
+/* The name under which this file has been packed, or NULL. */
+static const char *find_first_name(const struct stat *status, const char *name) {
+    char *file = cg_format("%ju:%ju/%s", (uintmax_t)status->st_dev, (uintmax_t)status->st_ino, name);
+
+    *strchr(file, '/') = '\0';
+    char *const *found = tsearch(file, &linked_files, compare_strings);
+
+    if (found && *found == file)
+        return NULL;
+    free(file);
+    return found ? *found + strlen(*found) + 1 : NULL;
+}
+
+static bool note_omission(struct cg_tar_entry *entry) {
+    entry->type = CG_TAR_OMISSION;
+    return !is_for_build || cg_tar_write_header(STDOUT_FILENO, entry);
+}
+
 static bool pack_entry(int parent, const char *base, int flags, const char *name, const struct stat *status) {
     static struct cg_tar_entry entry; /* too large for each level of the recursion */
     int fd CG_AUTO_CLOSE = -1;
+    const char *first;
 
     entry = (struct cg_tar_entry){.type = CG_TAR_DIRECTORY,
                                   .mode = status->st_mode & ALLPERMS,
@@ -44,18 +74,22 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
                                   .gid = status->st_gid,
                                   .modified_s = (uint64_t)MAX(status->st_mtime, 0)};
     cg_copy(entry.name, sizeof entry.name, name);
-    if (S_ISREG(status->st_mode)) {
+    if (is_for_build && S_ISREG(status->st_mode) && status->st_nlink > 1 && (first = find_first_name(status, name))) {
+        entry.type = CG_TAR_HARD_LINK;
+        cg_copy(entry.target, sizeof entry.target, first);
+    } else if (S_ISREG(status->st_mode)) {
+        if ((fd = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags)) < 0 ||
+            (is_for_build && flistxattr(fd, NULL, 0) > 0 && !note_omission(&entry)))
+            return false;
         entry.type = CG_TAR_FILE;
         entry.size = (uint64_t)status->st_size;
-        if ((fd = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags)) < 0)
-            return false;
     } else if (S_ISLNK(status->st_mode)) {
         entry.type = CG_TAR_SYMLINK;
         if (readlinkat(parent, base, entry.target, sizeof entry.target - 1) < 0)
             return false;
     } else if (!S_ISDIR(status->st_mode)) {
         errno = EINVAL;
-        return parent != AT_FDCWD;
+        return parent != AT_FDCWD && note_omission(&entry);
     }
     return cg_tar_write_header(STDOUT_FILENO, &entry) && cg_copy_bytes(fd, STDOUT_FILENO, entry.size) &&
            cg_tar_write_padding(STDOUT_FILENO, entry.size);
@@ -74,6 +108,11 @@ static bool pack(int parent, const char *base, const char *name) {
 
 bool cg_tree_pack(const char *path, const char *name) {
     return pack(AT_FDCWD, path, name) && cg_tar_write_end(STDOUT_FILENO);
+}
+
+bool cg_tree_pack_for_build(const char *path) {
+    is_for_build = true;
+    return cg_tree_pack(path, ".");
 }
 
 static bool create(const struct cg_tar_entry *entry, const char *path) {

@@ -12,18 +12,25 @@
 enum { SOURCE, TARGET, ACCESS, FIELDS };
 
 static bool attach(const char *source, const char *target) {
-    struct stat status = {.st_mode = S_IFDIR};
+    struct stat status;
 
-    if ((source[0] && stat(source, &status) < 0) || !cg_make_path(target, S_ISDIR(status.st_mode) ? S_IFDIR : S_IFREG))
-        return false;
-    return (source[0] ? mount(source, target, NULL, MS_BIND, NULL) : mount("tmpfs", target, "tmpfs", 0, NULL)) == 0;
+    return stat(source, &status) == 0 && cg_make_path(target, S_ISDIR(status.st_mode) ? S_IFDIR : S_IFREG) &&
+           mount(source, target, NULL, MS_BIND, NULL) == 0;
+}
+
+/* As in Docker, it has the mode of a directory that it hides. */
+static bool attach_tmpfs(const char *target) {
+    struct stat hidden;
+    mode_t mode = stat(target, &hidden) == 0 ? hidden.st_mode & ALLPERMS : S_ISVTX | ACCESSPERMS;
+
+    return cg_make_path(target, S_IFDIR) && mount("tmpfs", target, "tmpfs", 0, NULL) == 0 && chmod(target, mode) == 0;
 }
 
 static bool mount_all(size_t count, char **words) {
     if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0)
         return cg_fail("create a mount namespace");
     for (char **entry = words; entry < words + count; entry += FIELDS) {
-        if (!attach(entry[SOURCE], entry[TARGET]))
+        if (!(entry[SOURCE][0] ? attach(entry[SOURCE], entry[TARGET]) : attach_tmpfs(entry[TARGET])))
             return cg_fail("mount %s", entry[TARGET]);
     }
     /* Only now, because a target may have to be created in an earlier mount. */

@@ -57,6 +57,13 @@ def find_kernel(language: str | None) -> tuple[str, str]:
                        f"{', '.join(sorted(set(known.values())))}; install a Jupyter kernel for that language")
 
 
+def check_code(code: str) -> None:
+    """JSON can carry such a character, but the messages of a kernel cannot."""
+    if found := re.search(r"[\ud800-\udfff]", code):
+        raise Refusal(400, f"the code has the unpaired surrogate {found[0]!a} at position {found.start()}; "
+                           "remove it, or write it as an escape sequence")
+
+
 def _machine_id() -> bytes:
     """Each guest that starts from another's snapshot gets a new one. A pause or a move keeps it."""
     with contextlib.suppress(OSError), open("/etc/machine-id", "rb") as file:

@@ -8,7 +8,7 @@ import socket
 from typing import Any
 
 from cocoon_events import Json
-from cocoon_kernels import Context, Refusal, find_kernel
+from cocoon_kernels import Context, Refusal, check_code, find_kernel
 
 REQUEST_BYTES = 16 << 20
 CONTEXTS_MAX = 32
@@ -95,6 +95,7 @@ class Service:
         if request["operation"] == "run":
             context, own = self.find(request.get("context"), request.get("language")), request.get("env") or {}
             context.check_variables(own)
+            check_code(request["code"])
             await connection.send(status=200)
             await context.run(request["code"], variables, own, connection, bool(request.get("unquotes")))
         else:

@@ -41,6 +41,12 @@ def bash_reports_syntax_errors(_, run):
     expect("NUL", outcome(run("echo a\0b")), ("", ("ValueError", "a cell in Bash cannot contain NUL")))
 
 
+def bash_refuses_what_it_cannot_receive(_, run):
+    for character in "\ud83d", "\udcff":
+        raised(cocoon_sandbox.KernelError, "unpaired surrogate", run, f"echo {character}")
+    expect("a pair", outcome(run("echo \U0001f600")), ("\U0001f600\n", None))
+
+
 def bash_has_no_input(_, run):
     expect("the cell", outcome(run("read line\necho next\ncat")), ("next\n", None))
 

@@ -149,15 +149,6 @@ static const struct cc_condition *confirmation_of(const struct cc_pod *pod) {
     return cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_EGRESS_CONFIRMED);
 }
 
-/* Its node has seen this generation, has no VM, and writes no condition until a later version lets it boot one. */
-static bool waits_for_first_boot(const struct cc_cocoonset *set, const struct cc_pod *pod) {
-    struct cc_lifecycle lifecycle;
-
-    cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
-    return cc_pod_defers_boot(pod) && cc_pod_reason(pod) == CC_POD_REASON_BOOT_DEFERRED &&
-           lifecycle.observed_generation >= set->base.meta.generation;
-}
-
 struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set, const struct cc_pod *pod) {
     const struct cc_condition *report = confirmation_of(pod), *rules = report_of(&RULES, pod);
     const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
@@ -178,7 +169,8 @@ struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set
         return cc_text_is_empty(set->egress) || cc_strmap_has(&pod->node_selector, CC_KEY_GUEST_FIREWALL)
                    ? (struct op_confirmation){OP_CONFIRMED, ""}
                    : (struct op_confirmation){OP_CONFIRMATION_PENDING, "it has no node yet"};
-    if (waits_for_first_boot(set, pod))
+    /* Its node has no VM, and writes nothing until a later version of the pod lets it boot one. */
+    if (cc_pod_defers_boot(pod) && cc_pod_reason(pod) == CC_POD_REASON_BOOT_DEFERRED)
         return (struct op_confirmation){OP_CONFIRMATION_AT_BOOT, "its Node cannot be read"};
     if (!report || !cc_text_equal(report->message, asked))
         return (struct op_confirmation){OP_CONFIRMATION_AWAITS_NODE, "its node has not confirmed spec.egress yet"};

@@ -5,10 +5,12 @@
 #include "domains.h"
 #include "late_requests.h"
 #include "meta/guest_network.h"
+#include "meta/keys.h"
 #include "pools.h"
 #include "scenarios.h"
 
 #define STEP_MS 5000
+#define SUSPEND_MS 120000
 #define PODS_PATH "/api/v1/namespaces/" SIM_NAMESPACE "/pods"
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
 
@@ -54,8 +56,11 @@ void story_domains_suspended(struct sim_world *world) {
     set_domains(world, "a", "a.example");
     story_settle(world);
     story_delete_set(world);
-    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .more = "'suspend':true,"});
-    story_settle(world);
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_BASE_IMAGE, .policy = "never"});
+    story_await_state(world, "a-0", CC_STATE_FAILED); /* its image is not in the registry yet */
+    story_suspend(world, true);
+    story_await_phase(world, "Suspended", SUSPEND_MS);
+    sim_bases_put(world);
     set_domains(world, "a", "a.example");
     story_settle(world);
     story_suspend(world, false);

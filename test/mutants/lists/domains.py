@@ -40,7 +40,7 @@ MUTANTS = [
         "name": "domains-wait-for-a-deferred-boot",
         "scenario": "domains-suspended",
         "why": "set_domains never returns for a set that was suspended before its first boot",
-        "edits": [(PLAN + "network.c", "if (waits_for_first_boot(set, pod))", "if (waits_for_first_boot(set, pod) && !pod)")],
+        "edits": [(PLAN + "network.c", "if (cc_pod_defers_boot(pod) && ", "if (!pod && ")],
     },
     {
         "name": "domains-replaced-by-a-late-hand-over",

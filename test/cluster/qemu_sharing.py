@@ -385,7 +385,7 @@ def loses_no_write_to_an_overlay_on_a_full_disk(one, _two):
     with nearly_full(one) as host:
         host.cocoon("vm", "hibernate", "--name", "saved", "main")
         host.cocoon("vm", "restore", *MAPPED, "main", "saved")
-        expect("its form", form(host), (True, True))
+        expect("its form, on a host that cannot afford a base for its memory", form(host), (False, True))
         shell(host, "main", "for i in $(seq 20); do cat /data; done > /dev/shm/large")
         filler = host.root / "filler"
         subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=64K", "count=16384"], capture_output=True, check=False)

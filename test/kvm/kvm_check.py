@@ -283,6 +283,7 @@ def saves_a_guest_that_has_reached_the_limit_of_0_6_0(host):
     host.run(f"{LIMITING} vm clone {runtime_oracle.MAPPED} --name late aged")
     older = shell(host, "late", "md5sum /data")
     expect("the write fails", write_past_the_limit(host, "late") != "0", True)
+    shell(host, "late", "for i in $(seq 60); do touch /new || break; sync; sleep 1; done")  # the journal aborts at its next commit
     expect_in("0.6.0's hibernate", "query-migrate", host.run(f"! {LIMITING} vm hibernate --name late late"))
     before = state("with 0.6.0")
     host.run(f"{NEW} vm hibernate --name late late; {NEW} vm restore {runtime_oracle.MAPPED} late late")

@@ -120,6 +120,13 @@ def interrupted(host, call, fault, *words, step=1):
             return
 
 
+def kill_hibernate_before_its_guest_ends(host):
+    """Its first signal thaws QEMU, and the second would kill it."""
+    done = traced(host, ["--trace=pidfd_send_signal", "--inject=pidfd_send_signal:error=EPERM:signal=KILL:when=2"],
+                  "vm", "hibernate", "--name", "saved", "main")
+    expect(f"the end of the hibernate ({done.stderr})", (done.returncode, "saved" in snapshots(host)), (-signal.SIGKILL, True))
+
+
 @case
 def runs_commands(one, _two):
     done = one.run("vm", "exec", "-i", "-e", "A=b=c", "main", "--", "sh", "-c", "cat; echo $A $(hostname) >&2; exit 7", input=b"\0\xff")
@@ -264,7 +271,7 @@ def syncs_the_snapshot_before_it_ends_the_guest(one, _two):
     completed = calls.rindex(f'{files.name}.json")')
     for path in (files.parent, files, *files.iterdir()):
         says(calls[:completed], f"<{path}>")
-    says(calls[completed:calls.index("pidfd_send_signal")], "/snapshots>")
+    says(calls[completed:calls.index("SIGKILL")], "/snapshots>")
     one.cocoon("vm", "restore", "main", "saved")
 
 
@@ -376,7 +383,7 @@ def removes_a_snapshot_without_space_for_a_rename(one, _two):
 @case
 def never_changes_the_disk_of_a_snapshot(one, _two):
     for words in (["vm", "start"], ["vm", "unpause"], ["snapshot", "save", "--name", "later"]):
-        next(interrupted(one, "pidfd_send_signal", "signal=KILL", "vm", "hibernate", "--name", "saved", "main"))
+        kill_hibernate_before_its_guest_ends(one)
         one.cocoon(*words, "main")
         expect(f"links of the disk after {words}", (folder(one) / "cow.raw").stat().st_nlink, 1)
         is_intact(one)

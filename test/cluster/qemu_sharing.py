@@ -15,8 +15,8 @@ import sys
 import qemu_bundles
 from cluster import enter_namespace, wait
 from host import QemuHost
-from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, executes, folder, interrupted, is_intact, main, nearly_full, processes,
-                          released, running, says, session, shell, snapshots, traced)
+from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, executes, folder, interrupted, is_intact, kill_hibernate_before_its_guest_ends, main,
+                          nearly_full, processes, released, running, says, session, shell, snapshots, traced)
 from scenario import expect
 from small_disk import leave_free, small_disk
 
@@ -292,7 +292,7 @@ def survives_a_mapped_restore_that_is_killed(one, _two):
 @case
 def makes_no_base_of_a_disk_that_a_guest_may_still_write(one, _two):
     stamp = change(one)
-    next(interrupted(one, "pidfd_send_signal", "signal=KILL", "vm", "hibernate", "--name", "saved", "main"))
+    kill_hibernate_before_its_guest_ends(one)
     one.cocoon("vm", "clone", *MAPPED, "--name", "clone", "saved")
     one.cocoon("vm", "start", "main")
     change(one)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A guest of cocoon-qemu can use all of its storage, and sees no error of its host's disk. Arguments select cases by a part of their name.
 
-FULL_SIZE=1 adds the cases with a disk of 10 GiB, each of which writes 26 GiB."""
+FULL_SIZE=1 adds the cases with a disk of 10 GiB, each of which writes 26 to 96 GiB."""
 import contextlib
 import json
 import os
@@ -122,13 +122,15 @@ def fills_a_fragmented_disk(host):
 
 def rewrites_a_large_file_at_full_size(host):
     overlay = resume(host)
-    for _ in range(3):
-        shell(host, "main", "rm -f /large; sync")
+    for rounds in range(1, 11):
+        shell(host, "main", "rm -f /large /rest; sync")
         write_large(host, "/large", 8000)
+        if rounds >= 3:
+            write_large(host, "/rest", rest := int(shell(host, "main", "df -k / | tail -n1").split()[3]) // 1024 // 20 * 20)
         allocates_what_the_guest_has(host, overlay)
-    rest = int(shell(host, "main", "df -k / | tail -n1").split()[3]) // 1024 // 20 * 20
-    write_large(host, "/rest", rest)
-    allocates_what_the_guest_has(host, overlay)
+        if is_long := rounds >= 3 and overlay.stat().st_size > 10240 * MIB * 17 // 16:
+            break
+    expect("the overlay is longer than 17/16 of the disk", is_long, True)
     resume(host)
     has_large(host, "main", "/large", 8000, step=400)
     has_large(host, "main", "/rest", rest, step=100)

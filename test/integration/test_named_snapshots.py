@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """CocoonSnapshots on real servers: rollback, forks, bad input, the undo for discards, checkpoints and failover. Words on the
 command line choose cases."""
+import os
 import pathlib
 import re
+import signal
 import struct
 import sys
 import urllib.request
@@ -256,8 +258,10 @@ def fork_beside_stalled_uploads(case):
     expect("pods that wait to be deleted", len(case.pods("crowd")), 16)
     expect("tags", {vm: found for vm, found in tags(case).items() if found}, {})
     node.faults("")
-    node.vk.kill()  # its exports would hang for an hour
-    node.vk.start()
+    with node.vk.held():  # its exports would hang for an hour
+        for child in pathlib.Path(f"/proc/{node.vk.pid}/task/{node.vk.pid}/children").read_text().split():
+            if b"export" in pathlib.Path(f"/proc/{child}/cmdline").read_bytes():
+                os.kill(int(child), signal.SIGKILL)
 
 
 def fork_v2(case):

@@ -65,14 +65,14 @@ bool process_is_alive(pid_t pid, const json_t *identity) {
 /* Returns a descriptor of the process, or -1 if it has ended. */
 static int send_signal(pid_t pid, const json_t *identity, int number) {
     /* Opened before the check, so that the signal cannot reach a later owner of the pid. */
-    int handle cc_cleanup(cc_fd_close_p) = (int)syscall(SYS_pidfd_open, pid, 0);
-    if (!process_is_alive(pid, identity))
+    int handle = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (!process_is_alive(pid, identity)) {
+        cc_fd_close(handle);
         return -1;
+    }
     if (syscall(SYS_pidfd_send_signal, handle, number, NULL, 0) && errno != ESRCH)
         die("%s process %d: %m", number == SIGKILL ? "kill" : "signal", pid);
-    int taken = handle;
-    handle = -1;
-    return taken;
+    return handle;
 }
 
 void process_signal(pid_t pid, const json_t *identity, int number) {

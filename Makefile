@@ -403,7 +403,8 @@ upgrade-test: deps ## sets of each earlier release, built from git history, surv
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/cluster/upgrade_test.py
 ifndef FROM_RELEASE
-	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory up-test ONLY=from_0_4 && $(MAKE) --no-print-directory up-test ONLY=from_0_5; \
+	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory up-test ONLY=from_0_4 && $(MAKE) --no-print-directory up-test ONLY=from_0_5 \
+		&& $(MAKE) --no-print-directory up-test ONLY=from_0_6; \
 		else echo "skipped: the data of make up: it needs root"; fi
 endif
 rolling-drain: deps ## drains three nodes in turn under GUESTS guests (60); each moves twice, and none may be lost

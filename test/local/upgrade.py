@@ -91,7 +91,7 @@ def _shares_its_bases(m, pod):
     """Whether the pod's QEMU maps a memory base, and whether it has an overlay open."""
     vm = m.get(f"pod {pod}")["metadata"]["annotations"]["vm.cocoonstack.io/name"]
     [pid] = [pid for words, pid in m.processes().items() if f"guest={vm}" in words]
-    return ".base" in m.run(f"cat /proc/{pid}/maps"), "cow.qcow2" in m.run(f"ls -l /proc/{pid}/fd")
+    return "/memory-ranges" in m.run(f"cat /proc/{pid}/maps"), "cow.qcow2" in m.run(f"ls -l /proc/{pid}/fd")
 
 
 @contextlib.contextmanager

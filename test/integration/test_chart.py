@@ -63,6 +63,7 @@ NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
+            "vm.cocoonstack.io/EgressConfirmed",
             "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/",
             "vm.cocoonstack.io/CredentialsReady", "cocoonstack.io/egress-credential", "cocoonstack.io/egress-ca"}
 

@@ -2,6 +2,7 @@
 
 #include "aio/fiber.h"
 #include "base/json.h"
+#include "kube/metadata_only.h"
 #include "base/text.h"
 #include "hosts/evict.h"
 #include "hosts/guard_objects.h"
@@ -19,7 +20,7 @@ const struct cc_kube_resource op_budget_resource = {.api_version = "policy/v1",
                                                     .kind = "PodDisruptionBudget",
                                                     .plural = "poddisruptionbudgets",
                                                     .namespaced = true,
-                                                    .decode = op_decode_metadata};
+                                                    .decode = cc_object_decode_metadata};
 
 static struct cc_kube_ref ref_of(const struct op_host *host, const struct cc_kube_resource *resource,
                                  const char *name) {

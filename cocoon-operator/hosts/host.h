@@ -45,8 +45,6 @@ struct op_host {
     bool is_undecided;                /* a guard is starting, or a request has failed that may succeed next time */
 };
 void op_host_done(struct op_host *host);
-/* A cc_kube_resource's decode, for objects of which only the metadata is read. */
-CC_MUST_USE int op_decode_metadata(const json_t *json, struct cc_object **ret, struct cc_err *err);
 
 bool op_host_owns(const struct op_host *host, const struct cc_node *virtual_node);
 bool op_host_has_virtual_node(const struct op_host *host);

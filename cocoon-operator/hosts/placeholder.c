@@ -4,6 +4,7 @@
 
 #include "aio/fiber.h"
 #include "base/alloc.h"
+#include "kube/metadata_only.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "hosts/fit.h"
@@ -27,7 +28,7 @@ static const struct cc_kube_resource template_resource = {.api_version = "v1",
                                                           .kind = "PodTemplate",
                                                           .plural = "podtemplates",
                                                           .namespaced = true,
-                                                          .decode = op_decode_metadata};
+                                                          .decode = cc_object_decode_metadata};
 
 /* --- watches ------------------------------------------------------------------------------------------------------ */
 

@@ -1,20 +1,10 @@
 #include "api/namespace.h"
 
 #include "base/alloc.h"
-
-static int decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {
-    struct cc_object *object = CC_NEW(struct cc_object);
-    int rc = cc_object_meta_decode(json, &object->arena, &object->meta, err);
-
-    object->references = 1;
-    if (rc != 0)
-        cc_object_unref(cc_take(object));
-    *ret = object;
-    return rc;
-}
+#include "kube/metadata_only.h"
 
 const struct cc_kube_resource cc_namespace_resource = {
-    .api_version = "v1", .kind = "Namespace", .plural = "namespaces", .decode = decode};
+    .api_version = "v1", .kind = "Namespace", .plural = "namespaces", .decode = cc_object_decode_metadata};
 
 struct reading {
     struct cc_arena *arena;

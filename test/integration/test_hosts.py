@@ -337,7 +337,7 @@ class Suite:
 
     def test_sets_are_served_without_the_permissions_for_hosts(self):
         c, path = self.cluster, "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
-        c.expected_refusals.append(r"cocoon-operator \w+ /api/v1/(nodes|namespaces/kube-system)$")
+        c.expected_refusals.append(r"cocoon-operator \w+ /api/v1/(nodes|namespaces(/kube-system)?)$")
         rules = self.api.must("GET", path)["rules"]
         self.api.merge(path, {"rules": [r for r in rules if r["resources"][0] not in ("nodes", "namespaces", "pods/eviction")]})
         wait("the permission is gone", PATIENCE, lambda: "no" in subprocess.run(

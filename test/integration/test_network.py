@@ -608,6 +608,30 @@ def reused_address(case):
     expect_no_failed_update(host)
 
 
+def pod_deleted_by_force(case):
+    """Its successor may run on another host at once, however long this one takes to remove the VM."""
+    host = add_host(case)
+    case.start(cocoonset("gone", snapshotPolicy="never"), cocoonset("other"))
+    gone, other = guests(case, "gone", "other")
+    server = case.stack.enter_context(case.cluster.internet.socket(socket.SOCK_DGRAM))
+    server.bind((INTERNET, 7003))
+    client = case.stack.enter_context(gone.socket(socket.SOCK_DGRAM))
+    client.connect((INTERNET, 7003))
+    wait("the guest's datagram", PATIENCE, lambda: arrives(client, server))
+    old = host.vms()[case.vm_name("gone-0")]["id"]
+    host.faults("vm.rm * hang 15000")
+    case.watch.ignore(case.vm_name("gone-0"))
+    case.kubectl("delete", "pod", "gone-0", "--force", "--grace-period=0")
+    wait("its open connection ends", PATIENCE, lambda: not arrives(client, server))
+    expect_paths([(other, INTERNET, 80)], [(gone, INTERNET, 80)])
+    expect("the old VM still exists", host.vms()[case.vm_name("gone-0")]["id"], old)
+    host.faults("")
+    wait("the new guest", PATIENCE, lambda: case.pod_history.latest["gone-0"]["metadata"]["annotations"].get(VM + "id", old) != old)
+    case.await_running("gone")
+    expect_paths([(*guests(case, "gone"), INTERNET, 80)])
+    expect_no_failed_update(host)
+
+
 def connection_while_unassigned(case):
     """Another machine uses the address between two guests. The second guest must not inherit its connection."""
     host = add_host(case)
@@ -690,4 +714,5 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
                         ipv6_forgery, rollback, gate_and_other_ports, gate_after_the_agent, unsupported_hosts,
-                        inherited_network, claim_labels, around_the_forward_hook, connection_while_unassigned], cluster_class=LabCluster))
+                        inherited_network, claim_labels, around_the_forward_hook, connection_while_unassigned,
+                        pod_deleted_by_force], cluster_class=LabCluster))

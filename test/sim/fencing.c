@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "fleet/unused_node.h"
+#include "isolation.h"
 #include "lost_hosts.h"
 #include "meta/host_loss.h"
 #include "meta/keys.h"
@@ -93,7 +94,7 @@ static void check_disconnected(struct sim_daemon *agent) {
     for (const struct sim_vm *guest = world->vms; guest; guest = guest->next) {
         const struct vk_vm *vm = running_vm(world, agent->index, guest);
 
-        if (!vm || !json_object_get(agent->partition.abandoned, vm->id) || json_object_get(agent->disconnected, vm->id))
+        if (!vm || !json_object_get(agent->partition.abandoned, vm->id) || sim_is_disconnected(agent, vm))
             continue;
         if (!cc_text_equal(cc_json_text(agent->partition.sets, vm->id), set_uid_of(world, guest)))
             continue;

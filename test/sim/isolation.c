@@ -1,5 +1,6 @@
 #include "isolation.h"
 
+#include "base/json.h"
 #include "base/text.h"
 #include "domains.h"
 #include "pools.h"
@@ -20,6 +21,29 @@ void sim_check_start(struct sim_daemon *daemon, const char *vm) {
         sim_check_launch(daemon, vm);
 }
 
+static void connect_pod(struct sim_daemon *daemon, const char *name, const struct cc_pod *pod) {
+    if (!daemon->connected_pods)
+        daemon->connected_pods = json_object();
+    cc_json_set_text(daemon->connected_pods, name, pod->base.meta.uid);
+}
+
+static void disconnect_pod(void *ctx, const char *pod_uid) {
+    struct sim_daemon *daemon = ctx;
+    const char *name;
+    json_t *uid;
+
+    json_object_foreach (daemon->connected_pods, name, uid) {
+        if (cc_text_equal(json_string_value(uid), pod_uid))
+            json_string_set(uid, "");
+    }
+}
+
+bool sim_is_disconnected(const struct sim_daemon *daemon, const struct vk_vm *vm) {
+    const json_t *uid = json_object_get(daemon->connected_pods, vm->name);
+
+    return json_object_get(daemon->disconnected, vm->id) || (uid && json_string_length(uid) == 0);
+}
+
 static int begin(void *ctx, const char *name, const struct cc_pod *pod, UNUSED const struct vk_vm *vm,
                  struct cc_err *err) {
     struct sim_daemon *daemon = ctx;
@@ -27,6 +51,8 @@ static int begin(void *ctx, const char *name, const struct cc_pod *pod, UNUSED c
     if (daemon->has_broken_firewall)
         return cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1");
     daemon->launches++;
+    if (pod)
+        connect_pod(daemon, name, pod);
     sim_domains_hold(daemon, name, pod, SIM_HOLD_LAUNCH);
     return 0;
 }
@@ -78,6 +104,7 @@ static void attach(void *ctx, const struct cc_pod *pod, const struct vk_vm *vm) 
     struct sim_daemon *daemon = ctx;
 
     json_object_del(daemon->disconnected, vm->id);
+    connect_pod(daemon, vm->name, pod);
     sim_pools_attach_rules(daemon->world, vm->name, pod);
     sim_domains_hold(daemon, vm->name, pod, SIM_HOLD_ATTACHED);
 }
@@ -122,7 +149,8 @@ struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
                                                 enforcement,
                                                 disconnect,
                                                 begin_disconnected,
-                                                confirmation};
+                                                confirmation,
+                                                disconnect_pod};
 
     return (struct vk_isolation){&ops, daemon};
 }

@@ -388,6 +388,7 @@ void sim_node_free(struct sim_daemon *daemon) {
     vk_pod_controller_free(cc_take(core->pods));
     vk_provider_free(cc_take(core->provider));
     json_decref(cc_take(daemon->disconnected));
+    json_decref(cc_take(daemon->connected_pods));
     json_decref(cc_take(daemon->partition.abandoned));
     json_decref(cc_take(daemon->partition.sets));
     vk_node_controller_free(core->node);

@@ -152,7 +152,8 @@ struct sim_daemon {
     char spool[128];
     json_t *base_journal, *tag_journal, *image_journal, *check_journal; /* on its host */
     json_t *owner_journal, *capture_journal;                            /* likewise */
-    json_t *disconnected; /* its keys: the ids of the VMs that this process has disconnected; NULL = none */
+    json_t *disconnected;   /* its keys: the ids of the VMs that this process has disconnected; NULL = none */
+    json_t *connected_pods; /* by VM name, the UID of the pod whose rules it has; "" once that pod is disconnected */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;

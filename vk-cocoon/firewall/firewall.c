@@ -216,6 +216,7 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .disconnect = vk_launches_disconnect,
         .begin_disconnected = vk_launches_begin_disconnected,
         .confirmation = confirmation,
+        .disconnect_pod = vk_launches_disconnect_pod,
     };
 
     return (struct vk_isolation){&ops, firewall};

@@ -160,6 +160,17 @@ void vk_launches_disconnect(void *ctx, const struct vk_vm *vm, const char *netwo
     vk_firewall_touch(firewall);
 }
 
+void vk_launches_disconnect_pod(void *ctx, const char *pod_uid) {
+    struct vk_firewall *firewall = ctx;
+
+    VK_EACH_GUEST (guest, &firewall->model) {
+        if (guest->disconnected_from || !guest->pod || !cc_text_equal(guest->pod->base.meta.uid, pod_uid))
+            continue;
+        guest->disconnected_from = cc_xstrdup(cc_pod_annotation(guest->pod, CC_KEY_NETWORK));
+        vk_firewall_touch(firewall);
+    }
+}
+
 int vk_launches_begin_disconnected(void *ctx, const struct vk_vm *vm, const char *network, struct cc_err *err) {
     struct vk_firewall *firewall = ctx;
 

@@ -11,6 +11,7 @@ CC_NO_YIELD void vk_launches_expect(void *ctx, const char *name, const struct cc
 CC_YIELDS int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
                                 struct cc_err *err);
 CC_NO_YIELD void vk_launches_disconnect(void *ctx, const struct vk_vm *vm, const char *network);
+CC_NO_YIELD void vk_launches_disconnect_pod(void *ctx, const char *pod_uid);
 CC_YIELDS int vk_launches_begin_disconnected(void *ctx, const struct vk_vm *vm, const char *network,
                                              struct cc_err *err);
 CC_YIELDS void vk_launches_end(void *ctx, const char *name, const struct vk_vm *vm);

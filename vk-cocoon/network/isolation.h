@@ -60,6 +60,10 @@ struct vk_isolation_ops {
      * open connections; or it has no guest, and `begin` will install its rules. FAILED: the node cannot enforce the
      * list. Otherwise UNKNOWN, and on_change follows. */
     CC_NO_YIELD enum vk_enforcement_state (*confirmation)(void *ctx, const char *name, const struct cc_pod *pod);
+
+    /* `disconnect` for the guest that was last attached or launched for that pod, if any. It also reaches a VM that
+     * is still starting, or that a failed launch has left. */
+    CC_NO_YIELD void (*disconnect_pod)(void *ctx, const char *pod_uid);
 };
 struct vk_isolation {
     const struct vk_isolation_ops *ops; /* NULL = guests have no rules */

@@ -601,7 +601,7 @@ bool vk_pod_controller_is_running(const struct vk_pod_controller *controller) {
 }
 
 void vk_pod_controller_reconnect(struct vk_pod_controller *controller) {
-    if (controller && vk_pod_controller_is_running(controller))
+    if (controller && controller->fiber)
         cc_cache_reconnect(controller->cache);
 }
 

@@ -373,6 +373,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
     struct vk_entry *entry = find_tracked(provider, pod);
 
     if (entry) {
+        entry->has_left = false; /* an earlier list lacked it by mistake */
         vk_entry_observe(entry, pod);
         vk_status_note_watched(entry, pod);
         vk_entry_attach_rules(entry);
@@ -390,8 +391,12 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
 }
 
 void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod) {
+    const struct vk_isolation *isolation = &provider->options.isolation;
     struct vk_entry *entry = find_tracked(provider, pod);
 
+    /* A successor may already run on another host, so this cannot wait for a worker, which may be busy or stopped. */
+    if (isolation->ops)
+        isolation->ops->disconnect_pod(isolation->ctx, pod->base.meta.uid);
     if (!entry)
         return;
     entry->has_left = true;

@@ -50,7 +50,8 @@ const struct vk_vm *vk_provider_vm(const struct vk_provider *provider, const cha
 void vk_provider_list(const struct vk_provider *provider, struct cc_object_list *ret);
 /* The newest version of a pod that the watch shows. If it cancels a hibernate, the push is interrupted. */
 void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod);
-/* The watch shows that the pod has left the API server. Its tag can no longer be written, so a push is interrupted. */
+/* The watch shows that the pod has left the API server. Its guest loses its network. Its tag can no longer be
+ * written, so a push is interrupted. */
 void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod);
 /* The API server's status of this pod may differ from ours (another writer): compare and push when it does (F15). */
 void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod);

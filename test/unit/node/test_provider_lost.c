@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "meta/lost_vms.h"
+#include "provider/state/network_rules.h"
 #include "support/node/provider_bench.h"
 
 #define LATER_MS 400000 /* longer than any backoff */
@@ -215,6 +216,32 @@ static void a_forced_deletion_on_a_ready_node_keeps_nothing(struct provider_benc
     expect_later(bench, id, false, false);
 }
 
+CC_NO_YIELD static void connect_pod(void *ctx, const struct cc_pod *pod CC_UNUSED, const struct vk_vm *vm CC_UNUSED) {
+    *(bool *)ctx = true;
+}
+
+CC_NO_YIELD static void disconnect_pod(void *ctx, const char *pod_uid CC_UNUSED) {
+    *(bool *)ctx = false;
+}
+
+static void a_pod_that_a_list_has_missed_is_connected_again(struct provider_bench *bench) {
+    static const struct vk_isolation_ops ops = {.attach = connect_pod, .disconnect_pod = disconnect_pod};
+    bool is_connected = true;
+
+    start_guest(bench);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    bench->provider->options.isolation = (struct vk_isolation){&ops, &is_connected};
+    vk_provider_observe_gone(bench->provider, pod);
+    ck_assert(!is_connected);
+    vk_entry_attach_rules(vk_entry_find(bench->provider, "ns", "demo-0"));
+    ck_assert(!is_connected);
+    vk_provider_observe(bench->provider, pod);
+    ck_assert(is_connected);
+    bench->provider->options.isolation = (struct vk_isolation){0};
+    cc_pod_unref(pod);
+}
+
 static void (*const cases[])(struct provider_bench *bench) = {
     a_vm_is_disconnected_before_its_set_has_another_guest,
     a_boot_waits_for_memory,
@@ -228,6 +255,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     a_successor_that_never_ran_takes_nothing_with_it,
     a_guest_with_a_pod_is_not_discarded,
     a_forced_deletion_on_a_ready_node_keeps_nothing,
+    a_pod_that_a_list_has_missed_is_connected_again,
 };
 
 START_TEST(lost_vms__hold) {

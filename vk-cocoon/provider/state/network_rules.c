@@ -11,8 +11,11 @@ const struct vk_isolation *vk_entry_isolation(const struct vk_entry *entry) {
 void vk_entry_attach_rules(const struct vk_entry *entry) {
     const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
-    if (isolation && entry->vm)
-        isolation->ops->attach(isolation->ctx, vk_entry_newest(entry, entry->pod), entry->vm);
+    if (!isolation || !entry->vm)
+        return;
+    isolation->ops->attach(isolation->ctx, vk_entry_newest(entry, entry->pod), entry->vm);
+    if (entry->has_left)
+        isolation->ops->disconnect_pod(isolation->ctx, entry->pod->base.meta.uid);
 }
 
 int vk_entry_await_rules(const struct vk_entry *entry, struct cc_err *err) {

@@ -144,12 +144,15 @@ static bool never_started(const struct op_view *view, const struct cc_pod *pod, 
 
 /* --- a guest that is to run --------------------------------------------------------------------------------------- */
 
+static bool has_not_booted(const struct cc_pod *pod) {
+    return cc_pod_defers_boot(pod) && !op_pod_has_vm(pod) && !op_pod_reports_hibernated(pod);
+}
+
 /* A guest that is being carried over completes its hibernation. One that is hibernated already would lose its memory to
  * an edit if it were resumed first. One whose first boot is deferred would never report a hibernation. */
 static bool resumes_in_next_pod(const struct op_guest *guest, enum cc_drift drift) {
     const struct cc_pod *pod = guest->owned->pod;
-    bool has_not_booted = cc_pod_defers_boot(pod) && !op_pod_has_vm(pod) && !op_pod_reports_hibernated(pod);
-    return cc_pod_is_managed(pod) && !has_not_booted &&
+    return cc_pod_is_managed(pod) && !has_not_booted(pod) &&
            (drift == CC_DRIFT_POD || (drift == CC_DRIFT_VM && op_pod_reports_hibernated(pod)));
 }
 
@@ -171,9 +174,10 @@ static struct op_decision run(const struct op_view *view, const struct op_guest 
     const struct cc_toolbox_spec *toolbox;
     enum cc_drift drift = pending_drift(view, guest);
     /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over.
-     * The request of an idle suspend is no move's, and its node refuses it while the guest is in use. */
+     * The request of an idle suspend is no move's, and its node refuses it while the guest is in use. Nor is a
+     * deferred boot such a failure. */
     bool is_stuck = is_main && cc_pod_is_terminal(pod) && view->has_registry && op_is_off_target(view->set, pod) &&
-                    !cc_pod_hibernates_if_idle(pod);
+                    !cc_pod_hibernates_if_idle(pod) && !has_not_booted(pod);
     bool is_to_resume = cc_pod_is_hibernating(pod) && !guest->hold.hibernates && !is_stuck;
     struct op_decision next = NOTHING;
 

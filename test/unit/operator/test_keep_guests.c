@@ -334,8 +334,9 @@ START_TEST(keep__a_scheduled_pod_over_its_first_domain_list) {
 }
 END_TEST
 
-/* Goal: a set that was suspended before its first boot resumes, although its pod has been outdated since. */
-static void edited_before_its_first_boot(void *arg CC_UNUSED) {
+/* Goal: a set that was suspended before its first boot resumes, although its pod has been outdated or is on the wrong
+ * node since. */
+static void edited_before_its_first_boot(void *spec) {
     struct op_test t;
 
     op_test_begin(&t, true);
@@ -343,10 +344,10 @@ static void edited_before_its_first_boot(void *arg CC_UNUSED) {
     op_put_agent(&t, 0, P_HIBERNATE | P_STATE_FAILED);
     ck_assert(fake_kube_touch(
         t.api, "pods", "ns", "demo-0",
-        "{'metadata':{'annotations':{'" CC_KEY_DEFER_BOOT "':'true',"
+        "{'spec':{'nodeName':'node-a'},'metadata':{'annotations':{'" CC_KEY_DEFER_BOOT "':'true',"
         "'vm.cocoonstack.io/lifecycle-reason':'BootDeferred 42dfe038',"
         "'vm.cocoonstack.io/lifecycle-state-message':'the first boot waits until the CocoonSet is resumed'}}}"));
-    op_edit_spec(&t, 2, "{'agent':{'image':'" IMG "','serviceAccountName':'other'}}");
+    op_edit_spec(&t, 2, spec);
     reconcile_for(&t, 3);
     const json_t *annotations =
         cc_json_path(fake_kube_get(t.api, "pods", "ns", "demo-0"), "metadata", "annotations", NULL);
@@ -355,7 +356,8 @@ static void edited_before_its_first_boot(void *arg CC_UNUSED) {
 }
 
 START_TEST(keep__a_deferred_boot_does_not_wait_for_a_hibernate) {
-    cc_test_run_virtual(edited_before_its_first_boot, NULL);
+    cc_test_run_virtual(edited_before_its_first_boot, "{'agent':{'image':'" IMG "','serviceAccountName':'other'}}");
+    cc_test_run_virtual(edited_before_its_first_boot, "{'nodeName':'node-b','agent':{'image':'" IMG "'}}");
 }
 END_TEST
 

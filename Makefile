@@ -4,6 +4,19 @@ MAKEFLAGS += --no-builtin-rules
 VARIANT ?= release
 BUILD   := build/$(VARIANT)
 PREFIX  ?= /usr/local
+# A virtual environment is on the PATH and needs no root.
+PLUGIN_PREFIX = $(if $(filter file,$(origin PREFIX)),$(or $(VIRTUAL_ENV),$(HOME)/.local),$(PREFIX))
+# A variable that happens to be in the environment must not delete anything.
+DELETES_DATA := $(filter command line,$(origin DELETE_DATA))
+REMOVE_ROOT  := $(if $(DELETES_DATA),[ "$$DELETE_DATA" != 1 ] || hack/in-root --remove)
+
+# On other systems than Debian 12 and 13, most goals are made in a Debian 13 root. $(shell) gets no variable of the command line.
+ROOT_GOALS := $(shell COCOON_DATA='$(subst ','\'',$(COCOON_DATA))' hack/in-root --goals $(MAKECMDGOALS))
+ifneq ($(ROOT_GOALS),)
+include hack/root/goals.mk
+else # to the end of this file
+IS_IN_ROOT := $(wildcard /etc/cocoon-root)
+
 ifeq ($(origin CC),default)
 CC := gcc
 endif
@@ -284,7 +297,16 @@ include $(sort $(wildcard vk-cocoon/programs/*/rules.mk))
 unit: $(if $(ONLY),$(ONLY:%=$(BUILD)/unit/%),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the unit tests of one VARIANT, or ONLY=base/test_time
 	@hack/run-unit $(BUILD) '$(ONLY)'
 
--include $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
+HEADER_LISTS := $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
+-include $(HEADER_LISTS)
+
+# Objects for the libraries of the Debian 13 root are not linked with those of the machine, nor the other way round.
+ifneq ($(filter-out clean down env help,$(or $(MAKECMDGOALS),all)),)
+ifneq ($(IS_IN_ROOT),$(shell cat $(BUILD)/root.stamp 2>/dev/null))
+$(shell mkdir -p $(BUILD) && echo $(IS_IN_ROOT) > $(BUILD)/root.stamp)
+endif
+endif
+$(HEADER_LISTS:.d=.o) $(LLHTTP_OBJECTS): $(shell find $(BUILD)/root.stamp 2>/dev/null)
 
 # --- the main job ------------------------------------------------------------------------------------------------------
 .PHONY: deps demo demo-env demo-stop demo-saboteurs kill-test check lint valgrind install clean
@@ -292,12 +314,12 @@ deps:
 	@hack/deps
 .PHONY: up down env up-test
 up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, E2B=1, COCOON_DATA=directory (docs/reference/local.md)
-	@hack/preflight
+	@$(if $(IS_IN_ROOT),,hack/preflight)
 	@hack/deps up
 	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
-# A variable that happens to be in the environment must not delete anything.
 down: ## hibernates its guests and stops it; DELETE_DATA=1 deletes them and all its data
-	@PYTHONPATH=packaging python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
+	@PYTHONPATH=packaging python3 -B -m local down $(if $(DELETES_DATA),--delete="$$DELETE_DATA")
+	@$(REMOVE_ROOT)
 env: ## prints the variables for kubectl, the Python client and E2B's SDKs: eval "$$(make -s env)"
 	@PYTHONPATH=packaging python3 -B -m local env
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
@@ -306,7 +328,7 @@ up-test: ## make up, make down and the manual's examples, in their own namespace
 endurance: ## real guests fill and rewrite their disks and memory on a small host, as root; MINUTES (10), or SHORT=1; ENDURANCE_SEEDS
 	@ENDURANCE_SEEDS="$(or $(ENDURANCE_SEEDS),$$(shuf -i 1-999999 -n 1))" test/run endurance$(if $(SHORT),-short)
 .PHONY: first-machine
-first-machine: ## make up, check and images as a user of a bare Debian 13; needs root; ONLY=stages, RIG=folder keeps it
+first-machine: ## make up, check and images as a user of a bare Debian 13 and of two other systems; needs root; ONLY=stages, RIG=folder keeps it
 	@test/run first-machine $(ONLY)
 demo: ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
 	@test/run demo
@@ -491,8 +513,6 @@ install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, co
 		$(DESTDIR)$(PREFIX)/lib/systemd/system/vk-cocoon.service
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/cocoon/crds charts/cocoon/crds/*.yaml
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/cocoon LICENSE packaging/vk-cocoon.env.example
-# A virtual environment is on the PATH and needs no root.
-PLUGIN_PREFIX = $(if $(filter file,$(origin PREFIX)),$(or $(VIRTUAL_ENV),$(HOME)/.local),$(PREFIX))
 .PHONY: install-plugin
 install-plugin: $(filter images,$(MAKECMDGOALS)) ## the kubectl plugin, into PREFIX, the active Python environment or ~/.local
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(PLUGIN)
@@ -502,3 +522,4 @@ clean: ## removes build/
 	rm -rf build
 help: ## the targets that most people need
 	@hack/help
+endif

@@ -119,6 +119,7 @@ SUITES = [
     integration("claims", QUICK, 25, f"{POOLS} {ADMISSION}"),
     integration("egress", QUICK, 25, FIREWALL, needs="firewall"),
     integration("tooling", QUICK, 5, f"hack/preflight hack/kube hack/deps {MAKE_UP}", prepare=(PACKAGES,), needs=""),
+    integration("debian-root", QUICK, 5, f"hack/in-root hack/root/ Makefile {MAKE_UP}", prepare=(PACKAGES,)),
     integration("table", QUICK, 5, "test/ hack/checks/ hack/help Makefile", prepare=(), needs=""),
 
     # --- installations and real guests in CI. Kubelets would share their cgroups, so they take turns
@@ -307,7 +308,8 @@ SUITES = [
     # --- only before a release: installations
     up("up", RELEASE, 2400, f"{MAKE_UP} docs/*.md", '"$@"'),
     *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6)),
-    Suite("first-machine", 'test/first-machine/run.py "$@"', RELEASE, 3600, "hack/deps hack/preflight", (PACKAGES,), "vms"),
+    Suite("first-machine", 'test/first-machine/run.py "$@"', RELEASE, 3600, "hack/deps hack/preflight hack/in-root hack/root/",
+          ("hack/deps first-machine",), "vms"),
     e2e("e2e-by-hand", RELEASE, 300, CHART, ""),
     e2e("e2e-fleet", RELEASE, 2400, f"{CHART} {HOSTS} {HOST_SETUP} test/e2e/rig/"),
     e2e("e2e-e2b-chart", RELEASE, 400, f"{CHART}templates/e2b"),

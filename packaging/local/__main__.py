@@ -11,7 +11,7 @@ import sys
 import time
 from typing import IO
 
-from . import access, build, image, lifecycle, systemd
+from . import access, build, image, kernel, lifecycle, root, systemd
 from .commands import REPO, RUN, SYSTEM_PATH, Failure, say
 from .data import Data
 
@@ -40,7 +40,7 @@ def parse() -> argparse.Namespace:
 
 def _as_root(data: Data, verb: str, parts: build.Parts, *flags: str) -> list[str]:
     # The working directory stands in for PYTHONPATH, which sudo drops.
-    return ["env", "-C", str(REPO / "packaging"), *systemd.new_scope(data, build.as_root()),
+    return [*systemd.new_scope(data, build.as_root()), "env", "-C", str(REPO / "packaging"),
             os.path.realpath(sys.executable), "-B", "-m", "local", verb, f"--data={data.root}",
             f"--parts={json.dumps(parts)}", *flags]
 
@@ -57,11 +57,14 @@ def unprivileged(options: argparse.Namespace) -> None:
         return say(access.shell_variables(data))
     if options.delete not in ("", "0", "1"):
         raise Failure(f"DELETE_DATA={options.delete}: use 1 to delete all guests and snapshots")
+    root.check(data)
     parts = {}
     if options.verb == "up":
         if data.root.is_relative_to(REPO):
             raise Failure(f"COCOON_DATA={data.root}: cleaning the checkout would delete the guests; use a directory outside it")
         image.check(options.image)
+        if not data.exists:
+            kernel.require(build.as_root())
         parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options))
     verb, name, e2b = options.verb, options.image, f"--e2b={options.e2b}"
     if verb == "up" and image.may_be_local(name):
@@ -78,8 +81,10 @@ def _up(data: Data, options: argparse.Namespace) -> None:
                         _wants_e2b(data, options))
     if options.verb != "start":
         lifecycle.fill(data, options.image)
+        # WSL gives a shutdown 10 seconds.
+        is_saved = systemd.is_installed(data) and "microsoft" not in os.uname().release.lower()
         say(USAGE.format(data="" if str(data.root) == DEFAULT_DATA else f" COCOON_DATA={data.root}",
-                         reboot="so does a reboot" if systemd.is_installed(data) else "run it before a reboot"))
+                         reboot="so does a reboot" if is_saved else "run it before a reboot"))
         if data.has_e2b:
             say("In a shell with the variables of make env, E2B's SDKs use this machine; see docs/e2b.md.")
 

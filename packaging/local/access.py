@@ -17,7 +17,8 @@ def grant(data: Data) -> None:
 def shell_variables(data: Data) -> str:
     if not (data.user / "kubeconfig").exists():
         raise Failure(f"{data.root} has no installation; run make up")
-    lines = [f'export KUBECONFIG={data.user}/kubeconfig', f'export PATH="{data.client}/bin:$PATH"',
+    spare = f":{data.spare_tools}" if data.state.in_root else ""
+    lines = [f'export KUBECONFIG={data.user}/kubeconfig', f'export PATH="{data.client}/bin:$PATH{spare}"',
              f'export OCI_REGISTRY={registry.snapshots(data)}',
              f'export DOCKER_AUTH_CONFIG="$(cat {data.user}/registry.json)"']
     if data.has_e2b:

@@ -17,6 +17,7 @@ KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "ku
 DEBIAN = {"etcd": "etcd-server", "docker-registry": "docker-registry"}
 SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile",
            "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py",
+           "packaging/local/portable.py",
            "hack/e2b-server", "hack/python-e2b", "hack/python-env", "python/e2b.lock", "python/pyproject.toml",
            "hack/default-image", "packaging/interpreter")
 # Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "POOL-image"; and the digest of the

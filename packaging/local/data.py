@@ -1,4 +1,5 @@
 """The data directory, and the choices that are kept with it."""
+import contextlib
 import dataclasses
 import json
 import os
@@ -58,6 +59,7 @@ class State:
     local_registries: list[str] = dataclasses.field(default_factory=list)
     claim_seconds: dict[str, int] = dataclasses.field(default_factory=dict)  # by UID: what was left at `make down`
     is_deleting: bool = False
+    in_root: bool = False  # it runs in the Debian 13 root; hack/in-root and hack/root/remove read this too
 
 
 class Data:
@@ -68,7 +70,7 @@ class Data:
         self.bin, self.client, self.user = (self.root / name for name in ("bin", "client", "user"))
         self.private, self.vms, self.logs = (self.root / name for name in ("private", "vms", "logs"))
         self.boot_layer = self.root / "share/cocoon/boot-layer.tar"
-        self.e2b = self.root / "e2b"
+        self.e2b, self.spare_tools = self.root / "e2b", self.client / "spare"
         self.exists = (self.root / MARKER).exists()
         if not re.fullmatch(r"[\w./-]+", str(self.root), re.ASCII) or len(str(self.root)) > PATH_BYTES_MAX:
             raise Failure(f"COCOON_DATA={self.root}: use at most {PATH_BYTES_MAX} letters, digits and _ . / -")
@@ -110,7 +112,10 @@ class Data:
             folder.mkdir(0o700, exist_ok=True)
 
     def save(self) -> None:
-        write(self.root / MARKER, json.dumps(dataclasses.asdict(self.state), indent=2) + "\n", 0o644)
+        fields = dataclasses.asdict(self.state)
+        if not self.state.in_root:
+            del fields["in_root"]  # earlier releases refuse the field, which is right only if it is true
+        write(self.root / MARKER, json.dumps(fields, indent=2) + "\n", 0o644)
 
     def delete(self) -> None:
         """Deletes only what create() and its callers made. The marker goes last, so an interrupted deletion can be repeated."""
@@ -122,8 +127,9 @@ class Data:
             if folder.exists():
                 shutil.rmtree(folder)
         (self.root / MARKER).unlink()
-        if not os.listdir(self.root) and not self.root.is_mount():
-            self.root.rmdir()
+        if not os.listdir(self.root):
+            with contextlib.suppress(OSError):  # it is a mount point
+                self.root.rmdir()
 
     @property
     def has_e2b(self) -> bool:

@@ -3,7 +3,7 @@ import contextlib
 import pathlib
 
 from . import (access, build, chart, credentials, deadlines, e2b, firewall, guests, network, pool, ports, programs,
-               registry, runtime, servers, space, systemd)
+               registry, root, runtime, servers, space, systemd)
 from .commands import Failure, run, say
 from .data import Data
 from .processes import Process
@@ -52,6 +52,7 @@ def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool
         space.adjust_reserve(data)
         program_bytes = sum(pathlib.Path(parts[name]).stat().st_size for name in (*build.OURS, "boot-layer") if name in parts)
         space.require(data, Process(data, "etcd").is_running(), program_bytes)
+    root.register(data)
     data.create(user)
     programs.install(data, parts)
     network.choose_subnet(data)

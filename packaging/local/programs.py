@@ -4,7 +4,7 @@ import os
 import pathlib
 import shutil
 
-from . import build
+from . import build, portable
 from .commands import REPO, run
 from .data import Data
 
@@ -20,12 +20,21 @@ def _copy(source: str, target: pathlib.Path) -> None:
 def _install_client(data: Data, python: str) -> None:
     """A virtual environment with the packages of that Python. Its bin/ is what the user's PATH gets."""
     shutil.rmtree(data.client, ignore_errors=True)
-    run(os.path.realpath(python), "-m", "venv", "--without-pip", "--system-site-packages", data.client)
+    base, copies = pathlib.Path(python).resolve(), data.client / "base"
+    if data.state.in_root:
+        base = portable.python(copies, base)
+    run(base, "-m", "venv", "--without-pip", "--system-site-packages", data.client)
     packages = next(data.client.glob("lib/*/site-packages"))
     run("cp", "-rT", "--no-preserve=mode", pathlib.Path(python).parents[1] / packages.relative_to(data.client), packages)
     run("cp", "-r", "--no-preserve=mode", REPO / "python/cocoon_sandbox", packages)
-    for name in ("kubectl", "kubectl-cocoon"):
-        (data.client / "bin" / name).symlink_to(data.bin / name)
+    (data.client / "bin/kubectl").symlink_to(data.bin / "kubectl")
+    if data.state.in_root:
+        portable.program(copies, data.bin / "kubectl-cocoon", data.client / "bin/kubectl-cocoon")
+        # For the plugin, on a machine that has no skopeo, and so no policy for it.
+        policy = shutil.copy("/etc/containers/policy.json", copies)
+        portable.program(copies, pathlib.Path("/usr/bin/skopeo"), data.spare_tools / "skopeo", f"--policy={policy}")
+    else:
+        (data.client / "bin/kubectl-cocoon").symlink_to(data.bin / "kubectl-cocoon")
 
 
 def install(data: Data, parts: build.Parts) -> None:

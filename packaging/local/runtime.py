@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from typing import Any
 
-from . import network
+from . import network, root
 from .commands import SYSTEM_PATH, Failure, run, say
 from .data import Data
 
@@ -26,6 +26,8 @@ def _has_flag(flag: str, *words: str) -> bool:
 
 def cli_obstacle() -> str:
     """Why the cocoon CLI is not usable; empty if it is."""
+    if root.is_inside():
+        return "the Debian 13 root cannot run it"
     for name in ("cocoon", "cloud-hypervisor", "mkfs.erofs", "mkfs.ext4"):
         if not shutil.which(name, path=SYSTEM_PATH):
             return f"{name} is not installed"

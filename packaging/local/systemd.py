@@ -6,14 +6,14 @@ import pathlib
 import re
 import secrets
 
-from . import resident
+from . import resident, root
 from .commands import Failure, run, say
 from .data import Data, read, write
 
 UNIT = pathlib.Path("/run/systemd/system/cocoon-local.service")
 TEMPLATE = """[Unit]
 Description=Cocoon's guests in {root}
-RequiresMountsFor={root}
+RequiresMountsFor={mounts}
 # Units stop in the reverse order, and the firewalls flush rules when they stop.
 After=network.target nftables.service netfilter-persistent.service ufw.service firewalld.service
 
@@ -28,13 +28,18 @@ TasksMax=infinity
 """
 
 
+def _mounts(data: Data) -> str:
+    return f"{data.root} {root.HOME}" if root.is_inside() else str(data.root)
+
+
 def new_scope(data: Data, as_root: list[str]) -> list[str]:
     """The words that run a command as root, in a new scope if that is possible."""
     def words() -> list[str]:
         # Without Delegate, systemd stops the whole scope when the kernel kills one process for lack of memory.
-        properties = (f"Before={UNIT.name}", f"RequiresMountsFor={data.root}", "TasksMax=infinity", "Delegate=yes")
+        properties = (f"Before={UNIT.name}", f"RequiresMountsFor={_mounts(data)}", "TasksMax=infinity", "Delegate=yes")
         return [*as_root, "systemd-run", "--scope", "--quiet", "--collect", "--description=Cocoon's servers",
-                f"--unit={UNIT.stem}-{secrets.token_hex(4)}", *(f"--property={text}" for text in properties)]
+                f"--unit={UNIT.stem}-{secrets.token_hex(4)}", *(f"--property={text}" for text in properties),
+                *root.way_back()]
     if not UNIT.parent.is_dir():
         return as_root
     try:
@@ -55,7 +60,8 @@ def is_installed(data: Data) -> bool:
 
 def install(data: Data) -> None:
     if is_in_scope():
-        write(UNIT, TEMPLATE.format(root=data.root, command=" ".join(resident.command("local"))), 0o644)
+        command = " ".join([*root.way_in(data), *resident.command("local")])
+        write(UNIT, TEMPLATE.format(root=data.root, mounts=_mounts(data), command=command), 0o644)
         run("systemctl", "daemon-reload")
         run("systemctl", "start", "--no-block", UNIT.name)  # a stop command may be waiting for our lock
 

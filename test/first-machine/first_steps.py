@@ -1,4 +1,4 @@
-"""The stages of `make first-machine`. Each can run alone."""
+"""The stages of `make first-machine` on Debian 13. Each can run alone."""
 import contextlib
 import pathlib
 import shlex
@@ -11,9 +11,6 @@ from cases import expect
 from plain_images import busybox_entries
 
 ENV = 'eval "$(make -s env)"; '
-# The half of `make up` that downloads and builds. The other half configures the network, so it gets one of its own.
-PREPARE = """hack/preflight; hack/deps up; PYTHONPATH=packaging python3 -B -c 'from local import build, data
-build.missing_parts(data.Data("/var/lib/no-installation"), "build/release", "")'"""
 SERVICES = "find /etc/systemd /etc/rc?.d -type l ! -name 'K*' | sort; pgrep -l 'etcd|docker-registry' || true"
 
 
@@ -26,9 +23,7 @@ def refused(session, script, *parts):
 @contextlib.contextmanager
 def installation(rig):
     with rig.session(is_online=True) as session:
-        session.run(PREPARE)
-    with rig.session(is_online=False) as session:
-        session.run("make down DELETE_DATA=1")  # of an earlier run
+        session.run("! command -v python3 || make down DELETE_DATA=1")  # of an earlier run
         yield session
         session.run("make down DELETE_DATA=1")
 
@@ -60,7 +55,7 @@ def install_docker_stand_in(session, programs):
 
 
 def refusals(rig):
-    """an old release, a small disk and forbidden namespaces are refused before anything is installed or built"""
+    """a small disk and forbidden namespaces are refused before anything is installed or built"""
     with rig.session(is_online=False) as session:
         state = "dpkg-query -W; find . -type f -printf '%p %T@\\n' | grep -v /.git/"
         before = session.output(state)
@@ -68,8 +63,6 @@ def refusals(rig):
         refused(session, "make up COCOON_DATA=/mnt/data", "/mnt has 64 MiB free")
         session.run("sudo mount --bind /bin/false /usr/bin/unshare")
         refused(session, "hack/preflight namespaces", "cannot create a network namespace")
-        session.run(r"printf 'ID=ubuntu\nVERSION_ID=22.04\n' > /mnt/old; sudo mount --bind /mnt/old /etc/os-release")
-        refused(session, "make up COCOON_DATA=/var/lib/no-installation", "too old", "Ubuntu 24.04")
         expect("packages and files", session.output(state), before)
 
 

@@ -82,7 +82,8 @@ class Preflight(Scratch):
             self.assertEqual(self.check(0), "")
         for release in (JAMMY, "ID=debian\nVERSION_ID=11", "ID=linuxmint\nVERSION_ID=21\nUBUNTU_CODENAME=jammy"):
             self.write("etc/os-release", release)
-            self.check(1, "too old", "Ubuntu 24.04")
+            self.check(1, "too old", "Debian 13 root")
+            self.assertEqual(self.check(0, purpose="up-in-root"), "")
         for release in ("ID=fedora\nVERSION_ID=42", "ID=ubuntu\nVERSION_ID=26.04", "ID=debian", ""):
             self.write("etc/os-release", release)
             self.check(0, "continuing")
@@ -108,7 +109,12 @@ class Preflight(Scratch):
         self.uname(release="5.10.0-custom")
         self.check(1, "5.18 or later")
         self.program("bin/cocoon")
-        self.check(0, "not checked")
+        self.check(0)
+        self.check(1, "5.18 or later", purpose="up-in-root")
+
+    def test_wsl(self):
+        self.uname(release="6.18.20.1-microsoft-standard-WSL2")
+        self.check(0, "instanceIdleTimeout=-1")
 
     def test_memory_of_a_container(self):
         self.write("sys/fs/cgroup/memory.max", "max\n")
@@ -119,6 +125,7 @@ class Preflight(Scratch):
     def test_folders_of_one_file_system_add_up(self):
         self.program("bin/df", "echo 4000 /")
         self.check(1, "4000 MiB free, and needs 6912 MiB")
+        self.check(1, "needs 7424 MiB", "/var/lib/cocoon-root", purpose="up-in-root")
         (self.root / "data").mkdir()
         self.program("bin/df", 'case "$*" in */data) echo 4000 /data;; *) echo 4000 /;; esac')
         self.check(0)
@@ -281,6 +288,23 @@ class DebianPackages(Scratch):
         second, messages = self.build()
         self.assertEqual(second, first)
         self.assertIn("lacks the security updates since", messages)
+
+
+class Requests(unittest.TestCase):
+    def test_make_up_repeats_a_throttled_request(self):
+        statuses = [200, 429]
+
+        class Server(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                self.send_response_only(statuses.pop())
+                self.end_headers()
+
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Server))
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        self.addCleanup(server.shutdown)
+        script = f"from local import web; web.request('GET', 'http://127.0.0.1:{server.server_port}')"
+        subprocess.run([sys.executable, "-B", "-c", script], cwd=REPO / "packaging", check=True)
+        self.assertEqual(statuses, [])
 
 
 class TimeLimits(unittest.TestCase):

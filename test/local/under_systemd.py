@@ -47,13 +47,19 @@ def _remove_cgroup(top):
         os.rmdir(folder)
 
 
-def _boot(m):
+def new_cgroup(cleanup):
+    """Returns its folder, and the mount options for INIT."""
     root, options = subprocess.check_output(["findmnt", "-frnt", "cgroup2", "-o", "TARGET,OPTIONS"], text=True).split()
     own = pathlib.Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
     cgroup = pathlib.Path(root + own, f"up-test-{os.urandom(4).hex()}")
-    m.power_off()
     cgroup.mkdir()
-    m.cleanup.callback(_remove_cgroup, cgroup)
+    cleanup.callback(_remove_cgroup, cgroup)
+    return cgroup, options
+
+
+def _boot(m):
+    m.power_off()
+    cgroup, options = new_cgroup(m.cleanup)
     m.boot(resolver=ROUTER)
     m.run(f"FOLDER={m.folder}\n{ISOLATE}")
     (cgroup / "cgroup.procs").write_text(str(m.init))

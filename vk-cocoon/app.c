@@ -416,6 +416,7 @@ static void start_host_check(struct app *app) {
         .search_path = variable(app, "PATH", ""),
         .root_directory = app->options.root_directory,
         .cni_directory = variable(app, "COCOON_CNI_CONF_DIR", "/etc/cni/net.d"),
+        .slice = host_path(app, cc_arena_printf(&app->arena, "/sys/fs/cgroup/%s", app->options.cgroup_parent)),
         .qemu = &app->qemu_check,
         .namespaces = app->options.host_namespaces ? &app->namespaces : NULL,
     };

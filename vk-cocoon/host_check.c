@@ -10,6 +10,7 @@
 #include "aio/process.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "meta/guest_slice.h"
 #include "meta/host_fitness.h"
 #include "obs/log.h"
 #include "runtime/host_files.h"
@@ -144,8 +145,20 @@ static struct vk_node_condition with_failed_upgrade(const struct vk_host_check *
                                    is_all ? "" : ". Also, ", is_all ? "" : found.message));
 }
 
+/* The cocoon CLI and older releases do not set the weight, and systemd resets that of a slice which is also a unit. */
+static void update_weight(struct vk_host_check *check) {
+    bool has_failed = check->slice && !cc_guest_slice_update_weight(check->slice);
+
+    if (has_failed && !check->has_wrong_weight)
+        cc_log_warn("the CPU weight of the guests could not be set, so busy pods may starve them",
+                    CC_KV("error", strerror(errno)), CC_KV("path", check->slice));
+    check->has_wrong_weight = has_failed;
+}
+
 void vk_host_check_run(struct vk_host_check *check) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    update_weight(check);
     struct vk_node_condition found = with_failed_upgrade(check, examine(check, &arena), &arena);
 
     if (!cc_text_equal(found.reason, "HostReady") && !cc_text_equal(found.message, check->message))

@@ -1,7 +1,7 @@
 /* Checks whether the host can run a guest, for the Node's condition VMHostReady (meta/host_fitness.h).
  *
  * False keeps new guests away, so it needs a cause that stops all of them. A cause that may stop only some is reported
- * with True and the reason Degraded. */
+ * with True and the reason Degraded. Each check also corrects the CPU weight of the guests' slice. */
 #ifndef VK_HOST_CHECK_H
 #define VK_HOST_CHECK_H
 
@@ -16,12 +16,14 @@ struct vk_host_check {
     const char *root;                                       /* the host's "/" for this process */
     const char *cli, *macos_cli, *hypervisor, *firecracker; /* each a path, or a name to find in search_path */
     const char *search_path, *root_directory, *cni_directory;
-    struct vk_qemu_check *qemu;                          /* NULL = not checked */
+    const char *slice;          /* the guests' cgroup, as this process reaches it; may be NULL */
+    struct vk_qemu_check *qemu; /* NULL = not checked */
     const struct vk_host_namespaces_options *namespaces; /* NULL = this process is in them */
 
     struct vk_node_condition condition;
     char message[VK_NODE_PROBLEM_BYTES];
-    bool has_erofs; /* once true, the program is not run again */
+    bool has_erofs;        /* once true, the program is not run again */
+    bool has_wrong_weight; /* and that has been logged */
 };
 
 /* Checks once and updates the condition. */

@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "meta/guest_slice.h"
 
 /* Mount comes last: the paths of the cgroups are the host's. */
 static const struct {
@@ -85,7 +86,7 @@ int vk_host_namespaces_open(const struct vk_host_namespaces_options *options, st
     }
     host->slice = cc_xasprintf("%s/%s", cc_text_or(options->cgroup_root, "/sys/fs/cgroup"),
                                cc_text_or(options->cgroup_parent, "cocoon.slice"));
-    host->leaf = cc_xasprintf("%s/vk-cocoon-cli.scope", host->slice);
+    host->leaf = cc_xasprintf("%s/" CC_SLICE_CLI_SCOPE, host->slice);
     host->procs = cc_xasprintf("%s/cgroup.procs", host->leaf);
     host->root = vk_host_path(options, "");
     host->environment = make_environment();

@@ -78,6 +78,28 @@ START_TEST(host_check__is_false_only_if_no_guest_can_run) {
 }
 END_TEST
 
+static void correct_weight(void *arg) {
+    char root[] = "/tmp/cocoon-host-check-XXXXXX";
+
+    (void)arg;
+    ck_assert_ptr_nonnull(mkdtemp(root));
+    struct vk_host_check check = {
+        .root = root, .cli = "/bin/cocoon", .search_path = "", .cni_directory = "/cni", .slice = root};
+
+    shell(root, "mkdir vm-A.scope; cd vm-A.scope; echo 313 > cpu.weight; echo populated 1 > cgroup.events", "");
+    for (int reset = 0; reset < 2; reset++) {
+        shell(root, "echo 100 > cpu.weight", "");
+        vk_host_check_run(&check);
+        shell(root, "grep -x 313 cpu.weight", "");
+    }
+    shell(root, "rm -r \"$0\"", "");
+}
+
+START_TEST(host_check__corrects_the_weight_of_the_guests) {
+    cc_test_run(correct_weight, NULL);
+}
+END_TEST
+
 static void read_servers(void *arg) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char root[] = "/tmp/cocoon-host-check-XXXXXX";
@@ -105,6 +127,7 @@ int main(void) {
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
+    tcase_add_test(tests, host_check__corrects_the_weight_of_the_guests);
     tcase_add_test(tests, host_check__public_names_go_to_the_hosts_servers);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

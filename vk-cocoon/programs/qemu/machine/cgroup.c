@@ -14,11 +14,10 @@
 #include "host/files.h"
 #include "host/sockets.h"
 #include "host/util.h"
+#include "meta/guest_slice.h"
 
 #define CPU_IN_LIST "(^| )cpu( |$)"
 #define MEMORY_IN_LIST "(^| )memory( |$)"
-#define WEIGHT_DEFAULT 100
-#define WEIGHT_MAX 10000
 #define PERIOD_DEFAULT_US 100000
 #define PERIOD_MAX_US 1000000
 #define TIME_MIN_US 1000
@@ -76,7 +75,7 @@ static void set_if_given(json_t *config, const char *key, int64_t value) {
 }
 
 void cgroup_take_flags(json_t *config, struct arguments *arguments) {
-    set_if_given(config, "cpu_weight", take_number(arguments, "--cpu-weight", 1, WEIGHT_MAX, 0));
+    set_if_given(config, "cpu_weight", take_number(arguments, "--cpu-weight", 1, CC_CGROUP_WEIGHT_MAX, 0));
     set_if_given(config, "cpu_quota_us", take_number(arguments, "--cpu-quota-us", TIME_MIN_US, INT32_MAX, 0));
     set_if_given(config, "cpu_period_us", take_number(arguments, "--cpu-period-us", TIME_MIN_US, PERIOD_MAX_US, 0));
 }
@@ -95,7 +94,7 @@ static bool enable(const struct paths *paths, const char *controller) {
 }
 
 static bool limit_cpu(const struct paths *paths, const json_t *config) {
-    long long weight = cc_json_int(config, "cpu_weight", WEIGHT_DEFAULT),
+    long long weight = cc_json_int(config, "cpu_weight", CC_CGROUP_WEIGHT_DEFAULT),
               quota = cc_json_int(config, "cpu_quota_us", 0),
               period = cc_json_int(config, "cpu_period_us", PERIOD_DEFAULT_US);
     return enable(paths, "cpu") && set(paths->own, "cpu.weight", "%lld", weight) &&
@@ -127,10 +126,13 @@ void cgroup_enter(const json_t *vm, pid_t pid) {
         warn(vm, &paths, "CPU limit");
     if (has_memory && !enable(&paths, "memory"))
         warn(vm, &paths, "memory accounting");
+    if (!cc_guest_slice_update_weight(paths.parent))
+        warn(vm, &paths, "CPU share beside the host's pods");
 }
 
 void cgroup_remove(const json_t *vm) {
     struct paths paths = paths_of(cc_json_text(vm, "id"));
     if (rmdir(paths.own) == 0)
         rmdir(paths.parent);
+    cc_guest_slice_update_weight(paths.parent);
 }

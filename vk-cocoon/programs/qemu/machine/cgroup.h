@@ -1,5 +1,6 @@
 /* The cgroup of a VM's QEMU, where the cocoon CLI has it: COCOON_CGROUP_PARENT/vm-ID.scope, in cgroup v2. It limits
- * the CPU. Memory is only counted, since a limit could kill the guest. */
+ * the CPU. Memory is only counted, since a limit could kill the guest. Each start and end also updates the parent's
+ * weight (meta/guest_slice.h); vk-cocoon does so periodically, which repairs an interrupted update. */
 #ifndef CQ_MACHINE_CGROUP_H
 #define CQ_MACHINE_CGROUP_H
 

@@ -1,0 +1,19 @@
+/* The cgroup v2 that holds the guests of a host, COCOON_CGROUP_PARENT. It competes for the CPU with the kubelet's
+ * cgroup, whose weight grows with the host's cores, so its own weight must grow with its guests. */
+#ifndef CC_META_GUEST_SLICE_H
+#define CC_META_GUEST_SLICE_H
+
+#include <stdbool.h>
+
+#define CC_CGROUP_WEIGHT_DEFAULT 100
+#define CC_CGROUP_WEIGHT_MAX 10000
+/* The child for the runtime's own processes. Each guest has a child vm-ID.scope. */
+#define CC_SLICE_CLI_SCOPE "vk-cocoon-cli.scope"
+
+/* Gives the slice at that path the sum of the weights of its guests that have a process, but at least the default and
+ * at most the maximum. Call it after each change; concurrent callers need no lock. It leaves a slice alone that is
+ * missing, has no CPU controller, or has a child of another program. False, with errno, if a write fails. Does not
+ * yield. */
+bool cc_guest_slice_update_weight(const char *slice);
+
+#endif

@@ -13,6 +13,7 @@ import subprocess
 import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import mapped_memory
 import qemu_bundles
 from case_runner import Skipped
 from cluster import enter_namespace, wait
@@ -176,6 +177,24 @@ def returns_what_a_mapped_guest_frees(one, _two):
     before = (snapshots(one)["large"] / "memory-ranges").stat().st_blocks * 512
     wait("less of the base is mapped", PATIENCE, lambda: base_bytes() < before - 50 * MIB)
     is_intact(one)
+
+
+@case
+def gives_a_mapped_guest_huge_pages_only_where_it_has_written(one, _two):
+    def owned(vm):
+        return mapped_memory.owned(pathlib.Path(f"/proc/{one.record(vm)['pid']}/smaps").read_text())
+    mode = pathlib.Path("/sys/kernel/mm/transparent_hugepage/enabled")
+    if not mode.exists() or "[never]" in mode.read_text():
+        raise Skipped("this machine has no transparent huge pages", optional=True)
+    one.cocoon("snapshot", "save", "--share", "--name", "flat", "main")
+    shell(one, "main", mapped_memory.ALLOCATE)
+    expect(f"huge pages in {owned('main')}", owned("main").huge_mib > 0, True)
+    sums = shell(one, "main", f"{mapped_memory.THIN_OUT}; md5sum large")
+    one.cocoon("snapshot", "save", "--name", "thin", "main")
+    delta_mib = (snapshots(one)["thin"] / "memory-ranges.delta").stat().st_size // MIB
+    one.cocoon("vm", "clone", *MAPPED, "--name", "fork", "thin")
+    expect(f"a delta of {delta_mib} MiB, and a fork with {owned('fork')}", (delta_mib < 32, owned("fork").mib < 40), (True, True))
+    expect("the fork's data", shell(one, "fork", "cd /dev/shm; md5sum large"), sums)
 
 
 def kills(host, *words):

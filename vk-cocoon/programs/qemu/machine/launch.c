@@ -84,7 +84,7 @@ static void add_machine(struct command *command, const json_t *vm, const struct 
     add(command, "-smp", "%lld", (long long)cc_json_int(config, "cpu", 0));
     add(command, "-m", "%lldB", memory);
     add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld%s,mem-path=" JAIL_PATH(MEMORY_FD), memory,
-        platform_uses_kvm(vm) && memory % HUGE_PAGE_BYTES == 0 ? ",align=2M" : "");
+        memory % HUGE_PAGE_BYTES == 0 ? ",align=2M" : "");
     /* A guest that had suspended itself could not be saved. */
     add(command, "-global", "ICH9-LPC.disable_s3=1");
     add(command, "-global", "ICH9-LPC.disable_s4=1");

@@ -27,6 +27,7 @@
 #include "store/store.h"
 
 #define HUGE_PAGE_BYTES (2 << 20)
+#define DENSE_BYTES (REMAP_UNIT_BYTES / 8 * 7) /* of data, for which a mapped guest gets a huge page */
 #define NEW_BASE RAM_BASE ".new"
 /* Keys of the private part of a VM's record. The file's identity moves from the first to the second before the guest is
  * mapped. Older releases would save the empty file as its memory, and refuse to without the first key. */
@@ -71,11 +72,70 @@ static int create_sealed_file(int64_t bytes) {
     return file;
 }
 
+/* For each unit, REMAP_BASE if the snapshot has any data of the base there, or else REMAP_ANONYMOUS. Caller frees. */
+static char *units_of_base(const struct cc_layered_file *saved) {
+    const struct cc_layered_extents *extents = &saved->extents;
+    char *units = cc_xcalloc((size_t)howmany(extents->file_bytes, REMAP_UNIT_BYTES), 1);
+    for (struct run run = {0}; next_run(saved->base, &run);) {
+        for (int64_t at = run.offset; at < MIN(run.offset + run.length, extents->file_bytes);) {
+            size_t next = cc_layered_extents_find(extents, at);
+            if (next < extents->count && extents->items[next].offset <= at) {
+                at = extents->items[next].offset + extents->items[next].length;
+            } else {
+                units[at / REMAP_UNIT_BYTES] = REMAP_BASE;
+                at += REMAP_UNIT_BYTES - at % REMAP_UNIT_BYTES;
+            }
+        }
+    }
+    return units;
+}
+
+/* Like units_of_base, but REMAP_SPARSE where a huge page would hold little data of the delta. */
+static char *units_of_snapshot(const struct cc_layered_file *saved) {
+    char *units = units_of_base(saved);
+    for (int64_t i = 0, unit = -1, filled = 0; i < (int64_t)saved->extents.count; i++) {
+        const struct cc_layered_extent extent = saved->extents.items[i];
+        if (extent.delta_offset == CC_LAYERED_ZERO)
+            continue;
+        for (int64_t at = extent.offset, end = at + extent.length, count; at < end; at += count) {
+            count = MIN(end - at, REMAP_UNIT_BYTES - at % REMAP_UNIT_BYTES);
+            filled = count + (unit == at / REMAP_UNIT_BYTES ? filled : 0);
+            unit = at / REMAP_UNIT_BYTES;
+            if (units[unit] != REMAP_BASE)
+                units[unit] = filled < DENSE_BYTES ? REMAP_SPARSE : REMAP_ANONYMOUS;
+        }
+    }
+    return units;
+}
+
 struct memory_load {
     const json_t *vm;
     const char *files;
     int memory;
 };
+
+static void allocate_huge_pages(void *mapping, struct cc_layered_extent extent) {
+    if (extent.delta_offset == CC_LAYERED_ZERO)
+        return;
+    for (int64_t at = extent.offset; at < extent.offset + extent.length; at += HUGE_PAGE_BYTES - at % HUGE_PAGE_BYTES)
+        madvise((char *)mapping + at - at % PAGE_BYTES, PAGE_BYTES, MADV_POPULATE_WRITE);
+}
+
+/* Allocates a huge page wherever the snapshot has data, as the guest had one there when it booted. That takes a page
+ * fault: on Linux 6.14 to 6.17, a write gets no page that is larger than itself. A failure only leaves small pages. */
+static void prepare_huge_pages(const struct cc_layered_file *saved, const struct changes *changes, int memory) {
+    size_t bytes = (size_t)changes->file_bytes;
+    char *units cc_cleanup(cc_free_p) = units_of_base(saved);
+    void *mapping = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
+    if (mapping == MAP_FAILED)
+        return;
+    madvise(mapping, bytes, MADV_HUGEPAGE);
+    for (int64_t at = 0; at < changes->file_bytes; at += REMAP_UNIT_BYTES)
+        if (units[at / REMAP_UNIT_BYTES] == REMAP_BASE)
+            allocate_huge_pages(mapping, (struct cc_layered_extent){at, PAGE_BYTES, 0});
+    changes->walk(changes, (struct visitor){allocate_huge_pages, mapping});
+    munmap(mapping, bytes);
+}
 
 /* A page stays charged to the cgroup of the process that first wrote it. */
 static void load_memory(void *ctx) {
@@ -83,6 +143,8 @@ static void load_memory(void *ctx) {
     struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(load->files, MEMORY_FILE);
     const struct changes changes = saved_changes(&saved, MEMORY_FILE);
     cgroup_charge_caller(load->vm);
+    if (platform_uses_kvm(load->vm))
+        prepare_huge_pages(&saved, &changes, load->memory);
     changes_flatten(&changes, load->memory, false);
 }
 
@@ -153,24 +215,6 @@ static void record_as_mapped(json_t *vm) {
     json_object_del(process_of(vm), FILE_IN_USE);
 }
 
-/* For each unit, whether the snapshot has any data of the base there. Caller frees. */
-static char *units_of_base(const struct cc_layered_file *saved) {
-    const struct cc_layered_extents *extents = &saved->extents;
-    char *units = cc_xcalloc((size_t)howmany(extents->file_bytes, REMAP_UNIT_BYTES), 1);
-    for (struct run run = {0}; next_run(saved->base, &run);) {
-        for (int64_t at = run.offset; at < MIN(run.offset + run.length, extents->file_bytes);) {
-            size_t next = cc_layered_extents_find(extents, at);
-            if (next < extents->count && extents->items[next].offset <= at) {
-                at = extents->items[next].offset + extents->items[next].length;
-            } else {
-                units[at / REMAP_UNIT_BYTES] = 1;
-                at += REMAP_UNIT_BYTES - at % REMAP_UNIT_BYTES;
-            }
-        }
-    }
-    return units;
-}
-
 static bool request_units(struct ram ram, const char *directory, const char *units, int base, int lock) {
     return remap(directory, (struct remap_request){(uint64_t)ram.address, (uint64_t)ram.bytes}, units, base, lock);
 }
@@ -186,7 +230,7 @@ static bool write_delta(struct ram ram, struct cc_layered_file *saved, const cha
             count = MIN(end - at, CHUNK_BYTES - at % CHUNK_BYTES);
             if (!is_zero)
                 changes.read(&changes, extent.delta_offset + at - extent.offset, chunk, (size_t)count);
-            if ((!is_zero || units[at / REMAP_UNIT_BYTES]) &&
+            if ((!is_zero || units[at / REMAP_UNIT_BYTES] == REMAP_BASE) &&
                 !ram_write(ram, at, is_zero ? zeros : chunk, (size_t)count))
                 return false;
         }
@@ -204,7 +248,7 @@ static bool verify(struct ram ram, int base, int memory, const char *units) {
         return false;
     errno = EPROTO;
     for (int64_t i = 1; i < ram.bytes / PAGE_BYTES; i++) {
-        bool has_base = units[i * PAGE_BYTES / REMAP_UNIT_BYTES];
+        bool has_base = units[i * PAGE_BYTES / REMAP_UNIT_BYTES] == REMAP_BASE;
         /* The write may have allocated a huge page. */
         if (has_base ? states[i] != PAGE_OF_BASE : states[i] != PAGE_ZERO && states[i] != PAGE_NEW)
             return false;
@@ -222,7 +266,7 @@ bool ram_can_keep_base(const char *directory, const char *files) {
 
 bool ram_map(json_t *vm, const char *directory, const char *files) {
     struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, MEMORY_FILE);
-    char *units cc_cleanup(cc_free_p) = units_of_base(&saved);
+    char *units cc_cleanup(cc_free_p) = units_of_snapshot(&saved);
     int memory cc_cleanup(cc_fd_close_p) = ram_open_file(vm);
     int lock cc_cleanup(cc_fd_close_p) = relay_hold(directory);
     struct ram ram = ram_of(vm);

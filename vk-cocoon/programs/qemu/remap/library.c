@@ -15,8 +15,6 @@
 
 #include "remap/protocol.h"
 
-#define ANONYMOUS (-1)
-
 enum { BASE, LOCK, PASSED };
 
 /* Empty until the first request. */
@@ -24,11 +22,16 @@ static char *_Atomic ram;
 static _Atomic size_t ram_bytes;
 
 /* Returns 0 or an errno. MAP_FIXED would drop the old pages before it finds that the kernel refuses new ones. */
-static int replace(size_t offset, size_t bytes, int file) {
-    int flags = MAP_PRIVATE | MAP_NORESERVE | (file == ANONYMOUS ? MAP_ANONYMOUS : 0);
-    void *fresh = mmap(NULL, bytes, PROT_READ | PROT_WRITE, flags, file, file == ANONYMOUS ? 0 : (off_t)offset);
+static int replace(size_t offset, size_t bytes, enum remap_unit unit, int base) {
+    int access = PROT_READ | PROT_WRITE, flags = MAP_PRIVATE | MAP_NORESERVE;
+    void *fresh = unit == REMAP_BASE ? mmap(NULL, bytes, access, flags, base, (off_t)offset)
+                                     : mmap(NULL, bytes, access, flags | MAP_ANONYMOUS, -1, 0);
     if (fresh == MAP_FAILED)
         return errno;
+    /* A huge page across two units would stay allocated when the guest frees one. A kernel may refuse the advice. */
+    if (unit != REMAP_BASE)
+        syscall(SYS_madvise, fresh, bytes,
+                unit == REMAP_ANONYMOUS && (uintptr_t)ram % REMAP_UNIT_BYTES == 0 ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
     if (mremap(fresh, bytes, bytes, MREMAP_MAYMOVE | MREMAP_FIXED, ram + offset) != MAP_FAILED)
         return 0;
     int cause = errno;
@@ -40,7 +43,7 @@ static int replace(size_t offset, size_t bytes, int file) {
 int madvise(void *address, size_t bytes, int advice) {
     size_t offset = (uintptr_t)address - (uintptr_t)ram;
     if (advice == MADV_DONTNEED && offset < ram_bytes && bytes <= ram_bytes - offset &&
-        (offset | bytes) % REMAP_UNIT_BYTES == 0 && replace(offset, bytes, ANONYMOUS) == 0)
+        (offset | bytes) % REMAP_UNIT_BYTES == 0 && replace(offset, bytes, REMAP_ANONYMOUS, -1) == 0)
         return 0;
     return (int)syscall(SYS_madvise, address, bytes, advice);
 }
@@ -74,8 +77,8 @@ static int respond(int connection, int passed[PASSED]) {
         while (end < count && units[end] == units[first])
             end++;
         size_t offset = first * REMAP_UNIT_BYTES;
-        int cause = replace(offset, MIN(end * REMAP_UNIT_BYTES, request.bytes) - offset,
-                            units[first] ? passed[BASE] : ANONYMOUS);
+        int cause = replace(offset, MIN(end * REMAP_UNIT_BYTES, request.bytes) - offset, (enum remap_unit)units[first],
+                            passed[BASE]);
         if (cause)
             return cause;
     }

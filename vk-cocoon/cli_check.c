@@ -77,6 +77,7 @@ void vk_cli_check_run(struct vk_cli_check *check) {
     if (rc != 0) {
         if (rc != CC_CANCELED)
             cc_log_warn("the cocoon CLI could not be checked", CC_KV("error", err.msg));
+        check->failure = err;
         if (!check->has_result) {
             set_hibernate(check, NULL);
             check->status.features = check_failed;

@@ -20,6 +20,7 @@ struct vk_cli_check {
     bool saves_only;           /* VK_HIBERNATE_METHOD=save */
     bool has_result;
     struct vk_cli_features features; /* of the last result */
+    struct cc_err failure;           /* of the last check that failed */
     struct vk_node_runtime status;
     char features_message[VK_CLI_FEATURES_MESSAGE_BYTES];
 };

@@ -66,8 +66,8 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_qemu_check *check, c
 
     vk_cli_platform_allow_emulation(cli->cli, may_emulate);
     if (requires_kvm && !cli->has_result)
-        return (struct vk_node_condition){"False", "NoHypervisor",
-                                          "cocoon-qemu could not be checked; see the log of vk-cocoon"};
+        return (struct vk_node_condition){
+            "False", "NoHypervisor", cc_arena_printf(arena, "cocoon-qemu could not be checked: %s", cli->failure.msg)};
     if (emulates && !may_emulate)
         return (struct vk_node_condition){
             "False", "NoKVM",

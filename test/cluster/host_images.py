@@ -1,10 +1,12 @@
 """Small stand-ins for the files of the host image, and what cocoon-host has made of them. A version is one digit."""
 import contextlib
+import ctypes
 import fcntl
 import functools
 import hashlib
 import pathlib
 import shutil
+import struct
 import subprocess
 import tempfile
 
@@ -53,3 +55,16 @@ def files_of(root):
 
 def killed_at(calls, number):
     return [shutil.which("strace"), "-o/dev/null", f"-etrace={calls}", f"-einject={calls}:signal=KILL:when={number}"]
+
+
+def refusing(call, error):
+    """A preexec_fn for root, which installs a seccomp filter that fails the call with the errno."""
+    number, pr_set_seccomp, mode_filter = {"mount": 165, "mount_setattr": 442}[call], 22, 2
+    load_call, if_equal, give, fail, allow = 0x20, 0x15, 0x06, 0x50000, 0x7FFF0000
+    rules = [(load_call, 0, 0, 0), (if_equal, 0, 1, number), (give, 0, 0, fail | error), (give, 0, 0, allow)]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
+
+    def install():
+        if ctypes.CDLL(None).prctl(pr_set_seccomp, ctypes.c_ulong(mode_filter), struct.pack("HP", len(rules), ctypes.addressof(code))):
+            raise OSError("install a seccomp filter")
+    return install

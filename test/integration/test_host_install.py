@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """`cocoon-host install` with both runtimes: which one a host gets, and which bundles of QEMU it keeps, also after a kill at each
-step. The images are small stand-ins, and no cluster is needed. Words on the command line choose cases."""
+step. Most images are small stand-ins, and no cluster is needed. Words on the command line choose cases."""
+import contextlib
+import errno
 import fcntl
 import itertools
 import os
@@ -11,10 +13,11 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from case_runner import Results, choose  # noqa: E402
+import qemu_bundles  # noqa: E402
+from case_runner import Results, Skipped, choose  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, enter_namespace  # noqa: E402
-from host_images import QEMU, bundles, files_of, in_use, killed_at, stand_in_image  # noqa: E402
+from host_images import QEMU, bundles, files_of, in_use, killed_at, refusing, stand_in_image  # noqa: E402
 from scenario import expect  # noqa: E402
 
 PROGRAM = REPO / "build" / (os.environ.get("VARIANT") or "release") / "cocoon-host"
@@ -97,6 +100,46 @@ def a_failed_upgrade_lets_the_agent_start(folder):
     expect("after a good upgrade", (bundles(host), (host / OLD_PROGRAMS).exists()), (["3", "current"], False))
 
 
+@contextlib.contextmanager
+def root_of_another_mount_namespace():
+    """That is how the installer's container sees its host."""
+    with subprocess.Popen(["unshare", "--mount", "sh", "-c", "echo; read -r line"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as init:
+        init.stdout.readline()
+        yield f"/proc/{init.pid}/root"
+
+
+def an_unfit_host_says_why(folder):
+    """With the real cocoon-qemu and bundle. The last host has a kernel that ignores the request for a locked port."""
+    if not os.access("/dev/net/tun", os.W_OK):
+        raise Skipped("needs /dev/net/tun")
+    host, image = new_host(folder), stand_in_image(folder, "1", ["qemu"])
+    shutil.copy(PROGRAM.with_name("cocoon-qemu"), image / "qemu-tools/bin/cocoon")
+    shutil.rmtree(image / "qemu")
+    shutil.copytree(qemu_bundles.debian(), image / "qemu")
+    (folder / "old").mkdir()
+    (folder / "old/bridge").write_text('#!/bin/sh\nPATH=${PATH##*/old:} exec bridge $(echo "$@" | sed "s/ locked on//")\n')
+    (folder / "old/bridge").chmod(0o755)
+    faults = [({"preexec_fn": refusing("mount", errno.EACCES)}, "mount a root: Permission denied; a policy of this host"),
+              ({"preexec_fn": refusing("mount_setattr", errno.ENOSYS)}, "Function not implemented; use Linux 5.18"),
+              ({"env": {**os.environ, "PATH": f"{folder}/old:{os.environ['PATH']}"}}, "cannot be locked")]
+    with root_of_another_mount_namespace() as root:
+        def run(**options):
+            done = subprocess.run([*command(host, image), f"--host-root={root}"], capture_output=True, text=True, timeout=200, **options)
+            return (done.returncode, (host / "runtime").exists(), (host / OLD_PROGRAMS).exists()), done.stdout + done.stderr
+        for options, cause in faults:
+            state, output = run(**options)
+            expect_in("the refusal", cause, output)
+            expect("a new host is not prepared", state, (1, False, False))
+        links = subprocess.check_output(["ip", "-brief", "link"])
+        state, output = run()
+        expect(f"a fit host ({output})", (state, "lacks" in output), ((0, True, False), False))
+        expect("its devices", subprocess.check_output(["ip", "-brief", "link"]), links)
+        for options, cause in faults:
+            state, output = run(**options)
+            expect_in("the warning", cause, output)
+            expect("a prepared host still gets its agent", state, (0, True, False))
+
+
 def bundles_stay_while_used(folder):
     host, images = new_host(folder), [stand_in_image(folder, digit) for digit in "1234"]
     install(host, images[0])
@@ -148,8 +191,8 @@ def killed_upgrade(folder):
 
 def main():
     results = Results()
-    for case in choose([a_host_keeps_its_runtime, bad_input, a_failed_upgrade_lets_the_agent_start, bundles_stay_while_used,
-                        installations_take_turns, killed_first_installation, killed_upgrade]):
+    for case in choose([a_host_keeps_its_runtime, bad_input, a_failed_upgrade_lets_the_agent_start, an_unfit_host_says_why,
+                        bundles_stay_while_used, installations_take_turns, killed_first_installation, killed_upgrade]):
         with tempfile.TemporaryDirectory(prefix="cocoon-install-") as folder:
             os.environ["COCOON_ROOT_DIR"] = folder
             results.run(case, pathlib.Path(folder))
@@ -157,5 +200,6 @@ def main():
 
 
 if __name__ == "__main__":
+    qemu_bundles.debian()
     enter_namespace()
     sys.exit(main())

@@ -19,6 +19,7 @@
 #include "machine/compact.h"
 #include "machine/create.h"
 #include "machine/guard.h"
+#include "machine/host_check.h"
 #include "machine/layer.h"
 #include "machine/pause.h"
 #include "machine/platform.h"
@@ -61,6 +62,7 @@ static const struct verb verbs[] = {
      "Print the read-only disk and the platform that a snapshot needs",
      disk_inspect,
      {OPTION("--from-dir", "string", "directory of an exported snapshot")}},
+    {"host", "check", "", "Try the jail and the kernel's network, as a guest needs them", host_check, {0}},
     {"image", "import", "NAME", "Read a prepared image or its disk from stdin", image_import, {0}},
     {"image", "pull", "IMAGE", "Not supported: vk-cocoon imports images", image_pull, {SWITCH("--force", NULL)}},
     {"snapshot",

@@ -1,6 +1,8 @@
 #include "programs/install.h"
 
 #include <errno.h>
+#include <fnmatch.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -81,12 +83,31 @@ static int mark_as_qemu_host(const struct ch_host *host, struct cc_err *err) {
     return rc != 0 ? rc : ch_rename(record, ch_path(host, CH_RUNTIME, &arena), 0, err);
 }
 
+/* The jail cannot be set up in a chroot, so this enters the host's mount namespace, as the agent does. A prepared host
+ * may have guests, which only the agent can save, so it is only warned. */
+CC_YIELDS static int check_host(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct ch_command command = {.argv = CH_WORDS(ch_path(host, CH_TOOLS "/bin/cocoon", &arena), "host", "check"),
+                                 .root = host->host_root};
+
+    if (fnmatch("/proc/*/root", host->host_root, FNM_PATHNAME) == 0)
+        command.mount_namespace = cc_arena_printf(&arena, "%s/ns/mnt", dirname(cc_arena_strdup(&arena, command.root)));
+    if (ch_run(command, NULL, NULL, err) == 0)
+        return 0;
+    if (!is_prepared)
+        return cc_err_wrap(err, "this host cannot run guests");
+    cc_log_warn("this host lacks something that guests need", CC_KV("error", err->msg));
+    return 0;
+}
+
 /* The tools go first: a new cocoon-qemu works with older bundles, since guests keep running on those. */
 CC_YIELDS static int install_qemu(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
     int rc = put(host, &qemu_tools, err);
 
     if (rc == 0)
         rc = ch_bundles_install(host, err);
+    if (rc == 0)
+        rc = check_host(host, is_prepared, err);
     return rc != 0 || is_prepared ? rc : mark_as_qemu_host(host, err);
 }
 

@@ -9,7 +9,8 @@
  * on a host whose guests or snapshots were made with other programs.
  *
  * A prepared host keeps its runtime; an image without it is NOT_FOUND. If the host already has programs, a failure to
- * replace them is only logged, and marked with CC_OLD_PROGRAMS_FILE. */
+ * replace them is only logged, and marked with CC_OLD_PROGRAMS_FILE. A host that fails cocoon-qemu's
+ * `host check` is not prepared; if it already is, the failure is only logged. */
 CC_YIELDS CC_MUST_USE int ch_programs_install(const struct ch_host *host, struct cc_err *err);
 /* Whether the host has a runtime from the chart, which makes its data the chart's too. */
 bool ch_is_prepared(const struct ch_host *host);

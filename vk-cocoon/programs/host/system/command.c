@@ -1,5 +1,7 @@
 #include "system/command.h"
 
+#include <fcntl.h>
+#include <sched.h>
 #include <unistd.h>
 
 #include "aio/process.h"
@@ -10,6 +12,11 @@
 static int enter_root(void *ctx) {
     const struct ch_command *command = ctx;
 
+    if (command->mount_namespace) {
+        int namespace = open(command->mount_namespace, O_RDONLY | O_CLOEXEC);
+
+        return namespace < 0 ? -1 : setns(namespace, CLONE_NEWNS);
+    }
     return chroot(command->root) != 0 ? -1 : chdir("/");
 }
 

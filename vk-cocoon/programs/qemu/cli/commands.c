@@ -83,8 +83,9 @@ static void print_root_help(void) {
            "  image       Images\n  snapshot    Snapshots\n  version     Print the version\n  vm          VMs\n\n"
            "Flags:\n  -h, --help   help for %s\n\n"
            "Use \"%s [command] --help\" for more information about a command.\n",
-           program->summary, program->name, find_verb("disk", NULL) ? "  disk        Disks of images\n" : "",
-           program->name, program->name);
+           program->summary, program->name,
+           find_verb("disk", NULL) ? "  disk        Disks of images\n  host        This host\n" : "", program->name,
+           program->name);
 }
 
 static void print_group_help(const char *group) {

@@ -25,7 +25,7 @@
 
 static void require(bool is_done, const char *step) {
     if (!is_done)
-        die("start a process: %s: %m", step);
+        die("start a process: %s: %m%s", step, errno == ENOSYS ? "; " KERNEL_REMEDY : "");
 }
 
 /* A child registers this, so that die() does not run the exit handlers of its parent. */
@@ -84,7 +84,7 @@ pid_t child_start(const struct child *child) {
     int gate[2];
     pid_t pid = pipe2(gate, O_CLOEXEC) ? -1 : fork_for(child->confinement);
     if (pid < 0)
-        die("start %s: %m%s", child->words[0], errno == EPERM ? "; " JAIL_REMEDY : "");
+        die("start %s: %m%s%s", child->words[0], errno == EPERM ? "; " : "", errno == EPERM ? jail_remedy() : "");
     if (pid == 0) {
         close(gate[1]);
         if (read(gate[0], &(char){0}, 1) != 1)

@@ -23,9 +23,23 @@
 #define STAGE "/proc"
 #define HOST_NAME "jail"
 
+const char *jail_remedy(void) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct own[_LINUX_CAPABILITY_U32S_3] = {0};
+    int cause = errno;
+    bool is_privileged = syscall(SYS_capget, &header, own) == 0 && (own->effective & CAP_TO_MASK(CAP_SYS_ADMIN));
+    errno = cause;
+    if (cause == ENOSYS)
+        return KERNEL_REMEDY;
+    if (is_privileged && (cause == EPERM || cause == EACCES))
+        return "a policy of this host (SELinux, AppArmor or seccomp) or a missing capability forbids that; allow it, "
+               "or use another operating system";
+    return "cocoon-qemu must run as root, with CAP_SYS_ADMIN and outside a chroot";
+}
+
 static void require(bool is_done, const char *step) {
     if (!is_done)
-        die("confine a process: %s: %m; " JAIL_REMEDY, step);
+        die("confine a process: %s: %m; %s", step, jail_remedy());
 }
 
 /* getpid() is 1, but the host's /proc shows the pid that the host knows. */

@@ -11,11 +11,13 @@
 #define JAIL_FIRST_ID 0x70000000U
 /* Of processes and threads. QEMU aborts if it cannot start a thread; it needs one for each vCPU, and 64 for disks. */
 #define JAIL_TASKS_MAX 1024
-#define JAIL_REMEDY "cocoon-qemu must run as root, with CAP_SYS_ADMIN and outside a chroot"
+#define KERNEL_REMEDY "use Linux 5.18 or later"
 /* How a jailed program names a file that it has as a descriptor. */
 #define JAIL_STRING(number) #number
 #define JAIL_PATH(number) "/proc/self/fd/" JAIL_STRING(number)
 
+/* What to do about the errno of a step that confines a process. It keeps errno. */
+const char *jail_remedy(void);
 /* Before jail_enter: makes the jail's user the owner of a file, so that it can open JAIL_PATH(fd) for writing. */
 void jail_give(int fd);
 /* Jails the caller, which is the first process of a PID namespace. mounts: maps absolute paths in the jail to files or

@@ -3,9 +3,13 @@
 #include <arpa/inet.h>
 #include <linux/if_tun.h>
 #include <net/if.h>
+#include <sched.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cli/conflists.h"
@@ -131,6 +135,28 @@ int network_connect(const json_t *nic) {
     /* The address may have been another guest's. This fails when the host has no entry. */
     TRY("ip", "neighbour", "delete", cc_json_text(network, "ip"), "dev", bridge);
     return fd;
+}
+
+/* A kernel without locked ports ignores the request for one, so this reads the setting back. */
+void network_probe(void) {
+    json_t *nic cc_cleanup(cc_json_decref_p) = nic_new("probe", 0);
+    char text[4096] = "";
+    cc_json_set_text(nic, "bridge", "probe");
+    cc_json_set_new(nic, "network",
+                    json_pack("{s:s,s:s,s:i}", "ip", "192.0.2.2", "gateway", "192.0.2.1", "prefix", 24));
+    if (unshare(CLONE_NEWNET))
+        die("create a network namespace: %m; %s", jail_remedy());
+    int tap = network_connect(nic);
+    int output cc_cleanup(cc_fd_close_p) = memfd_create("output", MFD_CLOEXEC);
+    require("probe",
+            child_run((struct child){.words = (const char *const[]){"bridge", "-details", "link", "show", NULL},
+                                     .files = {-1, output},
+                                     .file_count = 2,
+                                     .confinement = UNCONFINED}));
+    close(tap);
+    if (pread(output, text, sizeof text - 1, 0) < 0 || !strstr(text, " locked on"))
+        die("the port of a bridge cannot be locked, so a new fork could send frames as its source; " KERNEL_REMEDY
+            ", and an iproute2 of that age");
 }
 
 char *network_parameter(const json_t *nic, const char *hostname) {

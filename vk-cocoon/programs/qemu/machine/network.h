@@ -9,6 +9,9 @@
 void network_assign(json_t *vm);
 /* Creates the tap, and the bridge when it is missing. The tap exists while a process holds the returned descriptor. */
 int network_connect(const json_t *nic);
+/* Connects a tap as for a guest, and dies if that fails or its port is not locked. It first moves the caller into an
+ * empty network namespace, for good. */
+void network_probe(void);
 /* The kernel's `ip=` parameter, with the first two IPv4 servers of COCOON_DNS. Caller frees. */
 char *network_parameter(const json_t *nic, const char *hostname);
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`make kvm-check`: cocoon-qemu and its bundle on nested KVM, with cgroup v2. It needs no KVM on this machine.
 
-Arguments choose among the parts: snapshots, cpu-model, nic, two-vcpus, upgrade and oracle."""
+Arguments choose among the parts: resources, snapshots, cpu-model, nic, two-vcpus, upgrade and oracle."""
 import json
 import os
 import pathlib
@@ -15,6 +15,7 @@ import tempfile
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("test/cluster", "test/vm", "hack")]
 import guest_dumps  # noqa: E402
 import host_root  # noqa: E402
+import mapped_memory  # noqa: E402
 import plain_images  # noqa: E402
 import qemu_bundles  # noqa: E402
 import runtime_oracle  # noqa: E402
@@ -28,8 +29,8 @@ from pages_image import pages_layout  # noqa: E402
 
 BUILD = REPO / "build/release"
 NEW, UNBUNDLED, OLD = "cocoon", "cocoon-qemu", "cocoon-qemu-0.4.0"
-LIMITING = "cocoon-qemu-0.6.0"
-LIMIT_BYTES = (10 << 30) * 17 // 16  # that it sets on the files of a guest with the default storage
+PREVIOUS = "cocoon-qemu-0.6.0"
+LIMIT_BYTES = (10 << 30) * 17 // 16  # that 0.6.0 sets on the files of a guest with the default storage
 SIZE = "--cpu 1 --memory 512M --nics 0"
 FILL = ("head -c 200000 /dev/urandom | tee /dev/shm/data > /data; "
         "md5sum /dev/shm/data /data /proc/sys/kernel/random/boot_id > /dev/shm/sums; sync")
@@ -54,6 +55,8 @@ def prepare_home(home, parts):
         runtime_oracle.build_runtime_that_ignores_swap(home / "ignores-swap")
     if parts != ["oracle"]:
         prepare_release(home, here)
+        release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
+        shutil.copy(release / UNBUNDLED, home / PREVIOUS)
     if "upgrade" in parts:
         prepare_aged_guest(home, here)
 
@@ -74,8 +77,7 @@ def prepare_release(home, here):
 
 def prepare_aged_guest(home, here):
     """A snapshot by 0.6.0, whose overlay is 8 MiB short of that release's limit."""
-    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
-    here.sim = shutil.copy(release / UNBUNDLED, home / LIMITING)
+    here.sim = home / PREVIOUS
     here.cocoon("vm", "clone", *runtime_oracle.MAPPED.split(), "--name", "aged", "emulated")
     try:
         here.cocoon("vm", "hibernate", "--name", "aged", "aged")
@@ -104,6 +106,101 @@ def processor_of(host, vm):
 
 def huge_kib(host, vm):
     return int(re.search(r"ShmemPmdMapped: +(\d+)", host.run(f"cat /proc/{record(host, vm)['pid']}/smaps_rollup"))[1])
+
+
+def owned(host, vm):
+    return mapped_memory.owned(host.run(f"grep -E '^([0-9a-f]+-|Anon)' /proc/{record(host, vm)['pid']}/smaps"))
+
+
+def passes_the_check_of_the_host(host):
+    expect_in("the check", "QEMU starts in its jail", host.run(f"{NEW} host check"))
+
+
+def resumes_a_kvm_snapshot_of_0_6_0(host):
+    """Without advice, most distributions give no huge pages, so the following steps also run in that mode."""
+    host.run(f"echo madvise > /sys/kernel/mm/transparent_hugepage/enabled; {PREVIOUS} vm run --name source {SIZE} busybox")
+    shell(host, "source", FILL)
+    host.run(f"{PREVIOUS} vm hibernate --name flat source; {NEW} vm restore source flat")
+    is_intact(host, "source")
+    expect("hypervisor", record(host, "source")["hypervisor"], "qemu-kvm")
+
+
+def copied_memory_has_huge_pages(host):
+    pid = record(host, "source")["pid"]
+    mapped, huge = (int(host.run(f"grep ^{field}: /proc/{pid}/smaps_rollup").split()[1]) for field in ("Pss_Shmem", "ShmemPmdMapped"))
+    print(f"     {huge} of {mapped} KiB are in huge pages")
+    expect("nearly all", huge > 0.95 * mapped > 16 << 10, True)
+    host.run(f"{NEW} vm rm --force source")
+
+
+def compare_idle_forks(host, snapshot):
+    found = {}
+    for program in (PREVIOUS, NEW):
+        host.run(f"{program} vm clone {runtime_oracle.MAPPED} --name idle {snapshot}")
+        shell(host, "idle", "sleep 20")  # khugepaged scans every 10 s
+        found[program] = owned(host, "idle")
+        is_intact(host, "idle")
+        host.run(f"{NEW} vm rm --force idle")
+    print(f"     idle forks of {snapshot}: {found}")
+    expect("it has grown by at most one huge page", found[NEW].mib <= found[PREVIOUS].mib + 2, True)
+
+
+def an_idle_fork_does_not_grow(host):
+    compare_idle_forks(host, "flat")
+
+
+def a_fork_allocates_and_frees_huge_pages(host):
+    host.run(f"{NEW} vm clone {runtime_oracle.MAPPED} --name busy flat")
+    shell(host, "busy", mapped_memory.ALLOCATE)
+    full = owned(host, "busy")
+    shell(host, "busy", mapped_memory.THIN_OUT)
+    sums = shell(host, "busy", "md5sum /dev/shm/large")
+    host.run(f"{NEW} snapshot save --name thin busy")
+    folder = f"$COCOON_ROOT_DIR/snapshot/localfile/{json.loads(host.run(f'{NEW} snapshot inspect thin'))['id']}"
+    delta_mib = int(host.run(f"stat -c %s {folder}/memory-ranges.delta")) >> 20
+    shell(host, "busy", "rm /dev/shm/large; sleep 20")
+    freed = owned(host, "busy")
+    print(f"     with 64 MiB of data: {full}; the delta with 4 MiB of it: {delta_mib} MiB; without it: {freed}")
+    expect("huge pages, a small delta, and freed memory", (full.huge_mib > 32, delta_mib < 24, freed.mib < full.mib - 24), (True,) * 3)
+    host.run(f"{NEW} vm rm --force busy")
+    for mode in (runtime_oracle.MAPPED, ""):
+        host.run(f"{NEW} vm clone {mode} --name busy thin")
+        expect("the data", shell(host, "busy", "md5sum /dev/shm/large"), sums)
+        host.run(f"{NEW} vm rm --force busy")
+
+
+def an_idle_fork_of_scattered_pages_does_not_grow(host):
+    compare_idle_forks(host, "thin")
+
+
+def share_beside_busy_pods(host, vm):
+    """The percentage of the host's one processor that the guests get while that one is busy."""
+    pods = "/sys/fs/cgroup/kubepods.slice"
+    shell(host, vm, "setsid sh -c 'while :; do :; done' > /dev/null 2>&1 & echo $! > /dev/shm/busy")
+    usage = f"grep -h usage_usec {SLICE}/cpu.stat {pods}/cpu.stat"
+    words = host.run(f"mkdir -p {pods}; echo 2500 > {pods}/cpu.weight; sh -c 'echo 0 > {pods}/cgroup.procs; while :; do :; done' & "
+                     f"sleep 0.2; {usage}; sleep 2; {usage}; kill $!").split()
+    shell(host, vm, "kill $(cat /dev/shm/busy)")
+    guests, others = (int(words[index + 4]) - int(words[index]) for index in (1, 3))
+    return round(100 * guests / (guests + others))
+
+
+def guests_keep_their_share_beside_busy_pods(host):
+    def weight_after(script):
+        return int(host.run(f"({script}) > /dev/null; cat {SLICE}/cpu.weight"))
+
+    def clone(name, weight, program=NEW):
+        return f"{program} vm clone {runtime_oracle.MAPPED} --name {name} --cpu-weight {weight} flat"
+    expect("with a guest of 0.6.0", weight_after(clone("old", 2000, PREVIOUS)), 100)
+    before = share_beside_busy_pods(host, "old")
+    expect("after concurrent starts", weight_after("".join(f"{clone(name, 250)} & " for name in "ab") + "wait"), 2500)
+    after = share_beside_busy_pods(host, "old")
+    print(f"     the guests get {before} % with 0.6.0, and then {after} %")
+    expect("their shares", (before < 10, 45 <= after <= 55), (True, True))
+    expect("the kernel's maximum", weight_after(clone("large", 9000)), 10000)
+    expect("after a removal", weight_after(f"{NEW} vm rm --force large"), 2500)
+    expect("after a crash and a hibernate", weight_after(f"kill -9 {record(host, 'old')['pid']}; sleep 1; {NEW} vm hibernate --name a a"), 250)
+    host.run(f"{NEW} vm rm --force old a b; test ! -e {SLICE}")
 
 
 def says_why_it_does_not_use_kvm(host):
@@ -265,7 +362,7 @@ def write_past_the_limit(host, vm):
 
 def lifts_the_limit_of_0_6_0(host):
     """That needs CAP_SYS_RESOURCE, which this host has, and a container may lack."""
-    host.run(f"{LIMITING} vm clone {runtime_oracle.MAPPED} --name early aged")
+    host.run(f"{PREVIOUS} vm clone {runtime_oracle.MAPPED} --name early aged")
     expect("the check", json.loads(host.run(f"{NEW} vm check early")), {"stopped_by": "", "has_file_size_limit": False})
     expect("the write", write_past_the_limit(host, "early"), "0")
     expect("past the limit", int(host.run(f"stat -Lc %s /home/host-1/run/qemu/{record(host, 'early')['id']}/cow.qcow2")) > LIMIT_BYTES, True)
@@ -280,11 +377,11 @@ def saves_a_guest_that_has_reached_the_limit_of_0_6_0(host):
                                     "echo $(dmesg | grep -c 'I/O error, dev') failed requests")
         print(f"     {when}: {found}".replace("\n", "; "), flush=True)
         return sorted(found.splitlines())
-    host.run(f"{LIMITING} vm clone {runtime_oracle.MAPPED} --name late aged")
+    host.run(f"{PREVIOUS} vm clone {runtime_oracle.MAPPED} --name late aged")
     older = shell(host, "late", "md5sum /data")
     expect("the write fails", write_past_the_limit(host, "late") != "0", True)
     shell(host, "late", "for i in $(seq 60); do touch /new || break; sync; sleep 1; done")  # the journal aborts at its next commit
-    expect_in("0.6.0's hibernate", "query-migrate", host.run(f"! {LIMITING} vm hibernate --name late late"))
+    expect_in("0.6.0's hibernate", "query-migrate", host.run(f"! {PREVIOUS} vm hibernate --name late late"))
     before = state("with 0.6.0")
     host.run(f"{NEW} vm hibernate --name late late; {NEW} vm restore {runtime_oracle.MAPPED} late late")
     expect("its memory and files", state("after the resume"), before)
@@ -330,6 +427,10 @@ def ignoring_swapped_pages_is_caught(host):
 
 # The part, the host's processor, and the steps.
 BOOTS = [
+    ("resources", PROCESSOR, [
+        passes_the_check_of_the_host, resumes_a_kvm_snapshot_of_0_6_0, copied_memory_has_huge_pages, an_idle_fork_does_not_grow,
+        a_fork_allocates_and_frees_huge_pages, an_idle_fork_of_scattered_pages_does_not_grow,
+        guests_keep_their_share_beside_busy_pods]),
     ("snapshots", PROCESSOR, [
         says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, forks_share_a_base,
         is_confined, is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,

@@ -3,6 +3,7 @@ import base64
 import contextlib
 import os
 import pathlib
+import re
 import select
 import socket
 import subprocess
@@ -17,7 +18,8 @@ from cluster import REPO, Mismatch
 PROCESSOR = "EPYC,family=18,+svm,+npt"
 # Named models need VME, which QEMU does not emulate and 64-bit guests do not use. No other feature may be forced.
 WITH_MODELS = f"{PROCESSOR},+vme,x-force-features=on,-rdseed,-sha-ni,-fxsr-opt,-misalignsse,-3dnowprefetch,-osvw,-topoext,-nrip-save,-xsavec"
-COMMAND_SECONDS, DIAGNOSIS_SECONDS = 600, 60  # without the time that the emulator waits for a processor
+# These do not count the time that the emulator waits for a processor.
+COMMAND_SECONDS, DIAGNOSIS_SECONDS = int(os.environ.get("KVM_COMMAND_SECONDS", "600")), 60
 END = "end-of-command "
 INIT = f"""#!/busybox sh
 for module in /*.ko; do /busybox insmod $module; done
@@ -116,14 +118,14 @@ class KvmHost:
 
     def _response(self, port: socket.socket, what: str, seconds: float) -> str:
         output, due = "", self._clock() + seconds
-        while END not in output or not output.endswith("\n"):
+        while not (end := re.search(rf"{END}(\d+)\n\Z", output)):  # a list of processes also has END
             if self._clock() > due:
                 raise TimeoutError(f"{what}: no response within {seconds} s: {output}")
             if select.select([port], [], [], 1)[0]:
                 if not (chunk := port.recv(65536)):
                     raise Mismatch(f"{what}: the host has ended: {output}{self._console()[:3000]}")
                 output += chunk.decode(errors="replace")
-        output, _, status = output.partition(END)
+        output, status = output[:end.start()], end[1]
         if int(status):
             raise Mismatch(f"{what}: exit {int(status)}: {output}")
         return output.strip()

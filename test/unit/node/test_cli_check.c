@@ -4,11 +4,14 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cli_check.h"
 #include "obs/log.h"
+#include "qemu_check.h"
 #include "runtime/cli_records.h"
+#include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/node/cocoon_script.h"
 
@@ -129,6 +132,29 @@ static void checks(void *arg) {
 
 START_TEST(check__node_says_what_cocoon_lacks) {
     cc_test_run(checks, NULL);
+}
+END_TEST
+
+static void fails_in_its_jail(void *arg) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct fake_kube *fake = fake_kube_new(cc_loop_current());
+    const struct cc_kube kube = {.transport = fake_kube_transport(fake)};
+    struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
+    struct vk_qemu_check qemu = {.cli_check = &check, .kube = &kube, .node = "n", .requires_kvm = true};
+    static const char script[] = "#!/bin/sh\necho 'Error: mount a root: Permission denied' >&2; exit 1\n";
+
+    (void)arg;
+    ck_assert_int_eq(cc_file_replace(cocoon_script_path("cocoon"), script, strlen(script), 0755, NULL), 0);
+    vk_cli_check_run(&check);
+    struct vk_node_condition found = vk_qemu_check_run(&qemu, "/", &arena);
+
+    ck_assert_str_eq(found.reason, "NoHypervisor");
+    ck_assert_msg(cc_text_contains(found.message, "mount a root: Permission denied"), "%s", found.message);
+    fake_kube_free(fake);
+}
+
+START_TEST(check__node_says_why_cocoon_qemu_does_not_run) {
+    cc_test_run(fails_in_its_jail, NULL);
 }
 END_TEST
 
@@ -283,6 +309,7 @@ int main(void) {
     tcase_add_checked_fixture(cases, set_up, tear_down);
     tcase_add_test(cases, check__reads_the_help_format);
     tcase_add_test(cases, check__node_says_what_cocoon_lacks);
+    tcase_add_test(cases, check__node_says_why_cocoon_qemu_does_not_run);
     tcase_add_test(cases, check__default_network);
     tcase_add_test(cases, check__console_path);
     tcase_add_test(cases, check__hypervisor_names_only_a_pty);

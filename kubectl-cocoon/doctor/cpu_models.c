@@ -53,7 +53,8 @@ static const char *kind_of(const struct cc_strmap *labels, struct cc_arena *aren
     size_t features = 0;
 
     for (size_t i = 0; i < labels->count; i++)
-        features += cc_text_starts_with(labels->items[i].key, LABEL(CC_TRAIT_FEATURE));
+        features += cc_text_starts_with(labels->items[i].key, LABEL(CC_TRAIT_FEATURE)) ||
+                    cc_text_starts_with(labels->items[i].key, LABEL(CC_TRAIT_CPUID));
     return *model ? model
                   : cc_arena_printf(arena, "%s with %zu features", suffix_of(labels, LABEL(CC_TRAIT_CPU)), features);
 }
@@ -66,7 +67,9 @@ void kc_doctor_check_cpu_models(struct kc_doctor *doctor, const struct cc_strmap
         if (!cc_strmap_has(labels, LABEL(CC_TRAIT_KVM)))
             continue;
         const char *pool = cc_strmap_text(labels, CC_KEY_POOL), *kind = kind_of(labels, &arena);
-        const char *group = cc_arena_printf(&arena, "%s/%s", pool, suffix_of(labels, LABEL(CC_TRAIT_VENDOR)));
+        /* Hosts of 0.6.0 list fewer features. */
+        const char *group = cc_arena_printf(&arena, "%s/%s/%d", pool, suffix_of(labels, LABEL(CC_TRAIT_VENDOR)),
+                                            cc_strmap_has(labels, LABEL(CC_TRAIT_HARDWARE)));
         const char *other = cc_strmap_get(&kinds, group);
 
         if (other && !cc_text_equal(other, kind)) {

@@ -11,6 +11,14 @@
 
 /* --- lists -------------------------------------------------------------------------------------------------------- */
 
+static bool is_exclusion(const char *trait) {
+    return cc_text_starts_with(trait, CC_TRAIT_NOT);
+}
+
+static const char *name_of(const char *trait) {
+    return is_exclusion(trait) ? trait + strlen(CC_TRAIT_NOT) : trait;
+}
+
 struct cc_strlist cc_platform_parse(const char *platform, struct cc_arena *arena) {
     struct cc_strlist traits = {0};
 
@@ -19,7 +27,8 @@ struct cc_strlist cc_platform_parse(const char *platform, struct cc_arena *arena
     for (char *rest = cc_arena_strdup(arena, platform); rest;) {
         const char *trait = strsep(&rest, ",");
 
-        if (!*trait || !cc_name_is_label_value(trait) || traits.count == CC_PLATFORM_TRAITS_MAX)
+        if (!*trait || !cc_name_is_label_value(trait) || !cc_name_is_label_value(name_of(trait)) ||
+            traits.count == CC_PLATFORM_TRAITS_MAX)
             return (struct cc_strlist){0};
         cc_strlist_add(&traits, arena, trait);
     }
@@ -56,26 +65,50 @@ const char *cc_platform_missing(const char *needed, const char *offered, struct 
     return join(&missing, ",", arena);
 }
 
-static bool is_essential(const char *trait) {
-    /* These differ by stepping, microcode, firmware setting or a cloud's instance type. */
-    static const char *const features[] = {"avx2", "avx512f", "avx512_vnni", "avx512_bf16", "amx_tile",
-                                           "la57", "pku",     "rdseed",      "rtm"};
-
-    if (!cc_text_starts_with(trait, CC_TRAIT_FEATURE))
-        return true;
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(features); i++)
-        if (cc_text_equal(trait + strlen(CC_TRAIT_FEATURE), features[i]))
+static bool is_among(const char *name, const char *const *names, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        if (cc_text_equal(name, names[i]))
             return true;
     return false;
 }
 
-const char *cc_platform_essentials(const char *platform, struct cc_arena *arena) {
+static bool is_essential(const char *trait) {
+    /* These differ by stepping, microcode, firmware setting or a cloud's instance type. */
+    static const char *const features[] = {"avx2", "avx512f", "avx512_vnni", "avx512_bf16", "amx_tile",
+                                           "la57", "pku",     "rdseed",      "rtm"};
+    /* The same, and mitigations that also depend on the version of Linux or QEMU. */
+    static const char *const cpuid[] = {"avx2",     "avx512f",   "avx512vnni", "avx512-bf16", "amx-tile", "la57",
+                                        "pku",      "rdseed",    "rtm",        "auto-ibrs",   "bhi-ctrl", "bhi-no",
+                                        "fb-clear", "flush-l1d", "gds-no",     "ibpb-brtype", "rfds-no",  "tsx-ctrl"};
+
+    if (cc_text_starts_with(trait, CC_TRAIT_CPUID))
+        return is_among(trait + strlen(CC_TRAIT_CPUID), cpuid, CC_ARRAY_LENGTH(cpuid));
+    return !cc_text_starts_with(trait, CC_TRAIT_FEATURE) ||
+           is_among(trait + strlen(CC_TRAIT_FEATURE), features, CC_ARRAY_LENGTH(features));
+}
+
+static const char *filter(const char *platform, bool (*keeps)(const char *trait), struct cc_arena *arena) {
     struct cc_strlist traits = cc_platform_parse(platform, arena), kept = {0};
 
     for (size_t i = 0; i < traits.count; i++)
-        if (is_essential(traits.items[i]))
+        if (keeps(traits.items[i]))
             cc_strlist_add(&kept, arena, traits.items[i]);
     return join(&kept, ",", arena);
+}
+
+const char *cc_platform_essentials(const char *platform, struct cc_arena *arena) {
+    return filter(platform, is_essential, arena);
+}
+
+const char *cc_platform_exclusions(const char *platform, struct cc_arena *arena) {
+    return filter(platform, is_exclusion, arena);
+}
+
+const char *cc_platform_other_kind(const struct cc_strmap *labels, struct cc_arena *arena) {
+    for (size_t i = 0; i < labels->count; i++)
+        if (cc_text_starts_with(labels->items[i].key, CC_TRAIT_LABEL_PREFIX CC_TRAIT_KIND))
+            return cc_arena_printf(arena, CC_TRAIT_NOT "%s", labels->items[i].key + strlen(CC_TRAIT_LABEL_PREFIX));
+    return "";
 }
 
 const char *cc_platform_describe(const char *platform, struct cc_arena *arena) {
@@ -90,7 +123,7 @@ const char *cc_platform_describe(const char *platform, struct cc_arena *arena) {
 /* --- labels and affinity ------------------------------------------------------------------------------------------ */
 
 static const char *label_of(const char *trait, struct cc_arena *arena) {
-    return cc_arena_printf(arena, CC_TRAIT_LABEL_PREFIX "%s", trait);
+    return cc_arena_printf(arena, CC_TRAIT_LABEL_PREFIX "%s", name_of(trait));
 }
 
 void cc_platform_add_labels(const char *platform, json_t *labels) {
@@ -105,6 +138,8 @@ void cc_platform_add_labels(const char *platform, json_t *labels) {
 
 const char *cc_platform_of_new_guests(const struct cc_strmap *labels, struct cc_arena *arena) {
     const char *runtime = cc_strmap_text(labels, CC_RUNTIME_LABEL), *vendor = "", *model = NULL, *host_cpu = "";
+    bool pins = cc_strmap_has(labels, CC_TRAIT_LABEL_PREFIX CC_TRAIT_HARDWARE);
+    const char *hardware = pins ? "," CC_TRAIT_HARDWARE : "";
 
     for (size_t i = 0; i < labels->count; i++) {
         if (!cc_text_starts_with(labels->items[i].key, CC_TRAIT_LABEL_PREFIX))
@@ -116,13 +151,13 @@ const char *cc_platform_of_new_guests(const struct cc_strmap *labels, struct cc_
         else if (cc_text_starts_with(trait, CC_TRAIT_BOOT_MODEL))
             model = trait + strlen(CC_TRAIT_BOOT_MODEL);
         else if (cc_text_starts_with(trait, CC_TRAIT_CPU) ||
-                 (cc_text_starts_with(trait, CC_TRAIT_FEATURE) && is_essential(trait)))
+                 (cc_text_starts_with(trait, pins ? CC_TRAIT_CPUID : CC_TRAIT_FEATURE) && is_essential(trait)))
             host_cpu = cc_arena_printf(arena, "%s,%s", host_cpu, trait);
     }
     if (!cc_text_equal(runtime, CC_TRAIT_KVM))
-        return cc_arena_printf(arena, "%s%s", runtime, cc_text_equal(runtime, CC_TRAIT_CLI) ? vendor : "");
-    return model ? cc_arena_printf(arena, "%s%s," CC_TRAIT_MODEL "%s", runtime, vendor, model)
-                 : cc_arena_printf(arena, "%s%s", runtime, host_cpu);
+        return cc_arena_printf(arena, "%s%s", runtime, cc_text_equal(runtime, CC_TRAIT_CLI) ? vendor : hardware);
+    return model ? cc_arena_printf(arena, "%s%s%s," CC_TRAIT_MODEL "%s", runtime, hardware, vendor, model)
+                 : cc_arena_printf(arena, "%s%s%s", runtime, hardware, host_cpu);
 }
 
 static json_t *find_or_add(json_t *object, const char *key, json_t *(*create)(void)) {
@@ -141,8 +176,8 @@ void cc_platform_require(const char *platform, json_t *pod) {
     json_t *nodes = find_or_add(affinity, "nodeAffinity", json_object), *has_all = json_array();
 
     for (size_t i = 0; i < traits.count; i++)
-        cc_json_append_new(has_all,
-                           json_pack("{s:s,s:s}", "key", label_of(traits.items[i], &arena), "operator", "Exists"));
+        cc_json_append_new(has_all, json_pack("{s:s,s:s}", "key", label_of(traits.items[i], &arena), "operator",
+                                              is_exclusion(traits.items[i]) ? "DoesNotExist" : "Exists"));
     cc_json_set_new(nodes, "requiredDuringSchedulingIgnoredDuringExecution",
                     json_pack("{s:[{s:o},{s:[{s:s,s:s}]}]}", "nodeSelectorTerms", "matchExpressions", has_all,
                               "matchExpressions", "key", CC_RUNTIME_LABEL, "operator", "DoesNotExist"));
@@ -159,7 +194,7 @@ bool cc_platform_excludes(const char *platform, const struct cc_strmap *labels) 
     struct cc_strlist traits = cc_platform_parse(platform, &arena);
 
     for (size_t i = 0; i < traits.count; i++)
-        if (!cc_strmap_has(labels, label_of(traits.items[i], &arena)))
+        if (cc_strmap_has(labels, label_of(traits.items[i], &arena)) == is_exclusion(traits.items[i]))
             return cc_strmap_has(labels, CC_RUNTIME_LABEL);
     return false;
 }

@@ -9,8 +9,8 @@
 #include "api/pod.h"
 #include "meta/traits.h"
 
-#define CC_PLATFORM_BYTES_MAX 8192
-#define CC_PLATFORM_TRAITS_MAX 400
+#define CC_PLATFORM_BYTES_MAX 16384
+#define CC_PLATFORM_TRAITS_MAX 800
 
 #define CC_ANNOTATION_PLATFORM "cocoonstack.snapshot.platform" /* of a manifest */
 /* A virtual Node has a label with this prefix for each trait, and one that names its runtime. */
@@ -18,7 +18,7 @@
 #define CC_RUNTIME_LABEL CC_TRAIT_LABEL_PREFIX "runtime"
 /* Of a pod: the platform that its node affinity requires. */
 #define CC_KEY_PLATFORM "vm.cocoonstack.io/platform"
-/* Of a pod, a struct cc_refusal. It counts only with CC_POD_REASON_OTHER_PLATFORM. */
+/* Of a pod, a struct cc_refusal. It counts only with CC_POD_REASON_OTHER_PLATFORM or _NOT_LOADED. */
 #define CC_KEY_PLATFORM_REFUSAL "vm.cocoonstack.io/platform-refusal"
 
 /* Empty if the text exceeds a limit, or a trait is no valid name of a label. The other functions read theirs so. */
@@ -29,6 +29,10 @@ const char *cc_platform_missing(const char *needed, const char *offered, struct 
 /* Without the CPU features that are not known to differ between hosts of one CPU model. They would double a pod's size.
  */
 const char *cc_platform_essentials(const char *platform, struct cc_arena *arena);
+/* Only the traits with CC_TRAIT_NOT. */
+const char *cc_platform_exclusions(const char *platform, struct cc_arena *arena);
+/* The trait that excludes the kind of a Node with these labels; "" if they name none. */
+const char *cc_platform_other_kind(const struct cc_strmap *labels, struct cc_arena *arena);
 /* "a host with ...", for messages. */
 const char *cc_platform_describe(const char *platform, struct cc_arena *arena);
 

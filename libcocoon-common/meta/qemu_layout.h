@@ -17,6 +17,9 @@
 /* QEMU's descriptor of the file in memory that is the guest's RAM, except where a base is mapped over it. */
 #define CC_QEMU_MEMORY_FD 3
 
+/* The exit status of a clone or restore whose QEMU has not loaded the devices' state. The guest has not run. */
+#define CC_QEMU_EXIT_NOT_LOADED 65
+
 /* The keys that `vm check` prints. The first is "" or one of the values below, and the second a boolean. */
 #define CC_QEMU_CHECK_STOP "stopped_by"
 #define CC_QEMU_CHECK_LIMITED "has_file_size_limit"

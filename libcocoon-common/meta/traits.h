@@ -7,12 +7,16 @@
 #define CC_TRAIT_CLI "cocoon-cli"
 #define CC_TRAIT_KVM "qemu-kvm"
 #define CC_TRAIT_EMULATION "qemu-tcg"
+#define CC_TRAIT_HARDWARE "hardware.v2" /* cocoon-qemu keeps a guest's CPU description, and a NIC without USO */
 
 /* Prefixes. */
 #define CC_TRAIT_VENDOR "vendor."
-#define CC_TRAIT_CPU "cpu." /* VENDOR-FAMILY-MODEL */
-#define CC_TRAIT_FEATURE "feature."
+#define CC_TRAIT_CPU "cpu."         /* VENDOR-FAMILY-MODEL */
+#define CC_TRAIT_FEATURE "feature." /* of the host's CPU, as /proc/cpuinfo names it */
+#define CC_TRAIT_CPUID "cpuid."     /* a feature that KVM offers to guests, as QEMU names it */
 #define CC_TRAIT_MODEL "model."
 #define CC_TRAIT_BOOT_MODEL "boot-model." /* of the host's new guests; no snapshot needs it */
+#define CC_TRAIT_KIND "kind." /* a digest that hosts with the same traits and kernel share; no snapshot needs it */
+#define CC_TRAIT_NOT "not."   /* before another trait, which the host must lack; only the operator adds these */
 
 #endif

@@ -8,8 +8,8 @@ import re
 import secrets
 import time
 
-from . import api, registry
-from .commands import Failure, say, wait
+from . import api, registry, runtime
+from .commands import Failure, run, say, wait
 from .data import Data
 
 ANNOTATION = "cocoonset.cocoonstack.io/boot-snapshot"
@@ -18,9 +18,12 @@ INPUTS_LABEL = "local.cocoon/boot-inputs"  # marks the snapshots and sets that t
 
 
 def _inputs(data: Data, spec: api.Object) -> str:
-    """A digest of what a boot depends on. With KVM, a snapshot also needs the features of the processor."""
+    """A digest of what a boot depends on. With KVM, a snapshot also needs the CPU features that the host offers."""
     state = data.state
     features = re.findall(r"^flags.*", pathlib.Path("/proc/cpuinfo").read_text(), re.M)[:1]
+    if state.accelerator == "kvm":
+        version = run(runtime.program(data), "version", env=runtime.environment(data))
+        features += sorted(re.findall(r",(cpuid\.[^,\s]+)", version))
     inputs = [spec, registry.pinned(data, spec["agent"]["image"]), state.subnet, state.accelerator,
               [] if state.accelerator == "tcg" else features, hashlib.sha256(data.boot_layer.read_bytes()).hexdigest()]
     return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:32]

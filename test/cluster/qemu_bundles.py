@@ -27,6 +27,13 @@ def install(home, build, bundle, name="first"):
     return program
 
 
+def install_beside(home, program):
+    """Returns the path of a copy of another cocoon-qemu, which uses the same bundle."""
+    folder = home / "tools.other/bin"
+    folder.mkdir(parents=True)
+    return shutil.copy(program, folder / "cocoon")
+
+
 def in_use(home):
     """The names of the bundles that the installer would have to keep."""
     names = []

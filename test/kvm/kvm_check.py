@@ -13,6 +13,7 @@ import sys
 import tempfile
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("test/cluster", "test/vm", "hack")]
+import cases_hardware  # noqa: E402
 import guest_dumps  # noqa: E402
 import host_root  # noqa: E402
 import mapped_memory  # noqa: E402
@@ -222,7 +223,7 @@ def hibernates_resumes_and_clones(host):
     is_intact(host, "main")
     host.run(f"{NEW} snapshot save --name live main; {NEW} vm clone --name fork live")
     is_intact(host, "fork")
-    expect("the clone's CPU", processor_of(host, "fork"), "host,-vmx,-svm")
+    expect("the clone's CPU", processor_of(host, "fork"), processor_of(host, "main"))
     host.run(f"{NEW} vm rm --force fork")
 
 
@@ -277,10 +278,8 @@ def resumes_a_kvm_snapshot_of_0_4_0(host):
     host.run(f"{NEW} vm rm --force old")
 
 
-def is_resumed_by_0_4_0(host):
-    host.run(f"{OLD} vm clone --name back last")
-    is_intact(host, "back")
-    host.run(f"{OLD} vm rm --force back")
+def is_refused_by_0_4_0(host):
+    expect_in("the refusal", "the snapshot's devices is 2", host.run(f"! {OLD} vm clone --name back last"))
 
 
 def resumes_an_emulated_snapshot_of_0_4_0(host):
@@ -322,7 +321,7 @@ def refuses_a_model_that_it_lacks(host):
 
 
 def resumes_only_the_named_model_on_another_cpu(host):
-    expect("native lacks", lacking(host, "native"), {"cpu.AuthenticAMD-18-1", "feature.avx2"})
+    expect("native lacks", lacking(host, "native"), {"cpu.AuthenticAMD-18-1", "cpuid.avx2"})
     expect_in("the refusal", "the snapshot's host_cpu is", host.run(f"! {NEW} vm clone --name refused native"))
     host.run(f"{NEW} vm clone --name moved named")
     is_intact(host, "moved")
@@ -434,13 +433,14 @@ BOOTS = [
     ("snapshots", PROCESSOR, [
         says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, forks_share_a_base,
         is_confined, is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,
-        resumes_a_kvm_snapshot_of_0_4_0, is_resumed_by_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
+        resumes_a_kvm_snapshot_of_0_4_0, is_refused_by_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
     ("snapshots", f"{PROCESSOR},-avx2", [refuses_a_snapshot_without_its_cpu_feature]),
     ("snapshots", PROCESSOR, [resumes_it_when_the_feature_is_back]),
     ("cpu-model", f"{WITH_MODELS},model=1", [boots_with_a_named_model]),
     ("cpu-model", f"{WITH_MODELS},model=3,-avx2", [resumes_only_the_named_model_on_another_cpu]),
     ("cpu-model", PROCESSOR, [refuses_a_model_that_it_lacks]),
     ("nic", PROCESSOR, [keeps_its_network_over_a_hibernate]),
+    *cases_hardware.BOOTS,
     ("two-vcpus", PROCESSOR, [keeps_two_vcpus_over_a_hibernate]),
     ("upgrade", PROCESSOR, [lifts_the_limit_of_0_6_0, saves_a_guest_that_has_reached_the_limit_of_0_6_0]),
     ("oracle", PROCESSOR, [snapshots_of_mapped_guests_equal_dumps, ignoring_swapped_pages_is_caught]),

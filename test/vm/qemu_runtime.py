@@ -36,6 +36,7 @@ from small_disk import leave_free, small_disk
 
 PATIENCE = 120
 MIB = 1 << 20
+NOT_LOADED = 65  # exit status
 CASES = []
 
 
@@ -224,6 +225,7 @@ def resumes_on_another_host(one, two):
 
 @case
 def says_why_it_cannot_resume(one, _two):
+    emulate_main(one)
     one.cocoon("snapshot", "save", "--name", "kept", "main")
     files, config = snapshots(one)["kept"], json.loads(one.cocoon("snapshot", "inspect", "kept"))
     machine, copy = json.loads((files / "machine.json").read_text()), one.root / "copy"
@@ -231,13 +233,15 @@ def says_why_it_cannot_resume(one, _two):
     def envelope(**changes):
         return json.dumps({"version": 1, "config": config | changes}).encode()
 
-    def clone_with(name, content):
+    def clone_with(name, content, status=1):
         shutil.rmtree(copy, ignore_errors=True)
         shutil.copytree(files, copy, copy_function=os.link)
         (copy / "snapshot.json").write_bytes(envelope())
         (copy / name).unlink()
         (copy / name).write_bytes(content) if content else (copy / name).symlink_to(files / name)
-        return one.run("vm", "clone", "--name", "clone", "--from-dir", copy).stderr.decode()
+        done = one.run("vm", "clone", "--name", "clone", "--from-dir", copy)
+        expect(f"exit status ({done.stderr})", done.returncode, status)
+        return done.stderr.decode()
     for key in ("runtime", "accelerator", "machine", "cpu", "disk_digest", "devices"):
         says(clone_with("machine.json", json.dumps(machine | {key: "other"}).encode()), f'{key} is "other"')
     for hostile in ("pc-q35-7.2,firmware=/etc/mke2fs.conf", "pc-q35-7.2\n", "pc-q35-2.4", "pc-i440fx-7.2", "q35", "x" * 9999, 7, None):
@@ -247,9 +251,9 @@ def says_why_it_cannot_resume(one, _two):
     says(clone_with("snapshot.json", envelope(image="../vms/x", image_digest="../vms/x")), "is not on this host")
     says(clone_with("memory-ranges", b"short"), "memory-ranges is damaged")
     says(clone_with("cow.raw", None), "symbolic links")
-    says(clone_with("device-state", (files / "device-state").read_bytes()[:1000]), "the snapshot is kept")
+    says(clone_with("device-state", (files / "device-state").read_bytes()[:1000], NOT_LOADED), "the snapshot is kept")
     expect("what is left", (one.vms(), list(snapshots(one)), len(processes(one, "qemu"))), (["main"], ["kept"], 1))
-    expect("the undamaged one", clone_with("snapshot.json", envelope()), "")
+    expect("the undamaged one", clone_with("snapshot.json", envelope(), 0), "")
     shutil.rmtree(copy)
     is_intact(one, "clone")
 
@@ -450,7 +454,8 @@ def bundled(host):
 def machine_of(host, snapshot):
     """As the description has it, which must agree with QEMU's stream."""
     files = snapshots(host)[snapshot]
-    machine = json.loads((files / "machine.json").read_text())["machine"]
+    saved = json.loads((files / "machine.json").read_text())
+    machine = saved.get("pinned_machine", saved["machine"])
     says((files / "device-state").read_bytes()[:32], machine.encode())
     return machine
 
@@ -474,6 +479,63 @@ def resumes_guests_of_0_5_0_on_the_bundle(one, _two):
         old.cocoon("vm", "hibernate", "--name", "back", "main")
     one.cocoon("vm", "restore", "main", "back")
     is_intact(one)
+
+
+def emulating(host):
+    return running(host, host.sim, COCOON_QEMU_ACCELERATOR="tcg")
+
+
+def emulate_main(host):
+    """With KVM, a new guest's snapshot has a form that earlier releases refuse."""
+    if host.record("main")["hypervisor"] != "qemu-tcg":
+        clear([host])
+        boot(emulating(host))
+
+
+def uso(host, vm="main"):
+    return shell(host, vm, "cut -c 55-57 /sys/class/net/eth0/device/features").strip()
+
+
+def platform(host, snapshot):
+    return json.loads(host.cocoon("disk", "inspect", snapshot))["platform"]
+
+
+@case
+def keeps_a_guest_without_uso_from_0_6_0(one, _two):
+    clear([one])
+    with bundled(emulating(one)) as new:
+        old = running(new, qemu_bundles.install_beside(new.home, released(one, "0.6.0").sim))
+        boot(new)
+        for name in ("first", "second"):
+            new.cocoon("vm", "hibernate", "--name", name, "main")
+            expect("what each release finds", (platform(new, name), platform(old, name)),
+                   ("qemu-tcg,hardware.v2,pc-q35-10.0", "qemu-tcg,hardware.v2"))
+            says(old.refusal("vm", "restore", "main", name), "the snapshot is kept")
+            new.cocoon("vm", "restore", "main", name)
+            says(pathlib.Path(f"/proc/{new.record('main')['pid']}/cmdline").read_text(), "host_uso=off")
+        expect("USO", uso(new), "000")
+        old.cocoon("vm", "hibernate", "--name", "back", "main")  # after a rollback
+        old.cocoon("vm", "restore", "main", "back")
+        is_intact(old)
+        wait("ping", PATIENCE, lambda: answers_ping(address(old, "main")))
+        new.cocoon("vm", "hibernate", "--name", "again", "main")
+        expect("a guest that 0.6.0 has started", platform(new, "again"), "qemu-tcg,pc-q35-10.0")
+        clear([new])
+
+
+@case
+def lets_0_6_0_resume_what_it_would_not_change(one, _two):
+    clear([one])
+    with bundled(emulating(one)) as new:
+        old = running(new, qemu_bundles.install_beside(new.home, released(one, "0.6.0").sim))
+        for machine, nics in (("pc-q35-10.0", "0"), ("pc-q35-8.1", "1")):
+            running(new, new.sim, COCOON_QEMU_MACHINE=machine).cocoon("vm", "run", "--name", "main", "--memory", "512M", "--nics", nics, "busybox")
+            boot_id = shell(new, "main", "cat /proc/sys/kernel/random/boot_id")
+            new.cocoon("vm", "hibernate", "--name", "saved", "main")
+            expect("its platform", platform(new, "saved"), f"qemu-tcg,{machine}")
+            old.cocoon("vm", "restore", "main", "saved")
+            expect("the guest", shell(old, "main", "cat /proc/sys/kernel/random/boot_id"), boot_id)
+            clear([new])
 
 
 def survives_changes_by_one_vcpu(host):

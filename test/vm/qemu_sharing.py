@@ -18,8 +18,8 @@ import qemu_bundles
 from case_runner import Skipped
 from cluster import enter_namespace, wait
 from host import QemuHost
-from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, executes, folder, interrupted, is_intact, kill_hibernate_before_its_guest_ends, main,
-                          nearly_full, processes, released, running, says, session, shell, snapshots, traced)
+from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, emulate_main, executes, folder, interrupted, is_intact,
+                          kill_hibernate_before_its_guest_ends, main, nearly_full, processes, released, running, says, session, shell, snapshots, traced)
 from scenario import expect
 from small_disk import leave_free, small_disk
 
@@ -345,6 +345,7 @@ def keeps_its_memory_if_its_relay_has_ended(one, _two):
 
 @case
 def is_refused_and_kept_by_0_5_0(one, _two):
+    emulate_main(one)
     old = released(one, "0.5.0")
     one.cocoon("snapshot", "save", "--share", "--name", "flat", "main")
     stamp = change(one)

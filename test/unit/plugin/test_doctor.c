@@ -378,6 +378,8 @@ static const struct {
     {"nodes", "b", LABELS(NO_TRAIT("feature.rare")), NULL},
     {"nodes", "b", LABELS(NO_TRAIT("feature.avx2")), "it needs a host with qemu-kvm, cpu.X-1, feature.avx2 ("},
     {"nodes", "b", LABELS(NO_TRAIT("cpu.X-1")), "it needs a host with"},
+    {"nodes", "a", LABELS(TRAIT("hardware.v2") "," TRAIT("cpuid.rtm") "," TRAIT("cpuid.rare")),
+     "it needs a host with qemu-kvm, hardware.v2, cpu.X-1, cpuid.rtm ("},
     {"nodes", "a", LABELS(TRAIT("boot-model.M") "," TRAIT("cpu.X-2")), NULL},
     {"nodes", "a", LABELS(TRAIT("boot-model.N")), "it needs a host with qemu-kvm, vendor.X, model.N ("},
     {"nodes", "a", LABELS("'platform.cocoonstack.io/runtime':'cocoon-cli'"),

@@ -11,14 +11,14 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-void die(const char *format, ...) {
+void die_with(int status, const char *format, ...) {
     va_list arguments;
     va_start(arguments, format);
     fputs("Error: ", stderr);
     vfprintf(stderr, format, arguments);
     fputc('\n', stderr);
     va_end(arguments);
-    exit(1);
+    exit(status);
 }
 
 const char *env_or(const char *name, const char *fallback) {

@@ -9,8 +9,9 @@
 
 #include "base/attributes.h"
 
-/* Prints "Error: <text>" on stderr and exits with 1. */
-CC_NORETURN void die(const char *format, ...) CC_PRINTF(1, 2);
+/* Prints "Error: <text>" on stderr and exits with that status. */
+CC_NORETURN void die_with(int status, const char *format, ...) CC_PRINTF(2, 3);
+#define die(...) die_with(1, __VA_ARGS__)
 /* The fallback also replaces an empty value. */
 const char *env_or(const char *name, const char *fallback);
 /* pattern: an extended regular expression. */

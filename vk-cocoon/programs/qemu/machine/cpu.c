@@ -19,7 +19,8 @@
 #define RESPONSES_BYTES_MAX (1 << 20)
 #define CPUINFO_LINE_BYTES 8192
 /* The flags of /proc/cpuinfo that running code depends on. The others describe the host's kernel, microcode or power
- * management, and an update that drops one of them must not strand a snapshot. */
+ * management, and an update that drops one of them must not strand a snapshot. Stored snapshots and pods name these, so
+ * the list must not shrink. */
 #define NEEDED_FEATURES                                                                                                \
     "^(pni|sse.*|ssse3|avx.*|amx_.*|xsave.*|xgetbv1|fma4?|f16c|xop|tbm|bmi[12]|abm|adx|popcnt|movbe|movdir.*|cx16|"    \
     "lahf_lm|v?aes|v?pclmulqdq|gfni|sha_ni|rdrand|rdseed|rdtscp|rdpid|clflushopt|clwb|clzero|serialize|waitpkg|rtm|"   \
@@ -54,16 +55,14 @@ const char *cpu_boot_model(void) {
 }
 
 /* QEMU's responses, one on each line. The caller frees them. */
-static char *query_definitions(void) {
-    static const char commands[] =
-        "{'execute':'qmp_capabilities'}{'execute':'query-cpu-definitions'}{'execute':'quit'}";
+static char *run_commands(const char *commands) {
     const char *const words[] = {QEMU_PROGRAM, "-nodefaults", "-no-user-config", "-display", "none",
                                  "-machine",   "none",        "-accel",          "kvm",      "-qmp",
                                  "stdio",      NULL};
     int output cc_cleanup(cc_fd_close_p) = memfd_create("output", MFD_CLOEXEC), input[2];
     char *text = cc_xcalloc(1, RESPONSES_BYTES_MAX + 1);
     if (pipe2(input, O_CLOEXEC) || !write_all(input[1], commands, strlen(commands)))
-        die("ask QEMU for its CPU models: %m");
+        die("ask QEMU about the CPU: %m");
     struct child child = {
         .words = words, .files = {input[0], output}, .file_count = 2, .uses_kvm = true, .ends_with_caller = true};
     if (child_wait_at_most(child_start(&child), QUERY_S) != 0 || pread(output, text, RESPONSES_BYTES_MAX, 0) < 0)
@@ -71,6 +70,20 @@ static char *query_definitions(void) {
     close(input[0]);
     close(input[1]);
     return text;
+}
+
+json_t *cpu_query(const char *command, json_t *take_arguments) {
+    json_t *request cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s,s:s,s:o*}", "execute", command, "id", command, "arguments", take_arguments);
+    char *query cc_cleanup(cc_free_p) = cc_json_dump(request);
+    char *commands cc_cleanup(cc_free_p) = cc_xasprintf("{'execute':'qmp_capabilities'}%s{'execute':'quit'}", query);
+    char *text cc_cleanup(cc_free_p) = run_commands(commands);
+    for (char *rest = text, *line; (line = strsep(&rest, "\n"));) {
+        json_t *response cc_cleanup(cc_json_decref_p) = json_loads(line, 0, NULL);
+        if (cc_text_equal(cc_json_text(response, "id"), command))
+            return json_incref(json_object_get(response, "return"));
+    }
+    return NULL;
 }
 
 static json_t *usable_of(const json_t *definitions) {
@@ -85,11 +98,6 @@ static json_t *usable_of(const json_t *definitions) {
 }
 
 json_t *cpu_usable_models(void) {
-    char *text cc_cleanup(cc_free_p) = query_definitions();
-    for (char *rest = text, *line; (line = strsep(&rest, "\n"));) {
-        json_t *response cc_cleanup(cc_json_decref_p) = json_loads(line, 0, NULL);
-        if (json_is_array(json_object_get(response, "return")))
-            return usable_of(json_object_get(response, "return"));
-    }
-    return NULL;
+    json_t *definitions cc_cleanup(cc_json_decref_p) = cpu_query("query-cpu-definitions", NULL);
+    return definitions ? usable_of(definitions) : NULL;
 }

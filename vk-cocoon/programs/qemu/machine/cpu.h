@@ -11,10 +11,13 @@
 
 /* An array of the vendor, family and model of the host's first CPU. */
 json_t *cpu_identity(void);
-/* An object with a key for each of the host's features that running code may depend on. */
+/* An object with a key for each of the host's features that a guest with QEMU's CPU `host` may depend on. Releases up
+ * to 0.6.0 booted such guests; new ones get a description (machine/cpuid.h). */
 json_t *cpu_features(void);
 /* COCOON_QEMU_CPU_MODEL; "" = the host's CPU. Dies if it is malformed. */
 const char *cpu_boot_model(void);
+/* What a QMP command returns in a new QEMU with KVM; NULL if it fails. take_arguments: may be NULL. */
+json_t *cpu_query(const char *command, json_t *take_arguments);
 /* An object with a key for each model that KVM can provide here. Starts QEMU; NULL if that fails. */
 json_t *cpu_usable_models(void);
 

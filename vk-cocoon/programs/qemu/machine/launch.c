@@ -75,12 +75,13 @@ CC_PRINTF(3, 4) static void add(struct command *command, const char *option, con
 static void add_machine(struct command *command, const json_t *vm, const struct hardware *hardware) {
     const json_t *config = cc_json_member(vm, "config");
     long long memory = cc_json_int(config, "memory", 0);
+    char *cpu cc_cleanup(cc_free_p) = platform_cpu(platform_uses_kvm(vm), hardware);
     add(command, "-name", "guest=%s", vm_name(vm));
     add(command, "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny");
     add(command, "-display", "none");
     add(command, "-machine", "%s,memory-backend=ram,smm=off,vmport=off,i8042=off,sata=off,smbus=off",
         hardware->machine);
-    add(command, "-cpu", "%s", platform_cpu(platform_uses_kvm(vm), hardware));
+    add(command, "-cpu", "%s", cpu);
     add(command, "-smp", "%lld", (long long)cc_json_int(config, "cpu", 0));
     add(command, "-m", "%lldB", memory);
     add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld%s,mem-path=" JAIL_PATH(MEMORY_FD), memory,
@@ -108,7 +109,7 @@ static void add_disk(struct command *command, struct disk disk) {
 }
 
 /* Snapshots depend on these devices and their order: see DEVICES_VERSION. */
-static void add_devices(struct command *command, struct disk disk, const json_t *nic) {
+static void add_devices(struct command *command, struct disk disk, const json_t *nic, const struct hardware *hardware) {
     add(command, "-chardev", "socket,id=serial,fd=%d,server=on,wait=off", SERIAL_FD);
     add(command, "-serial", "chardev:serial");
     add(command, "-chardev", "socket,id=port,fd=%d,server=on,wait=off", PORT_FD);
@@ -123,7 +124,8 @@ static void add_devices(struct command *command, struct disk disk, const json_t 
     if (!nic)
         return;
     add(command, "-netdev", "tap,id=net,fd=%d", TAP_FD);
-    add(command, "-device", "virtio-net-pci,netdev=net,romfile=,guest_announce=off,mac=%s", cc_json_text(nic, "mac"));
+    add(command, "-device", "virtio-net-pci,netdev=net,romfile=,guest_announce=off,mac=%s%s", cc_json_text(nic, "mac"),
+        hardware_nic_options(hardware));
 }
 
 static void add_kernel(struct command *command, const json_t *vm, const json_t *nic) {
@@ -177,7 +179,7 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
     struct disk disk = disk_open(directory, O_RDWR);
     add_machine(&command, vm, &facts->hardware);
     add(&command, "-accel", "%s", platform_accelerator(vm));
-    add_devices(&command, disk, nic);
+    add_devices(&command, disk, nic, &facts->hardware);
     add_kernel(&command, vm, nic);
     if (resumes)
         add(&command, "-incoming", "defer");
@@ -220,11 +222,11 @@ static void finish_launch(void) {
 
 /* Starts a paused QEMU, and returns a connection to it. -1, with that QEMU ended, if the memory cannot be mapped. */
 static int start(json_t *vm, const char *directory, const char *files, bool maps, int messages) {
+    struct hardware hardware cc_cleanup(hardware_done) = platform_hardware(vm, files);
     int memory cc_cleanup(cc_fd_close_p) = ram_create(vm, maps ? NULL : files);
     int library cc_cleanup(cc_fd_close_p) = sharing_can_map(vm) ? remap_open_library() : -1;
     ram_release(directory);
-    start_paused(vm, directory, files != NULL, &(struct process_facts){memory, library, platform_hardware(files)},
-                 messages);
+    start_paused(vm, directory, files != NULL, &(struct process_facts){memory, library, hardware}, messages);
     int monitor = monitor_open(directory);
     if (monitor < 0)
         die("launch vm %s: %s (%s)%s", vm_name(vm), messages_read(messages), monitor_error(),
@@ -257,7 +259,8 @@ void launch(json_t *vm, const char *files) {
      * that, it stops the port for good. */
     relay_ensure(directory);
     if (files && !monitor_load_devices(monitor, devices))
-        die("launch vm %s: %s (%s); the snapshot is kept", vm_name(vm), last_words(vm, directory), monitor_error());
+        die_with(CC_QEMU_EXIT_NOT_LOADED, "launch vm %s: %s (%s); the snapshot is kept", vm_name(vm),
+                 last_words(vm, directory), monitor_error());
     /* Resuming removes a snapshot that shares the disk. The process then has the only copy of the memory, so by then
      * the record must say `running`, and no failure may end the process. */
     if (disk_is_shared(directory))

@@ -16,24 +16,30 @@
 #include "host/sockets.h"
 #include "host/util.h"
 #include "machine/child.h"
+#include "machine/cpuid.h"
 #include "machine/disk.h"
 #include "machine/kvm_probe.h"
 #include "machine/layer.h"
 #include "machine/program.h"
 #include "machine/saved_file.h"
+#include "meta/traits.h"
 #include "store/store.h"
 
 /* The version of launch.c's list of devices. A new list needs a new version, and the old one must stay resumable. */
 #define DEVICES_VERSION 1
+#define PINNED_DEVICES_VERSION 2
 /* Keys of PLATFORM_FILE, and of the private part of a VM's record. */
 #define MACHINE "machine"
 #define CPU_MODEL "cpu_model"
 #define HIDES_VIRTUALIZATION "hides_virtualization"
+#define IS_PINNED "is_pinned" /* only in the record */
 /* The default, and the type of each guest whose record names none. */
 #define FIRST_MACHINE "pc-q35-7.2"
 /* A snapshot must not add options, or choose the devices of another board or an older type. */
 #define MACHINE_PATTERN "^pc-q35-(7\\.2|([89]|[1-9][0-9])\\.[0-9]{1,2})$"
 #define MACHINE_RULE FIRST_MACHINE " or a later version of it"
+#define MACHINES_WITHOUT_USO "^pc-q35-(7\\.2|8\\.[01])$"
+#define HOST_CPU_WITHOUT_VIRTUALIZATION "host,-vmx,-svm"
 #define PROBE_S 20
 #define FIRMWARE_BYTES 65536
 #define PROBE_STATUS 85 /* isa-debug-exit: 2 * 42 + 1 */
@@ -47,12 +53,19 @@ static const char *boot_machine(void) {
     return machine;
 }
 
+/* A pinned snapshot has CC_TRAIT_HARDWARE in the place of its machine type. 0.6.0 reports that value as a trait that
+ * it lacks, so the operator moves a pod that has reached such a host. */
+static bool is_pinned(const json_t *saved) {
+    return cc_text_equal(cc_json_text(saved, MACHINE), CC_TRAIT_HARDWARE);
+}
+
 static const char *saved_machine(const json_t *saved) {
-    const char *machine = cc_text_or(cc_json_text(saved, MACHINE), "");
+    const char *key = is_pinned(saved) ? PLATFORM_PINNED_MACHINE : MACHINE;
+    const char *machine = cc_text_or(cc_json_text(saved, key), "");
     char quoted[128] = "";
     if (matches(MACHINE_PATTERN, machine))
         return machine;
-    json_dumpb(json_object_get(saved, MACHINE), quoted, sizeof quoted - 1, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+    json_dumpb(json_object_get(saved, key), quoted, sizeof quoted - 1, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
     die("resume: the snapshot's machine is %s, and must be " MACHINE_RULE KEPT, cc_text_or(quoted, "missing"));
 }
 
@@ -117,7 +130,7 @@ static const char *run_test_machine(void) {
                                  "-accel",
                                  "kvm",
                                  "-cpu",
-                                 platform_cpu(true, &(struct hardware){.hides_virtualization = true}),
+                                 HOST_CPU_WITHOUT_VIRTUALIZATION,
                                  "-bios",
                                  JAIL_PATH(3),
                                  "-device",
@@ -199,15 +212,27 @@ const char *platform_accelerator(const json_t *vm) {
 }
 
 /* Emulation offers x86-64-v2. `max` would differ between versions of QEMU. */
-const char *platform_cpu(bool uses_kvm, const struct hardware *hardware) {
-    static char text[CPU_MODEL_BYTES + sizeof ",enforce,-vmx,-svm"];
+char *platform_cpu(bool uses_kvm, const struct hardware *hardware) {
     if (!uses_kvm)
-        return "qemu64-v1,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand";
+        return cc_xstrdup("qemu64-v1,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand");
+    if (hardware->cpuid)
+        return cpuid_option(hardware->cpuid);
     if (!*hardware->cpu_model)
-        return hardware->hides_virtualization ? "host,-vmx,-svm" : "host";
+        return cc_xstrdup(hardware->hides_virtualization ? HOST_CPU_WITHOUT_VIRTUALIZATION : "host");
     /* Without `enforce`, QEMU leaves out what the host lacks. */
-    snprintf(text, sizeof text, "%s,enforce,-vmx,-svm", hardware->cpu_model);
-    return text;
+    return cc_xasprintf("%s,enforce,-vmx,-svm", hardware->cpu_model);
+}
+
+/* QEMU offers UDP segmentation offload only if the host's tap has it, from Linux 6.2 on, and does not load a guest that
+ * uses it elsewhere. Older machine types never have it, and an older QEMU lacks the properties. */
+const char *hardware_nic_options(const struct hardware *hardware) {
+    return hardware->is_pinned && !matches(MACHINES_WITHOUT_USO, hardware->machine)
+               ? ",host_uso=off,guest_uso4=off,guest_uso6=off"
+               : "";
+}
+
+void hardware_done(struct hardware *hardware) {
+    json_decref(hardware->cpuid);
 }
 
 static json_t *read_description(const char *files) {
@@ -216,19 +241,52 @@ static json_t *read_description(const char *files) {
     return read_json(path);
 }
 
-struct hardware platform_hardware(const char *files) {
-    json_t *saved cc_cleanup(cc_json_decref_p) = files ? read_description(files) : NULL;
-    struct hardware hardware = {.hides_virtualization = !files || cc_json_bool(saved, HIDES_VIRTUALIZATION)};
-    snprintf(hardware.machine, sizeof hardware.machine, "%s", files ? saved_machine(saved) : boot_machine());
-    snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", files ? saved_model(saved) : cpu_boot_model());
+static size_t count_nics(const json_t *vm) {
+    return json_array_size(cc_json_member(vm, "network_configs"));
+}
+
+/* A guest is pinned only if that changes its hardware, so that earlier releases can resume all others. */
+static struct hardware choose_hardware(const json_t *vm) {
+    struct hardware hardware = {.hides_virtualization = true};
+    snprintf(hardware.machine, sizeof hardware.machine, "%s", boot_machine());
+    snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", cpu_boot_model());
+    if (platform_uses_kvm(vm) && !*hardware.cpu_model && !(hardware.cpuid = cpuid_of_host()))
+        die("launch: QEMU did not describe this host's CPU; run `cocoon-qemu version` to test KVM");
+    hardware.is_pinned = hardware.cpuid || (count_nics(vm) > 0 && !matches(MACHINES_WITHOUT_USO, hardware.machine));
     return hardware;
 }
 
+static bool has_cpuid(const json_t *saved, bool uses_kvm) {
+    return uses_kvm && is_pinned(saved) && !*saved_model(saved);
+}
+
+struct hardware platform_hardware(const json_t *vm, const char *files) {
+    if (!files)
+        return choose_hardware(vm);
+    json_t *saved cc_cleanup(cc_json_decref_p) = read_description(files);
+    struct hardware hardware = {.hides_virtualization = cc_json_bool(saved, HIDES_VIRTUALIZATION),
+                                .is_pinned = is_pinned(saved)};
+    snprintf(hardware.machine, sizeof hardware.machine, "%s", saved_machine(saved));
+    snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", saved_model(saved));
+    /* The check is repeated on what is used: the directory of `clone --from-dir` may have changed since. */
+    if (has_cpuid(saved, platform_uses_kvm(vm))) {
+        hardware.cpuid = json_incref(json_object_get(saved, PLATFORM_CPUID));
+        cpuid_check(hardware.cpuid);
+    }
+    return hardware;
+}
+
+/* After a rollback, 0.6.0 saves a running guest by the keys that it knows. It can resume that snapshot, since `host`
+ * and a NIC with USO have all that the guest uses. */
 void platform_record(json_t *vm, const struct hardware *hardware) {
-    cc_json_set_text(cc_json_member(vm, store_name()), MACHINE, hardware->machine);
+    json_t *process = cc_json_member(vm, store_name());
+    cc_json_set_text(process, MACHINE, hardware->machine);
     if (platform_uses_kvm(vm))
-        cc_json_set_text_nonempty(cc_json_member(vm, store_name()), CPU_MODEL, hardware->cpu_model);
-    cc_json_set_bool(cc_json_member(vm, store_name()), HIDES_VIRTUALIZATION, hardware->hides_virtualization);
+        cc_json_set_text_nonempty(process, CPU_MODEL, hardware->cpu_model);
+    cc_json_set_bool(process, HIDES_VIRTUALIZATION, hardware->hides_virtualization || hardware->is_pinned);
+    cc_json_set_bool(process, IS_PINNED, hardware->is_pinned);
+    if (hardware->cpuid)
+        json_object_set(process, PLATFORM_CPUID, hardware->cpuid);
 }
 
 /* QEMU would resume such a guest, which then crashes at its next use of the feature. */
@@ -244,27 +302,32 @@ static void check_features(const json_t *saved) {
 
 /* What must be equal. Earlier releases compare these keys too, so their values must stay. They refuse a guest with a
  * named model by its `cpu`. Of the host's CPU, such a guest sees only the vendor. */
-static json_t *describe(const json_t *config, bool uses_kvm, const char *model, json_int_t nics) {
+static json_t *describe(const json_t *config, bool uses_kvm, const char *model, json_int_t nics, bool pinned) {
     json_t *host = uses_kvm ? cpu_identity() : NULL;
     while (*model && json_array_size(host) > 1)
         json_array_remove(host, 1);
     char *disk cc_cleanup(cc_free_p) = layer_digest(config);
-    return json_pack("{s:s,s:i,s:s,s:s,s:o*,s:I,s:I,s:I,s:s}", "runtime", "cocoon-qemu", "devices", DEVICES_VERSION,
-                     "accelerator", uses_kvm ? "kvm" : "tcg", "cpu",
-                     cc_text_or(model, platform_cpu(uses_kvm, &(struct hardware){0})), "host_cpu", host, "vcpus",
-                     (json_int_t)cc_json_int(config, "cpu", 0), "memory", (json_int_t)cc_json_int(config, "memory", 0),
-                     "nics", nics, "disk_digest", disk);
+    char *cpu cc_cleanup(cc_free_p) = platform_cpu(uses_kvm, &(struct hardware){0});
+    return json_pack("{s:s,s:i,s:s,s:s,s:o*,s:I,s:I,s:I,s:s}", "runtime", "cocoon-qemu", "devices",
+                     pinned ? PINNED_DEVICES_VERSION : DEVICES_VERSION, "accelerator", uses_kvm ? "kvm" : "tcg", "cpu",
+                     cc_text_or(model, cpu), "host_cpu", host, "vcpus", (json_int_t)cc_json_int(config, "cpu", 0),
+                     "memory", (json_int_t)cc_json_int(config, "memory", 0), "nics", nics, "disk_digest", disk);
 }
 
 void platform_save(const json_t *vm, const char *files) {
     const json_t *process = cc_json_member(vm, store_name());
     const char *model = cc_text_or(cc_json_text(process, CPU_MODEL), "");
+    bool pinned = cc_json_bool(process, IS_PINNED);
     json_t *machine cc_cleanup(cc_json_decref_p) =
-        describe(cc_json_member(vm, "config"), platform_uses_kvm(vm), model,
-                 (json_int_t)json_array_size(cc_json_member(vm, "network_configs")));
+        describe(cc_json_member(vm, "config"), platform_uses_kvm(vm), model, (json_int_t)count_nics(vm), pinned);
     cc_json_set_text_nonempty(machine, CPU_MODEL, model);
-    cc_json_set_text(machine, MACHINE, cc_text_or(cc_json_text(process, MACHINE), FIRST_MACHINE));
-    if (platform_uses_kvm(vm) && !*model) {
+    cc_json_set_text(machine, pinned ? PLATFORM_PINNED_MACHINE : MACHINE,
+                     cc_text_or(cc_json_text(process, MACHINE), FIRST_MACHINE));
+    if (pinned)
+        cc_json_set_text(machine, MACHINE, CC_TRAIT_HARDWARE);
+    if (json_object_get(process, PLATFORM_CPUID)) {
+        json_object_set(machine, PLATFORM_CPUID, json_object_get(process, PLATFORM_CPUID));
+    } else if (platform_uses_kvm(vm) && !*model) {
         cc_json_set_new(machine, "cpu_features", cpu_features());
         cc_json_set_bool(machine, HIDES_VIRTUALIZATION, cc_json_bool(process, HIDES_VIRTUALIZATION));
     }
@@ -300,8 +363,8 @@ void platform_check(const json_t *config, const json_t *snapshot, const char *fi
         die("resume: the snapshot needs KVM, and this host emulates: %s" KEPT, obstacle);
     check_size(files, PLATFORM_FILE, 1, JSON_FILE_BYTES_MAX);
     json_t *saved cc_cleanup(cc_json_decref_p) = read_description(files), *value;
-    json_t *own cc_cleanup(cc_json_decref_p) =
-        describe(config, uses_kvm, uses_kvm ? saved_model(saved) : "", cc_json_int(snapshot, "nics", 0));
+    json_t *own cc_cleanup(cc_json_decref_p) = describe(config, uses_kvm, uses_kvm ? saved_model(saved) : "",
+                                                        cc_json_int(snapshot, "nics", 0), is_pinned(saved));
     json_object_foreach (own, key, value) {
         if (json_equal(json_object_get(saved, key), value))
             continue;
@@ -313,7 +376,9 @@ void platform_check(const json_t *config, const json_t *snapshot, const char *fi
             cc_text_equal(key, "disk_digest") ? "versions of tar2sqfs and liblz4" : "CPU and release of cocoon-qemu");
     }
     check_machine(saved_machine(saved));
-    if (uses_kvm)
+    if (has_cpuid(saved, uses_kvm))
+        cpuid_check(json_object_get(saved, PLATFORM_CPUID));
+    else if (uses_kvm)
         check_features(saved);
     int64_t memory = cc_json_int(config, "memory", 0), storage = cc_json_int(config, "storage", 0);
     check_size(files, MEMORY_FILE, memory, memory);

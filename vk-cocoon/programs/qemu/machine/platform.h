@@ -10,13 +10,23 @@
 #define HYPERVISOR_KVM "qemu-kvm"
 #define HYPERVISOR_TCG "qemu-tcg"
 #define PLATFORM_FILE "machine.json"
+/* Keys of that file, and of the private part of a VM's record. */
+#define PLATFORM_CPUID "cpuid"
+#define PLATFORM_PINNED_MACHINE "pinned_machine"
 
 /* Chosen when a guest boots, and kept through all its snapshots. */
 struct hardware {
     char machine[sizeof "pc-q35-99.99"]; /* QEMU's machine type */
     char cpu_model[CPU_MODEL_BYTES];     /* with KVM; "" = the host's CPU */
     bool hides_virtualization;           /* with KVM, the CPU lacks VMX and SVM */
+    /* The guest has a description of its CPU or lacks USO, and would get the host's from releases up to 0.6.0. Its
+     * snapshots need CC_TRAIT_HARDWARE. */
+    bool is_pinned;
+    json_t *cpuid; /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
 };
+void hardware_done(struct hardware *hardware);
+/* What follows the other properties of virtio-net-pci, a constant. */
+const char *hardware_nic_options(const struct hardware *hardware);
 
 /* Dies with the cause unless QEMU runs in its jail and has the machine type for new guests. Returns QEMU's version, in
  * static storage. */
@@ -30,17 +40,17 @@ const char *platform_kvm_obstacle(void);
 /* record: of a VM or a snapshot. */
 bool platform_uses_kvm(const json_t *record);
 /* files: the checked snapshot that the guest resumes, or NULL for a boot. */
-struct hardware platform_hardware(const char *files);
+struct hardware platform_hardware(const json_t *vm, const char *files);
 /* Adds it to the record of the VM's process, for platform_save. */
 void platform_record(json_t *vm, const struct hardware *hardware);
 /* The value of -accel, a constant. */
 const char *platform_accelerator(const json_t *vm);
-/* The value of -cpu, in static storage. */
-const char *platform_cpu(bool uses_kvm, const struct hardware *hardware);
+/* The value of -cpu. The caller frees it. */
+char *platform_cpu(bool uses_kvm, const struct hardware *hardware);
 /* Writes PLATFORM_FILE into a snapshot's directory. */
 void platform_save(const json_t *vm, const char *files);
 /* Dies with the cause unless a VM with this configuration can resume from the snapshot. Of the snapshot's
- * description, only a machine type and a CPU model that match fixed patterns reach QEMU's command line. */
+ * description, only a machine type, a CPU model and a checked description of the CPU reach QEMU's command line. */
 void platform_check(const json_t *config, const json_t *snapshot, const char *files);
 
 #endif

@@ -1,0 +1,108 @@
+#include "machine/cpuid.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "host/process.h"
+#include "host/util.h"
+#include "machine/cpu.h"
+#include "store/store.h"
+
+/* These have state or parameters that QEMU takes from the host, beyond a feature's bit: nested virtualization,
+ * enclaves, tracing, performance counters, the version of AVX10, and the reporting of machine checks. Microcode removes
+ * MPX. */
+#define HIDDEN "^(vmx.*|sgx.*|intel-pt.*|arch-lbr|ds|dtes64|ibs|perfctr.*|perfmon.*|avx10.*|lmce|mpx)$"
+#define TEXT_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 ()@.+/_-"
+#define TEXT_BYTES_MAX 48
+#define NUMBER_MAX 255
+#define FIRST_EXTENDED_LEAF INT64_C(0x80000000)
+
+/* QEMU also leaves out what depends on these. KVM only imitates arch-capabilities on AMD, and QEMU 10.1 drops it. */
+static json_t *hidden_with_dependents(void) {
+    json_t *identity cc_cleanup(cc_json_decref_p) = cpu_identity();
+    json_t *hidden = json_pack("{s:b,s:b,s:b}", "vmx", false, "svm", false, "pdcm", false);
+    if (cc_text_equal(json_string_value(json_array_get(identity, 0)), "AuthenticAMD"))
+        cc_json_set_bool(hidden, "arch-capabilities", false);
+    return hidden;
+}
+
+static json_t *plain_text(const char *text) {
+    char *copy cc_cleanup(cc_free_p) = cc_xstrdup(text);
+    for (char *at = copy; *(at += strspn(at, TEXT_CHARACTERS));)
+        *at = ' ';
+    return json_string(copy);
+}
+
+json_t *cpuid_of_host(void) {
+    json_t *expansion cc_cleanup(cc_json_decref_p) =
+        cpu_query("query-cpu-model-expansion", json_pack("{s:s,s:{s:s,s:o}}", "type", "static", "model", "name", "host",
+                                                         "props", hidden_with_dependents()));
+    json_t *all = cc_json_path(expansion, "model", "props", NULL), *description = all ? json_object() : NULL, *value;
+    const char *name;
+    json_object_foreach (all, name, value)
+        if (!json_is_false(value) && !matches(HIDDEN, name))
+            cc_json_set_new(description, name,
+                            json_is_string(value) ? plain_text(json_string_value(value)) : json_incref(value));
+    return description;
+}
+
+/* QEMU visits every leaf up to the highest, and a comma in a text would add an option. */
+static bool is_acceptable(const char *name, const json_t *value, const json_t *own) {
+    if (!own || json_typeof(value) != json_typeof(own))
+        return false;
+    if (json_is_integer(value)) {
+        int64_t first = cc_text_equal(name, "min-xlevel") ? FIRST_EXTENDED_LEAF : 0;
+        return json_integer_value(value) >= first && json_integer_value(value) <= first + NUMBER_MAX;
+    }
+    return json_is_true(value) || (json_string_length(value) <= TEXT_BYTES_MAX && json_is_string(value) &&
+                                   strspn(json_string_value(value), TEXT_CHARACTERS) == json_string_length(value));
+}
+
+static const char *find_obstacle(json_t *saved, const json_t *own) {
+    const char *name;
+    json_t *value;
+    json_object_foreach (saved, name, value)
+        if (!is_acceptable(name, value, json_object_get(own, name)))
+            return name;
+    return NULL;
+}
+
+/* Asking takes a process, which each fork would wait for. So an earlier response of this boot is enough to accept a
+ * snapshot. If the host has lost a feature since then, QEMU refuses to start. */
+void cpuid_check(json_t *saved) {
+    json_t *known cc_cleanup(cc_json_decref_p) = store_load("host", "cpuid");
+    if (json_object_size(saved) == 0)
+        die("resume: the snapshot lacks the description of its CPU; the snapshot is kept");
+    if (cc_text_equal(cc_json_text(known, "boot_id"), host_boot_id()) &&
+        !find_obstacle(saved, json_object_get(known, "cpuid")))
+        return;
+    json_t *own cc_cleanup(cc_json_decref_p) = cpuid_of_host();
+    if (!own)
+        die("resume: QEMU did not describe this host's CPU; the snapshot is kept");
+    const char *name = find_obstacle(saved, own);
+    if (name && json_is_true(json_object_get(saved, name)) && matches("^[a-z0-9.-]{1,40}$", name))
+        die("resume: the snapshot needs the CPU feature %s, which this host lacks; enable it in the firmware or "
+            "kernel, or use another host; the snapshot is kept",
+            name);
+    if (name)
+        die("resume: the description of the snapshot's CPU is damaged; the snapshot is kept");
+    json_t *now cc_cleanup(cc_json_decref_p) = json_pack("{s:s,s:O}", "boot_id", host_boot_id(), "cpuid", own);
+    store_save("host", "cpuid", now);
+}
+
+/* Unlike `host`, `base` has no performance counters, and takes neither the width of physical addresses nor the
+ * microcode's revision from the host. Without `enforce`, QEMU would leave out what the host lacks. */
+char *cpuid_option(json_t *description) {
+    char *option = cc_xstrdup("base,enforce");
+    const char *name;
+    json_t *value;
+    json_object_foreach (description, name, value) {
+        char *before cc_cleanup(cc_free_p) = option;
+        option = json_is_integer(value)
+                     ? cc_xasprintf("%s,%s=%lld", before, name, json_integer_value(value))
+                     : cc_xasprintf("%s,%s=%s", before, name, json_is_true(value) ? "on" : json_string_value(value));
+    }
+    return option;
+}

@@ -1,0 +1,16 @@
+/* A CPUID description is a JSON object with the properties that turn QEMU's empty CPU `base` into a copy of a host's:
+ * vendor, family, highest leaves and so on, and `true` for each feature. A guest that is started with one has the same
+ * CPU on every host that has those features. Returned values are new references. */
+#ifndef CQ_MACHINE_CPUID_H
+#define CQ_MACHINE_CPUID_H
+
+#include <jansson.h>
+
+/* What KVM offers here, without the features that no guest gets. Starts QEMU; NULL if that fails. */
+json_t *cpuid_of_host(void);
+/* Dies with the cause unless this host offers each feature of a snapshot's description, and the rest is well-formed. */
+void cpuid_check(json_t *saved);
+/* The value of -cpu, for this host's description or a checked one. The caller frees it. */
+char *cpuid_option(json_t *description);
+
+#endif

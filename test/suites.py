@@ -280,7 +280,7 @@ SUITES = [
     vm("qemu-returns", 300, f"{VK}provider/host/set_aside {OP}snapshot/lost"),
     vm("qemu-images", 600, f"{MERGE} {GUEST}"),
     vm("qemu-disks", 300, f"{QEMU} {MERGE}"),
-    vm("qemu-placement", 240, f"{QEMU}machine/platform {VK}node/"),
+    vm("qemu-placement", 420, f"{QEMU}machine/platform {QEMU}machine/traits {VK}node/ {OP}cocoonset/act/placement"),
     vm("qemu-guest-program", 600, GUEST, file="guest_program"),
     vm("qemu-client", 900, CLIENT, WITH_CLIENT),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),

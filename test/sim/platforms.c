@@ -8,12 +8,14 @@
 #include "cocoonset/act/placement.h"
 #include "meta/keys.h"
 #include "meta/platform.h"
+#include "meta/qemu_layout.h"
 #include "meta/vm_name.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
 #define LIKE CC_TRAIT_CLI ",cpu.like"
 #define UNLIKE CC_TRAIT_CLI ",cpu.unlike"
+#define OLD_KERNEL LIKE "," CC_TRAIT_KIND "old" /* it loads no snapshot, and no trait says so */
 #define CHANGE_MEAN_MS 25000
 #define RESTART_MS 30000
 #define WAIT_MS 120000
@@ -30,6 +32,14 @@ int sim_snapshot_platform(void *ctx CC_UNUSED, const char *snapshot CC_UNUSED, c
     return 0;
 }
 
+int sim_platforms_load(const struct fake_host *host, const char *snapshot, struct cc_err *err) {
+    if (!cc_text_equal(host->platform, OLD_KERNEL) || cc_text_starts_with(cc_text_or(snapshot, ""), CC_FORK_PREFIX))
+        return 0;
+    cc_err_set(err, CC_IO, "cocoon vm clone: the devices' state was not loaded");
+    err->status = CC_QEMU_EXIT_NOT_LOADED;
+    return CC_IO;
+}
+
 /* The agent restarts, so that no clone that it has admitted is under way. */
 static void set_platform(struct sim_world *world, size_t node, const char *platform) {
     if (cc_text_equal(platform, UNLIKE) && !cc_text_equal(sim_platform(world->hosts[node]), UNLIKE))
@@ -38,7 +48,7 @@ static void set_platform(struct sim_world *world, size_t node, const char *platf
 }
 
 void sim_platforms_vary(struct sim_world *world, struct sim_random *draw) {
-    static const char *const kinds[] = {"", LIKE, UNLIKE};
+    static const char *const kinds[] = {"", LIKE, UNLIKE, OLD_KERNEL};
 
     while (cc_sleep_ms(sim_random_between(draw, 0, 2 * (int64_t)CHANGE_MEAN_MS), NULL) == 0 && world->faults_on) {
         size_t node = sim_random_below(draw, world->node_count);
@@ -111,9 +121,9 @@ static void expect(struct sim_world *world, bool holds, const char *what) {
 }
 
 /* A main and its sub-agent on node-0. node-1 is unlike it, and node-2 is cordoned. */
-CC_YIELDS static void begin(struct sim_world *world, const char *first) {
+CC_YIELDS static void begin(struct sim_world *world, const char *first, const char *second) {
     world->hosts[0]->platform = first;
-    world->hosts[1]->platform = UNLIKE;
+    world->hosts[1]->platform = second;
     world->hosts[2]->platform = LIKE;
     sim_sleep(world, RESTART_MS);
     sim_user_cordon(world, "node-1", true);
@@ -123,15 +133,7 @@ CC_YIELDS static void begin(struct sim_world *world, const char *first) {
 }
 
 /* The ledger permits no loss on the way. */
-CC_YIELDS static void wait_for_the_like_host(struct sim_world *world) {
-    sim_sleep(world, WAIT_MS);
-    size_t imports = fake_host_calls(world->hosts[1], "snapshot import");
-
-    expect(world, strstr(sim_condition(sim_set(world, "a"), "Reconciling", "message"), "cpu.like"),
-           "the set names the CPU");
-    sim_sleep(world, WAIT_MS);
-    expect(world, !*story_node_of(world, "a-0") && fake_host_calls(world->hosts[1], "snapshot import") == imports,
-           "the unlike host is not tried again");
+CC_YIELDS static void offer_the_like_host(struct sim_world *world) {
     sim_user_cordon(world, "node-2", false);
     sim_sleep(world, RESTART_MS);
     story_settle(world);
@@ -141,26 +143,46 @@ CC_YIELDS static void wait_for_the_like_host(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static void wait_for_the_like_host(struct sim_world *world) {
+    sim_sleep(world, WAIT_MS);
+    size_t imports = fake_host_calls(world->hosts[1], "snapshot import");
+
+    expect(world, strstr(sim_condition(sim_set(world, "a"), "Reconciling", "message"), "cpu.like"),
+           "the set names the CPU");
+    sim_sleep(world, WAIT_MS);
+    expect(world, !*story_node_of(world, "a-0") && fake_host_calls(world->hosts[1], "snapshot import") == imports,
+           "the unlike host is not tried again");
+    offer_the_like_host(world);
+}
+
 void story_unlike_host(struct sim_world *world) {
-    begin(world, LIKE);
+    begin(world, LIKE, UNLIKE);
     sim_user_drain(world, "node-0");
     wait_for_the_like_host(world);
     expect(world, fake_host_calls(world->hosts[1], "vm inspect") == 0, "the unlike host gets no pod");
 }
 
 void story_unlike_host_refuses(struct sim_world *world) {
-    begin(world, "");
+    begin(world, "", UNLIKE);
     sim_user_drain(world, "node-0");
     wait_for_the_like_host(world);
     expect(world, fake_host_calls(world->hosts[1], "vm inspect") > 0, "the unlike host gets a pod");
 }
 
 void story_cpu_replaced(struct sim_world *world) {
-    begin(world, LIKE);
+    begin(world, LIKE, UNLIKE);
     story_suspend(world, true);
     story_settle(world);
     set_platform(world, 0, UNLIKE);
     sim_sleep(world, RESTART_MS);
     story_suspend(world, false);
     wait_for_the_like_host(world);
+}
+
+void story_snapshot_not_loaded(struct sim_world *world) {
+    begin(world, LIKE, OLD_KERNEL);
+    sim_user_drain(world, "node-0");
+    sim_sleep(world, WAIT_MS);
+    expect(world, cc_text_equal(story_node_of(world, "a-0"), "node-1"), "the only available host keeps the pod");
+    offer_the_like_host(world);
 }

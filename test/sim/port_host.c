@@ -301,8 +301,9 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
         sim_check_fork(daemon_of(ctx), options->name, options->snapshot);
     sim_runtimes_check_clone(daemon_of(ctx), options->snapshot);
     sim_check_launch(daemon_of(ctx), options->name);
-    int rc = after_call(daemon_of(ctx), host_ops(ctx)->clone(ctx, options, &vm, err), err);
+    int rc = sim_platforms_load(ctx, options->snapshot, err);
 
+    rc = after_call(daemon_of(ctx), rc != 0 ? rc : host_ops(ctx)->clone(ctx, options, &vm, err), err);
     if (rc == 0)
         *ret = vm;
     else

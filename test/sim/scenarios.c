@@ -432,6 +432,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"unlike-host", "drained guests skip a host with another CPU, and wait for one like theirs", 3, story_unlike_host},
     {"unlike-host-refuses", "their snapshots name no platform, so that host refuses one", 3, story_unlike_host_refuses},
     {"cpu-replaced", "the host of a suspended set gets another CPU", 3, story_cpu_replaced},
+    {"snapshot-not-loaded", "a host fails to load drained guests, which move on", 3, story_snapshot_not_loaded},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"leftover-unpushed", "the VM of a resume that seemed to fail cannot be pushed", 1, story_leftover_unpushed},
     {"old-cli-half-done", "without vm hibernate, a remove stops half-way", 1, story_old_cli_half_done},

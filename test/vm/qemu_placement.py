@@ -42,7 +42,7 @@ def drain_skips_an_older_qemu(case):
     guest, checksums = boot(case, image)
     case.kubectl("uncordon", unlike.name)
     case.drain(first)
-    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, pc-q35-10.0")
+    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, hardware.v2, pc-q35-10.0")
     case.await_running_on(case.add_node(VK_COCOON_BIN=bundled))
     expect_intact(guest, checksums)
     expect("pods on the unlike host", pods_on(case, unlike), 0)
@@ -78,6 +78,62 @@ def snapshot_of_0_5_0_is_refused_once(case):
     expect_no_harm(case)
 
 
+def new_guest_waits_beside_0_6_0(case):
+    """A drain finds only a host of 0.6.0, and later the guest's own host is rolled back while it is suspended."""
+    old = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
+    image, _ = case.cluster.publish(plain_images.busybox)
+    bundled = qemu_bundles.install(case.cluster.dir / "mixed", case.cluster.build, qemu_bundles.debian())
+    previous = str(qemu_bundles.install_beside(case.cluster.dir / "mixed", old / "cocoon-qemu"))
+    first = case.add_node(VK_COCOON_BIN=str(bundled), COCOON_QEMU_MACHINE="pc-q35-10.0")
+    guest, checksums = boot(case, image)
+    second = case.add_node(VK_COCOON_BIN=str(bundled))
+
+    def run_second(programs, runtime):
+        restart(second, programs, VK_COCOON_BIN=runtime)
+        wait("its labels", PATIENCE, lambda: (TRAIT + "hardware.v2" in traits(case, second)) == (programs != old))
+    run_second(old, previous)
+    earlier = set(traits(case, second))
+    case.drain(first)
+    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, hardware.v2")
+    expect("pods on the host of 0.6.0", pods_on(case, second), 0)
+    run_second(case.cluster.build, str(bundled))
+    case.await_running_on(second)
+    expect("labels that the upgrade has removed", earlier - set(traits(case, second)), set())
+
+    case.suspend()
+    run_second(old, previous)
+    case.edit(suspend=False)
+    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, hardware.v2")
+    case.kubectl("uncordon", first.name)
+    case.await_running_on(first)
+    expect_intact(guest, checksums)
+    expect_no_harm(case)
+
+
+def leaves_a_host_that_does_not_load_it(case):
+    """That host has every trait. Its clone ends as when QEMU refuses the devices' state."""
+    image, _ = case.cluster.publish(plain_images.busybox)
+    first = case.add_node()
+    guest, checksums = boot(case, image)
+    wrapper, runtime = case.cluster.dir / "other-kernel", case.cluster.build / "cocoon-qemu"
+    wrapper.write_text(f"""#!/bin/sh
+case "$*" in
+version) {runtime} version | sed 's/,kind[.]/&other/' ;;
+"vm clone"*--name*) echo "Error: Features 0x1c0010130afffa7 unsupported" >&2; exit 65 ;;
+*) exec {runtime} "$@" ;;
+esac
+""")
+    wrapper.chmod(0o755)
+    unlike = case.add_node(VK_COCOON_BIN=str(wrapper))
+    case.drain(first)
+    wait("its failure", PATIENCE, lambda: "SnapshotNotLoaded" in str(case.pods().get("demo-0")))
+    case.kubectl("uncordon", first.name)
+    case.await_running_on(first)
+    expect_intact(guest, checksums)
+    expect("pods on the unlike host, and losses", (pods_on(case, unlike), case.losses()), (1, {}))
+
+
 if __name__ == "__main__":
     qemu_bundles.debian()
-    run_on_qemu([drain_skips_an_older_qemu, snapshot_of_0_5_0_is_refused_once])
+    run_on_qemu([drain_skips_an_older_qemu, snapshot_of_0_5_0_is_refused_once, new_guest_waits_beside_0_6_0,
+                 leaves_a_host_that_does_not_load_it])

@@ -94,20 +94,54 @@ void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, j
 
 static bool is_refused(const struct op_pass *pass, const struct cc_pod *pod) {
     return op_guest_state_of(pod) == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
-           cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM && op_is_managed_slot(pass->set, pod->base.meta.name) &&
+           (cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM || cc_pod_reason(pod) == CC_POD_REASON_NOT_LOADED) &&
+           op_is_managed_slot(pass->set, pod->base.meta.name) &&
            !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) &&
            !is_pinned(pass, cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE));
 }
 
-/* Otherwise the next pod could return to that node, again and again. */
-CC_YIELDS static int check_node_is_excluded(struct op_pass *pass, const char *name, const char *platform,
-                                            struct cc_err *err) {
+static bool may_serve(const struct cc_node *node, const struct cc_pod *pod, const char *platform) {
+    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    const struct cc_strmap *labels = &node->base.meta.labels;
+
+    for (size_t i = 0; i < pod->node_selector.count; i++)
+        if (!cc_text_equal(cc_strmap_get(labels, pod->node_selector.items[i].key), pod->node_selector.items[i].value))
+            return false;
+    return ready && cc_text_equal(ready->status, "True") && !node->unschedulable &&
+           !cc_platform_excludes(platform, labels);
+}
+
+static bool has_candidate(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {
+    struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
+
+    if (pass->controller->options.virtual_nodes)
+        cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
+    for (size_t i = 0; i < nodes.count; i++)
+        if (may_serve(cc_node_of(nodes.items[i]), pod, platform))
+            return true;
+    return false;
+}
+
+/* Extends the platform so that the next pod returns neither to this node nor to one that has not loaded the snapshot
+ * before. A failed load may have a passing cause, so the node keeps the pod and retries unless another one may serve.
+ */
+CC_YIELDS static int exclude_node(struct op_pass *pass, const struct cc_pod *pod, const char **platform,
+                                  struct cc_err *err) {
+    struct cc_arena *arena = &pass->arena;
+    bool is_not_loaded = cc_pod_reason(pod) == CC_POD_REASON_NOT_LOADED;
     const struct cc_object *node;
     int rc = op_read_live(pass->controller->options.kube,
-                          &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &node, err);
+                          &(struct cc_kube_ref){.resource = &cc_node_resource, .name = pod->node_name}, &node, err);
 
-    if (node && !cc_platform_excludes(platform, &node->meta.labels))
-        rc = cc_err_set(err, CC_UNAVAILABLE, "the labels of Node %s do not show what it lacks", name);
+    if (**platform)
+        *platform =
+            cc_platform_union(*platform, cc_platform_exclusions(cc_pod_annotation(pod, CC_KEY_PLATFORM), arena), arena);
+    if (**platform && node && is_not_loaded)
+        *platform = cc_platform_union(*platform, cc_platform_other_kind(&node->meta.labels, arena), arena);
+    if (node && !cc_platform_excludes(*platform, &node->meta.labels))
+        rc = cc_err_set(err, CC_UNAVAILABLE, "the labels of Node %s do not show what it lacks", pod->node_name);
+    if (rc == 0 && is_not_loaded && !has_candidate(pass, pod, *platform))
+        rc = cc_err_set(err, CC_UNAVAILABLE, "no other kind of host is available");
     cc_object_unref(node);
     return rc;
 }
@@ -133,7 +167,7 @@ CC_YIELDS static int replace(struct op_pass *pass, const struct cc_pod *pod, str
     bool is_of_image =
         cc_text_equal(refusal.source, cc_pod_annotation(pod, CC_KEY_IMAGE)) && !cc_pod_may_hold_guest(pod);
     json_t *refusals cc_cleanup(cc_json_decref_p) = load(pass);
-    int rc = check_node_is_excluded(pass, pod->node_name, refusal.platform, err);
+    int rc = exclude_node(pass, pod, &refusal.platform, err);
 
     if (rc == 0 && !is_of_image)
         rc = check_registry_has(pass, pod, refusal.source, err);

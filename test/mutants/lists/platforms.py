@@ -45,6 +45,18 @@ MUTANTS = [
         "edits": [(VK + "worker/worker.c", "op->pod_reason == CC_POD_REASON_OTHER_PLATFORM", "false")],
     },
     {
+        "name": "failed-load-not-reported",
+        "scenario": "snapshot-not-loaded",
+        "why": "a guest stays on a host that cannot load it, although another can",
+        "edits": [(VK + "ops/bring_up.c", "rc != 0 && !source.is_cache_hit", "false")],
+    },
+    {
+        "name": "failed-load-leaves-the-only-host",
+        "scenario": "snapshot-not-loaded",
+        "why": "after one passing failure, no host is eligible",
+        "edits": [(OP + "act/placement.c", "!has_candidate(pass, pod, *platform)", "false")],
+    },
+    {
         "name": "platform-label-stays",
         "scenario": "cpu-replaced",
         "why": "a host attracts the guests of its former CPU",

@@ -1,6 +1,7 @@
 /* When a pod is replaced because its node lacks the platform of its snapshot. */
 #include "op_restart.h"
 
+#include "api/node.h"
 #include "cocoonset/act/placement.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
@@ -10,12 +11,12 @@
 
 enum situation { OF_SNAPSHOT, OF_IMAGE, LOCAL_COPY_IS_NEWER, BLOBS_UNKNOWN, LABELS_LAG, PINNED, SITUATION_COUNT };
 
-static void put_node(struct op_test *t, const char *platform) {
+static void put_node(struct op_test *t, const char *name, const char *platform) {
     json_t *labels = json_object();
 
     cc_platform_add_labels(platform, labels);
-    op_put(t, json_pack("{s:s,s:s,s:{s:s,s:o}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", "node-a",
-                        "labels", labels));
+    op_put(t, json_pack("{s:s,s:s,s:{s:s,s:o}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", name, "labels",
+                        labels));
 }
 
 static void begin_refused(struct op_test *t, enum situation situation) {
@@ -24,7 +25,7 @@ static void begin_refused(struct op_test *t, enum situation situation) {
     struct cc_refusal refusal = {NEEDED, IMG};
 
     op_test_begin(t, true);
-    put_node(t, situation == LABELS_LAG ? NEEDED : "qemu-kvm,cpu.old");
+    put_node(t, "node-a", situation == LABELS_LAG ? NEEDED : "qemu-kvm,cpu.old");
     op_put_set(t, 1, situation == PINNED ? "{'nodeName':'node-a'," AGENT "}" : "{" AGENT "}", NULL);
     op_put_agent(t, 0, P_STATE_FAILED);
     if (situation != OF_IMAGE) {
@@ -67,6 +68,69 @@ START_TEST(refusal__moves_only_what_the_registry_has) {
 }
 END_TEST
 
+#define READY "'status':{'conditions':[{'type':'Ready','status':'True'}]}"
+#define ON_KIND(kind) NEEDED "," CC_TRAIT_KIND kind
+
+static const struct failed_load {
+    const char *other, *patch; /* the platform of node-b, and its fields */
+    const char *required;      /* by the pod that has failed */
+    const char *next;          /* by the next pod; NULL = there is none */
+} failed_loads[] = {
+    {ON_KIND("b"), "{" READY "}", NEEDED, NEEDED ",not.kind.a"},
+    {NEEDED, "{" READY "}", NEEDED, NEEDED ",not.kind.a"},
+    {ON_KIND("b"), "{" READY "}", "qemu-kvm,cpu.old,not.kind.c", NEEDED ",not.kind.c,not.kind.a"},
+    {ON_KIND("b"), "{" READY "}", NEEDED ",not.kind.b", NULL},
+    {ON_KIND("a"), "{" READY "}", NEEDED, NULL},
+    {"qemu-kvm,cpu.old,kind.b", "{" READY "}", NEEDED, NULL},
+    {ON_KIND("b"), "{}", NEEDED, NULL},
+    {ON_KIND("b"), "{'spec':{'unschedulable':true}," READY "}", NEEDED, NULL},
+    {ON_KIND("b"), "{'metadata':{'labels':{'" CC_KEY_POOL "':'other'}}," READY "}", NEEDED, NULL},
+};
+
+static void not_loaded(void *arg) {
+    const struct failed_load *row = arg;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_lifecycle failed = {.state = "failed", .observed_generation = 1, .message = "refused"};
+    struct op_test t;
+
+    begin_refused(&t, OF_SNAPSHOT);
+    put_node(&t, "node-a", ON_KIND("a"));
+    put_node(&t, "node-b", row->other);
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-b", "{'metadata':{'labels':{'" CC_KEY_POOL "':'default'}}}"));
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-b", row->patch));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_PLATFORM, row->required);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_NOT_LOADED, &failed, &arena));
+    struct cc_cache *nodes = t.controller->options.virtual_nodes = op_new_cache(&t, &cc_node_resource);
+
+    cc_cache_start(nodes);
+    ck_assert_int_eq(cc_cache_wait_synced(nodes, NULL), 0);
+    ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
+    t.controller->options.virtual_nodes = NULL;
+    cc_cache_free(nodes);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), row->next != NULL);
+    if (row->next) {
+        op_drop_pod(&t, "demo-0");
+        op_restart_sets(&t);
+        op_passes(&t, 3);
+        ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_PLATFORM), row->next);
+        char *pod cc_cleanup(cc_free_p) = cc_json_dump(fake_kube_get(t.api, "pods", "ns", "demo-0"));
+
+        ck_assert_msg(strstr(pod, "/kind.a\",\"operator\":\"DoesNotExist\""), "%s", pod);
+    }
+    ck_assert(op_has_tag(&t, VM_M, "hibernate"));
+    op_test_end(&t);
+}
+
+START_TEST(failed_load__moves_only_if_another_kind_of_host_may_serve) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(failed_loads); i++) {
+        struct failed_load row = failed_loads[i];
+
+        cc_test_run_virtual(not_loaded, &row);
+    }
+}
+END_TEST
+
 /* Users can write the record, as in a backup. */
 static void foreign_record(void *text) {
     struct op_test t;
@@ -84,8 +148,10 @@ START_TEST(record__that_is_malformed_or_of_another_snapshot_is_ignored) {
     cc_test_run_virtual(foreign_record, (char[]){"[1"});
     cc_test_run_virtual(foreign_record, (char[]){"{\"demo-0\":\"a/b " IMG "\",\"x\":1}"});
     cc_test_run_virtual(foreign_record, (char[]){"{\"demo-0\":\"" NEEDED " other\"}"});
+    cc_test_run_virtual(foreign_record, (char[]){"{\"demo-0\":\"" NEEDED ",not.-a " IMG "\"}"});
 }
 END_TEST
 
 OP_SUITE_MAIN("refusals", refusal__moves_only_what_the_registry_has,
+              failed_load__moves_only_if_another_kind_of_host_may_serve,
               record__that_is_malformed_or_of_another_snapshot_is_ignored)

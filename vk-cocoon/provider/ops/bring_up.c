@@ -266,6 +266,9 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = remove_leftover(op, work, err);
     if (rc == 0)
         rc = clone_source(op, work, &source, pulls, err);
+    /* A cached copy may be damaged, and a download follows. */
+    if (rc != 0 && !source.is_cache_hit)
+        vk_platform_report_resume(op, &source, reference, err);
     if (rc == 0 && !work->is_fork && !work->is_of_capture && vk_push_is_incremental(op))
         vk_space_note_pushed_bases(op->entry, work->vm);
     if (rc == 0)
@@ -425,6 +428,8 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
     vk_environment_inherit(op, record ? record->description : NULL);
     rc = clone_vm(op, work, record, local, "", pulls, err);
+    if (rc != 0)
+        vk_platform_report_image(op, record, local, err);
     return rc != 0 && rc != CC_CANCELED && !record ? vk_clone_source_suggest_run(err) : rc;
 }
 

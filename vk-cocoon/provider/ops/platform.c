@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "kube/patch.h"
 #include "meta/platform.h"
+#include "meta/qemu_layout.h"
 #include "provider/host/evidence.h"
 #include "provider/publish/patch.h"
 #include "provider/state/pods.h"
@@ -14,12 +15,12 @@ CC_YIELDS static int write_patch(struct vk_entry *entry, const void *patch, stru
 }
 
 /* The reason follows the annotation, so that the operator never acts on the refusal of an earlier snapshot. */
-CC_YIELDS static int refuse(struct vk_op *op, struct cc_refusal refusal) {
+CC_YIELDS static int refuse(struct vk_op *op, enum cc_pod_reason reason, struct cc_refusal refusal) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(op->pod->base.meta.uid);
 
     cc_patch_annotation(patch, CC_KEY_PLATFORM_REFUSAL, cc_refusal_encode(refusal, &op->arena));
     if (vk_publish(op->entry, "refusal of a snapshot", VK_WRITE_ATTEMPTS, write_patch, patch) == 0)
-        op->pod_reason = CC_POD_REASON_OTHER_PLATFORM;
+        op->pod_reason = reason;
     return CC_UNSUPPORTED;
 }
 
@@ -42,7 +43,7 @@ int vk_platform_admit_resume(struct vk_op *op, const struct vk_wake_source *sour
 
     if (vk_platform_check(&op->provider->options.runtime, &local, &op->arena, &needed, err) == 0)
         return 0;
-    return refuse(op, (struct cc_refusal){needed, digest_of(op, reference)});
+    return refuse(op, CC_POD_REASON_OTHER_PLATFORM, (struct cc_refusal){needed, digest_of(op, reference)});
 }
 
 int vk_platform_admit_image(struct vk_op *op, const struct vk_snapshot_record *record, const char *snapshot,
@@ -52,5 +53,34 @@ int vk_platform_admit_image(struct vk_op *op, const struct vk_snapshot_record *r
 
     if (!record || vk_platform_check(&op->provider->options.runtime, &local, &op->arena, &needed, err) == 0)
         return 0;
-    return refuse(op, (struct cc_refusal){needed, op->spec.image});
+    return refuse(op, CC_POD_REASON_OTHER_PLATFORM, (struct cc_refusal){needed, op->spec.image});
+}
+
+/* NULL unless the clone has failed because the hypervisor did not load the snapshot. */
+CC_YIELDS static const char *platform_if_not_loaded(struct vk_op *op, const struct vk_resume_source *local,
+                                                    const struct cc_err *failure) {
+    const char *needed;
+
+    if (failure->code != CC_IO || failure->status != CC_QEMU_EXIT_NOT_LOADED)
+        return NULL;
+    cc_ignore(vk_platform_check(&op->provider->options.runtime, local, &op->arena, &needed, NULL), "it was admitted");
+    return needed;
+}
+
+void vk_platform_report_resume(struct vk_op *op, const struct vk_wake_source *source, const char *reference,
+                               const struct cc_err *failure) {
+    const struct vk_resume_source local = {source->record, source->snapshot, source->directory, op->spec.vm_name};
+    const char *needed = platform_if_not_loaded(op, &local, failure);
+
+    if (needed)
+        refuse(op, CC_POD_REASON_NOT_LOADED, (struct cc_refusal){needed, digest_of(op, reference)});
+}
+
+void vk_platform_report_image(struct vk_op *op, const struct vk_snapshot_record *record, const char *snapshot,
+                              const struct cc_err *failure) {
+    const char *needed =
+        platform_if_not_loaded(op, &(struct vk_resume_source){record, snapshot, "", op->spec.image}, failure);
+
+    if (needed)
+        refuse(op, CC_POD_REASON_NOT_LOADED, (struct cc_refusal){needed, op->spec.image});
 }

@@ -82,7 +82,8 @@ static void clear_retry(struct vk_entry *entry) {
 static void report_failure(const struct vk_op *op, const struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool is_stop = err->code == CC_CANCELED;
-    bool is_refused = op->pod_reason == CC_POD_REASON_OTHER_PLATFORM || op->pod_reason == CC_POD_REASON_DISK_FULL;
+    bool is_refused = op->pod_reason == CC_POD_REASON_OTHER_PLATFORM || op->pod_reason == CC_POD_REASON_DISK_FULL ||
+                      op->pod_reason == CC_POD_REASON_NOT_LOADED;
 
     if (!is_stop) {
         cc_log_warn("update failed", CC_KV("pod", entry->key), CC_KV("reason", op->reason), CC_KV("error", err->msg));

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`make kvm-check`: cocoon-qemu and its bundle on nested KVM, with cgroup v2. It needs no KVM on this machine.
 
-Arguments choose among the parts: resources, snapshots, cpu-model, nic, two-vcpus, upgrade and oracle."""
+Arguments choose among the parts: resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade and oracle."""
 import json
 import os
 import pathlib

@@ -632,6 +632,28 @@ def pod_deleted_by_force(case):
     expect_no_failed_update(host)
 
 
+def deleted_by_force_during_a_push(case):
+    """The deletion interrupts the hibernate, so the node restores the old guest in place."""
+    cli, hold, held = holding_cli(case)
+    host = add_host(case, VK_COCOON_BIN=cli)
+    host.send_from_boot(f"{INTERNET}:7005")
+    with case.cluster.internet.listen(7005, "UDP", INTERNET) as target:
+        case.start(cocoonset(snapshotPolicy="never"))
+        wait("the guest's datagrams", PATIENCE, lambda: target.received)
+        case.watch.ignore(case.vm_name())
+        host.faults("snapshot.export * hang")
+        case.edit(suspend=True)
+        wait("the VM stops", PATIENCE, lambda: host.calls("snapshot.export"))
+    target = listen(case, case.cluster.internet, 7005, "UDP", INTERNET)
+    held.unlink()
+    hold.touch()
+    case.kubectl("delete", "pod", "demo-0", "--force", "--grace-period=0")
+    await_held_guests(host, held)
+    expect("datagrams of the old guest", len(target.received), 0)
+    host.faults("")
+    expect_no_failed_update(host)
+
+
 def connection_while_unassigned(case):
     """Another machine uses the address between two guests. The second guest must not inherit its connection."""
     host = add_host(case)
@@ -715,4 +737,4 @@ if __name__ == "__main__":
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
                         ipv6_forgery, rollback, gate_and_other_ports, gate_after_the_agent, unsupported_hosts,
                         inherited_network, claim_labels, around_the_forward_hook, connection_while_unassigned,
-                        pod_deleted_by_force], cluster_class=LabCluster))
+                        pod_deleted_by_force, deleted_by_force_during_a_push], cluster_class=LabCluster))

@@ -28,14 +28,16 @@ static void set_pod(struct vk_firewall *firewall, struct vk_firewall_guest *gues
     cc_pod_unref(before);
 }
 
-/* A pod that only names another's VM must not lend it its labels. NULL then. */
+/* A pod that only names another's VM must not lend it its labels. NULL then. A launch for a pod that is gone, such as
+ * the restore after an interrupted hibernate, leaves its guest disconnected. */
 static struct vk_firewall_guest *claim(struct vk_firewall *firewall, const char *name, const struct cc_pod *pod) {
     struct vk_firewall_guest *guest = vk_model_add(&firewall->model, name);
+    bool is_same_pod = guest->pod && cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid);
 
-    if ((guest->attached_vm || guest->launch == VK_LAUNCH_RUNNING) &&
-        (!guest->pod || !cc_text_equal(guest->pod->base.meta.uid, pod->base.meta.uid)))
+    if ((guest->attached_vm || guest->launch == VK_LAUNCH_RUNNING) && !is_same_pod)
         return NULL;
-    set_pod(firewall, guest, pod);
+    if (!is_same_pod || !guest->disconnected_from)
+        set_pod(firewall, guest, pod);
     return guest;
 }
 

@@ -185,6 +185,11 @@ static bool may_be_pushing(const struct sim_world *world, const char *set) {
     return false;
 }
 
+/* The same holds between a failover's check of the base and its write of the tag. */
+static bool may_be_failing_over(const struct sim_world *world, const struct sim_vm *vm) {
+    return world->has_force && !sim_pod(world, vm->pod);
+}
+
 void sim_packs_tick(struct sim_world *world) {
     struct sim_random *draw = &world->packs_random;
     int64_t(*tally)[2] = world->result->tally.actions;
@@ -196,9 +201,8 @@ void sim_packs_tick(struct sim_world *world) {
         return;
     sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
-    /* Where Nodes are deleted, a base is the snapshot of a failover. */
-    for (const struct sim_vm *vm = world->vms; vm && world->writes_v3 && !world->has_force; vm = vm->next) {
-        if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set))
+    for (const struct sim_vm *vm = world->vms; vm && world->writes_v3; vm = vm->next) {
+        if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set) || may_be_failing_over(world, vm))
             continue;
         tally[SIM_DAMAGE_BASE][0]++;
         tally[SIM_DAMAGE_BASE][1] += sim_damage_base(world, vm->name, sim_random_below(draw, 1000));

@@ -571,6 +571,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-base-rebooted", "a guest is lost after a cold boot", 2, story_base_after_reboot},
     {"v3-base-replaced", "a guest is lost after a rollback, and after a capture", 2, story_base_of_other_state},
     {"v3-deferred-base-failover", "no node has read the base of a lost guest", 2, story_base_unread},
+    {"v3-base-damaged", "the base of a lost guest has a damaged pack", 2, story_base_damaged},
     {"v3-base-unreachable", "the registry is down for longer than the lost host", 2, story_base_unreachable},
     {"v3-base-or-checkpoint", "a lost guest has both", 2, story_base_or_checkpoint},
     {"v3-base-of-fork", "a fork is lost with and without its base", 2, story_base_of_fork},

@@ -202,6 +202,14 @@ void story_base_unread(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The damage follows the node's read-back. */
+void story_base_damaged(struct sim_world *world) {
+    begin(world);
+    expect(world, sim_damage_base(world, name_of(world, "a-0"), 2), "a pack is damaged");
+    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
+    story_delete_set(world);
+}
+
 /* The host was only partitioned, and returns with its VM before the registry does. */
 void story_base_unreachable(struct sim_world *world) {
     world->destroys_orphans = false;

@@ -36,10 +36,10 @@ int op_recorded_base_read(struct op_pass *pass, const struct cc_guest_status *gu
     return 0;
 }
 
-/* A deferred read-back ends when the guest resumes, so no node may have read the blobs, and none repairs them. */
+/* No node repairs these blobs, and a damaged one would keep the guest from resuming any other source. */
 CC_YIELDS static int write_tag(struct op_pass *pass, const struct op_seed *seed, const struct op_offer *offer,
                                struct op_stored *snapshot, struct cc_err *err) {
-    int rc = op_stored_is_unread(snapshot) ? op_pass_read_back(pass, seed->vm_name, NULL, snapshot, err) : 0;
+    int rc = op_pass_read_back(pass, seed->vm_name, NULL, snapshot, err);
 
     if (rc == CC_PROTOCOL)
         return cc_snapshot_unusable(err, rc);

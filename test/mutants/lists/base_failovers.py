@@ -32,7 +32,7 @@ MUTANTS = [
         "name": "base-is-not-read-back",
         "scenario": "v3-deferred-base-failover",
         "why": "a guest waits for ever for a snapshot with a damaged pack",
-        "edits": [(BASE, "op_stored_is_unread(snapshot) ?", "!snapshot->manifest ?")],
+        "edits": [(BASE, "int rc = op_pass_read_back(", "int rc = snapshot->manifest ? 0 : op_pass_read_back(")],
     },
     {
         "name": "unknown-base-is-absent",

@@ -186,6 +186,15 @@ CC_YIELDS static int collect_newest(void *store, enum cc_registry_op op, const c
     return 0;
 }
 
+static void damage_config(struct op_test *t, const char *tag) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    size_t bytes = 0;
+    const char *text = cc_memory_registry_manifest(t->store, VM_M, cc_memory_registry_tag(t->store, VM_M, tag), &bytes);
+
+    ck_assert_int_eq(cc_manifest_parse(text, bytes, &manifest, NULL), 0);
+    cc_memory_registry_damage_blob(t->store, VM_M, manifest->config.digest, 0);
+}
+
 #define MEMBER(fields)                                                                                                 \
     "{'status':{'members':[{'podName':'demo-0','vmName':'" VM_M                                                        \
     "','podUID':'p','creationTime':'2026-01-02T00:00:00Z'," fields "}]}}"
@@ -193,10 +202,11 @@ CC_YIELDS static int collect_newest(void *store, enum cc_registry_op op, const c
 static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
     static const struct {
         const char *resumed, *patch;
-        enum { INTACT, TAG_LOST, COLLECTED } fate;
+        enum { INTACT, TAG_LOST, COLLECTED, DAMAGED } fate;
     } rows[] = {{"new", MEMBER("'vmID':'v'"), INTACT},
                 {"old", "{}", TAG_LOST},
                 {"old", "{}", COLLECTED},
+                {"old", "{}", DAMAGED},
                 {"old", "{'status':{'phase':'Pending','localCapture':{'nodeName':'node-a'}}}", INTACT},
                 {"old", "{'metadata':{'finalizers':['a/b'],'deletionTimestamp':'2026-01-03T00:00:00Z'}}", INTACT},
                 {"old", "{'status':{'setName':'other'}}", INTACT},
@@ -221,6 +231,8 @@ static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
         ck_assert(fake_kube_touch(t.api, "cocoonsnapshots", "ns", "new", rows[i].patch));
         if (rows[i].fate == TAG_LOST)
             cc_memory_registry_drop_tag(t.store, VM_M, "new");
+        if (rows[i].fate == DAMAGED)
+            damage_config(&t, "new");
         if (rows[i].fate == COLLECTED) {
             cc_memory_registry_set_hook(t.store, collect_newest, t.store);
             ck_assert_int_eq(op_pass(&t), 0);

@@ -71,7 +71,7 @@ crds:
 
 operator:
   image:
-    # The name that `make images` gives it. No image is published: push it to your registry and set this.
+    # In a checkout, this is the name that `make images` gives it: push it to your registry and set this.
     repository: localhost/cocoon/cocoon-operator
     tag: ""                   # default: the chart's appVersion
     digest: ""                # sha256:..., overrides the tag

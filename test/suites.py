@@ -314,6 +314,9 @@ SUITES = [
     e2e("e2e-fleet", RELEASE, 2400, f"{CHART} {HOSTS} {HOST_SETUP} test/e2e/rig/"),
     e2e("e2e-e2b-chart", RELEASE, 400, f"{CHART}templates/e2b"),
     e2e("e2e-rig-cleanup", RELEASE, 180, "test/e2e/rig/"),
+    e2e("e2e-published", RELEASE, 400, "hack/release hack/publish hack/push-images docs/install.md"),
+    Suite("hardware", 'test/hardware/run.py "$@"', Check.ALONE, 900, "", needs="vms"),
+    Suite("hardware-rehearsal", 'test/hardware/rehearsal.py "$@"', RELEASE, 1200, "test/hardware/", ("hack/deps up-test",), "vms"),
 
     # --- benchmarks
     bench("bench", 180, folder="cluster"),
@@ -348,5 +351,6 @@ SUITES = [
 TOOLS = """run integration/together.py integration/client_features.py bench/guest_images.py bench/guest_workload.py
     cluster/cli_conformance.py cluster/client_story.py cluster/fault_proxy.py e2b/plan_dockerfiles.py e2b/systemd_image.py
     e2b/upstream_plugin.py e2b/programs/cells_in_vms.py e2b/programs/web_page.py e2e/rig/boot e2e/rig/confine e2e/rig/init
-    e2e/rig/protect-kernel e2e/rig/services.py local/machine.py unit/node/credential_peers.py vm/guest_dumps.sh
+    e2e/rig/protect-kernel e2e/rig/services.py hardware/client_calls.py hardware/rewrite_memory.py
+    local/machine.py unit/node/credential_peers.py vm/guest_dumps.sh
     vm/workload_image.py""".split()

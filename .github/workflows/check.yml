@@ -35,7 +35,7 @@ jobs:
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     container:
       image: buildpack-deps:bookworm
       # For namespaces, the runner's /dev/kvm and kernel modules, and temporary files outside overlayfs.
@@ -47,5 +47,46 @@ jobs:
           persist-credentials: false
       # It also loads br_netfilter, which the tests of the firewall need.
       - run: make up-test ONLY="cancelled first"
-      - run: make check check-long
+      # Without KVM, the tests would emulate their guests and pass.
+      - run: build/release/cocoon-qemu version | grep "^Hypervisor:.*qemu-${ACCELERATOR:-kvm}"
         if: ${{ !cancelled() }}
+      # Snapshots against full dumps of a guest.
+      - run: test/run oracle-short
+        if: ${{ !cancelled() }}
+      - run: make -k check check-long
+        if: ${{ !cancelled() }}
+
+  # No container, so that it meets Ubuntu, AppArmor, systemd and Docker's firewall. The job's summary has the report.
+  hardware:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: test/run hardware readme large restart save times
+      - uses: actions/upload-artifact@v6
+        if: ${{ !cancelled() }}
+        with:
+          name: snapshot
+          path: build/hardware/snapshot
+          if-no-files-found: ignore
+          compression-level: 0
+          overwrite: true
+          retention-days: 3
+
+  # Another machine, which may have another CPU.
+  resume:
+    needs: hardware
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: snapshot
+          path: build/hardware/snapshot
+      - run: test/run hardware resume

@@ -21,7 +21,7 @@ SANITIZERS = f"{MAKE} all unit-build build/asan/sim VARIANT=asan"
 
 
 class Check(enum.Enum):
-    """The values name the commands that run a suite. make check-release runs all but the benchmarks."""
+    """The values name the commands that run a suite. make check-release runs all but the last two."""
     STATIC = ".ci/run, first"
     QUICK = "make check"
     LONG = ".ci/run, make check-long"
@@ -29,6 +29,7 @@ class Check(enum.Enum):
     SLOW = "make check-long"
     RELEASE = "make check-release"
     BENCH = "make bench"
+    ALONE = "only test/run"  # it changes the machine itself, so no check runs it, and its row has no subjects
 
 
 @dataclasses.dataclass(frozen=True)

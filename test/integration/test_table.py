@@ -56,7 +56,7 @@ class Table(unittest.TestCase):
         steps = [step for name in ("static", "quick", "release") for step in plan.named_part(name, SUITES).steps]
         grouped = [name.replace("_", "-") for step in steps if step.name.startswith("suites-") for name in step.command.split()[1:]]
         ran = collections.Counter([step.name for step in steps] + grouped)
-        self.assertEqual([suite.name for suite in SUITES if ran[suite.name] != (suite.check != Check.BENCH)], [])
+        self.assertEqual([suite.name for suite in SUITES if ran[suite.name] != (suite.check not in (Check.BENCH, Check.ALONE))], [])
         self.assertEqual([step.name for step in steps if sum(other.name == step.name for other in steps) > 1], [])
 
     def test_make_bench_runs_the_benchmarks(self):

@@ -66,7 +66,8 @@ def _rules(data: Data, interfaces: list[str]) -> str:
 delete table inet {table}
 table inet {table} {{
     set held {{
-        type inet_service
+        # With `type`, Debian 13's nft creates a set on which the machine's nft 1.0.6 or older crashes.
+        typeof tcp dport
         timeout 5m
     }}
     chain dns {{

@@ -11,9 +11,9 @@ import documented
 from cases import expect
 
 ROOT, DATA = "/var/lib/cocoon-root", "/var/lib/cocoon-local"
-# What docs/reference/systems.md lists, and what sudo, kubectl, git and micromamba keep for themselves.
+# What docs/reference/systems.md lists, and what sudo and git keep for themselves.
 MAY_CHANGE = re.compile(rf"({ROOT}|{DATA}|(/root|/home/{USER})/\.cache|{CHECKOUT}/(build|\.git|.*/__pycache__)"
-                        rf"|/var/lib/sudo|/home/{USER}/\.(kube|mamba|conda|local/share/mamba)|/home/{USER}/micromamba)(/|$)")
+                        rf"|/var/lib/sudo|/home/{USER}/\.(kube|mamba|conda|local/share/(mamba|containers))|/home/{USER}/micromamba)(/|$)")
 # It works only outside the root, and for the user.
 DOCKER = f"""#!/bin/sh
 [ ! -e /etc/cocoon-root ] && [ "$(id -u)" = {UID} ] && [ "$DOCKER_CONTEXT" = mine ] || exit
@@ -114,6 +114,16 @@ def reboot(rig):
         session.run(ENV + f"kubectl delete cocoonclaim {box}; make down; test ! -e /run/systemd/system/cocoon-local.service")
 
 
+def firewall(rig):
+    """the machine's iptables accepts the bridge, as Docker's rules need, and its older nft can list our tables"""
+    with machine_unchanged(rig) as session:
+        session.run("sudo iptables -P FORWARD DROP; make up")
+        expect("rules for the bridge", session.output("sudo iptables -S FORWARD").count(" cocoon-"), 2)
+        expect("our tables", session.output("sudo nft list ruleset | grep -c '^table .* cocoon'"), "3")
+        session.run("make down")
+        expect("the rules afterwards", session.output("sudo iptables -S FORWARD"), "-P FORWARD DROP")
+
+
 def check(rig):
     """make check"""
     with machine_unchanged(rig) as session:
@@ -135,4 +145,5 @@ def deletion(rig):
         expect("what is left", session.output("find /var/lib -maxdepth 1 -name 'cocoon*'"), "")
 
 
-ALL = [creation, up, own_image, reboot, check, images, deletion]
+ALL = [creation, up, own_image, reboot, firewall, check, images, deletion]
+ONLY_ON_DEBIAN_11 = [reboot, firewall]

@@ -40,7 +40,7 @@ class System:
 
 DEBIAN_13 = System("debian-13", "trixie")
 # Its libraries are too old for Cocoon and for Debian 13's programs. It has neither Python nor curl.
-DEBIAN_11 = System("debian-11", "bullseye", ",ca-certificates,systemd")
+DEBIAN_11 = System("debian-11", "bullseye", ",ca-certificates,systemd,nftables,iptables")
 # It has sqv instead of gpgv, and xz instead of dpkg-deb.
 WITHOUT_APT = System("without-apt", "trixie", ",ca-certificates,curl,xz-utils", """
 rm -r /usr/bin/apt* /usr/bin/dpkg* /usr/bin/perl* /usr/lib/apt /etc/apt /etc/dpkg /var/lib/apt /var/lib/dpkg /etc/debian_version
@@ -172,7 +172,8 @@ class Rig:
                 (cgroup / "cgroup.procs").write_text(str(init))
                 holder.stdin.write(f"{options}\n".encode())
                 session.enter[:0] = ["sh", "-ec", 'echo $$ > "$0/cgroup.procs"; exec "$@"', cgroup / "init.scope"]
-                wait("systemd has booted", 60, lambda: session.output("sudo systemctl is-active basic.target"), 0.5)
+                wait("systemd has started", 60, (cgroup / "init.scope").exists)
+                wait("systemd has booted", 60, lambda: session.output("sudo systemctl is-active basic.target 2>&1"), 0.5)
             yield session
             if has_systemd:
                 os.kill(init, signal.SIGRTMIN + 5)  # starts reboot.target

@@ -16,7 +16,7 @@ from case_runner import Results, choose
 
 STAGES = {stage.__name__: (DEBIAN_13, stage) for stage in first_steps.ALL} | {
     f"{system.name}-{stage.__name__}": (system, stage) for system in (DEBIAN_11, WITHOUT_APT) for stage in other_systems.ALL
-    if stage is not other_systems.reboot or "systemd" in system.packages}
+    if system == DEBIAN_11 or stage not in other_systems.ONLY_ON_DEBIAN_11}
 
 
 def prepare(stack, folder, system):

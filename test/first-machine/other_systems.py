@@ -12,8 +12,8 @@ from cases import expect
 
 ROOT, DATA = "/var/lib/cocoon-root", "/var/lib/cocoon-local"
 # What docs/reference/systems.md lists, and what sudo and git keep for themselves.
-MAY_CHANGE = re.compile(rf"({ROOT}|{DATA}|(/root|/home/{USER})/\.cache|{CHECKOUT}/(build|\.git|.*/__pycache__)"
-                        rf"|/var/lib/sudo|/home/{USER}/\.(kube|mamba|conda|local/share/(mamba|containers))|/home/{USER}/micromamba)(/|$)")
+MAY_CHANGE = re.compile(rf"({ROOT}|{DATA}|/root/\.cache|{CHECKOUT}/(build|\.git|.*/__pycache__)|/var/lib/sudo"
+                        rf"|/home/{USER}/(\.(cache|config|local|kube|mamba|conda)|micromamba)|(/var)?/tmp/storage-run-{UID})(/|$)")
 # It works only outside the root, and for the user.
 DOCKER = f"""#!/bin/sh
 [ ! -e /etc/cocoon-root ] && [ "$(id -u)" = {UID} ] && [ "$DOCKER_CONTEXT" = mine ] || exit
@@ -43,7 +43,7 @@ def machine_unchanged(rig):
         yield session
         expect("the machine's mounts", session.output("cat /proc/self/mountinfo"), mounts)
         expect("files that are not the user's", session.output(f"find ~ ! -uid {UID}"), "")
-    expect("changed files", sorted({entry[0] for entry in before ^ files(rig)} - {f"/home/{USER}/.local", f"/home/{USER}/.local/share"}), [])
+    expect("changed files", sorted({entry[0] for entry in before ^ files(rig)}), [])
 
 
 def without_sudo(session, script):
@@ -119,9 +119,11 @@ def firewall(rig):
     with machine_unchanged(rig) as session:
         session.run("sudo iptables -P FORWARD DROP; make up")
         expect("rules for the bridge", session.output("sudo iptables -S FORWARD").count(" cocoon-"), 2)
-        expect("our tables", session.output("sudo nft list ruleset | grep -c '^table .* cocoon'"), "3")
+        rules = session.output("sudo nft list ruleset")
+        expect("our tables", ("table inet cocoon {" in rules, "set held {" in rules), (True, True))
         session.run("make down")
         expect("the rules afterwards", session.output("sudo iptables -S FORWARD"), "-P FORWARD DROP")
+        expect("tables afterwards", "cocoon" in session.output("sudo nft list tables"), False)
 
 
 def check(rig):

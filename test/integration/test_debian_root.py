@@ -155,7 +155,7 @@ class Removal(Machine):
     def test_keeps_the_root_of_a_process(self):
         self.assertIn("runs in it", self.shell(self.ROOT + f"""mkfifo /run/entered
             {sys.executable} -c 'import os, signal; ready = open("/run/entered", "w"); os.chroot("{HOME}/system"); ready.close(); signal.pause()' &
-            trap "kill $!" EXIT; cat /run/entered; hack/in-root --remove; test -d {HOME}/system"""))
+            trap "kill $!" EXIT; cat /run/entered; mkdir data; hack/in-root --remove; test -d {HOME}/system; test ! -e data"""))
 
 
 class Probe(Machine):

@@ -155,4 +155,7 @@ def from_0_6(m):
     _install(m, "0.6.0")
     # The capture is taken last and used first, because it is uploaded when it is ten minutes old.
     with _build_kept(m), _guests_kept(m) as running, _overlay_kept(m, running), _local_capture_kept(m, running):
+        # On Ubuntu, only a new installation goes into the Debian 13 root.
+        m.run(r"printf 'ID=ubuntu\nVERSION_ID=24.04\n' > /run/ubuntu; mount --bind /run/ubuntu /etc/os-release")
         _upgrade(m, running)
+        m.run("umount /etc/os-release")

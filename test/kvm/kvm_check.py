@@ -118,8 +118,7 @@ def passes_the_check_of_the_host(host):
 
 
 def resumes_a_kvm_snapshot_of_0_6_0(host):
-    """Without advice, most distributions give no huge pages, so the following steps also run in that mode."""
-    host.run(f"echo madvise > /sys/kernel/mm/transparent_hugepage/enabled; {PREVIOUS} vm run --name source {SIZE} busybox")
+    host.run(f"{PREVIOUS} vm run --name source {SIZE} busybox")
     shell(host, "source", FILL)
     host.run(f"{PREVIOUS} vm hibernate --name flat source; {NEW} vm restore source flat")
     is_intact(host, "source")
@@ -137,11 +136,12 @@ def copied_memory_has_huge_pages(host):
 def compare_idle_forks(host, snapshot):
     found = {}
     for program in (PREVIOUS, NEW):
-        host.run(f"{program} vm clone {runtime_oracle.MAPPED} --name idle {snapshot}")
-        shell(host, "idle", "sleep 20")  # khugepaged scans every 10 s
-        found[program] = owned(host, "idle")
-        is_intact(host, "idle")
-        host.run(f"{NEW} vm rm --force idle")
+        vm = f"{snapshot}-by-{program}"
+        host.run(f"{program} vm clone {runtime_oracle.MAPPED} --name {vm} {snapshot}")
+        shell(host, vm, "sleep 12")  # khugepaged scans every 10 s
+        found[program] = owned(host, vm)
+        is_intact(host, vm)
+        host.run(f"{NEW} vm rm --force {vm}")
     print(f"     idle forks of {snapshot}: {found}")
     expect("it has grown by at most one huge page", found[NEW].mib <= found[PREVIOUS].mib + 2, True)
 
@@ -426,10 +426,11 @@ def ignoring_swapped_pages_is_caught(host):
 
 # The part, the host's processor, and the steps.
 BOOTS = [
-    ("resources", PROCESSOR, [
-        passes_the_check_of_the_host, resumes_a_kvm_snapshot_of_0_6_0, copied_memory_has_huge_pages, an_idle_fork_does_not_grow,
-        a_fork_allocates_and_frees_huge_pages, an_idle_fork_of_scattered_pages_does_not_grow,
-        guests_keep_their_share_beside_busy_pods]),
+    ("resources", PROCESSOR, [passes_the_check_of_the_host, resumes_a_kvm_snapshot_of_0_6_0, copied_memory_has_huge_pages]),
+    ("resources", PROCESSOR, [guests_keep_their_share_beside_busy_pods]),
+    ("resources", PROCESSOR, [a_fork_allocates_and_frees_huge_pages]),
+    ("resources", PROCESSOR, [an_idle_fork_of_scattered_pages_does_not_grow]),
+    ("resources", PROCESSOR, [an_idle_fork_does_not_grow]),
     ("snapshots", PROCESSOR, [
         says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, forks_share_a_base,
         is_confined, is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,

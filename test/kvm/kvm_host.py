@@ -72,7 +72,8 @@ class KvmHost:
                 "-chardev", f"socket,id=spare,fd={their_spare.fileno()}", "-serial", "chardev:spare",
                 "-drive", "file=root.ext4,format=raw,if=virtio", "-drive", "file=home.ext4,format=raw,if=virtio",
                 "-kernel", os.fspath(next(self.kernel.glob("vmlinuz-*"))), "-initrd", "initrd",
-                "-append", "console=ttyS0 quiet mitigations=off clearcpuid=cx16 cryptomgr.notests panic=-1",
+                "-append", "console=ttyS0 quiet mitigations=off clearcpuid=cx16 cryptomgr.notests panic=-1 "
+                           "transparent_hugepage=madvise",
         ], cwd=self.dir, pass_fds=[theirs.fileno(), their_spare.fileno()], stdin=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL) as qemu:
             try:

@@ -201,7 +201,7 @@ def guests_keep_their_share_beside_busy_pods(host):
     expect("the kernel's maximum", weight_after(clone("large", 9000)), 10000)
     expect("after a removal", weight_after(f"{NEW} vm rm --force large"), 2500)
     expect("after a crash and a hibernate", weight_after(f"kill -9 {record(host, 'old')['pid']}; sleep 1; {NEW} vm hibernate --name a a"), 250)
-    host.run(f"{NEW} vm rm --force old a b; test ! -e {SLICE}")
+    host.run(f"for vm in old a b; do {NEW} vm rm --force $vm; done; test ! -e {SLICE}")
 
 
 def says_why_it_does_not_use_kvm(host):

@@ -20,7 +20,7 @@ HOME = "/var/lib/cocoon-root"
 UBUNTU, DEBIAN = 'ID=ubuntu\nID_LIKE=debian\nVERSION_ID="24.04"\n', 'ID=debian\nVERSION_ID="%s"\n'
 # The folder's /etc hides the mark of a root in which this suite may run itself.
 MACHINE = """mount -t tmpfs empty /var/lib; mount -t tmpfs empty /run
-cp -a /etc/alternatives etc; mount --bind etc /etc
+cp -RP /etc/alternatives etc; mount --bind etc /etc
 """
 
 

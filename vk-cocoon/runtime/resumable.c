@@ -78,9 +78,12 @@ int vk_platform_check(const struct vk_runtime *runtime, const struct vk_resume_s
     const char *essentials = cc_platform_essentials(needed, arena);
     const char *missing = cc_platform_missing(essentials, offered_by(runtime), arena);
 
-    *ret_needed = *missing ? essentials : cc_arena_strdup(arena, needed);
-    if (!*missing)
+    *ret_needed = essentials;
+    if (!*missing) {
         missing = cc_platform_missing(needed, offered_by(runtime), arena);
+        /* What is missing comes early, because messages cut a long list. */
+        *ret_needed = cc_platform_union(cc_platform_union(essentials, missing, arena), needed, arena);
+    }
     int rc = check_runtime(runtime, source->record, source->name, err);
 
     if (rc != 0 || !*missing)

@@ -55,6 +55,46 @@ START_TEST(resumable__reads_the_cli) {
 }
 END_TEST
 
+/* --- CPU features ------------------------------------------------------------------------------------------------- */
+
+#define SAVED "qemu-kvm,hardware.v2,cpuid.fpu,cpuid.sse,cpuid.auto-ibrs"
+#define OTHER_TRAITS 500 /* more than 0.6.0 accepts */
+
+static const struct {
+    const char *offered, *needed; /* NULL = it is admitted */
+} FEATURES[] = {
+    {SAVED, NULL},
+    {"qemu-kvm,hardware.v2,cpuid.fpu,cpuid.sse", "qemu-kvm,hardware.v2,cpuid.auto-ibrs"},
+    {"qemu-kvm,hardware.v2,cpuid.fpu,feature.sse,cpuid.auto-ibrs",
+     "qemu-kvm,hardware.v2,cpuid.auto-ibrs,cpuid.sse,cpuid.fpu"},
+};
+
+static const char *offers(void *ctx) {
+    return ctx;
+}
+
+static int needs(void *ctx CC_UNUSED, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
+                 struct cc_arena *arena CC_UNUSED, const char **ret, struct cc_err *err CC_UNUSED) {
+    *ret = SAVED;
+    return 0;
+}
+
+START_TEST(platform__a_refusal_names_what_the_next_host_needs) {
+    static const struct vk_runtime_ops ops = {.platform = offers, .snapshot_platform = needs};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    char *host = cc_arena_strdup(&arena, FEATURES[_i].offered);
+    const char *needed;
+
+    for (int i = 0; i < OTHER_TRAITS; i++)
+        host = cc_arena_printf(&arena, "%s,model.Cascadelake-%d", host, i);
+    ck_assert_int_eq(vk_platform_check(&(struct vk_runtime){.ops = &ops, .ctx = host},
+                                       &(struct vk_resume_source){NULL, "saved", "", "vm"}, &arena, &needed, NULL),
+                     FEATURES[_i].needed ? CC_UNSUPPORTED : 0);
+    if (FEATURES[_i].needed)
+        ck_assert_str_eq(needed, FEATURES[_i].needed);
+}
+END_TEST
+
 /* --- too many layers ---------------------------------------------------------------------------------------------- */
 
 static bool has_tag(struct provider_bench *bench) {
@@ -231,6 +271,7 @@ int main(void) {
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, resumable__counts_pci_slots, 0, (int)CC_ARRAY_LENGTH(SLOTS));
+    tcase_add_loop_test(tcase, platform__a_refusal_names_what_the_next_host_needs, 0, CC_ARRAY_LENGTH(FEATURES));
     tcase_add_test(tcase, resumable__reads_the_cli);
     tcase_add_loop_test(tcase, resumable__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
     tcase_add_loop_test(tcase, resumable__waits_for_its_runtime, 0, (int)CC_ARRAY_LENGTH(RUNTIMES));

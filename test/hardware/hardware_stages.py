@@ -12,7 +12,7 @@ from installation import ALLOWS_EMULATION, OUT, Mismatch, expect
 PATIENCE = 1200
 SNAPSHOT, LARGE = OUT / "snapshot", "large"
 ON_KVM = {"qemu-kvm", "cocoon-cli"}  # the traits of runtimes that cannot emulate
-OF_THE_CPU = ("cpu.", "feature.", "model.", "vendor.")
+OF_THE_CPU = ("cpu.", "cpuid.", "feature.", "model.", "vendor.")
 DOWNLOADED = 'cocoon_vk_incremental_bytes_total{kind="downloaded"}'
 
 

@@ -18,7 +18,7 @@ MUTANTS = [
         "name": "platform-excludes-older-nodes",
         "scenario": "unlike-host",
         "why": "during an upgrade, a drain finds no host",
-        "edits": [("libcocoon-common/meta/platform.c", "DoesNotExist", "Exists")],
+        "edits": [("libcocoon-common/meta/platform.c", 'LABEL, "operator", "DoesNotExist"', 'LABEL, "operator", "Exists"')],
     },
     {
         "name": "platform-not-checked",

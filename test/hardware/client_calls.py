@@ -60,7 +60,8 @@ def time_claim():
 
 def holding(image):
     """A guest of the size in bench_large, with incompressible data and its checksum in memory."""
-    box = create(image, cpu=1, memory=f"{HELD_MIB + HELD_MIB // 16 + 448}Mi", timeout=PATIENCE)
+    spec = {"agent": {"resources": {"requests": {"cpu": "100m"}}}}  # a machine with two CPUs offers only one
+    box = create(image, cpu=1, memory=f"{HELD_MIB + HELD_MIB // 16 + 448}Mi", spec=spec, timeout=PATIENCE)
     # The image has no program `mount`.
     mount = "import ctypes; exit(ctypes.CDLL(None).mount(b'held', b'/held', b'tmpfs', 0, b'size=100%,huge=always'))"
     shell(box, f'mkdir /held && python3 -c "{mount}" && head -c {HELD_MIB}M /dev/urandom > {HELD} && cksum {HELD} > /held/sum')
@@ -98,10 +99,11 @@ def time_pauses(image):
 
 
 def time_download(name):
+    """Also returns the MiB that it must have downloaded."""
     with attach(name) as box:
         seconds = resume(box)
         verify(box)
-    return {"download": seconds}
+    return seconds, HELD_MIB
 
 
 if __name__ == "__main__":

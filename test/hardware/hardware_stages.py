@@ -137,9 +137,9 @@ def times(here):
     finally:
         shutil.rmtree(OUT / "held", ignore_errors=True)
     before = here.agent_metrics().get(DOWNLOADED, 0)
-    seconds = here.client("time_download", name)
-    expect("the resume has downloaded the guest's data", here.agent_metrics()[DOWNLOADED] - before >= 2000 << 20, True)
-    measured |= seconds | {"peak": here.agent_peak_mib()}
+    seconds, mib = here.client("time_download", name)
+    expect("the resume has downloaded the guest's data", here.agent_metrics()[DOWNLOADED] - before >= mib << 20, True)
+    measured |= {"download": seconds, "peak": here.agent_peak_mib()}
 
 
 def outcome(here):

@@ -106,3 +106,11 @@ char *cpuid_option(json_t *description) {
     }
     return option;
 }
+
+/* QEMU 10.0 adds cmp-legacy to an AMD processor with several cores, and `enforce` then requires it of the host. A host
+ * that is itself a VM with one core in each socket may lack it, so the guest's vCPUs are sockets too. */
+const char *cpuid_topology(const json_t *description) {
+    bool allows_cores = !description || cc_json_bool(description, "cmp-legacy") ||
+                        cc_text_equal(cc_json_text(description, "vendor"), "GenuineIntel");
+    return allows_cores ? "" : ",cores=1";
+}

@@ -12,5 +12,7 @@ json_t *cpuid_of_host(void);
 void cpuid_check(json_t *saved);
 /* The value of -cpu, for this host's description or a checked one. The caller frees it. */
 char *cpuid_option(json_t *description);
+/* What follows the number of vCPUs in the value of -smp, a constant. description: may be NULL. */
+const char *cpuid_topology(const json_t *description);
 
 #endif

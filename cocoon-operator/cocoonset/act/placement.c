@@ -10,6 +10,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
+#include "meta/host_fitness.h"
 #include "meta/platform.h"
 #include "meta/pod_factory.h"
 #include "meta/pod_reason.h"
@@ -102,13 +103,15 @@ static bool is_refused(const struct op_pass *pass, const struct cc_pod *pod) {
 
 static bool may_serve(const struct cc_node *node, const struct cc_pod *pod, const char *platform) {
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    const struct cc_condition *host =
+        cc_condition_find(node->conditions, node->condition_count, CC_NODE_CONDITION_HOST_READY);
     const struct cc_strmap *labels = &node->base.meta.labels;
 
     for (size_t i = 0; i < pod->node_selector.count; i++)
         if (!cc_text_equal(cc_strmap_get(labels, pod->node_selector.items[i].key), pod->node_selector.items[i].value))
             return false;
     return ready && cc_text_equal(ready->status, "True") && !node->unschedulable &&
-           !cc_platform_excludes(platform, labels);
+           !(host && cc_text_equal(host->status, "False")) && !cc_platform_excludes(platform, labels);
 }
 
 static bool has_candidate(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {

@@ -69,6 +69,8 @@ START_TEST(refusal__moves_only_what_the_registry_has) {
 END_TEST
 
 #define READY "'status':{'conditions':[{'type':'Ready','status':'True'}]}"
+#define READY_AND_HOST(status)                                                                                         \
+    "{'status':{'conditions':[{'type':'Ready','status':'True'},{'type':'VMHostReady','status':'" status "'}]}}"
 #define ON_KIND(kind) NEEDED "," CC_TRAIT_KIND kind
 
 static const struct failed_load {
@@ -83,6 +85,9 @@ static const struct failed_load {
     {ON_KIND("a"), "{" READY "}", NEEDED, NULL},
     {"qemu-kvm,cpu.old,kind.b", "{" READY "}", NEEDED, NULL},
     {ON_KIND("b"), "{}", NEEDED, NULL},
+    {ON_KIND("b"), READY_AND_HOST("True"), NEEDED, NEEDED ",not.kind.a"},
+    {ON_KIND("b"), READY_AND_HOST("False"), NEEDED, NULL},
+    {"", READY_AND_HOST("False"), NEEDED, NULL},
     {ON_KIND("b"), "{'spec':{'unschedulable':true}," READY "}", NEEDED, NULL},
     {ON_KIND("b"), "{'metadata':{'labels':{'" CC_KEY_POOL "':'other'}}," READY "}", NEEDED, NULL},
 };

@@ -57,6 +57,7 @@ _Static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "oth
  * double fault. The kernel's allocator uses it all the time, unless cx16 is cleared. Programs keep it: x86-64-v2
  * requires it. */
 #define EMULATION_PARAMETERS "clearcpuid=cx16 mitigations=off noreplace-smp"
+#define CPU_REMEDY "; if QEMU refuses the CPU, set COCOON_QEMU_CPU_MODEL (the chart's node.cpuModel) to a named model"
 
 struct command {
     struct cc_arena arena;
@@ -229,9 +230,10 @@ static int start(json_t *vm, const char *directory, const char *files, bool maps
     ram_release(directory);
     start_paused(vm, directory, files != NULL, &(struct process_facts){memory, library, hardware}, messages);
     int monitor = monitor_open(directory);
+    const char *remedy = hardware.cpuid ? CPU_REMEDY : "";
     if (monitor < 0)
         die("launch vm %s: %s (%s)%s", vm_name(vm), messages_read(messages), monitor_error(),
-            files ? "; the snapshot is kept" : "");
+            files ? "; the snapshot is kept" : remedy);
     ram_record_mappings(vm, memory, library);
     if (maps && !ram_map(vm, directory, files)) {
         fprintf(stderr, "warning: the memory of vm %s is copied, since it could not be mapped: %m\n", vm_name(vm));

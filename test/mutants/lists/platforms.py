@@ -54,7 +54,7 @@ MUTANTS = [
         "name": "failed-load-leaves-the-only-host",
         "scenario": "snapshot-not-loaded",
         "why": "after one passing failure, no host is eligible",
-        "edits": [(OP + "act/placement.c", "!has_candidate(pass, pod, *platform)", "false")],
+        "edits": [(OP + "act/placement.c", "!has_candidate(pass, pod, *platform)", "!has_candidate(pass, pod, *platform) && false")],
     },
     {
         "name": "platform-label-stays",

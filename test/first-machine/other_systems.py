@@ -64,6 +64,8 @@ def creation(rig):
         expect("dpkg's complaints", session.output("hack/in-root dpkg --audit"), "")
         refused(session, f"ls {ROOT}", "Permission denied")
         refused(session, "hack/in-root touch /usr/bin/new", "Permission denied")
+        # The descriptor names another namespace, as it may when the pid has been reused.
+        refused(session, "hack/in-root sh -c 'outside true && exec 7< /proc/self/ns/mnt && outside true; exit'", "cannot leave")
 
 
 def up(rig):

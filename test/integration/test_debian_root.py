@@ -88,6 +88,13 @@ class Decisions(Machine):
                                        DELETE_DATA=1 PLAIN='a  b' LD_BIND_NOW=1 make -f Makefile -j2 check ONLY='x y' COCOON_DATA=link"""),
                          f"command line x y environment a b {self.folder}/elsewhere []")
 
+    def test_the_named_authorities_are_shared(self):
+        self.program("hack/root/enter", 'for word; do case $word in --profile=*) cat "${word#*=}"; rm "${word#*=}";; *) echo "$word";; esac; done')
+        self.write("etc/pki/extracted.pem", "")
+        output = self.shell("ln -s extracted.pem /etc/pki/bundle.crt; SSL_CERT_FILE=/etc/pki/bundle.crt hack/in-root true")
+        self.assertIn("--share=/etc/pki/extracted.pem\n", output)
+        self.assertIn('SSL_CERT_FILE="/etc/pki/extracted.pem"', output)
+
     def test_without_an_installation_no_root_is_created(self):
         self.assertIn("has no installation", self.shell("make down; make down DELETE_DATA=1; [ -z \"$(ls /var/lib)\" ]"))
         self.assertIn("run make up", self.shell("make env", status=2))

@@ -7,7 +7,9 @@ IN_ROOT = hack/in-root --always make COCOON_DATA=$(DATA)
 
 $(filter-out $(ROOT_GOALS),$(MAKECMDGOALS)):
 	@$(MAKE) --no-print-directory $@
+# A new root has no compiler, and goals such as `unit` install nothing.
 $(filter-out up down env install-plugin,$(ROOT_GOALS)):
+	@hack/in-root --always hack/deps $(if $(filter interpreter-image,$@),up) >&2
 	@$(IN_ROOT) $@
 
 ifneq ($(filter up,$(ROOT_GOALS)),)

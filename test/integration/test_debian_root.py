@@ -55,7 +55,7 @@ class Machine(unittest.TestCase):
 
 class Decisions(Machine):
     def goals(self, before=""):
-        return " ".join(self.shell(f"{before} hack/in-root --goals all install build/release/sim up down env check images").split())
+        return " ".join(self.shell(f"{before} hack/in-root --goals all deps install build/release/sim up down env check images").split())
 
     def test_systems(self):
         for release, is_other in ((DEBIAN % 12, False), (DEBIAN % 13, False), (DEBIAN % 11, True), (DEBIAN % 14, True),
@@ -84,9 +84,10 @@ class Decisions(Machine):
                                            exec env -i bash -c '. "$0"; rm "$0"; exec "$@"' "$file" "$@" """)
         self.write("inner.mk", "check:\n\t@echo $(origin ONLY) $(ONLY) $(origin DELETE_DATA) $$PLAIN $(COCOON_DATA) [$$LD_BIND_NOW]\n")
         self.write("elsewhere/empty", "")
+        self.program("hack/deps", "echo installed")
         self.assertEqual(self.shell("""ln -s elsewhere link; cp inner.mk GNUmakefile
                                        DELETE_DATA=1 PLAIN='a  b' LD_BIND_NOW=1 make -f Makefile -j2 check ONLY='x y' COCOON_DATA=link"""),
-                         f"command line x y environment a b {self.folder}/elsewhere []")
+                         f"installed\ncommand line x y environment a b {self.folder}/elsewhere []")
 
     def test_the_named_authorities_are_shared(self):
         self.program("hack/root/enter", 'for word; do case $word in --profile=*) cat "${word#*=}"; rm "${word#*=}";; *) echo "$word";; esac; done')

@@ -70,6 +70,11 @@ class Decisions(Machine):
     def test_an_ordinary_container_runs_its_tests_outside(self):
         self.assertEqual(self.goals("setpriv --bounding-set=-sys_admin"), "up down env")
 
+    def test_a_sandbox_that_disables_sudo_runs_its_tests_outside(self):
+        self.program("bin/sudo", "")
+        self.assertEqual(self.goals("env EUID=1000"), "up down env check images")  # bash takes it from the environment
+        self.assertEqual(self.goals("setpriv --no-new-privs env EUID=1000"), "up down env")
+
     def test_an_installation_stays_where_it_is(self):
         self.install(format=1)
         self.assertEqual(self.goals(), "check images")

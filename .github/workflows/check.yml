@@ -64,6 +64,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # The test needs 20 GiB, and some runners have only 14.
+      - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: test/run hardware readme large restart save times
       - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}

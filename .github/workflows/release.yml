@@ -70,7 +70,7 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
 
-  # New packages are private, and only a person can change that. Run this job again afterwards.
+  # New packages may be private, and only a person can change that. Run this job again afterwards.
   public:
     needs: publish
     if: ${{ !github.event.repository.private }}

@@ -160,6 +160,13 @@ class Removal(Machine):
                     hack/in-root --remove; test ! -e {HOME}; test -e {source}/kept""")
                 self.assertRegex(output, "is a mount point|busy")
 
+    def test_does_not_cross_a_mount_that_follows_its_check(self):
+        self.program("bin/rm", f"""if [ -d {HOME}/system.new/late ]; then
+                nsenter --mount=/proc/$OUTER/ns/mnt mount --bind /var/lib/files {HOME}/system.new/late && touch /run/mounted
+            fi; exec /bin/rm "$@" """)
+        self.shell(self.ROOT + f"""mkdir /var/lib/files {HOME}/system/late; touch /var/lib/files/kept
+            OUTER=$$ hack/in-root --remove; test -e /run/mounted; test -e /var/lib/files/kept; test ! -e {HOME}""")
+
     def test_keeps_the_root_of_another_installation(self):
         self.install(in_root=True)
         output = self.shell(self.ROOT + f"make down DELETE_DATA=1 COCOON_DATA=/var/lib/second; test -d {HOME}/system")

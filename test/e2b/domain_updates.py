@@ -210,17 +210,20 @@ def every_guest_of_the_set_is_confirmed(case):
 
 
 def a_crash_before_the_connections_end(case):
-    """The agent is killed after it has installed the list, and before it has deleted the tracked connections."""
-    program, victim = case.cluster.dir / "nft-then-kill", case.cluster.dir / "victim"
-    program.write_text(f'#!/bin/sh\n{shutil.which("nft")} "$@" || exit\n[ ! -e {victim} ] || kill -9 "$(cat {victim})"\n')
+    """The agent is killed after it has installed the list, and before it has deleted the tracked connections. Another
+    transaction may come first, so the kill waits for the one that removes the allowed address."""
+    program, victim, nft = case.cluster.dir / "nft-then-kill", case.cluster.dir / "victim", shutil.which("nft")
+    program.write_text(f'#!/bin/sh\n{nft} "$@" || exit\n[ -e {victim} ] && read -r pid allowed < {victim} || exit 0\n'
+                       f'{nft} list ruleset | grep -qF "$allowed" || kill -9 "$pid"\n')
     program.chmod(0o755)
     lab, _, box, guest = claimed(case, VK_NFT_BIN=str(program))
     box.set_domains(LISTED)
-    stream, agent = Stream(lab, guest, case.stack), guest.host.vk
+    stream, agent, allowed = Stream(lab, guest, case.stack), guest.host.vk, f"{lab.address} . {PORT}"
+    expect("the rules have the allowed address", allowed in guest.host.machine.run("nft", "list", "ruleset"), True)
     with agent.held():
         call = in_background(case, lambda: box.set_domains([]) or stream.begun)
         await_pod_list(case, box)
-        victim.write_text(str(agent.pid))
+        victim.write_text(f"{agent.pid} {allowed}\n")
     wait("the agent is killed", PATIENCE, lambda: not agent.alive())
     victim.unlink()
     expect("a new connection", guest.reaches(lab.address, PORT), False)

@@ -102,7 +102,7 @@ SUITES = [
     Suite("interface-checker", 'test/compat/test_interfaces.py "$@"', STATIC, 5, "test/compat/names.py", ("hack/deps lint",), slots=2),
     Suite("mutants-apply", 'test/mutants/run --check "$@"', STATIC, 45, DAEMONS, (PACKAGES,), slots=2),
     Suite("tree", "hack/check-tree", QUICK, 60, "*"),
-    Suite("docs", "hack/check-docs", QUICK, 1, "*.md test/"),
+    Suite("docs", "hack/check-docs", QUICK, 3, f"*.md test/ hack/reference/ examples/ {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
     Suite("observability-rules", "hack/check-observability --self-test", QUICK, 1, "hack/check-observability"),
     Suite("observability-source", "hack/check-observability", QUICK, 1, f"{DAEMONS} docs/reference/observability.md"),
 

@@ -124,7 +124,7 @@ def package(_):
     expect("releases that send no token", sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])
     expect_in("its README", 'with claim("python")', importlib.metadata.metadata("cocoon-sandbox")["Description"])
     expect("the blocking calls are those of aio", subprocess.call([REPO / "hack/python-blocking", "--check"]), 0)
-    rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/api.md").read_text(), re.M)
+    rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/conditions.md").read_text(), re.M)
     expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
 
 

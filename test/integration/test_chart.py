@@ -332,7 +332,7 @@ class Suite:
         expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source and key not in selectors), [])
         decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
         expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
-        offered = (REPO / "docs/reference/api.md").read_text().split("### Set by you")[1].split("###")[0]
+        offered = (REPO / "docs/reference/annotations.md").read_text().split("## Set by you")[1]
         expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
                sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
 

@@ -36,7 +36,8 @@ spec:
     - {name: End, type: string, priority: 1, jsonPath: '.status.summary.end'}
     schema:
       openAPIV3Schema:
-        description: Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set.
+        description: >-
+          Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set. See docs/reference/pools.md.
         type: object
         required: [spec]
         x-kubernetes-validations:
@@ -221,7 +222,9 @@ spec:
                       x-kubernetes-map-type: atomic
                 # END
               credentials:
-                description: Secrets that replace those of the credentials in the template's egress.domains.
+                description: >-
+                  Secrets that replace those of the credentials in the template's egress.domains. See
+                  docs/reference/credentials.md#sets-claims-and-forks.
                 type: array
                 maxItems: 16
                 x-kubernetes-list-type: map
@@ -259,7 +262,9 @@ spec:
                   message: the label app.kubernetes.io/name is reserved
                 # END
               egress:
-                description: Narrows the domain list of the pool. A name that stays allowed keeps its credential.
+                description: >-
+                  Narrows the domain list of the pool. A name that stays allowed keeps its credential. See
+                  docs/reference/pools.md#restricting-a-claim.
                 # BEGIN egress, written by hack/sync-crds
                 type: object
                 properties:
@@ -310,7 +315,8 @@ spec:
                   durationSeconds:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
-                      down, and starts again in a restored backup. Without shutdownTime it has no effect.
+                      down, and starts again in a restored backup. Without shutdownTime it has no effect. See
+                      docs/reference/time-limits.md.
                     type: integer
                     format: int64
                     minimum: 0
@@ -366,7 +372,9 @@ spec:
                 type: string
                 format: date-time
               summary:
-                description: An overview for people. Each field is absent when it is unknown.
+                description: >-
+                  As of a set, but with the claim's own createdBy. end is the earliest of its own times and those of its
+                  set.
                 # BEGIN summary, written by hack/sync-crds
                 type: object
                 properties:
@@ -392,7 +400,9 @@ spec:
                     format: date-time
                 # END
               stateLosses:
-                description: The losses of guest memory that the claim's set reports.
+                description: >-
+                  The losses of guest memory that the claim's set reports. A claim whose guest has booted again is
+                  ready, and has an entry here.
                 # BEGIN stateLosses, written by hack/sync-crds
                 type: array
                 items:
@@ -425,7 +435,8 @@ spec:
                 # END
               conditions:
                 description: >-
-                  Ready is true while the guest runs with all that the claim brings, and otherwise names the cause.
+                  Ready is true while the guest runs with all that the claim brings, and otherwise names the cause. See
+                  docs/reference/conditions.md#cocoonclaim.
                 # BEGIN conditions, written by hack/sync-crds
                 type: array
                 x-kubernetes-list-type: map

@@ -42,7 +42,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Hibernates or resumes the VM of one pod, independently of its CocoonSet. It has the name of the pod.
+          Hibernates or resumes the VM of one pod, independently of its CocoonSet. It must have the name of the pod
+          (admission policy). See docs/reference/cocoonset.md#hibernating-one-pod.
         type: object
         properties:
           apiVersion:
@@ -112,7 +113,7 @@ spec:
                 type: string
               conditions:
                 description: >-
-                  Standard conditions, one of each type.
+                  Ready, with the reason Done, Pending, Failed, RegistryRequired or ReconcileFailed.
                 type: array
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:

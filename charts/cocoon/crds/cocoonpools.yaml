@@ -36,7 +36,8 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Keeps unclaimed CocoonSets ready for CocoonClaims. Editing or deleting it leaves claimed sets as they are.
+          Keeps unclaimed CocoonSets ready for CocoonClaims. Editing or deleting it leaves claimed sets as they are. Its
+          name starts with a letter, and has at most 50 letters, digits or hyphens. See docs/reference/pools.md.
         type: object
         required: [spec]
         x-kubernetes-validations:
@@ -62,7 +63,8 @@ spec:
               message: commandStart=OnClaim requires template.spec.agent.command
             properties:
               replicas:
-                description: Number of unclaimed sets.
+                description: >-
+                  Number of unclaimed sets. At most 64 start at once.
                 type: integer
                 format: int32
                 default: 1
@@ -78,14 +80,15 @@ spec:
               updateStrategy:
                 description: >-
                   What claims get after an edit of the template. With Recreate, only sets of the new template. With
-                  Rolling, the ready sets of an earlier template serve until new ones are ready.
+                  Rolling, the ready sets of an earlier template serve until new ones are ready. If there is no capacity
+                  for a new one, one of them is deleted first.
                 type: string
                 default: Recreate
                 enum: [Recreate, Rolling]
               maxClaimDuration:
                 description: >-
-                  A claim and its set are deleted this long after the claim got the set, such as 24h. An edit applies
-                  only to later claims.
+                  A claim and its set are deleted this long after the claim got the set, from 1s to 8760h. The time also
+                  counts while the set is suspended. An edit applies only to later claims.
                 type: string
                 maxLength: 16
                 pattern: '^([0-9]{1,5}h)?([0-9]{1,7}m)?([0-9]{1,8}s)?$'
@@ -109,14 +112,18 @@ spec:
                 default: Ahead
                 enum: [Ahead, OnClaim]
               template:
-                description: What each set is made from. An edit replaces the unclaimed sets.
+                description: >-
+                  What each set is made from. The unclaimed sets are replaced, eight at a time, after an edit of
+                  commandStart or of the template except for its idle, checkpoints and service, and when the template's
+                  snapshot is recreated. A node caches the pages of a v3 snapshot, and downloads other formats for each
+                  set. A set's tags are deleted with it, but a registry may keep the empty repository.
                 type: object
                 required: [spec]
                 properties:
                   spec:
                     description: >-
-                      The spec of a CocoonSet, without suspend, restore and lifecycle. A set gets idle, checkpoints and
-                      service when it is claimed. snapshotPolicy defaults to never.
+                      The spec of a CocoonSet. A set gets idle, checkpoints and service when it is claimed.
+                      snapshotPolicy defaults to never.
                     # BEGIN template, written by hack/sync-crds
                     type: object
                     required:
@@ -198,20 +205,21 @@ spec:
                         type: string
                       fromSnapshot:
                         description: A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect
-                          on a set that has guests.
+                          on a set that has guests. See docs/reference/named-snapshots.md#forking.
                         type: string
                         minLength: 1
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                       checkpoints:
                         description: Takes snapshots of each running VM on a schedule. A guest that is lost with its Node
-                          resumes from the newest.
+                          resumes from the newest. See docs/reference/named-snapshots.md#checkpoints.
                         type: object
                         required:
                         - interval
                         properties:
                           interval:
-                            description: Time between two checkpoints of a VM, such as 90s, 10m or 1h30m; from 10s to 720h.
+                            description: Time between two checkpoints of a VM, in whole hours, minutes and seconds, such as
+                              90s or 1h30m.
                             type: string
                             maxLength: 16
                             pattern: ^([0-9]{1,6}[hms])+$
@@ -227,13 +235,14 @@ spec:
                             maximum: 100
                       idle:
                         description: Suspends the set when none of its VMs is in use. A connection to its Service, kubectl
-                          exec, kubectl port-forward or kubectl cocoon wake resumes it.
+                          exec, kubectl port-forward or kubectl cocoon wake resumes it. See docs/reference/idle.md#idle-suspend.
                         type: object
                         required:
                         - suspendAfter
                         properties:
                           suspendAfter:
-                            description: For how long every VM must have been idle, such as 90s or 10m; from 10s to 720h.
+                            description: For how long every VM must have been idle, in whole hours, minutes and seconds, such
+                              as 90s or 10m.
                             type: string
                             maxLength: 16
                             pattern: ^([0-9]{1,6}[hms])+$
@@ -267,11 +276,12 @@ spec:
                             - multipleOf: 1
                       denyIngress:
                         description: The guests accept no connection from other guests or pods, except from those of this
-                          set and those that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies.
+                          set and those that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies. See docs/reference/guest-network.md#denying-ingress.
                         type: boolean
                       egress:
                         description: Limits the DNS names that the guests resolve, and the public addresses that they reach,
-                          to a list. Private addresses are left to NetworkPolicies. An edit applies to running guests.
+                          to a list. Private addresses are left to NetworkPolicies. An edit applies to running guests. See
+                          docs/reference/guest-network.md#egress-by-name.
                         type: object
                         properties:
                           domains:
@@ -313,7 +323,7 @@ spec:
                                     maximum: 65535
                                 credential:
                                   description: A header that the host adds to HTTPS requests for this name on port 443, outside
-                                    the guest.
+                                    the guest. See docs/reference/credentials.md.
                                   type: object
                                   required:
                                   - secretName
@@ -325,7 +335,7 @@ spec:
                                       maxLength: 253
                                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       service:
-                        description: Gives the set a Service of the same name that leads to its main agent.
+                        description: Gives the set a Service of the same name that leads to its main agent. See docs/reference/idle.md#wake-on-a-connection.
                         type: object
                         required:
                         - ports
@@ -367,15 +377,19 @@ spec:
                         - image
                         properties:
                           replicas:
-                            description: Number of sub-agents, in slots 1 to N, in addition to the main agent in slot 0. kubectl
-                              scale and autoscalers change this field.
+                            description: Number of sub-agents, at most 10000, in slots 1 to N; the main agent in slot 0 is
+                              not counted. kubectl scale and autoscalers change this field, and scaling down deletes the highest
+                              slots. A HorizontalPodAutoscaler leaves a set alone while this is 0. A set can be suspended
+                              only if its records fit into Kubernetes' 256 KiB of annotations, which is at most about 2,600
+                              guests, and fewer with long names. A larger one keeps running, and the reason ReconcileFailed
+                              gives the sizes.
                             type: integer
                             format: int32
                             default: 0
                             minimum: 0
                           image:
-                            description: Snapshot to clone, as repository and optional tag; or, with mode run, an image reference
-                              or a URL.
+                            description: With mode clone, the snapshot to clone, as repo[:tag] (admission policy). With mode
+                              run, an image reference, or a URL that the administrator allows. See docs/reference/isolation.md#images.
                             type: string
                             minLength: 1
                           mode:
@@ -480,7 +494,7 @@ spec:
                           command:
                             description: A program that runs in each Linux agent with its variables, and is restarted when
                               it exits. No shell interprets it, and $(NAME) is not expanded. An edit replaces the program
-                              and keeps the guest.
+                              and keeps the guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/command.md.
                             type: array
                             minItems: 1
                             maxItems: 64
@@ -513,7 +527,7 @@ spec:
                             pattern: ^/[^\x00]*$
                           readinessProbe:
                             description: A periodic check of each agent, as for a container. The pod is Ready only while it
-                              passes.
+                              passes. See docs/reference/command.md#readiness-probes.
                             type: object
                             properties:
                               exec:
@@ -647,7 +661,7 @@ spec:
                             description: ConfigMaps and Secrets whose keys become environment variables of Linux guests, in
                               the file /run/cocoon/env and in exec sessions. The namespace must be in the chart value node.environmentNamespaces.
                               Delivered values are part of the guest's snapshots and forks. The condition EnvironmentDelivered
-                              shows the result.
+                              shows the result. See docs/reference/environment.md.
                             type: array
                             items:
                               type: object
@@ -694,7 +708,8 @@ spec:
                             - macos
                           backend:
                             description: Hypervisor of the VM. firecracker boots an OCI image and can neither clone nor run
-                              Windows.
+                              Windows. Firecracker needs mode run. All but static toolboxes must use the backend of the agent
+                              (admission policy).
                             type: string
                             default: cloud-hypervisor
                             enum:
@@ -711,7 +726,7 @@ spec:
                             - adb
                           network:
                             description: 'Name of the CNI conflist. Empty: the default network for a booted VM, the network
-                              of the source for a cloned one.'
+                              of the source for a cloned one. See docs/reference/hosts.md#the-guests-network.'
                             type: string
                           forcePull:
                             description: Pull the image even if the node already has it.
@@ -722,18 +737,18 @@ spec:
                             type: boolean
                           guestAgentTimeoutSeconds:
                             description: How long readiness waits for the guest's agent, 60 if absent. After that the pod
-                              becomes Ready with a Warning event. 0 turns the wait off.
+                              becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 3600
                           lockRootPassword:
                             description: Lock the root password of a Linux guest after each boot and fork. The pod is not
-                              Ready until that has succeeded. SSH keys and kubectl exec keep working.
+                              Ready until that has succeeded. SSH keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
                             type: boolean
                           ports:
                             description: Names for ports of the guest, which a NetworkPolicy can refer to. They open or close
-                              nothing.
+                              nothing. See docs/reference/guest-network.md#networkpolicy.
                             type: array
                             maxItems: 32
                             x-kubernetes-list-type: map
@@ -773,7 +788,7 @@ spec:
                             maximum: 65535
                           storage:
                             description: Size of the root volume. Also requested as ephemeral storage of the pod. A clone
-                              keeps the size of its snapshot.
+                              keeps the size of its snapshot. The default is the image's.
                             anyOf:
                             - type: integer
                             - type: string
@@ -784,8 +799,8 @@ spec:
                               - a fraction needs quotes, such as '0.5', or a unit, such as 500m
                             - multipleOf: 1
                           resources:
-                            description: CPU and memory of the pod. They size the guest when it is booted; a clone keeps the
-                              topology of its snapshot.
+                            description: 'CPU and memory of the pod. They size the guest when it is booted; a clone keeps
+                              the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/cocoonset.md#sizes-and-quotas.'
                             type: object
                             properties:
                               claims:
@@ -848,13 +863,15 @@ spec:
                           - name
                           properties:
                             name:
-                              description: Name of the toolbox, unique in the set and not a number.
+                              description: Name of the toolbox, a DNS label. It must be unique in the set and not a number,
+                                which an admission policy and the operator check. If the name of its VM is shortened, it must
+                                fit into the 39 characters that are kept (admission policy).
                               type: string
                               minLength: 1
                               maxLength: 63
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             image:
-                              description: Same format as agent.image. Not needed for a static toolbox.
+                              description: Same format as agent.image. Required unless the mode is static (admission policy).
                               type: string
                             mode:
                               description: run boots an image, clone restores a snapshot, static represents a VM that is managed
@@ -866,10 +883,10 @@ spec:
                               - clone
                               - static
                             staticIP:
-                              description: Address to publish for a static toolbox.
+                              description: Address to publish for a static toolbox, which must have one (admission policy).
                               type: string
                             staticVMID:
-                              description: VM id to publish for a static toolbox.
+                              description: VM id to publish for a static toolbox, which must have one (admission policy).
                               type: string
                             vncPort:
                               description: VNC port to publish for a static toolbox; 0 for none.
@@ -889,7 +906,8 @@ spec:
                               - macos
                             backend:
                               description: Hypervisor of the VM. firecracker boots an OCI image and can neither clone nor
-                                run Windows.
+                                run Windows. Firecracker needs mode run. All but static toolboxes must use the backend of
+                                the agent (admission policy).
                               type: string
                               default: cloud-hypervisor
                               enum:
@@ -906,7 +924,7 @@ spec:
                               - adb
                             network:
                               description: 'Name of the CNI conflist. Empty: the default network for a booted VM, the network
-                                of the source for a cloned one.'
+                                of the source for a cloned one. See docs/reference/hosts.md#the-guests-network.'
                               type: string
                             forcePull:
                               description: Pull the image even if the node already has it.
@@ -917,18 +935,18 @@ spec:
                               type: boolean
                             guestAgentTimeoutSeconds:
                               description: How long readiness waits for the guest's agent, 60 if absent. After that the pod
-                                becomes Ready with a Warning event. 0 turns the wait off.
+                                becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 3600
                             lockRootPassword:
                               description: Lock the root password of a Linux guest after each boot and fork. The pod is not
-                                Ready until that has succeeded. SSH keys and kubectl exec keep working.
+                                Ready until that has succeeded. SSH keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
                               type: boolean
                             ports:
                               description: Names for ports of the guest, which a NetworkPolicy can refer to. They open or
-                                close nothing.
+                                close nothing. See docs/reference/guest-network.md#networkpolicy.
                               type: array
                               maxItems: 32
                               x-kubernetes-list-type: map
@@ -968,7 +986,7 @@ spec:
                               maximum: 65535
                             storage:
                               description: Size of the root volume. Also requested as ephemeral storage of the pod. A clone
-                                keeps the size of its snapshot.
+                                keeps the size of its snapshot. The default is the image's.
                               anyOf:
                               - type: integer
                               - type: string
@@ -979,8 +997,8 @@ spec:
                                 - a fraction needs quotes, such as '0.5', or a unit, such as 500m
                               - multipleOf: 1
                             resources:
-                              description: CPU and memory of the pod. They size the guest when it is booted; a clone keeps
-                                the topology of its snapshot.
+                              description: 'CPU and memory of the pod. They size the guest when it is booted; a clone keeps
+                                the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/cocoonset.md#sizes-and-quotas.'
                               type: object
                               properties:
                                 claims:
@@ -1053,10 +1071,13 @@ spec:
                 type: integer
                 format: int32
               selector:
-                description: Label selector of the unclaimed sets.
+                description: >-
+                  Label selector of the unclaimed sets and their main pods.
                 type: string
               conditions:
-                description: Ready is true when spec.replicas sets are ready, and otherwise names the cause.
+                description: >-
+                  Ready is true when spec.replicas sets are ready, and otherwise names the cause. See
+                  docs/reference/conditions.md#cocoonpool.
                 # BEGIN conditions, written by hack/sync-crds
                 type: array
                 x-kubernetes-list-type: map

@@ -67,7 +67,10 @@ spec:
       openAPIV3Schema:
         description: >-
           A group of microVMs: one main agent, sub-agents forked from it, and toolboxes. The whole group can be
-          hibernated into a registry and resumed.
+          hibernated into a registry and resumed. Its name is a label value, so it has at most 63 characters. Edit it
+          with merge patches, because a PUT that omits an empty immutable field is refused. Do not prune the annotations
+          of the operator.
+          kubectl takes the short name cs for componentstatuses, so write cocoonset.
         type: object
         properties:
           apiVersion:
@@ -174,14 +177,15 @@ spec:
               fromSnapshot:
                 description: >-
                   A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect on a set
-                  that has guests.
+                  that has guests. See docs/reference/named-snapshots.md#forking.
                 type: string
                 minLength: 1
                 maxLength: 253
                 pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
               fork:
                 description: >-
-                  What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once set.
+                  What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once
+                  set. See docs/reference/named-snapshots.md#what-a-fork-inherits.
                 type: object
                 required:
                 - family
@@ -209,7 +213,7 @@ spec:
               restore:
                 description: >-
                   Rolls the set back to a CocoonSnapshot, once for each request. The state that this replaces is kept as
-                  a CocoonSnapshot first.
+                  a CocoonSnapshot first. See docs/reference/named-snapshots.md#rolling-back.
                 type: object
                 required:
                 - snapshotName
@@ -230,14 +234,14 @@ spec:
               checkpoints:
                 description: >-
                   Takes snapshots of each running VM on a schedule. A guest that is lost with its Node resumes from the
-                  newest.
+                  newest. See docs/reference/named-snapshots.md#checkpoints.
                 type: object
                 required:
                 - interval
                 properties:
                   interval:
                     description: >-
-                      Time between two checkpoints of a VM, such as 90s, 10m or 1h30m; from 10s to 720h.
+                      Time between two checkpoints of a VM, in whole hours, minutes and seconds, such as 90s or 1h30m.
                     type: string
                     maxLength: 16
                     pattern: '^([0-9]{1,6}[hms])+$'
@@ -255,14 +259,15 @@ spec:
               idle:
                 description: >-
                   Suspends the set when none of its VMs is in use. A connection to its Service, kubectl exec, kubectl
-                  port-forward or kubectl cocoon wake resumes it.
+                  port-forward or kubectl cocoon wake resumes it. See docs/reference/idle.md#idle-suspend.
                 type: object
                 required:
                 - suspendAfter
                 properties:
                   suspendAfter:
                     description: >-
-                      For how long every VM must have been idle, such as 90s or 10m; from 10s to 720h.
+                      For how long every VM must have been idle, in whole hours, minutes and seconds, such as 90s or
+                      10m.
                     type: string
                     maxLength: 16
                     pattern: '^([0-9]{1,6}[hms])+$'
@@ -293,7 +298,7 @@ spec:
                     oneOf: [{enum: ["a fraction needs quotes, such as '0.5', or a unit, such as 500m"]}, {multipleOf: 1}]
               lifecycle:
                 description: >-
-                  Ends the use of the set at a given time.
+                  Ends the use of the set at a given time. See docs/reference/idle.md#expiry.
                 type: object
                 properties:
                   shutdownTime:
@@ -312,23 +317,27 @@ spec:
                   durationSeconds:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
-                      down, and starts again in a restored backup. Without shutdownTime it has no effect.
+                      down, and starts again in a restored backup. Without shutdownTime it has no effect. See
+                      docs/reference/time-limits.md.
                     type: integer
                     format: int64
                     minimum: 0
               denyIngress:
                 description: >-
-                  The guests accept no connection from other guests or pods, except from those of this set and those that
-                  a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies.
+                  The guests accept no connection from other guests or pods, except from those of this set and those
+                  that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies. See
+                  docs/reference/guest-network.md#denying-ingress.
                 type: boolean
               confirmEgress:
                 description: >-
                   The nodes confirm each edit of egress, and the condition EgressConfirmed says when it is in force.
+                  Forks do not inherit it. See docs/reference/guest-network.md#changing-the-list.
                 type: boolean
               egress:
                 description: >-
                   Limits the DNS names that the guests resolve, and the public addresses that they reach, to a list.
-                  Private addresses are left to NetworkPolicies. An edit applies to running guests.
+                  Private addresses are left to NetworkPolicies. An edit applies to running guests. See
+                  docs/reference/guest-network.md#egress-by-name.
                 type: object
                 properties:
                   domains:
@@ -374,6 +383,7 @@ spec:
                         credential:
                           description: >-
                             A header that the host adds to HTTPS requests for this name on port 443, outside the guest.
+                            See docs/reference/credentials.md.
                           type: object
                           required:
                           - secretName
@@ -387,7 +397,8 @@ spec:
                               pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'
               service:
                 description: >-
-                  Gives the set a Service of the same name that leads to its main agent.
+                  Gives the set a Service of the same name that leads to its main agent. See
+                  docs/reference/idle.md#wake-on-a-connection.
                 type: object
                 required:
                 - ports
@@ -435,16 +446,19 @@ spec:
                 properties:
                   replicas:
                     description: >-
-                      Number of sub-agents, in slots 1 to N, in addition to the main agent in slot 0. kubectl scale
-                      and autoscalers change this field.
+                      Number of sub-agents, at most 10000, in slots 1 to N; the main agent in slot 0 is not counted.
+                      kubectl scale and autoscalers change this field, and scaling down deletes the highest slots. A
+                      HorizontalPodAutoscaler leaves a set alone while this is 0. A set can be suspended only if its
+                      records fit into Kubernetes' 256 KiB of annotations, which is at most about 2,600 guests, and
+                      fewer with long names. A larger one keeps running, and the reason ReconcileFailed gives the sizes.
                     type: integer
                     format: int32
                     default: 0
                     minimum: 0
                   image:
                     description: >-
-                      Snapshot to clone, as repository and optional tag; or, with mode run, an image reference or a
-                      URL.
+                      With mode clone, the snapshot to clone, as repo[:tag] (admission policy). With mode run, an image
+                      reference, or a URL that the administrator allows. See docs/reference/isolation.md#images.
                     type: string
                     minLength: 1
                   mode:
@@ -563,7 +577,7 @@ spec:
                     description: >-
                       A program that runs in each Linux agent with its variables, and is restarted when it exits. No
                       shell interprets it, and $(NAME) is not expanded. An edit replaces the program and keeps the
-                      guest.
+                      guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/command.md.
                     type: array
                     minItems: 1
                     maxItems: 64
@@ -596,7 +610,8 @@ spec:
                     pattern: '^/[^\x00]*$'
                   readinessProbe:
                     description: >-
-                      A periodic check of each agent, as for a container. The pod is Ready only while it passes.
+                      A periodic check of each agent, as for a container. The pod is Ready only while it passes. See
+                      docs/reference/command.md#readiness-probes.
                     type: object
                     properties:
                       exec:
@@ -749,7 +764,7 @@ spec:
                       ConfigMaps and Secrets whose keys become environment variables of Linux guests, in the file
                       /run/cocoon/env and in exec sessions. The namespace must be in the chart value
                       node.environmentNamespaces. Delivered values are part of the guest's snapshots and forks. The
-                      condition EnvironmentDelivered shows the result.
+                      condition EnvironmentDelivered shows the result. See docs/reference/environment.md.
                     type: array
                     items:
                       type: object
@@ -806,6 +821,8 @@ spec:
                   backend:
                     description: >-
                       Hypervisor of the VM. firecracker boots an OCI image and can neither clone nor run Windows.
+                      Firecracker needs mode run. All but static toolboxes must use the backend of the agent (admission
+                      policy).
                     type: string
                     default: cloud-hypervisor
                     enum:
@@ -824,7 +841,7 @@ spec:
                   network:
                     description: >-
                       Name of the CNI conflist. Empty: the default network for a booted VM, the network of the source
-                      for a cloned one.
+                      for a cloned one. See docs/reference/hosts.md#the-guests-network.
                     type: string
                   forcePull:
                     description: >-
@@ -837,19 +854,21 @@ spec:
                   guestAgentTimeoutSeconds:
                     description: >-
                       How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
-                      with a Warning event. 0 turns the wait off.
+                      with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
                     type: integer
                     format: int32
                     minimum: 0
                     maximum: 3600
                   lockRootPassword:
                     description: >-
-                      Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
-                      that has succeeded. SSH keys and kubectl exec keep working.
+                      Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until that
+                      has succeeded. SSH keys and kubectl exec keep working. See
+                      docs/reference/guest-setup.md#locking-the-root-password.
                     type: boolean
                   ports:
                     description: >-
-                      Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing.
+                      Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing. See
+                      docs/reference/guest-network.md#networkpolicy.
                     type: array
                     maxItems: 32
                     x-kubernetes-list-type: map
@@ -893,8 +912,8 @@ spec:
                     maximum: 65535
                   storage:
                     description: >-
-                      Size of the root volume. Also requested as ephemeral storage of the pod. A clone keeps the size
-                      of its snapshot.
+                      Size of the root volume. Also requested as ephemeral storage of the pod. A clone keeps the size of
+                      its snapshot. The default is the image's.
                     anyOf:
                     - type: integer
                     - type: string
@@ -904,7 +923,8 @@ spec:
                   resources:
                     description: >-
                       CPU and memory of the pod. They size the guest when it is booted; a clone keeps the topology of
-                      its snapshot.
+                      its snapshot. A fraction needs quotes, as in cpu: "0.5". See
+                      docs/reference/cocoonset.md#sizes-and-quotas.
                     type: object
                     properties:
                       claims:
@@ -968,14 +988,16 @@ spec:
                   properties:
                     name:
                       description: >-
-                        Name of the toolbox, unique in the set and not a number.
+                        Name of the toolbox, a DNS label. It must be unique in the set and not a number, which an
+                        admission policy and the operator check. If the name of its VM is shortened, it must fit into
+                        the 39 characters that are kept (admission policy).
                       type: string
                       minLength: 1
                       maxLength: 63
                       pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
                     image:
                       description: >-
-                        Same format as agent.image. Not needed for a static toolbox.
+                        Same format as agent.image. Required unless the mode is static (admission policy).
                       type: string
                     mode:
                       description: >-
@@ -989,11 +1011,11 @@ spec:
                       - static
                     staticIP:
                       description: >-
-                        Address to publish for a static toolbox.
+                        Address to publish for a static toolbox, which must have one (admission policy).
                       type: string
                     staticVMID:
                       description: >-
-                        VM id to publish for a static toolbox.
+                        VM id to publish for a static toolbox, which must have one (admission policy).
                       type: string
                     vncPort:
                       description: >-
@@ -1016,6 +1038,8 @@ spec:
                     backend:
                       description: >-
                         Hypervisor of the VM. firecracker boots an OCI image and can neither clone nor run Windows.
+                        Firecracker needs mode run. All but static toolboxes must use the backend of the agent
+                        (admission policy).
                       type: string
                       default: cloud-hypervisor
                       enum:
@@ -1033,8 +1057,8 @@ spec:
                       - adb
                     network:
                       description: >-
-                        Name of the CNI conflist. Empty: the default network for a booted VM, the network of the
-                        source for a cloned one.
+                        Name of the CNI conflist. Empty: the default network for a booted VM, the network of the source
+                        for a cloned one. See docs/reference/hosts.md#the-guests-network.
                       type: string
                     forcePull:
                       description: >-
@@ -1047,7 +1071,7 @@ spec:
                     guestAgentTimeoutSeconds:
                       description: >-
                         How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
-                        with a Warning event. 0 turns the wait off.
+                        with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
                       type: integer
                       format: int32
                       minimum: 0
@@ -1055,11 +1079,13 @@ spec:
                     lockRootPassword:
                       description: >-
                         Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
-                        that has succeeded. SSH keys and kubectl exec keep working.
+                        that has succeeded. SSH keys and kubectl exec keep working. See
+                        docs/reference/guest-setup.md#locking-the-root-password.
                       type: boolean
                     ports:
                       description: >-
                         Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing.
+                        See docs/reference/guest-network.md#networkpolicy.
                       type: array
                       maxItems: 32
                       x-kubernetes-list-type: map
@@ -1103,8 +1129,8 @@ spec:
                       maximum: 65535
                     storage:
                       description: >-
-                        Size of the root volume. Also requested as ephemeral storage of the pod. A clone keeps the
-                        size of its snapshot.
+                        Size of the root volume. Also requested as ephemeral storage of the pod. A clone keeps the size
+                        of its snapshot. The default is the image's.
                       anyOf:
                       - type: integer
                       - type: string
@@ -1113,8 +1139,9 @@ spec:
                       oneOf: [{enum: ["a fraction needs quotes, such as '0.5', or a unit, such as 500m"]}, {multipleOf: 1}]
                     resources:
                       description: >-
-                        CPU and memory of the pod. They size the guest when it is booted; a clone keeps the topology
-                        of its snapshot.
+                        CPU and memory of the pod. They size the guest when it is booted; a clone keeps the topology of
+                        its snapshot. A fraction needs quotes, as in cpu: "0.5". See
+                        docs/reference/cocoonset.md#sizes-and-quotas.
                       type: object
                       properties:
                         claims:
@@ -1169,7 +1196,7 @@ spec:
               message: fork is immutable once set
           status:
             description: >-
-              The observed state, written by the operator.
+              The observed state, written by the operator. It is not updated while the set is being deleted.
             type: object
             # kstatus (Helm, Flux) takes an object without observedGeneration for ready.
             default:
@@ -1177,12 +1204,13 @@ spec:
             properties:
               observedGeneration:
                 description: >-
-                  The generation of the set that this status was computed for.
+                  The generation of the set that this status was computed for. It is 0 until the operator has seen the
+                  set.
                 type: integer
                 format: int64
               phase:
                 description: >-
-                  Summary of the state of the set.
+                  Summary of the state of the set. See docs/concepts.md#phases.
                 type: string
                 enum:
                 - Pending
@@ -1247,7 +1275,9 @@ spec:
                       type: string
                     vmName:
                       description: >-
-                        Name of the VM, which is also the name of its repository in the registry.
+                        Name of the VM, which is also the name of its repository in the registry. It is vk-NAMESPACE-POD
+                        and 6 hex digits. A name beyond 63 characters is shortened to vk-, the last 39 characters of
+                        NAMESPACE-POD, and a hash of 20.
                       type: string
                     vmID:
                       description: >-
@@ -1354,8 +1384,9 @@ spec:
                       type: boolean
                     snapshot:
                       description: >-
-                        Epoch and digest of the snapshot from which that VM resumed. A failover can return to it.
-                        It is given-up once a user or an edit has deleted the pod.
+                        Epoch and digest of the snapshot from which that VM resumed. A failover can return to it. It is
+                        given-up once a user or an edit has deleted the pod. See
+                        docs/reference/lost-hosts.md#the-state-that-a-guest-resumes.
                       type: string
                     hostLost:
                       description: >-
@@ -1366,7 +1397,8 @@ spec:
                 - podName
               summary:
                 description: >-
-                  An overview for people. Each field is absent when it is unknown.
+                  An overview, which kubectl get -o wide and kubectl cocoon list show. Each field is absent when it is
+                  unknown. For a claimed set, end does not take the end of its claim into account.
                 type: object
                 properties:
                   createdBy:
@@ -1395,7 +1427,8 @@ spec:
                     format: date-time
               stateLosses:
                 description: >-
-                  The latest loss of a guest's memory for each pod name.
+                  The latest loss of a guest's memory for each pod name. See
+                  docs/reference/conditions.md#lost-guest-state.
                 type: array
                 items:
                   type: object
@@ -1460,7 +1493,7 @@ spec:
                     type: string
               restore:
                 description: >-
-                  Progress of the latest spec.restore.
+                  Progress of the latest spec.restore. See docs/reference/named-snapshots.md#rolling-back.
                 type: object
                 properties:
                   snapshotName:
@@ -1515,7 +1548,8 @@ spec:
                     type: boolean
               postponed:
                 description: >-
-                  Time limits of the spec that end later than it says, after make down or a restore from a backup.
+                  Time limits of the spec that end later than it says, after make down or a restore from a backup. See
+                  docs/reference/time-limits.md#stops-and-backups.
                 type: array
                 maxItems: 2
                 items:
@@ -1536,7 +1570,8 @@ spec:
                       format: date-time
               expiry:
                 description: >-
-                  What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored.
+                  What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored. See
+                  docs/reference/upgrade-older.md#expiry.
                 type: object
                 properties:
                   shutdownTime:
@@ -1601,7 +1636,8 @@ spec:
                           format: int32
               conditions:
                 description: >-
-                  Ready, Progressing and Suspended; Reconciling or Stalled while the set waits for something.
+                  Ready, Progressing and Suspended; Reconciling or Stalled while the set waits for something. See
+                  docs/reference/conditions.md#cocoonset.
                 type: array
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:

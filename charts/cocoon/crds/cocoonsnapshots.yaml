@@ -45,7 +45,7 @@ spec:
       openAPIV3Schema:
         description: >-
           A named snapshot of one VM, or of all VMs of a CocoonSet. It outlives its source, and deleting it frees its
-          storage.
+          storage. See docs/reference/named-snapshots.md.
         type: object
         required:
         - spec
@@ -95,7 +95,8 @@ spec:
               allowLocalCapture:
                 description: >-
                   Forks may start from the host's capture of a single running guest, which is uploaded only when that is
-                  needed. It has an effect only with the annotation client.cocoonstack.io/for-fork.
+                  needed. It has an effect only with the annotation client.cocoonstack.io/for-fork. See
+                  docs/reference/named-snapshots.md#forks-from-a-local-capture.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: >-
@@ -133,17 +134,17 @@ spec:
                 format: date-time
               withdrawalTime:
                 description: >-
-                  When a request to a node or a copy was last abandoned.
+                  When a request to a node or a copy was last abandoned, as after a timeout, a failure or a deletion.
                 type: string
                 format: date-time
               storedBytes:
                 description: >-
-                  Sum over the members.
+                  Size of the layers of all its VMs, including those that other snapshots share.
                 type: integer
                 format: int64
               uploadedBytes:
                 description: >-
-                  Sum over the members.
+                  Size of the layers that were uploaded for it.
                 type: integer
                 format: int64
               tag:
@@ -186,17 +187,20 @@ spec:
                     type: string
                     format: date-time
               hadClaimVariables:
-                description: True if that set had a claim with env or envFrom, whose values may be in the snapshot.
+                description: >-
+                  True if its set had a claim with env or envFrom, whose values may be in the snapshot.
                 type: boolean
               forkTemplate:
                 description: >-
                   The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables and
                   restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit.
+                  Only snapshots that users create have this field, and only if it is at most 384 KiB. See
+                  docs/reference/named-snapshots.md#what-a-fork-inherits.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               setSpec:
                 description: >-
-                  The spec of that set.
+                  The spec of its set. Only snapshots that users create have it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               members:
@@ -272,7 +276,7 @@ spec:
                       format: date-time
               conditions:
                 description: >-
-                  Standard conditions, one of each type.
+                  Ready is true when every VM is in the registry. See docs/reference/conditions.md#cocoonsnapshot.
                 type: array
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:

@@ -141,6 +141,14 @@ static size_t count_annotation_bytes(const json_t *json) {
     return bytes;
 }
 
+static struct cc_reboot_status decode_reboot_status(const json_t *json, struct cc_arena *arena) {
+    return (struct cc_reboot_status){.id = cc_api_text(json, "id", arena),
+                                     .phase = cc_api_text(json, "phase", arena),
+                                     .reason = cc_api_text(json, "reason", arena),
+                                     .message = cc_api_text(json, "message", arena),
+                                     .is_synced = cc_json_bool(json, "synced")};
+}
+
 static int decode_members(const json_t *json, struct cc_cocoonset *set, struct cc_err *err) {
     struct cc_arena *arena = &set->base.arena;
     const json_t *spec;
@@ -162,6 +170,7 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
     cc_cocoonset_status_decode(cc_json_member(json, "status"), arena, &set->status);
     cc_restore_status_decode(cc_json_path(json, "status", "fromSnapshot", NULL), arena, &set->origin_status);
     cc_restore_status_decode(cc_json_path(json, "status", "restore", NULL), arena, &set->restore_status);
+    set->reboot_status = decode_reboot_status(cc_json_path(json, "status", "reboot", NULL), arena);
     cc_cocoonset_sandbox_decode(set->has_spec ? spec : NULL, cc_json_member(json, "status"), arena, set);
     if (set->has_spec)
         cc_cocoonset_find_unreadable(spec, set);

@@ -111,6 +111,15 @@ struct cc_restore_status {
     const char *replaced;   /* the CocoonSnapshot with the state from before */
     struct cc_strlist done; /* "<snapshot>/<request id>" of the latest requests that are never repeated */
 };
+#define CC_REBOOT_REBOOTING "Rebooting"
+#define CC_REBOOT_COMPLETED "Completed"
+#define CC_REBOOT_REFUSED "Refused"
+#define CC_REBOOT_FAILED "Failed"
+/* status.reboot (meta/reboot.h). cc_cocoonset_status_patch leaves it alone. */
+struct cc_reboot_status {
+    const char *id, *phase, *reason, *message;
+    bool is_synced;
+};
 struct cc_checkpoint_spec {
     int64_t interval_s; /* 0 = off */
     int32_t keep;       /* >= 1 */
@@ -174,6 +183,7 @@ struct cc_cocoonset {
     struct cc_restore_request restore;
     struct cc_checkpoint_spec checkpoints;
     struct cc_restore_status origin_status, restore_status; /* status.fromSnapshot and status.restore */
+    struct cc_reboot_status reboot_status;
     struct cc_idle_spec idle;
     struct cc_expiry_spec expiry;        /* spec.lifecycle */
     struct cc_expiry_spec expiry_status; /* status.expiry */

@@ -58,6 +58,7 @@ int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *er
     node->kubelet_version = cc_json_text_dup(cc_json_member(status, "nodeInfo"), "kubeletVersion", arena);
     node->allocatable_cpu = cc_json_text_dup(cc_json_member(status, "allocatable"), "cpu", arena);
     node->allocatable_memory = cc_json_text_dup(cc_json_member(status, "allocatable"), "memory", arena);
+    node->allocatable_storage = cc_json_text_dup(cc_json_member(status, "allocatable"), "ephemeral-storage", arena);
     *ret = &node->base;
     return 0;
 }

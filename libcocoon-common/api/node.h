@@ -30,7 +30,7 @@ struct cc_node {
     bool is_out_of_service; /* by the taint with which an administrator says that it is shut down */
     const char *provider_id, *kubelet_version; /* "" when absent */
 
-    const char *allocatable_cpu, *allocatable_memory; /* quantities; "" when absent */
+    const char *allocatable_cpu, *allocatable_memory, *allocatable_storage; /* quantities; "" when absent */
 };
 static inline const struct cc_node *cc_node_of(const struct cc_object *object) {
     return (const struct cc_node *)object;

@@ -71,6 +71,7 @@ struct vk_snapshot_record {
     const char *id, *name, *image, *image_digest, *image_type, *hypervisor, *description;
     int64_t created_unix_s; /* 0 unknown */
     int64_t memory_bytes;   /* 0 unknown */
+    int64_t storage_bytes;  /* 0 unknown */
 };
 void vk_snapshot_record_free(struct vk_snapshot_record *record);
 CC_DEFINE_CLEANUP(struct vk_snapshot_record, vk_snapshot_record_free)
@@ -98,6 +99,9 @@ struct vk_clone_options {
     bool may_share;
     int nics; /* -1 = no override */
     struct vk_cpu_policy cpu;
+    /* The VM boots a copy of the snapshot's disk, which needs VK_FEATURE_DISK_BOOT. A size of 0 is the snapshot's. */
+    bool boots;
+    int64_t cpus, memory_bytes, storage_bytes;
 };
 struct vk_run_options {
     const char *name, *image, *network, *backend, *os;

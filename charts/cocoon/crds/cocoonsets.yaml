@@ -1533,6 +1533,37 @@ spec:
                     type: array
                     items:
                       type: string
+              reboot:
+                description: >-
+                  Progress of the latest reboot of the main agent from its disk. The annotation
+                  cocoonset.cocoonstack.io/reboot-request asks for one, and so does an edit of a running guest's size.
+                type: object
+                properties:
+                  id:
+                    description: >-
+                      The id of the request, or edit-GENERATION for an edit.
+                    type: string
+                  phase:
+                    description: >-
+                      Refused means that nothing was touched. Completed means that the rebooted guest runs.
+                    type: string
+                    enum:
+                    - Rebooting
+                    - Completed
+                    - Refused
+                    - Failed
+                  reason:
+                    description: >-
+                      Machine-readable reason for the phase.
+                    type: string
+                  message:
+                    description: >-
+                      Human-readable details.
+                    type: string
+                  synced:
+                    description: >-
+                      Whether the guest wrote its files to its disk first. If not, it boots as after a power cut.
+                    type: boolean
               fork:
                 description: >-
                   Present once the operator has compared the NetworkPolicies of a new fork with those of its source.

@@ -38,6 +38,7 @@ struct op_set_notes {
     struct cc_mono marked_since;     /* when a reconcile first began with OP_KEY_PENDING_TAG_WRITE; 0 = it is absent */
     struct cc_mono latest_free_at;   /* when the wait of meta/pending_save.h ends; 0 = it has not begun */
     struct cc_mono pin_sweep_due;    /* see late_pins.h; 0 = none is pending */
+    struct cc_mono reboot_stalled;   /* when the present stage of a reboot first failed; 0 = it has not */
     bool is_new;                     /* this process has added its finalizer; noted only before takeover_ends */
     bool has_displaced_pin;          /* this process has requested a copy of one, which the cache may lack */
     bool has_refused_pod;            /* the API server has forbidden the last create of one */

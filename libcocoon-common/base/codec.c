@@ -81,52 +81,68 @@ bool cc_digest_is_valid(const char *text) {
     return text && strncmp(text, "sha256:", 7) == 0 && strlen(text) == 71 && strspn(text + 7, "0123456789abcdef") == 64;
 }
 
+static const char BASE64_ALPHABET[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
 char *cc_base64_encode(const void *bytes, size_t count) {
-    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     const uint8_t *in = bytes;
     char *text = cc_xmalloc((count + 2) / 3 * 4 + 1);
     char *out = text;
     for (size_t i = 0; i < count; i += 3) {
         size_t left = count - i;
         uint32_t group = (uint32_t)in[i] << 16 | (left > 1 ? (uint32_t)in[i + 1] << 8 : 0) | (left > 2 ? in[i + 2] : 0);
-        *out++ = alphabet[group >> 18];
-        *out++ = alphabet[group >> 12 & 63];
-        *out++ = left > 1 ? alphabet[group >> 6 & 63] : '=';
-        *out++ = left > 2 ? alphabet[group & 63] : '=';
+        *out++ = BASE64_ALPHABET[group >> 18];
+        *out++ = BASE64_ALPHABET[group >> 12 & 63];
+        *out++ = left > 1 ? BASE64_ALPHABET[group >> 6 & 63] : '=';
+        *out++ = left > 2 ? BASE64_ALPHABET[group & 63] : '=';
     }
     *out = '\0';
     return text;
 }
 
-static int base64_value(char byte) {
-    if (byte >= 'A' && byte <= 'Z')
-        return byte - 'A';
-    if (byte >= 'a' && byte <= 'z')
-        return byte - 'a' + 26;
-    if (byte >= '0' && byte <= '9')
-        return byte - '0' + 52;
-    if (byte == '+' || byte == '-')
-        return 62;
-    if (byte == '/' || byte == '_')
-        return 63;
-    return -1;
+#define NO_SYMBOL 0xff
+
+/* A table, because branches on the symbols of random data are mispredicted. It has both alphabets. */
+static void fill_symbol_values(uint8_t values[256]) {
+    memset(values, NO_SYMBOL, 256);
+    for (uint8_t i = 0; i < 64; i++)
+        values[(uint8_t)BASE64_ALPHABET[i]] = i;
+    values['-'] = values['+'];
+    values['_'] = values['/'];
+}
+
+/* Decodes groups of four symbols up to the first group that has another byte. Returns the number of groups. */
+static size_t decode_whole_groups(const uint8_t values[256], const uint8_t *text, size_t length, uint8_t *to) {
+    size_t groups = 0;
+    for (; groups < length / 4; groups++, text += 4) {
+        uint32_t a = values[text[0]], b = values[text[1]], c = values[text[2]], d = values[text[3]];
+        if ((a | b | c | d) == NO_SYMBOL)
+            break;
+        uint32_t group = a << 18 | b << 12 | c << 6 | d;
+        *to++ = (uint8_t)(group >> 16);
+        *to++ = (uint8_t)(group >> 8);
+        *to++ = (uint8_t)group;
+    }
+    return groups;
 }
 
 bool cc_base64_decode(const char *text, uint8_t **ret, size_t *ret_count) {
-    uint8_t *bytes = cc_xmalloc(strlen(text) / 4 * 3 + 4);
-    size_t count = 0, symbols = 0, padding = 0;
+    size_t length = strlen(text);
+    uint8_t values[256], *bytes = cc_xmalloc(length / 4 * 3 + 4);
+    fill_symbol_values(values);
+    size_t groups = decode_whole_groups(values, (const uint8_t *)text, length, bytes);
+    size_t count = 3 * groups, symbols = 0, padding = 0;
     uint32_t group = 0;
-    for (; *text; text++) {
+    for (text += 4 * groups; *text; text++) {
         if (strchr(" \t\r\n", *text))
             continue;
         if (*text == '=') {
             padding++;
             continue;
         }
-        int value = base64_value(*text);
-        if (value < 0 || padding)
+        uint8_t value = values[(uint8_t)*text];
+        if (value == NO_SYMBOL || padding)
             goto malformed;
-        group = group << 6 | (uint32_t)value;
+        group = group << 6 | value;
         if (++symbols % 4 == 0) {
             bytes[count++] = (uint8_t)(group >> 16);
             bytes[count++] = (uint8_t)(group >> 8);

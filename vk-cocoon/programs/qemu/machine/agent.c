@@ -1,6 +1,7 @@
 #include "machine/agent.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,23 +13,56 @@
 #include "host/files.h"
 
 #define READ_BYTES ((size_t)65536)
+#define USUAL_HEAD(type) "{\"type\":\"" type "\",\"data\":\""
+#define USUAL_HEAD_BYTES (sizeof USUAL_HEAD("stdout") - 1)
+#define USUAL_TAIL "\"}"
+#define USUAL_TAIL_BYTES (sizeof USUAL_TAIL - 1)
 
-static int write_output(const json_t *message, int fd, struct cc_err *err) {
-    uint8_t *bytes cc_cleanup(cc_free_p) = NULL;
+struct output {
+    bool is_stderr;
+    uint8_t *bytes;
     size_t count;
-    if (!cc_base64_decode(cc_text_or(cc_json_text(message, "data"), ""), &bytes, &count))
-        return cc_err_set(err, CC_PROTOCOL, "the guest sent output that is not base64");
-    return write_all(fd, bytes, count) ? 0 : cc_err_errno(err, errno, "write the output");
+};
+
+static void output_done(struct output *output) {
+    free(output->bytes);
+}
+
+static int write_output(const struct output *output, int out, int error, struct cc_err *err) {
+    if (!write_all(output->is_stderr ? error : out, output->bytes, output->count))
+        return cc_err_errno(err, errno, "write the output");
+    return 0;
+}
+
+/* Output as cocoon-guest spells it bypasses the JSON parser, which would take most of a download's time. Base64 has
+ * neither a quote nor a backslash, so a line that the parser would read otherwise is not decoded here. */
+static bool decode_usual_output(const char *line, size_t count, struct output *ret) {
+    if (count < USUAL_HEAD_BYTES + USUAL_TAIL_BYTES || count > AGENT_LINE_BYTES_MAX || memchr(line, '\0', count) ||
+        memcmp(line + count - USUAL_TAIL_BYTES, USUAL_TAIL, USUAL_TAIL_BYTES) != 0)
+        return false;
+    ret->is_stderr = memcmp(line, USUAL_HEAD("stderr"), USUAL_HEAD_BYTES) == 0;
+    if (!ret->is_stderr && memcmp(line, USUAL_HEAD("stdout"), USUAL_HEAD_BYTES) != 0)
+        return false;
+    char *text cc_cleanup(cc_free_p) =
+        cc_xstrndup(line + USUAL_HEAD_BYTES, count - USUAL_HEAD_BYTES - USUAL_TAIL_BYTES);
+    return cc_base64_decode(text, &ret->bytes, &ret->count);
 }
 
 /* Other types are ignored. */
 static int handle(const char *line, size_t count, int out, int error, int *ret_status, struct cc_err *err) {
+    struct output output cc_cleanup(output_done) = {0};
+    if (decode_usual_output(line, count, &output))
+        return write_output(&output, out, error, err);
     json_t *message cc_cleanup(cc_json_decref_p) = NULL;
     if (cc_json_parse(line, count, AGENT_LINE_BYTES_MAX, &message, NULL))
         return cc_err_set(err, CC_PROTOCOL, "the guest sent a line that is not JSON");
     const char *type = cc_json_text(message, "type");
-    if (cc_text_equal(type, "stdout") || cc_text_equal(type, "stderr"))
-        return write_output(message, cc_text_equal(type, "stdout") ? out : error, err);
+    output.is_stderr = cc_text_equal(type, "stderr");
+    if (output.is_stderr || cc_text_equal(type, "stdout")) {
+        if (!cc_base64_decode(cc_text_or(cc_json_text(message, "data"), ""), &output.bytes, &output.count))
+            return cc_err_set(err, CC_PROTOCOL, "the guest sent output that is not base64");
+        return write_output(&output, out, error, err);
+    }
     if (cc_text_equal(type, "error"))
         return cc_err_set(err, CC_IO, "agent: %s", cc_text_or(cc_json_text(message, "message"), "failed"));
     if (cc_text_equal(type, "exit")) {

@@ -35,14 +35,20 @@ static void close_input(void) {
     send_message(json_pack("{s:s}", "type", "stdin_close"));
 }
 
+/* Base64 needs no escapes, so bulk input bypasses the JSON library. */
+static bool send_chunk(const void *bytes, size_t count) {
+    char *data cc_cleanup(cc_free_p) = cc_base64_encode(bytes, count);
+    char *line cc_cleanup(cc_free_p) = cc_xasprintf("{\"type\":\"stdin\",\"data\":\"%s\"}\n", data);
+    return write_all(session, line, strlen(line));
+}
+
 /* On a thread, since a command may write before it reads. */
 static void *send_input(void *unused) {
     static char chunk[INPUT_CHUNK_BYTES];
     for (ssize_t got; (got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, chunk, sizeof chunk))) != 0;) {
         if (got < 0)
             die("exec: read stdin: %m");
-        char *data cc_cleanup(cc_free_p) = cc_base64_encode(chunk, (size_t)got);
-        if (!send_message(json_pack("{s:s,s:s}", "type", "stdin", "data", data)))
+        if (!send_chunk(chunk, (size_t)got))
             return unused;
     }
     close_input();

@@ -1,0 +1,65 @@
+/* Goal: a command's output arrives whole on the right descriptor, however the guest spells its JSON, and a line that is
+ * no valid message writes nothing. */
+#include <check.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/alloc.h"
+#include "base/file.h"
+#include "host/files.h"
+#include "machine/agent.h"
+
+#define EXIT_LINE "\n{\"type\":\"exit\",\"exit_code\":3}\n"
+#define LINE(text) text EXIT_LINE, sizeof(text EXIT_LINE) - 1
+
+static const struct {
+    const char *session;
+    size_t bytes;
+    int rc;
+    const char *out, *error;
+} SESSIONS[] = {
+    {LINE("{\"type\":\"stdout\",\"data\":\"Zm9vYmE=\"}"), 0, "fooba", ""},
+    {LINE("{\"type\":\"stderr\",\"data\":\"Zm9vYmE=\"}"), 0, "", "fooba"},
+    {LINE("{\"type\":\"stdout\",\"data\":\"\"}"), 0, "", ""},
+    {LINE("{\"data\": \"Zm9v\", \"type\": \"stderr\"}"), 0, "", "foo"},
+    {LINE("{\"type\":\"stdout\",\"data\":\"Pz8\\/\"}"), 0, "???", ""},
+    {LINE("{\"type\":\"stdout\",\"data\":\"Zm9v\",\"more\":\"YmFy\"}"), 0, "foo", ""},
+    {LINE("{\"type\":\"stdlog\",\"data\":\"Zm9v\"}"), 0, "", ""},
+    {LINE("{\"type\":\"stdout\",\"data\":\"}"), CC_PROTOCOL, "", ""},
+    {LINE("{\"type\":\"stdout\",\"data\":\"Zm9v\0YmFy\"}"), CC_PROTOCOL, "", ""},
+    {LINE("{\"type\":\"stdout\",\"data\":\"Zm9vY*Fy\"}"), CC_PROTOCOL, "", ""},
+    {LINE("{\"type\":\"stdout\",\"data\":\"Zm9vYmFy"), CC_PROTOCOL, "", ""},
+};
+
+static void expect_content(int fd, const char *wanted) {
+    char found[16] = {0};
+    ck_assert_int_ge(pread(fd, found, sizeof found - 1, 0), 0);
+    ck_assert_str_eq(found, wanted);
+}
+
+START_TEST(output__is_the_same_in_any_spelling) {
+    int session cc_cleanup(cc_fd_close_p) = memfd_create("session", 0);
+    int out cc_cleanup(cc_fd_close_p) = memfd_create("out", 0);
+    int error cc_cleanup(cc_fd_close_p) = memfd_create("error", 0);
+    struct cc_err err;
+    int status;
+    ck_assert(write_all(session, SESSIONS[_i].session, SESSIONS[_i].bytes) && lseek(session, 0, SEEK_SET) == 0);
+    ck_assert_int_eq(agent_receive(session, out, error, &status, &err), SESSIONS[_i].rc);
+    ck_assert_int_eq(status, SESSIONS[_i].rc ? -1 : 3);
+    expect_content(out, SESSIONS[_i].out);
+    expect_content(error, SESSIONS[_i].error);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("qemu agent");
+    TCase *tests = tcase_create("all");
+    tcase_add_loop_test(tests, output__is_the_same_in_any_spelling, 0, CC_ARRAY_LENGTH(SESSIONS));
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

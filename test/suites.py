@@ -326,6 +326,7 @@ SUITES = [
     bench("bench-wake", 300),
     bench("bench-waits", 600, runner=WITH_CLIENT),
     bench("bench-large", 2400, "$*", runner='"$(hack/python-client)" -B'),
+    bench("bench-stops", 1800, "$*", runner='"$(hack/python-client)" -B'),
     bench("bench-boot", 300),
     bench("bench-hibernates", 180),
     bench("bench-claims", 300, "$*", vms=False),

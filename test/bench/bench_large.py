@@ -19,7 +19,6 @@ forks BENCH_REPEATS (1) times, and takes their medians."""
 import concurrent.futures
 import contextlib
 import functools
-import importlib.util
 import os
 import pathlib
 import resource
@@ -34,19 +33,14 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import bench
-from bench_scale import SET_PATH
 from cases import expect
-from cluster import REPO, QemuNode, enter_namespace, http_get, wait
+from cluster import REPO, enter_namespace, wait
 from contenders import THIS_BUILD, BuildCluster, Contender, builds_of, finish, spread_row
 from default_image import default_layout
-from node_meter import Cost, NodeMeter
+from large_guests import DATA, FULL_MIB, MIB, PATIENCE, LargeGuests, load_client, medians, size_of
+from node_meter import Cost
 from oci_layout import push
-from pages_image import push_pages_image
-from tenants import User
 
-FULL_MIB = {"memory": 2000, "disk": 1000, "default": 0, "pool": 1000}
-SIZE_VARIABLES = {"memory": "BENCH_LARGE_MIB", "disk": "BENCH_DISK_MIB", "pool": "BENCH_DISK_MIB"}
-MIB = FULL_MIB | {guest: int(os.environ[variable]) for guest, variable in SIZE_VARIABLES.items() if variable in os.environ}
 RELEASES = dict.fromkeys(MIB, bench.BASELINE) | {"pool": "0.6.0"}  # with which each guest is compared
 ALL_PARTS = ("pause", "share", "fork", "further", "first-fork")
 GUESTS = [word for word in sys.argv[1:] if word in MIB] or list(MIB)
@@ -54,8 +48,7 @@ PARTS = {word for word in sys.argv[1:] if word in ALL_PARTS} or set(ALL_PARTS)
 REPEATS = int(os.environ.get("BENCH_REPEATS", "1"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
 RELEASE_ROUNDS = int(os.environ.get("BENCH_RELEASE_ROUNDS", ROUNDS))
-PATIENCE = 600 + max(MIB.values())
-DATA, CHANGED_STEP, SAMPLE_STEP, FORKS = "/held/data", 20, 101, 4
+CHANGED_STEP, FORKS = 20, 4
 PIECE_MIB = 8
 PIECES = max(1, 128 * MIB["disk"] // FULL_MIB["disk"])
 FIRST, RESUME, IDLE, CHANGED = "first pause", "resume", "idle pause", "pause, 5 % changed"
@@ -67,14 +60,15 @@ CROWD = 8
 OUTPUTS = [f"{which} output of {CROWD} forks" for which in ("first", "median", "last")]
 PLAIN_FORK, OWN = "fork", f"each of {FORKS} forks"
 READ, REWRITE, APPEND = "a fork reads all data", "a fork rewrites all data", f"a fork writes {PIECES * PIECE_MIB} MiB"
+# A fork copies a page when it first writes it, and the baseline copies all pages before the fork starts.
+FORK_AND_REWRITE = "first fork and that rewrite"
 
 # The greatest ratios to the baseline. They and the two tables below hold for the full sizes: a small guest's kernel
 # and a fixed cost for each call would outweigh its data.
 LARGE_BARS = {(IDLE, "cpu"): 0.5, (RESUME, "cpu"): 0.35, (REGISTRY_FORK, "cpu"): 0.5, (REGISTRY_FORK, "requests"): 0.35,
               (FORK, "cpu"): 0.15, (FIRST_FORK, "cpu"): 0.2} | dict.fromkeys(
     [(FIRST, "cpu"), (FIRST, "wall"), (RESUME, "wall"), (CHANGED, "cpu"), (REFILL, "cpu")], bench.REGRESSION)
-BARS = {"memory": LARGE_BARS | {(OWN, "memory"): 0.25, (READ, "wall"): bench.REGRESSION,
-                                (REWRITE, "wall"): bench.REGRESSION},
+BARS = {"memory": LARGE_BARS | {(OWN, "memory"): 0.25, (READ, "wall"): bench.REGRESSION, (FORK_AND_REWRITE, "wall"): 1},
         "disk": LARGE_BARS | {(OWN, "disk"): 0.1},
         "default": {(name, part): bench.REGRESSION for name in (FIRST, RESUME, IDLE, PLAIN_FORK)
                     for part in ("cpu", "wall")},
@@ -89,59 +83,27 @@ COLUMNS = {"wall": "wall s", "stopped": "stopped s", "cpu": "CPU s", "agent": "=
 Round = dict[str, Cost]
 
 
-def load_client(source: pathlib.Path, name: str) -> Any:
-    """The Python client of a checkout, as the package `name`."""
-    spec = importlib.util.spec_from_file_location(name, source / "python/cocoon_sandbox/__init__.py")
-    assert spec and spec.loader
-    sys.modules[name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(sys.modules[name])
-    return sys.modules[name]
-
-
 @functools.cache
 def baseline_client() -> Any:
     return load_client(bench.baseline() / "source", "baseline")
 
 
-class Host:
+class Host(LargeGuests):
     def __init__(self, cluster: BuildCluster) -> None:
-        self.cluster, self.client = cluster, load_client(cluster.source, "cocoon_sandbox")
-        os.environ["KUBECONFIG"] = str(User(cluster, "default").kubeconfig)
-        self.image, cluster.node_class = push_pages_image(cluster), QemuNode
-        self.node = cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
-        self.meter = NodeMeter(self.node)
+        super().__init__(cluster)
         self.samples: dict[str, list[Cost]] = {}
-        self.seed = 0
 
     def measuring(self, name: str, box: Any = None) -> contextlib.AbstractContextManager[None]:
         """box: the sandbox that the operation stops."""
-        address = self.cluster.pods()[f"{box.name}-0"]["status"]["podIP"] if box else ""
+        address = self.address_of(box) if box else ""
         self.samples.setdefault(name, []).append({})
         return self.meter.measuring(self.samples[name][-1], address)
-
-    def vm_of(self, box: Any) -> Any:
-        return self.node.vms()[self.cluster.pods()[f"{box.name}-0"]["metadata"]["annotations"]["vm.cocoonstack.io/name"]]
-
-    def shell(self, box: Any, script: str) -> str:
-        return str(box.shell(script, check=True, timeout=PATIENCE).text)
 
     def job(self, box: Any, script: str) -> Cost:
         pid = self.vm_of(box)["pid"]
         spent, begin = bench.cpu_seconds(pid), time.monotonic()
         self.shell(box, script)
         return {"wall": time.monotonic() - begin, "qemu": bench.cpu_seconds(pid) - spent}
-
-    def change(self, box: Any, first: int, step: int) -> None:
-        self.seed += 1
-        self.shell(box, f"pages write {DATA} {first} {step} {self.seed} && sync")
-        self.remember(box, f"pages sum {DATA} 0 {SAMPLE_STEP}")
-
-    def remember(self, box: Any, script: str) -> None:
-        """Resumed and forked guests must give the same output."""
-        self.sample_script, self.sample = script, self.shell(box, script)
-
-    def verify(self, box: Any) -> None:
-        expect(f"the data of {box.name}", self.shell(box, self.sample_script), self.sample)
 
     def pause(self, name: str, box: Any) -> None:
         with self.measuring(name, box):
@@ -175,12 +137,7 @@ class Host:
         for name in self.node.snapshots():
             self.node.cocoon("snapshot", "rm", name)
         shutil.rmtree(self.node.vk.env["VK_STAGING_DIR"])
-        self.node.vk.start()
-        wait("the agent is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{self.node.metrics_port}/readyz"))
-
-    def await_vms(self, count: int) -> None:
-        wait(f"the host has {count} VMs", PATIENCE, lambda: len(self.node.records("vms")) == count
-             and len(self.cluster.api.must("GET", SET_PATH)["items"]) == count, 0.3)
+        self.start_agent()
 
     def fork(self, name: str, box: Any) -> None:
         with self.measuring(name, box):
@@ -241,15 +198,6 @@ class Host:
             self.samples[name] = [{"wall": wall}]
         self.await_vms(1)
 
-    @contextlib.contextmanager
-    def filled(self, guest: str, **options: Any) -> Iterator[Any]:
-        mount = "mount -t tmpfs -o size=100%,huge=always held /held" if guest == "memory" else "true"
-        with self.client.create(self.image, **size_of(guest), **options, timeout=PATIENCE) as box:
-            self.shell(box, f"mkdir /held && {mount} && truncate -s {MIB[guest]}M {DATA}")
-            self.change(box, 0, 1)
-            yield box
-        self.await_vms(0)
-
     def measure_pushed(self, guest: str) -> None:
         with self.filled(guest) as box:
             self.pause_repeatedly(box)
@@ -274,6 +222,8 @@ class Host:
         if "first-fork" in PARTS:
             with self.filled(guest) as box:
                 self.fork(FIRST_FORK, box)
+            if REWRITE in self.samples:
+                self.samples[FORK_AND_REWRITE] = [{"wall": sum(self.samples[name][0]["wall"] for name in (FIRST_FORK, REWRITE))}]
 
     @contextlib.contextmanager
     def filled_overlay(self, snapshot: str) -> Iterator[Any]:
@@ -319,11 +269,6 @@ class Host:
         return {name: medians(samples) for name, samples in self.samples.items()}
 
 
-def size_of(guest: str) -> dict[str, Any]:
-    mib = MIB[guest]
-    return {"cpu": 1, "memory": f"{max(512, mib + mib // 16 + 448) if guest == 'memory' else 512}Mi"}
-
-
 def copy_seconds(mib: int) -> list[float]:
     """The CPU time of one `cp` and `sync` of so many cached bytes, three times."""
     def spent() -> float:
@@ -340,10 +285,6 @@ def copy_seconds(mib: int) -> list[float]:
             seconds.append(spent() - before)
             copy.unlink()
     return seconds
-
-
-def medians(costs: list[Cost]) -> Cost:
-    return {part: statistics.median(cost[part] for cost in costs) for part in costs[0]}
 
 
 def median_round(rounds: list[Round]) -> Round:

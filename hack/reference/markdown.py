@@ -9,12 +9,13 @@ GENERATED = "<!-- Written by hack/generate-docs. Do not edit. -->"
 PAGE = r"docs/[a-z0-9/.-]+\.md(?:#[a-z0-9_-]+)?"
 # Words that Markdown or a reader would take for prose: flags, paths, variables, placeholders and names in camel case.
 CODE = re.compile(r"""(?<![\w/.'-])(
-    --?[a-z][\w-]*(?:=[\w,]*\w)?
+    --?[a-z][\w-]*(?:=[\w,]*\w|/--\w+)?
   | [\w$~/.:<\[{-]*[_*<\[{$=~|\\@](?:[^\s`,;()]|\(\w*\))*(?<![.:])
   | [\w.-]*/[\w./-]*[\w/]
   | (?:[a-z][a-zA-Z0-9]+\.)+[a-z][a-zA-Z]+(?:\(\))?
   | (?!macOS|vCPU|microVM)[a-z]+[A-Z]\w*
   | \w+\(\)
+  | \w+(?:,\w+){2,}
   | (?:kubectl\ (?:cocoon\ )?(?:exec|port-forward|wake|list|scale|delete|get\ -o\ wide)|make\ (?:up|down))\b
 )""", re.X)
 

@@ -1,5 +1,6 @@
 #include "args/usage.h"
 
+#include "args/details.h"
 #include "base/attributes.h"
 
 #define ONLY(command) (1U << (command))
@@ -168,6 +169,7 @@ static const char CLOSING[] =
 
 void kc_usage_print(enum kc_command topic, FILE *out) {
     const struct topic *own = topics[topic].syntax ? &topics[topic] : NULL;
+    const char *details = kc_help_details(own ? topic : KC_HELP);
 
     if (own)
         fprintf(out, "usage: kubectl cocoon %s\n\n%s\nExamples:\n%s", own->syntax, own->description, own->examples);
@@ -180,4 +182,6 @@ void kc_usage_print(enum kc_command topic, FILE *out) {
     fprintf(out, "\n%s",
             own ? "`kubectl cocoon help` lists the flags of kubectl that also apply, and the exit statuses.\n"
                 : CLOSING);
+    if (details)
+        fprintf(out, "\nDetails:\n%s", details);
 }

@@ -129,9 +129,9 @@ class Suite:
     def test_doctor_on_a_healthy_cluster(self):
         """It finds the registry in the operator's Deployment, and prints what the manual shows."""
         have = self.plugin("doctor", "--wait", "--timeout=2m", program=("kubectl", "cocoon")).stdout
-        want = re.search(r"<!-- doctor -->\n```\n(.*?)```", (REPO / "docs/reference/kubectl-cocoon.md").read_text(), re.S).group(1)
+        want = re.search(r"<!-- doctor -->\n```\n(.*?)```", (REPO / "docs/reference/doctor.md").read_text(), re.S).group(1)
         have, want = (re.sub(r"\S+ is the leader|\S+: pushed", "", text) for text in (have, want))
-        expect("docs/reference/kubectl-cocoon.md, block doctor", want, have)
+        expect("docs/reference/doctor.md, block doctor", want, have)
         expect("tags left", self.cluster.tags(), {})
 
     def test_the_helm_test_pod(self):
@@ -332,7 +332,7 @@ class Suite:
         expect("the restored guest", guest("demo-0"), (node, boot_id))
         tags, have = cocoon("snapshots", "demo").stdout.split("\n\n")
         contains("the registry's table", tags, "REPOSITORY", c.get("cocoonsnapshot", "before", "-n", "lab")["status"]["tag"])
-        want = re.search(r"<!-- cocoonsnapshots -->\n```\n(.*?)```", (REPO / "docs/reference/kubectl-cocoon.md").read_text(), re.S).group(1)
+        want = re.search(r"```text\n(SNAPSHOT .*?)```", (REPO / "docs/reference/kubectl-cocoon.md").read_text(), re.S).group(1)
         have, want = (re.sub(r"-[0-9a-f]{6,}|\b\d+[smh]\b|[\d.]+[KMG]i", "", text).split() for text in (have, want))
         expect("docs/reference/kubectl-cocoon.md, block cocoonsnapshots", want, have)
         c.kubectl("delete", "cocoonsets", "--all", "-n", "lab", "--timeout=60s")

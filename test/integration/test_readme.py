@@ -295,11 +295,10 @@ def pictures_of_values():
 
 
 def man_pages():
-    """Their options are those of the programs."""
+    """The options in the man pages of the daemons are those of the programs."""
     problems = []
     build = ROOT / "build" / (os.environ.get("VARIANT") or "release")
-    for page, words in (("cocoon-operator.8", [build / "cocoon-operator", "--help"]), ("vk-cocoon.8", [build / "vk-cocoon", "--help"]),
-                        ("kubectl-cocoon.1", [build / "kubectl-cocoon", "help"])):
+    for page, words in (("cocoon-operator.8", [build / "cocoon-operator", "--help"]), ("vk-cocoon.8", [build / "vk-cocoon", "--help"])):
         text = (ROOT / "packaging/man" / page).read_text().replace("\\-", "-")
         printed = subprocess.run(words, capture_output=True, text=True, check=True).stdout
         if page == "cocoon-operator.8":

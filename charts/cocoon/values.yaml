@@ -14,21 +14,21 @@ registry:
   caConfigMap: ""
 
 # Recorded in snapshots as their owner, so that clusters which share a registry path do not use each other's.
-# "" = the UID of the namespace kube-system. Do not change it while guests are hibernated.
+# If it is empty, the UID of the namespace kube-system is used. Do not change it while guests are hibernated.
 clusterId: ""
 
-# docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
+# Encrypts snapshots; see docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
 encryption:
   # Encrypt: with a key for each namespace, and in format v3. DecryptOnly: new snapshots are plain. "Off": no access to keys.
   mode: "Off"
-  keyNamespace: cocoon-keys   # created for the keys alone, and never deleted
+  keyNamespace: cocoon-keys   # a namespace that is created for the keys alone, and never deleted
 
-imagePullSecrets: []          # [{name: ...}], for all images
+imagePullSecrets: []          # the pull Secrets for all images, as [{name: ...}]
 
 # A ResourceQuota for the system priority classes in both namespaces, without which GKE refuses the daemons' pods.
 priorityClassQuota: false
 
-# docs/reference/hosts.md
+# Prepares the VM hosts; see docs/reference/hosts.md.
 hosts:
   # Install the runtime and the guests' network on each VM host, and a tunnel on every node. Each host gets a /22
   # of the first of node.guestNetwork.cidrs. It replaces node.cocoonBinary, and is not for hosts that were prepared by hand.
@@ -36,25 +36,25 @@ hosts:
   # qemu for cocoon-qemu, or cli for the cocoon CLI with Cloud Hypervisor. Empty: the one that the hosts have, or cli in a new
   # installation. hack/push-images sets it for an image with only one. An upgrade that would change it is refused.
   runtime: ""
-  image:                      # from `make host-image`
+  image:                      # the image from `make host-image`
     repository: localhost/cocoon/cocoon-host
     tag: ""
     digest: ""
     pullPolicy: IfNotPresent
-  # On every node, and not mounted noexec on VM hosts. A removal empties it, so its name must contain `cocoon`.
+  # A directory on every node, which VM hosts must not mount noexec. A removal empties it, so its name must contain `cocoon`.
   directory: /var/lib/cocoon-host
-  mtu: 1400                   # of guests: at least 50 below that of the nodes. A change waits until no guest exists
+  mtu: 1400                   # the guests' MTU, at least 50 below that of the nodes. A change waits until no guest exists
   # The IPv4 ranges of all nodes, and of all ordinary pods. The tunnel ignores other addresses that a kubelet reports, and
   # node.approveCertificates follows nodeCIDRs too. Empty: any address.
   nodeCIDRs: []
-  podCIDRs: []
+  podCIDRs: []                # the IPv4 ranges of all ordinary pods; see nodeCIDRs
   # The nodes whose pods reach guests. It must include the VM hosts and the activator's nodes.
   nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
-  resources:
+  resources:                  # the requests and limits of its container
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 512Mi}
 
-# docs/reference/capacity.md
+# Adds hosts for waiting guests; see docs/reference/capacity.md.
 autoscaling:
   # The node pools whose waiting guests make cluster-autoscaler or Karpenter add a host, such as [{name: default}]. An entry
   # may have a nodeSelector and tolerations for the pool's hosts. That of node.pool also gets node.nodeSelector.
@@ -74,93 +74,93 @@ operator:
     # In a checkout, this is the name that `make images` gives it: push it to your registry and set this.
     repository: localhost/cocoon/cocoon-operator
     tag: ""                   # default: the chart's appVersion
-    digest: ""                # sha256:..., overrides the tag
-    pullPolicy: IfNotPresent
+    digest: ""                # a digest, `sha256:...`, which overrides the tag
+    pullPolicy: IfNotPresent  # as in a container
   replicas: 2                 # one leader; the others are standbys
-  logLevel: info              # debug, info, warn, error
-  logFormat: json             # json, text
-  cocoonsetConcurrency: 4     # CocoonSets reconciled at once
-  hibernationConcurrency: 4   # CocoonHibernations reconciled at once
-  endpointsDelay: 15s         # from the change of an idle set's endpoints to its hibernate
+  logLevel: info              # the lowest level that is logged: debug, info, warn or error
+  logFormat: json             # the format of the log: json or text
+  cocoonsetConcurrency: 4     # how many CocoonSets are reconciled at once
+  hibernationConcurrency: 4   # how many CocoonHibernations are reconciled at once
+  endpointsDelay: 15s         # the time from the change of an idle set's endpoints to its hibernate
   failOverDeletedHosts: false # when a cloud deletes the Node of a host that had stopped responding, fail its guests over
   namespaceCacheMiB: null     # memory for one namespace's large objects of one kind; default 16
-  latestRetention: ""         # for which the :latest of a deleted set stays, such as 720h; default for ever
-  discardRetention: 24h       # for which a discarded snapshot is kept as a CocoonSnapshot; 0s = it is not
-  resources:
+  latestRetention: ""         # how long the `:latest` of a deleted set stays, such as 720h; by default for ever
+  discardRetention: 24h       # how long a discarded snapshot is kept as a CocoonSnapshot; 0s keeps none
+  resources:                  # the requests and limits of its container
     requests: {cpu: 50m, memory: 32Mi}
     limits: {memory: 256Mi}
   serviceAccount:
-    annotations: {}           # for a workload identity
-  podAnnotations: {}
-  podLabels: {}
-  nodeSelector: {kubernetes.io/os: linux}
-  tolerations: []
+    annotations: {}           # the annotations of its ServiceAccount, as for a workload identity
+  podAnnotations: {}          # further annotations of its pods
+  podLabels: {}               # further labels of its pods
+  nodeSelector: {kubernetes.io/os: linux}  # the nodes on which its pods run
+  tolerations: []             # the tolerations of its pods
   affinity: {}                # default: replicas prefer different machines
-  priorityClassName: system-cluster-critical
+  priorityClassName: system-cluster-critical  # the PriorityClass of its pods
   extraEnv: []                # further variables, as in a container
   # A volume source for /tmp, where v3 snapshots are converted, such as {emptyDir: {sizeLimit: 2Gi}}. Without one,
   # node.snapshotFormat=v3 makes the container's root file system writable; its user may write only to /tmp.
   tmpVolume: {}
-  podDisruptionBudget: true   # with 2 replicas and more
+  podDisruptionBudget: true   # a PodDisruptionBudget, if there are 2 replicas or more
   service: true               # a Service for the metrics
   networkPolicy:
-    enabled: true
+    enabled: true             # a NetworkPolicy for the operator's pods
     # Who may read the metrics: peers as in a NetworkPolicy. Empty: every pod of the cluster. The kubelet's probes are
     # always allowed.
     metricsFrom: []
 
 # Holds connections to the Service of an idle CocoonSet, and wakes the set. It has the operator's image and log settings.
 activator:
-  enabled: false
-  replicas: 2
-  maxConnections: 2048        # held or relayed by one replica
-  maxConnectionsPerSet: 256
-  bufferBytes: 65536          # of a held connection; the client then has to wait
-  egress: []                  # NetworkPolicy rules for the guests' subnets and the API server; none = no limit
-  holdTimeoutSeconds: 120     # also for how long a stopping replica waits for its connections
-  resources:
+  enabled: false              # install the activator
+  replicas: 2                 # the number of its pods
+  maxConnections: 2048        # the most connections that one replica holds or relays
+  maxConnectionsPerSet: 256   # the same limit for one set
+  bufferBytes: 65536          # the buffer of a held connection; when it is full, the client has to wait
+  egress: []                  # NetworkPolicy rules for the guests' subnets and the API server; without any, there is no limit
+  holdTimeoutSeconds: 120     # how long a connection waits for its guest, and a stopping replica for its connections
+  resources:                  # the requests and limits of its container
     requests: {cpu: 50m, memory: 32Mi}
-    limits: {memory: 512Mi}   # socket buffers count
-  podAnnotations: {}
+    limits: {memory: 512Mi}   # socket buffers count towards the memory limit
+  podAnnotations: {}          # further annotations of its pods
   nodeSelector: {}            # default: the operator's. Its pods must be able to reach the guests' addresses
   tolerations: []             # default: the operator's
 
 # The server for E2B's SDKs (docs/e2b.md).
 e2b:
-  enabled: false
+  enabled: false              # install the server
   # Required: the clients' E2B_DOMAIN, as NAME or NAME:PORT. *.NAME must lead to the Service cocoon-e2b. Guests serve pages
   # below it, so use a domain that shares no cookies with your other sites.
   domain: ""
-  # A Secret of type kubernetes.io/tls for *.NAME. "" = plain HTTP on port 80, for an ingress that terminates TLS.
+  # A Secret of type kubernetes.io/tls for *.NAME. If it is empty, the server uses plain HTTP on port 80, for an ingress that terminates TLS.
   tlsSecret: ""
-  # A Secret with a key `secret` of at least 32 random bytes, which encrypts API keys. "" = the chart creates one and keeps it.
+  # A Secret with a key `secret` of at least 32 random bytes, which encrypts API keys. If it is empty, the chart creates one and keeps it.
   existingSecret: ""
-  image:                      # from `make e2b-image`
+  image:                      # the image from `make e2b-image`
     repository: localhost/cocoon/cocoon-e2b
     tag: ""
     digest: ""
     pullPolicy: IfNotPresent
-  replicas: 2
+  replicas: 2                 # the number of its pods
   service:
-    type: ClusterIP
-    annotations: {}
-  resources:
+    type: ClusterIP           # the type of the Service cocoon-e2b
+    annotations: {}           # the annotations of that Service
+  resources:                  # the requests and limits of its container
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
-  podAnnotations: {}
+  podAnnotations: {}          # further annotations of its pods
   nodeSelector: {}            # default: the operator's
   tolerations: []             # default: the operator's
 
 node:
   # vk-cocoon as a DaemonSet. Turn it off where it runs as a systemd service of the hosts.
   enabled: true
-  image:
+  image:                      # the image from `make images`; its fields are as in operator.image
     repository: localhost/cocoon/vk-cocoon
     tag: ""
     digest: ""
     pullPolicy: IfNotPresent
   # It is privileged, so it gets a namespace of its own with the Pod Security level `privileged`, and the release namespace
-  # can enforce `restricted`. "" = the release namespace.
+  # can enforce `restricted`. If it is empty, the release namespace is used.
   namespace: cocoon-node
   # Set to false if it exists already, and label it pod-security.kubernetes.io/enforce=privileged.
   createNamespace: true
@@ -175,23 +175,23 @@ node:
   followHost: true
   # Hibernate the VMs to the local disk when their host shuts down, and resume them after it boots.
   hibernateOnShutdown: true
-  terminationGracePeriodSeconds: 600  # limits that, as does the kubelet's shutdownGracePeriodCriticalPods
-  # The virtual Node of a host is called <prefix><name of the host><suffix>. It must differ from the host's own Node.
+  terminationGracePeriodSeconds: 600  # limits those hibernates, as does the kubelet's shutdownGracePeriodCriticalPods
+  # The virtual Node of a host is called <namePrefix><host><nameSuffix>. It must differ from the host's own Node.
   namePrefix: ""
-  nameSuffix: -cocoon
-  pool: default               # label cocoonstack.io/pool, which spec.nodePool selects
-  cpuModel: host              # of cocoon-qemu's new guests; with a model that doctor suggests, unlike hosts share guests
-  snapshotCpuClass: ""        # label cocoonstack.io/snapshot-cpu-class
-  kubeletPort: 10350          # on the host's address; 10250 is the real kubelet's
-  metricsPort: 9091           # on the host's address
-  peerPort: 12501             # on the host's address: snapshots for other cocoon nodes. The same on all of them
+  nameSuffix: -cocoon         # the end of the virtual Node's name
+  pool: default               # the label cocoonstack.io/pool, which spec.nodePool selects
+  cpuModel: host              # the CPU model of cocoon-qemu's new guests; with a model that doctor suggests, unlike hosts share guests
+  snapshotCpuClass: ""        # the label cocoonstack.io/snapshot-cpu-class
+  kubeletPort: 10350          # the port of the kubelet API on the host's address; 10250 is the real kubelet's
+  metricsPort: 9091           # the port of the metrics on the host's address
+  peerPort: 12501             # the port at which other cocoon nodes fetch snapshots. It must be the same on all of them
   # Exchange snapshots with Go nodes and nodes before 0.3.0 over plain HTTP. Their guests can then read those snapshots.
   peerAllowPlaintext: false
-  logLevel: info
-  logFormat: json
+  logLevel: info              # the lowest level that is logged: debug, info, warn or error
+  logFormat: json             # the format of the log: json or text
   reservePercent: 20          # the share of CPU, memory and storage that is not allocatable
-  orphanPolicy: alert         # alert, keep, destroy
-  restoreMode: mmap           # mmap, copy, ondemand, or auto: mmap if hosts.runtime is qemu, otherwise copy
+  orphanPolicy: alert         # what happens to a VM without a pod: alert, keep or destroy
+  restoreMode: mmap           # how memory is restored: mmap, copy or ondemand. auto is mmap if hosts.runtime is qemu, otherwise copy
   # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
   # Root's password in a cloud image. random: a new one for each VM, which is not shown. default: cocoon's public one.
@@ -207,13 +207,13 @@ node:
   snapshotOwnerCheck: true
   # What pods may name on a host (docs/reference/isolation.md). An item is VALUE or NAMESPACE=VALUE.
   allowed:
-    vmNames: []      # besides the names of their namespace
-    directories: []  # for clone-from-dir; empty: none
-    imageURLs: []    # of cloud images, with all below them; empty: none. Their authors can read the files of a host
+    vmNames: []      # further VM names, besides those of their namespace
+    directories: []  # the directories for clone-from-dir; empty: none
+    imageURLs: []    # the URLs of cloud images, with all below them; empty: none. Their authors can read the files of a host
     # HOST[:PORT][/PATH], for all namespaces: registries on loopback or link-local addresses, and repositories that are
     # read with the snapshot registry's login or a cloud identity. Other registries need no entry.
     imageRegistries: []
-    networks: []     # empty: all
+    networks: []     # the CNI configurations; empty: all
     staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
   # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env, envFrom and credentials. They must exist.
   # Every VM host can then read each Secret there, and whoever may create a CocoonSet there can read all but the credentials.
@@ -222,28 +222,29 @@ node:
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
   defaultNetwork: auto
-  # docs/reference/guest-network.md. The operator and the activator follow these too, so also set them for agents under systemd.
+  # The guests' network rules; see docs/reference/guest-network.md.
+  # The operator and the activator follow these too, so also set them for agents under systemd.
   guestNetwork:
     # Enforce: NetworkPolicies and the baseline apply. Audit: what they would deny is only counted. "Off": no rules at all.
     mode: Audit
-    # The baseline, which no NetworkPolicy relaxes.
+    # This and protectHost are the baseline, which no NetworkPolicy relaxes.
     isolateNamespaces: false  # guests do not reach those of other namespaces; needs cidrs
     protectHost: false        # guests do not reach the VM hosts, except for DHCP and DNS
     cidrs: []                 # the guests' subnets on all hosts; no ordinary pod may have an address in them
-    metadataCIDRs: [169.254.0.0/16]  # closed to guests, in Audit too
+    metadataCIDRs: [169.254.0.0/16]  # the ranges that are closed to guests, in Audit too
     allow: []                 # exceptions to metadataCIDRs and protectHost: ADDRESS[/PREFIX][:PORT]
     clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
-    clusterDomain: cluster.local
+    clusterDomain: cluster.local  # the cluster's DNS domain
     dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
     nxdomain: false           # a denied name gets NXDOMAIN, not REFUSED, for which musl waits until its timeout
-    dnsPort: 12553            # on the host: where the agent receives the guests' queries
-    credentialHeaders: []     # that a credential may set; default: Authorization, X-Api-Key, Api-Key, X-Goog-Api-Key
-  # Paths of the host. rootDirectory must be the same on all of them. If its name contains `cocoon`, keep no other data in it.
-  cocoonBinary: /usr/local/bin/cocoon
+    dnsPort: 12553            # the port of the host at which the agent receives the guests' queries
+    credentialHeaders: []     # the headers that a credential may set; default: Authorization, X-Api-Key, Api-Key, X-Goog-Api-Key
+  cocoonBinary: /usr/local/bin/cocoon  # the path of the cocoon CLI or of cocoon-qemu on the host
+  # The runtime's data on the host. It must be the same path on all hosts. If its name contains `cocoon`, keep no other data in it.
   rootDirectory: /var/lib/cocoon
-  networkRunDirectory: /run/cocoon-net
+  networkRunDirectory: /run/cocoon-net  # the directory of the host in which cocoon-net has its control socket
   cgroupParent: cocoon.slice  # slice of the VMs, below /sys/fs/cgroup of the host
-  # A Secret of type kubernetes.io/tls in node.namespace for the kubelet API. "" = self-signed or requested.
+  # A Secret of type kubernetes.io/tls in node.namespace for the kubelet API. If it is empty, the certificate is self-signed or requested.
   tlsSecret: ""
   # Request that certificate from the cluster (signer kubernetes.io/kubelet-serving). The requests need approval.
   servingCertificateRequest: false
@@ -252,16 +253,16 @@ node:
   approveCertificates: false
   # Or use the certificate and key of the host's kubelet, from this file of the host, as EKS needs.
   hostKubeletCertificate: ""
-  resources:
+  resources:                  # the requests and limits of its container
     requests: {cpu: 100m, memory: 64Mi}
     limits: {memory: 2Gi}  # 512Mi is enough without credentials; their proxy and its socket buffers count too
   serviceAccount:
-    annotations: {}
-  podAnnotations: {}
-  podLabels: {}
-  priorityClassName: system-node-critical
+    annotations: {}           # the annotations of its ServiceAccount, as for a workload identity
+  podAnnotations: {}          # further annotations of its pods
+  podLabels: {}               # further labels of its pods
+  priorityClassName: system-node-critical  # the PriorityClass of its pods
   extraEnv: []                # any variable of docs/reference/configuration.md, e.g. [{name: VK_NODE_CPU, value: "64"}]
-  maxUnavailable: 1           # agents restarted at once by an upgrade; VMs keep running
+  maxUnavailable: 1           # how many agents an upgrade restarts at once; VMs keep running
   service: true               # a headless Service for the metrics
 
 admission:
@@ -282,16 +283,16 @@ admission:
 
 monitoring:
   serviceMonitor:
-    enabled: false            # needs the CRDs of the Prometheus operator
-    interval: 30s
-    labels: {}
+    enabled: false            # a ServiceMonitor; needs the CRDs of the Prometheus operator
+    interval: 30s             # the time between two scrapes
+    labels: {}                # the labels by which Prometheus selects it
   podMonitor:
-    enabled: false
-    interval: 30s
-    labels: {}
+    enabled: false            # a PodMonitor; needs the CRDs of the Prometheus operator
+    interval: 30s             # the time between two scrapes
+    labels: {}                # the labels by which Prometheus selects it
   rules:
-    enabled: false
-    labels: {}
+    enabled: false            # a PrometheusRule with the alerts
+    labels: {}                # the labels by which Prometheus selects it
   dashboard:
     enabled: false            # a ConfigMap for Grafana's sidecar
-    labels: {grafana_dashboard: "1"}
+    labels: {grafana_dashboard: "1"}  # the labels by which the sidecar finds it

@@ -7,6 +7,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 REFERENCE = ROOT / "docs/reference"
 GENERATED = "<!-- Written by hack/generate-docs. Do not edit. -->"
 PAGE = r"docs/[a-z0-9/.-]+\.md(?:#[a-z0-9_-]+)?"
+# Code that may contain spaces: a string, a list, a mapping, a reference to a variable, or a call with a keyword.
+LITERAL = r'"[^"]*"|\[["{][^]]*\]|\{\w+: [^}]*\}+|\$\(\w+\)|\w+\(\w+=[^)]*\)'
 # Words that Markdown or a reader would take for prose: flags, paths, variables, placeholders and names in camel case.
 CODE = re.compile(r"""(?<![\w/.'-])(
     --?[a-z][\w-]*(?:=[\w,]*\w|/--\w+)?
@@ -45,9 +47,9 @@ def prose(text: str) -> str:
             return part
         if re.fullmatch(PAGE, part):
             return link(part)
-        return f"`{part}`" if re.fullmatch(r'"[^"]*"|\$\(\w+\)', part) else CODE.sub(r"`\1`", part)
+        return f"`{part}`" if re.fullmatch(LITERAL, part) else CODE.sub(r"`\1`", part)
 
-    return "".join(map(convert, re.split(rf'(`[^`]*`|"[^"]*"|\$\(\w+\)|{PAGE})', " ".join(text.split()))))
+    return "".join(map(convert, re.split(f"(`[^`]*`|{LITERAL}|{PAGE})", " ".join(text.split()))))
 
 
 def paragraphs(text: str) -> list[str]:

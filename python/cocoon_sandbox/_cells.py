@@ -142,7 +142,8 @@ class Cells:
         next cell of that context, or else of that language, by default Python. `env` is for this cell alone.
 
         Output is passed to its callback as it arrives, or else kept up to `limit` bytes. An exception in the code is
-        the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel."""
+        the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel.
+        See docs/reference/cells.md."""
         if not isinstance(code, str):
             raise TypeError('the code must be a string such as "1 + 1"; read a file first')
         request = {"operation": "run", "code": code, "env": strings("env", env), **_selection(context, language)}

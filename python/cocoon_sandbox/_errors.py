@@ -16,7 +16,7 @@ def printable(text: str) -> str:
 
 
 class Error(Exception):
-    """The base class."""
+    """The base class of the errors of this package."""
 
     def __init__(self, message: str) -> None:
         super().__init__(printable(message))
@@ -29,11 +29,15 @@ class Disturbed(Error):
 
 
 class Paused(Error):
-    """The sandbox is paused, so the call has done nothing."""
+    """The sandbox is paused, so the call has done nothing. Its host may have paused it for lack of space; see
+    docs/reference/qemu.md#a-full-disk."""
 
 
 class Unsupported(Error):
-    """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node."""
+    """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node.
+
+    rename() and watch() raise it if a node before 0.5.0 booted the guest. It is also raised if the operator or its
+    CRDs ignore `credentials` or `domains`, and if the cluster cannot confirm set_domains()."""
 
 
 class CommandLost(Error):
@@ -42,7 +46,8 @@ class CommandLost(Error):
 
 
 class ApiError(Error):
-    """The API server refused a request with the HTTP status `status`."""
+    """The API server refused a request with the HTTP status `status`, or the client refused the value of a field
+    before sending it (422)."""
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
@@ -70,7 +75,10 @@ def validating_fields() -> Iterator[None]:
 
 class ConditionError(Error):
     """A claim, a snapshot or a change of the domain list has failed. `reason` is that of its condition, or `Deleted`
-    or `Superseded`."""
+    or `Superseded`.
+
+    The cause may be a missing pool or Secret; see docs/reference/conditions.md#cocoonclaim. A fork has the reason
+    `DiskFull` if it does not fit on its host, and `VMStopped` if its VM stopped before it was ready."""
 
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)
@@ -86,7 +94,8 @@ class SandboxGone(ApiError, ConditionError):
 
 
 class CommandError(Error):
-    """A checked command, or the transfer of a file, ended with `exit_code`. `out_of_memory` is that of Result."""
+    """A checked command, or the transfer of a file, ended with `exit_code`, or start() could not run the program.
+    `out_of_memory` is that of Result."""
     stdout = stderr = b""
     out_of_memory = False
 
@@ -96,7 +105,8 @@ class CommandError(Error):
 
 
 class FileError(CommandError, OSError):
-    """A file operation in the guest has failed with `errno`. It is also the matching built-in, such as FileNotFoundError."""
+    """A file operation in the guest has failed with `errno`. It is also the matching built-in, such as
+    FileNotFoundError, PermissionError, IsADirectoryError or NotADirectoryError."""
 
     def __str__(self) -> str:
         return str(self.args[0])
@@ -129,7 +139,8 @@ class BuildError(Error):
 
 
 class Timeout(Error):
-    """The time limit has passed. For a command, `stdout` and `stderr` hold its output so far."""
+    """The time limit has passed, and the message says what the call was waiting for. For a command, `stdout` and
+    `stderr` hold its output so far."""
     stdout = stderr = b""
 
 

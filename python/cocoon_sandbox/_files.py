@@ -210,7 +210,9 @@ class Files:
         """Streams a file or a directory of up to `limit` bytes to the path `local`, and writes nowhere else.
 
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
-        `local` if that ends with a slash, as "~/" does, or is "."."""
+        `local` if that ends with a slash, as "~/" does, or is ".".
+
+        Each entry counts 4 KiB more towards `limit`. See docs/reference/client.md#files."""
         target, operation = local_path(local), _Operation(self._guest, "download", remote, user, timeout)
         # Taken before locate(), because the guest must not choose a name on this machine.
         name = (posixpath.basename(operation.path) or ".") if target.endswith("/") else ""

@@ -48,7 +48,11 @@ class Programs:
 
         Each stream is passed to its callback as it arrives, or else kept up to `limit` bytes. More is an error, or
         with `truncate` is discarded. Any exception kills the command and its children. With `check`, an exit code
-        other than 0 is a CommandError."""
+        other than 0 is a CommandError.
+
+        `stdin` is bytes, a string or a seekable binary file. `cwd`, `env` and `user` override the image's WORKDIR,
+        the sandbox's variables and the image's USER. `user` is name[:group] or a number. A callback gets its stream
+        without a limit. See docs/reference/client.md#commands."""
         words, source, variables = _words(command), Source(b"" if stdin is None else stdin), strings("env", env)
         deadline = self._guest.objects.deadline(f"run {words[0]!r}", timeout)
         collector = Collector(deadline.what, limit, truncate, on_stdout, on_stderr)
@@ -89,7 +93,7 @@ class Programs:
     async def terminal(self, rows: int = ROWS, columns: int = COLUMNS, *, cwd: Path | None = ".",
                        env: Variables | None = None, user: User = None,
                        timeout: Duration | None = TIMEOUT) -> Process:
-        """Starts an interactive bash, or else sh, on a terminal."""
+        """Starts an interactive bash, or else sh, on a terminal. For Ctrl-C, write the byte 3."""
         return await self.start(["/bin/sh", "-c", SHELL], cwd=cwd, env=env, user=user, terminal=(rows, columns),
                                 timeout=timeout)
 

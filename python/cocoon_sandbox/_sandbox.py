@@ -80,7 +80,9 @@ class Process:
 
 class Watch:
     """From Sandbox.watch(). It collects events also while no call reads, and through a pause or a move.
-    For one reader at a time. A `for` loop waits without a time limit. The end of a `with` block closes it."""
+    For one reader at a time. A `for` loop waits without a time limit. The end of a `with` block closes it.
+
+    The guest ends a watch that is not read for 24 hours. After a reboot, read() raises CommandLost."""
 
     def __init__(self, watch: aio.Watch) -> None:
         self.aio, self.path = watch, watch.path
@@ -138,7 +140,11 @@ class Sandbox:
 
         Each stream is passed to its callback as it arrives, or else kept up to `limit` bytes. More is an error, or
         with `truncate` is discarded. Any exception kills the command and its children. With `check`, an exit code
-        other than 0 is a CommandError."""
+        other than 0 is a CommandError.
+
+        `stdin` is bytes, a string or a seekable binary file. `cwd`, `env` and `user` override the image's WORKDIR,
+        the sandbox's variables and the image's USER. `user` is name[:group] or a number. A callback gets its stream
+        without a limit. See docs/reference/client.md#commands."""
         return run_blocking(self.aio.run(command, stdin=stdin, cwd=cwd, env=env, user=user, timeout=timeout,
                                          check=check, limit=limit, truncate=truncate, on_stdout=on_stdout,
                                          on_stderr=on_stderr))
@@ -164,7 +170,7 @@ class Sandbox:
 
     def terminal(self, rows: int = ROWS, columns: int = COLUMNS, *, cwd: Path | None = ".",
                  env: Variables | None = None, user: User = None, timeout: Duration | None = TIMEOUT) -> Process:
-        """Starts an interactive bash, or else sh, on a terminal."""
+        """Starts an interactive bash, or else sh, on a terminal. For Ctrl-C, write the byte 3."""
         made = run_blocking(self.aio.terminal(rows, columns, cwd=cwd, env=env, user=user, timeout=timeout))
         return Process(made)
 
@@ -188,7 +194,8 @@ class Sandbox:
         next cell of that context, or else of that language, by default Python. `env` is for this cell alone.
 
         Output is passed to its callback as it arrives, or else kept up to `limit` bytes. An exception in the code is
-        the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel."""
+        the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel.
+        See docs/reference/cells.md."""
         return run_blocking(self.aio.run_code(code, language=language, context=context, env=env, timeout=timeout,
                                               limit=limit, on_stdout=on_stdout, on_stderr=on_stderr,
                                               on_result=on_result))
@@ -268,7 +275,9 @@ class Sandbox:
         """Streams a file or a directory of up to `limit` bytes to the path `local`, and writes nowhere else.
 
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
-        `local` if that ends with a slash, as "~/" does, or is "."."""
+        `local` if that ends with a slash, as "~/" does, or is ".".
+
+        Each entry counts 4 KiB more towards `limit`. See docs/reference/client.md#files."""
         run_blocking(self.aio.download(remote, local, limit=limit, user=user, timeout=timeout))
 
     @property
@@ -278,7 +287,10 @@ class Sandbox:
 
     def forward(self, port: int | str, *, local_port: int | str | None = 0) -> contextlib.AbstractContextManager[int]:
         """For a `with` block: a port on 127.0.0.1 that leads to `port` at the guest's address, or else on its
-        loopback. A connection that fails is reset, and the cause is logged."""
+        loopback. A connection that fails is reset, and the cause is logged.
+
+        Every user of your machine can connect to it, and it serves 64 connections at a time. A pause or a move
+        breaks them. A half-close is not passed on: the connection then ends after 2 s of silence."""
         return forward(self.aio._objects, port, local_port)
 
     def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:
@@ -297,7 +309,8 @@ class Sandbox:
     def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
         """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.
         An empty list closes the network, and None removes the list. A paused guest gets the list before it runs.
-        It needs the right to edit the set. A timeout does not undo the edit."""
+        It needs the right to edit the set. A timeout does not undo the edit.
+        See docs/reference/client.md#changing-the-domain-list."""
         run_blocking(self.aio.set_domains(names, timeout=timeout))
 
     def snapshot(self, name: str | None = None, *, ttl: Duration | None = None,
@@ -314,17 +327,22 @@ class Sandbox:
 
     def fork(self, count: int | None = None, *,
              timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
-        """A new sandbox with a copy of this one's memory and disk, and with its variables, labels, domain list and
-        time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
+        """A new sandbox with a copy of this one's memory and disk, including its secrets, and with its variables,
+        labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
         Running programs continue in both, but only this one reports on them.
 
-        With `count`, a list of that many, from one snapshot. After an error or interrupt, all of them are deleted."""
+        With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
+        After an error or interrupt, all of them are deleted.
+
+        A fork usually runs on its source's host; see docs/reference/named-snapshots.md#forks-from-a-local-capture.
+        With an operator before 0.5.0, this raises Unsupported."""
         made: Any = run_blocking(self.aio.fork(count, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
 
     def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
-        force, which is earlier if the pool's maxClaimDuration ends first."""
+        force, which is earlier if the pool's maxClaimDuration ends first.
+        See docs/reference/time-limits.md."""
         return run_blocking(self.aio.extend(until, timeout=timeout))
 
     def delete(self) -> None:
@@ -365,7 +383,10 @@ def create(image: str | None = None, *, cpu: float | str | None = None, memory: 
     reaches only these domains and those of `domains` or `spec`.
 
     With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
-    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials."""
+    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials.
+
+    Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
+    docs/reference/images.md."""
     made = run_blocking(aio.create(image, cpu=cpu, memory=memory, spec=spec, env=env, secrets=secrets,
                                    config_maps=config_maps, pod_labels=pod_labels, shutdown_time=shutdown_time,
                                    timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions,
@@ -387,7 +408,8 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
     `target` names the stage to build. With keep_processes=False, the processes of a RUN end with it, as in Docker.
-    The other options are those of create(), and apply to the build and to its sandboxes."""
+    The other options are those of create(), and apply to the build and to its sandboxes.
+    See docs/reference/builds.md."""
     return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
                                   pod_labels=pod_labels, credentials=credentials, domains=domains, command=command,
                                   ready=ready, force=force, on_log=on_log, timeout=timeout, namespace=namespace,
@@ -396,7 +418,10 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
 
 def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
            api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
-    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing."""
+    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing.
+
+    A set from a manifest or from `kubectl cocoon fork` needs the label `app.kubernetes.io/managed-by:
+    cocoon-sandbox`."""
     made = run_blocking(aio.attach(name, timeout=timeout, namespace=namespace, api_client=api_client,
                                    sessions=sessions))
     return Sandbox(made)
@@ -405,6 +430,7 @@ def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | No
 def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
               sessions: bool | None = None) -> list[Sandbox]:
     """All of the namespace, whoever made them: claims that have a guest, and the results of create() and fork().
-    The `summary` of each has its state, maker, size, last use and end."""
+    The `summary` of each has its state, maker, size, last use and end.
+    They are all read with two requests."""
     made = run_blocking(aio.sandboxes(timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions))
     return [Sandbox(each) for each in made]

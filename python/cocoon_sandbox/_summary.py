@@ -9,10 +9,16 @@ from ._specs import CREATED_BY, CREATED_BY_MAX, end_of, time_of
 
 @dataclasses.dataclass(frozen=True)
 class Summary:
-    """A sandbox's state, maker, size, last use and end. What the cluster does not report is None.
+    """A sandbox's state, maker, size, last use and end, as in the columns of `kubectl get cocoonclaims,cocoonsets`.
+    What the cluster does not report is None.
 
-    `state` is `Running`, `Suspended`, or what it waits for. `created_by` is user@host as its maker has reported it,
-    which any user can forge. `memory` is a quantity such as "2Gi". `last_use` lags by up to a minute."""
+    `name` is the one for attach(). `state` is `Running`, `Suspended`, or else the set's phase or the claim's reason.
+    `created_by` is user@host as its maker has reported it. Any user of the namespace can forge that, so do not base
+    access on it. `memory` is a quantity such as "2Gi". `last_use` is the last exec, attach or port-forward, and lags
+    by up to a minute. `end` is when its time limit is reached.
+
+    An operator before 0.5.0 reports no last use. It reports the size only of a set whose spec states it, and not of
+    a claim."""
     name: str
     state: str
     created_by: str | None

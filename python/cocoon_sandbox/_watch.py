@@ -22,8 +22,17 @@ RECORD = re.compile(r"(create|write|attributes|remove|rename|overflow|mark) (.*)
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class FileEvent:
-    """`kind` is "create", "write", "attributes", "remove" or "rename", and `path` is relative to the watched directory.
-    A rename has the old path, and the new one gets "create". "overflow", without a path, says that events were lost."""
+    """A change in a watched directory, to which `path` is relative. `kind` is one of the following.
+
+    "create": it was created or moved here, which is also how write() replaces a file. In a recursive watch, a new
+    directory's entries follow, and may be reported twice.
+
+    "write" and "attributes": its content has changed, or its mode, owner or times have. Equal events in a row may be
+    merged.
+
+    "remove" and "rename": it was removed, or it was moved away from this path.
+
+    "overflow", without a path: events were lost, so list the directory again. The watch continues."""
     kind: str
     path: str
     is_dir: bool = False
@@ -75,7 +84,9 @@ class _Peek(Call):
 
 class Watch:
     """From Sandbox.watch(). It collects events also while no call reads, and through a pause or a move.
-    For one reader at a time. A `for` loop waits without a time limit. The end of a `with` block closes it."""
+    For one reader at a time. A `for` loop waits without a time limit. The end of a `with` block closes it.
+
+    The guest ends a watch that is not read for 24 hours. After a reboot, read() raises CommandLost."""
 
     def __init__(self, guest: Guest, command_id: str, path: str) -> None:
         self._guest, self.id, self.path = guest, command_id, path

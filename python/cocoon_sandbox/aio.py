@@ -75,7 +75,10 @@ class Sandbox(Programs, Cells, Files):
     def forward(self, port: int | str, *,
                 local_port: int | str | None = 0) -> contextlib.AbstractAsyncContextManager[int]:
         """For a `with` block: a port on 127.0.0.1 that leads to `port` at the guest's address, or else on its
-        loopback. A connection that fails is reset, and the cause is logged."""
+        loopback. A connection that fails is reset, and the cause is logged.
+
+        Every user of your machine can connect to it, and it serves 64 connections at a time. A pause or a move
+        breaks them. A half-close is not passed on: the connection then ends after 2 s of silence."""
         return _entered(forward(self._objects, port, local_port))
 
     async def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:
@@ -100,7 +103,8 @@ class Sandbox(Programs, Cells, Files):
     async def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
         """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.
         An empty list closes the network, and None removes the list. A paused guest gets the list before it runs.
-        It needs the right to edit the set. A timeout does not undo the edit."""
+        It needs the right to edit the set. A timeout does not undo the edit.
+        See docs/reference/client.md#changing-the-domain-list."""
         deadline = self._objects.deadline("set the domains", timeout)
         await offload(lambda: _domains.replace(self._objects, names, deadline), deadline)
 
@@ -124,11 +128,15 @@ class Sandbox(Programs, Cells, Files):
 
     async def fork(self, count: int | None = None, *,
                    timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
-        """A new sandbox with a copy of this one's memory and disk, and with its variables, labels, domain list and
-        time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
+        """A new sandbox with a copy of this one's memory and disk, including its secrets, and with its variables,
+        labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
         Running programs continue in both, but only this one reports on them.
 
-        With `count`, a list of that many, from one snapshot. After an error or interrupt, all of them are deleted."""
+        With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
+        After an error or interrupt, all of them are deleted.
+
+        A fork usually runs on its source's host; see docs/reference/named-snapshots.md#forks-from-a-local-capture.
+        With an operator before 0.5.0, this raises Unsupported."""
         source, number = self._objects, 1 if count is None else _values.integer("count", count, 1, _FORKS_MAX)
         copies = [Objects(source.api, SET, random_name("fork")) for _ in range(number)]
         name = copies[0].name
@@ -154,7 +162,8 @@ class Sandbox(Programs, Cells, Files):
 
     async def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
-        force, which is earlier if the pool's maxClaimDuration ends first."""
+        force, which is earlier if the pool's maxClaimDuration ends first.
+        See docs/reference/time-limits.md."""
         end = _values.moment("until", until)
         objects, deadline = self._objects, self._objects.deadline("extend", timeout)
         patch = {"spec": _specs.lifecycle(objects.kind, until)}
@@ -250,7 +259,10 @@ async def create(image: str | None = None, *, cpu: float | str | None = None, me
     reaches only these domains and those of `domains` or `spec`.
 
     With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
-    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials."""
+    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials.
+
+    Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
+    docs/reference/images.md."""
     has_sessions, ending = uses_sessions(sessions), _specs.lifecycle(SET, shutdown_time)
     if snapshot is None:
         image = _specs.image(image)
@@ -283,7 +295,8 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
     `target` names the stage to build. With keep_processes=False, the processes of a RUN end with it, as in Docker.
-    The other options are those of create(), and apply to the build and to its sandboxes."""
+    The other options are those of create(), and apply to the build and to its sandboxes.
+    See docs/reference/builds.md."""
     directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
     deadline = Deadline(f"build {directory}", timeout)
     job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, target=target, command=command,
@@ -298,7 +311,10 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
 
 async def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
                  api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
-    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing."""
+    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing.
+
+    A set from a manifest or from `kubectl cocoon fork` needs the label `app.kubernetes.io/managed-by:
+    cocoon-sandbox`."""
     name = _values.object_name("sandbox", name, "cocoonclaim", "cclaim", "cocoonset")
     api = await _connect(api_client, namespace)
     deadline = Deadline(f"sandbox {api.namespace}/{name}: attach", timeout)
@@ -308,7 +324,8 @@ async def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: st
 async def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
                     api_client: ApiClient | None = None, sessions: bool | None = None) -> list[Sandbox]:
     """All of the namespace, whoever made them: claims that have a guest, and the results of create() and fork().
-    The `summary` of each has its state, maker, size, last use and end."""
+    The `summary` of each has its state, maker, size, last use and end.
+    They are all read with two requests."""
     api = await _connect(api_client, namespace)
     deadline = Deadline(f"list the sandboxes of {api.namespace}", timeout)
     found = await offload(lambda: deadline.result(in_background(lambda: _objects.find_all(api))), deadline)

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+#include "init/extend.h"
 #include "system/io.h"
 #include "system/text.h"
 
@@ -115,11 +116,15 @@ static bool mount_overlay(size_t layer_count, const char *index) {
 static bool mount_writable(const struct cg_command_line *line) {
     char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
 
+    if (!device || mkdir("/cow", 0700) < 0)
+        return cg_fail("find the writable disk %s", line->cow);
+    cg_replay_journal(device, "/cow");
     /* The disk is a sparse file, so zeroing its inode tables would only make it and its snapshots larger. With
      * discard, the space of a deleted file returns to the host. */
-    if (!device || mkdir("/cow", 0700) < 0 || mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable,discard") < 0 ||
-        !make_upper() || !cg_make_path("/cow/work", S_IFDIR))
+    if (mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable,discard") < 0 || !make_upper() ||
+        !cg_make_path("/cow/work", S_IFDIR))
         return cg_fail("mount the writable disk %s as ext4", line->cow);
+    cg_extend_file_system(device, "/cow");
     char *setting CG_AUTO_FREE = cg_format("/sys/fs/ext4/%s/reserved_clusters", basename(device));
     char *reserve CG_AUTO_FREE = cg_read_file(AT_FDCWD, setting, ATTRIBUTE_BYTES_MAX, NULL);
 

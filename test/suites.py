@@ -270,6 +270,7 @@ SUITES = [
     vm("qemu-runtime", 1200, QEMU),
     vm("qemu-sharing", 900, QEMU),
     vm("qemu-storage", 900, QEMU),
+    vm("qemu-boot", 420, f"{QEMU}machine/create {QEMU}machine/disk {GUEST}init/"),
     Suite("full-size-disks", "FULL_SIZE=1 python3 test/vm/qemu_storage.py rewrites_a_large_file_at_full_size_on_the_{distribution,bundle}",
           RELEASE, 3600, "", VMS, "vms"),
     vm("qemu-guard", 180, f"{QEMU} {VK}provider/monitor/"),

@@ -147,12 +147,15 @@ static bool has_spare_space(struct cc_layered_file *saved, const char *directory
     return space_can_spare(directory, flat_bytes(saved));
 }
 
-static void copy_flat(struct cc_layered_file *saved, const char *directory) {
+/* bytes: at least the size of the saved disk. */
+static void copy_flat(struct cc_layered_file *saved, const char *directory, int64_t bytes) {
     const struct changes changes = saved_changes(saved, DISK_FILE);
     space_require(directory, flat_bytes(saved), SPACE_FLOOR_BYTES, "copy the guest's disk");
     int draft cc_cleanup(cc_fd_close_p) = saved->delta < 0 ? copy(saved->base, directory) : disk_draft(directory);
     if (saved->delta >= 0)
         changes_flatten(&changes, draft, false);
+    if (bytes > changes.file_bytes && ftruncate(draft, bytes))
+        die("extend the guest's disk in %s: %m", directory);
     commit_draft(draft, directory, DISK_FILE);
 }
 
@@ -204,7 +207,25 @@ void disk_clone(const char *files, const char *directory, enum sharing sharing) 
     make_dirs(directory);
     bool shares = sharing == SHARE_ALL || (sharing == SHARE_IF_FULL && !has_spare_space(&saved, directory));
     if (!shares || !clone_overlay(&saved, files, directory))
-        copy_flat(&saved, directory);
+        copy_flat(&saved, directory, saved.extents.file_bytes);
+}
+
+void disk_clone_larger(const char *files, const char *directory, int64_t bytes) {
+    struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, DISK_FILE);
+    make_dirs(directory);
+    copy_flat(&saved, directory, bytes);
+}
+
+int64_t disk_saved_bytes(const char *files) {
+    struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, DISK_FILE);
+    return saved.extents.file_bytes;
+}
+
+void disk_require_clone_space(const char *files, const char *directory, enum sharing sharing) {
+    struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, DISK_FILE);
+    if (sharing == SHARE_NOTHING || saved.delta >= 0)
+        space_require(directory, sharing == SHARE_NOTHING ? flat_bytes(&saved) : allocated_bytes(saved.delta),
+                      SPACE_FLOOR_BYTES, "copy the guest's disk");
 }
 
 /* Keeps the shared top if a copy would not leave the reserve. */
@@ -244,7 +265,7 @@ void disk_restore(const char *files, const char *directory, enum sharing sharing
                                    : (sharing == SHARE_ALL || !has_spare_space(&saved, directory)) &&
                                          restore_layered(&saved, files, directory);
     if (!is_done)
-        copy_flat(&saved, directory);
+        copy_flat(&saved, directory, saved.extents.file_bytes);
 }
 
 void disk_prepare_boot(const char *directory) {

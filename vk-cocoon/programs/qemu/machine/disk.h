@@ -25,14 +25,21 @@ struct disk {
     int base; /* read-only; -1 if the disk is flat */
 };
 
-/* These four are for a VM without a process. An empty, sparse ext4. */
+/* These five are for a VM without a process. An empty, sparse ext4. */
 void disk_create(const char *directory, int64_t bytes);
 /* The first disk of a new VM. It never changes the snapshot. */
 void disk_clone(const char *files, const char *directory, enum sharing sharing);
+/* The same as a flat copy of a larger size. The guest has to extend its file system. */
+void disk_clone_larger(const char *files, const char *directory, int64_t bytes);
 /* Needs no space: the top stays shared with the snapshot if it is a large overlay, or if the host is short. */
 void disk_restore(const char *files, const char *directory, enum sharing sharing);
 /* Recovers from an interrupted replacement, and gives the VM its own copy of a shared top. */
 void disk_prepare_boot(const char *directory);
+
+/* The size of a snapshot's disk. Dies if the disk is missing or damaged. */
+int64_t disk_saved_bytes(const char *files);
+/* Dies unless the file system of `directory` has space for a clone of a snapshot's disk. */
+void disk_require_clone_space(const char *files, const char *directory, enum sharing sharing);
 
 /* access: O_RDONLY or O_RDWR. The caller calls disk_close. */
 struct disk disk_open(const char *directory, int access);

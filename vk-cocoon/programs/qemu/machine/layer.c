@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -26,6 +27,8 @@
 
 #define LAYERS "layers"
 #define DISK_NAME_PATTERN ":disk-[0-9a-f]{64}$"
+/* The name of an entry of the initramfs, which hack/boot-layer does not compress. */
+#define EXTENDS_DISK_ENTRY "init-extends-disk"
 #define TAR_END_BYTES 1024
 #define REMEDY                                                                                                         \
     "cocoon-qemu boots only container images without a kernel, which vk-cocoon prepares (VK_BOOT_LAYER); use the "     \
@@ -52,6 +55,17 @@ char *layer_digest(const json_t *config) {
         die("image %s (%s) is not on this host; add it with `image import`",
             cc_text_or(cc_json_text(config, "image"), ""), image);
     return cc_xstrdup(cc_json_text(layer, "digest"));
+}
+
+bool layer_extends_disk(const json_t *config) {
+    int initramfs cc_cleanup(cc_fd_close_p) = layer_open(config, LAYER_INITRAMFS);
+    size_t bytes = (size_t)file_size(initramfs);
+    void *content = mmap(NULL, bytes, PROT_READ, MAP_PRIVATE, initramfs, 0);
+    if (content == MAP_FAILED)
+        die("read the initramfs of image %s: %m", cc_json_text(config, "image_digest"));
+    bool has_entry = memmem(content, bytes, EXTENDS_DISK_ENTRY, sizeof EXTENDS_DISK_ENTRY) != NULL;
+    munmap(content, bytes);
+    return has_entry;
 }
 
 /* The digest of the disk that the snapshot in the directory was taken with; "" if it names none. Caller frees. */

@@ -5,6 +5,7 @@
 #define CQ_MACHINE_LAYER_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "cli/arguments.h"
@@ -21,6 +22,8 @@ void layer_choose(json_t *config, const char *files);
 char *layer_digest(const json_t *config);
 /* Read-only. A config from outside must have passed layer_digest. */
 int layer_open(const json_t *config, enum layer_file file);
+/* Whether the image's process 1 extends the file system of a disk that has grown. Those of 0.6.0 and earlier do not. */
+bool layer_extends_disk(const json_t *config);
 /* Deletes the files of each image that has no name, VM or snapshot. */
 int layers_collect(void);
 

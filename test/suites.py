@@ -101,8 +101,9 @@ SUITES = [
           ("hack/deps lint",), slots=2),
     Suite("interface-checker", 'test/compat/test_interfaces.py "$@"', STATIC, 5, "test/compat/names.py", ("hack/deps lint",), slots=2),
     Suite("mutants-apply", 'test/mutants/run --check "$@"', STATIC, 45, DAEMONS, (PACKAGES,), slots=2),
+    Suite("site", "hack/build-site", STATIC, 10, "*.md hack/site/", ("hack/deps node",)),
     Suite("tree", "hack/check-tree", QUICK, 60, "*"),
-    Suite("docs", "hack/check-docs", QUICK, 3, f"*.md test/ hack/reference/ examples/ {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
+    Suite("docs", "hack/check-docs", QUICK, 3, f"*.md test/ hack/reference/ hack/generate-docs hack/docs_words.py examples/ {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
     Suite("observability-rules", "hack/check-observability --self-test", QUICK, 1, "hack/check-observability"),
     Suite("observability-source", "hack/check-observability", QUICK, 1, f"{DAEMONS} docs/reference/observability.md"),
 
@@ -249,6 +250,7 @@ SUITES = [
           (*CLUSTER, f"{MAKE} build/$VARIANT/policy-verdicts"), "firewall", ("CYCLONUS_CASES",)),
     Suite("e2b-all", 'test/e2b/run.py "$@"', RELEASE, 600, f"{E2B} {BUILDER} test/e2b/programs/", E2B_PROGRAMS, "vms"),
     Suite("e2b-all-python3.13", 'test/e2b/run.py --python3.13 "$@"', RELEASE, 600, "", E2B_PROGRAMS, "vms"),
+    integration("site-browser", RELEASE, 60, "hack/build-site hack/site/", prepare=("hack/deps browser", "hack/build-site"), needs=""),
     Suite("cells", 'test/e2b/cells.py "$@"', RELEASE, 300, CELLS, VMS, "vms"),
     Suite("credentials-stalls", "STALLS=1 hack/run-unit build/$VARIANT node/test_credentials_proxy", RELEASE, 120, f"{VK}credentials/",
           (PACKAGES, UNIT_TESTS), "vms"),

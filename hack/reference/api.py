@@ -88,10 +88,14 @@ class Sections:
                 return same, f"These fields are as in {place}: {names(same)}."
         return [], ""
 
+    def title(self, kind: str, path: str) -> str:
+        """A nested object's path is enough, unless an earlier kind has it too."""
+        return path if "." in path and f"#### {path}" not in self.blocks else f"{kind} {path}"
+
     def section(self, kind: str, path: str, schema: Schema) -> None:
-        title, own = f"{kind} {path}", fields(schema)
+        title, own = self.title(kind, path), fields(schema)
         same, sentence = self.shared(own)
-        self.described.append((own, f"[{title}](#{slug(title)})"))
+        self.described.append((own, f"[{kind} {path}](#{slug(title)})"))
         lines, later = [], []
         for key, child in own.items():
             if key in same:
@@ -102,7 +106,7 @@ class Sections:
                 lines.append(item(key, about, f"{text} Its fields are as in {self.earlier(inner)}."))
             elif len(inner) > INLINE_FIELDS_MAX or any(map(fields, inner.values())):
                 later.append((f"{path}.{key}", child))
-                lines.append(item(key, about, f"See [{path}.{key}](#{slug(f'{title}.{key}')})."))
+                lines.append(item(key, about, f"See [{path}.{key}](#{slug(self.title(kind, f'{path}.{key}'))})."))
             else:
                 lines.append(item(key, about, text))
                 lines += [item(name, facts(leaf, name in element(child).get("required", [])), description(leaf), 1)
@@ -116,11 +120,10 @@ class Sections:
         version, kind = crd["versions"][0], crd["names"]["kind"]
         schema = version["schema"]["openAPIV3Schema"]
         scale = " It has the `scale` subresource." if "scale" in version.get("subresources", {}) else ""
-        self.blocks += [f"## {kind}", description(schema),
-                        f"For kubectl, its short names are {names(crd['names']['shortNames'])}, and its category is "
-                        f"{names(crd['names']['categories'])}.{scale}"]
-        if kind in EXAMPLES:
-            self.blocks.append(fenced("yaml", (ROOT / "examples" / EXAMPLES[kind]).read_text()))
+        summary, _, rest = description(schema).partition(". ")
+        example = fenced("yaml", (ROOT / "examples" / EXAMPLES[kind]).read_text()) if kind in EXAMPLES else ""
+        self.blocks += [f"## {kind}", summary + ".", example, rest, f"For kubectl, its short names are {names(crd['names']['shortNames'])}, "
+                        f"and its category is {names(crd['names']['categories'])}.{scale}"]
         for part in ("spec", "status"):
             self.section(kind, part, schema["properties"][part])
 
@@ -135,5 +138,5 @@ def generate() -> str:
     kinds = ", ".join(f"[{crd['names']['kind']}](#{slug(crd['names']['kind'])})" for crd in crds)
     return page("API reference", "[the CRDs](../../charts/cocoon/crds)", [
         f"This page lists every field of {kinds}. `kubectl explain cocoonset.spec` shows the same text. "
-        "[Conditions](conditions.md) and [annotations](annotations.md) have their own pages.",
+        "[Conditions](conditions.md) and [annotations](annotations.md) have their own pages. "
         "Only the chart's ValidatingAdmissionPolicies enforce the rules that are marked \"admission policy\".", *sections.blocks])

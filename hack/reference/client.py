@@ -108,4 +108,4 @@ def generate() -> str:
         blocks.append(f"## {title}")
         for node in sorted(group, key=lambda node: (node.name != "Error", node.name)):
             blocks += describe_class(node, "###")
-    return page("Calls of the Python client", "[the client's docstrings](../../python/cocoon_sandbox)", blocks)
+    return page("Calls of the Python client", "the docstrings in `python/cocoon_sandbox`", blocks)

@@ -67,5 +67,5 @@ def item(name: str, facts: list[str], text: str, depth: int = 0) -> str:
 
 
 def page(title: str, source: str, blocks: list[str]) -> str:
-    note = f"*This page is generated from {source}. Edit that, and run `hack/generate-docs`.*"
+    note = f"*This page is generated from {source}. After a change there, run `hack/generate-docs`.*"
     return "\n\n".join([f"# {title}", GENERATED, *filter(None, blocks), "---", note]) + "\n"

@@ -105,7 +105,7 @@ def generate_page() -> str:
                    fenced("sh", command.examples), flag_list([flag for flag in command.flags if flag not in common]),
                    shared and f"[Common flags](#common-flags): {shared}.", *blocks(command.details)]
     result += ["## Common flags", flag_list(common), "## All commands", *blocks(overview.details)]
-    return page("kubectl cocoon", "[the plugin's help](../../kubectl-cocoon/args)", result)
+    return page("kubectl cocoon", "the plugin's help in [usage.c](../../kubectl-cocoon/args/usage.c) and [details.c](../../kubectl-cocoon/args/details.c)", result)
 
 
 def roff(text: str) -> str:

@@ -70,7 +70,7 @@ spec:
           hibernated into a registry and resumed. Its name is a label value, so it has at most 63 characters. Edit it
           with merge patches, because a PUT that omits an empty immutable field is refused. Do not prune the annotations
           of the operator.
-          kubectl takes the short name cs for componentstatuses, so write cocoonset.
+          kubectl takes the short name `cs` for componentstatuses, so write `cocoonset`.
         type: object
         properties:
           apiVersion:

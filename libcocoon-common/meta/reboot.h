@@ -1,16 +1,15 @@
 /* The keys of a reboot, in which a set's main agent gives up its memory and boots from the disk of its snapshot.
  *
  * A user writes CC_KEY_REBOOT_REQUEST. The operator accepts it in one write, which removes the request, puts the sizes
- * into spec.agent, clears spec.suspend and adds CC_KEY_REBOOT. status.reboot then has the request's id. A refused
- * request is removed after status.reboot says so. A request that is still there has therefore changed nothing. */
+ * into spec.agent, clears spec.suspend and adds CC_KEY_REBOOT. A refusal writes only the two annotations. Either way
+ * status.reboot then gets the request's id. A request that is still there has therefore changed nothing. */
 #ifndef CC_META_REBOOT_H
 #define CC_META_REBOOT_H
 
 /* Of a set: {"id": ..., "uid": ..., "generation": ..., "cpu": ..., "memory": ..., "storage": ...}. The UID and the
- * generation are those of the set. The sizes are optional quantities, as strings. */
+ * generation are those of the set. The id is a label value, and the sizes are optional quantities as strings. */
 #define CC_KEY_REBOOT_REQUEST "cocoonset.cocoonstack.io/reboot-request"
 #define CC_REBOOT_REQUEST_BYTES_MAX 1024
-#define CC_REBOOT_ID_BYTES_MAX 63 /* the id is a valid label value, and not empty */
 /* Of a set: the operator's record of the reboot that it has accepted. */
 #define CC_KEY_REBOOT "cocoonset.cocoonstack.io/reboot"
 
@@ -23,7 +22,9 @@
 /* The same digest, which the node writes before it boots. An older node resumes the guest, and writes nothing. */
 #define CC_KEY_BOOTED_FROM "vm.cocoonstack.io/booted-from"
 
-/* A label, "true", of Nodes that do both. An older agent removes it with all labels of this prefix. */
-#define CC_KEY_BOOTS_DISKS "platform.cocoonstack.io/boots-disks"
+/* The trait of hosts that do both, and its label (meta/platform.h). No snapshot needs it. An older agent removes the
+ * label, like that of any trait that it does not offer. */
+#define CC_TRAIT_BOOTS_DISKS "boots-disks"
+#define CC_KEY_BOOTS_DISKS "platform.cocoonstack.io/" CC_TRAIT_BOOTS_DISKS
 
 #endif

@@ -103,6 +103,12 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
     if (!is_firecracker(options->backend) && options->nics >= 0)
         put_number(ret, "--nics", options->nics);
     put_cpu(ret, &options->cpu);
+    if (options->boots) {
+        put(ret, "--boot");
+        put_positive(ret, "--cpu", options->cpus);
+        put_positive(ret, "--memory", options->memory_bytes);
+        put_positive(ret, "--storage", options->storage_bytes);
+    }
     if (!from_directory)
         return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(options->snapshot, ret->arena), err);
     if (options->from_dir[0] != '/')

@@ -86,7 +86,9 @@ static int read_help(struct vk_cocoon_cli *cli, const char *group, const char *v
     return 0;
 }
 
-static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_err *err) {
+/* *ret: the output, in the arena. */
+static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_arena *arena,
+                        const char **ret, struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "version", "");
@@ -97,7 +99,7 @@ static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *featu
     vk_version_parse(vk_cli_call_text(&call), features->version);
     vk_hypervisor_parse(vk_cli_call_text(&call), features->hypervisor);
     vk_kvm_obstacle_parse(vk_cli_call_text(&call), features->kvm_obstacle);
-    vk_cli_platform_update(cli, vk_cli_call_text(&call));
+    *ret = cc_arena_strdup(arena, vk_cli_call_text(&call));
     return 0;
 }
 
@@ -108,8 +110,9 @@ static bool is_same_command(const struct requirement *a, const struct requiremen
 int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_cli_features features = {0};
-    const char *help = "";
-    int rc = read_version(cli, &features, err);
+    const char *help = "", *version = "";
+    bool boots_disks = false;
+    int rc = read_version(cli, &features, &arena, &version, err);
 
     for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(requirements); i++) {
         const struct requirement *row = &requirements[i];
@@ -118,6 +121,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
             rc = read_help(cli, row->group, row->verb, &arena, &help, err);
         if (row->feature == VK_FEATURE_RESTORE_MODE)
             features.can_share = vk_help_has_flag(help, "--share");
+        if (cc_text_equal(row->verb, "clone"))
+            boots_disks = vk_help_has_flag(help, "--boot");
         if (cc_text_equal(row->verb, "hibernate"))
             features.can_compact = vk_help_has_flag(help, "--share");
         if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
@@ -127,6 +132,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
     }
     if (rc != 0)
         return rc;
+    /* In one step, since the operator rebuilds a resized guest if its Node lacks a trait for a moment. */
+    vk_cli_platform_update(cli, version, boots_disks);
     *ret = cli->features = features;
     cli->has_features = true;
     return 0;

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/platform.h"
+#include "meta/reboot.h"
 #include "meta/runtime.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_records.h"
@@ -29,13 +30,15 @@ static const char *platform_of_qemu(const char *version, struct cc_arena *arena)
     return cc_platform_union(cc_arena_strndup(arena, text, strcspn(text, "\n")), NULL, arena);
 }
 
-void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version) {
+void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version, bool boots_disks) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char hypervisor[VK_CLI_VERSION_BYTES];
 
     vk_hypervisor_parse(version, hypervisor);
     const char *own = *hypervisor ? platform_of_qemu(version, &arena) : platform_of_cocoon_cli(&arena);
 
+    if (boots_disks && *own)
+        own = cc_platform_union(own, CC_TRAIT_BOOTS_DISKS, &arena);
     free(cli->platform);
     free(cli->platform_with_emulation);
     cli->platform = cc_xstrdup(own);

@@ -5,8 +5,8 @@
 
 #include "runtime/cocoon_cli.h"
 
-/* version: the output of `cocoon version`. */
-void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version);
+/* version: the output of `cocoon version`. boots_disks: `vm clone` has --boot. */
+void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version, bool boots_disks);
 /* Whether a host with KVM also resumes emulated guests. At first it does not. */
 void vk_cli_platform_allow_emulation(struct vk_cocoon_cli *cli, bool is_allowed);
 

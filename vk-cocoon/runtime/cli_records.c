@@ -198,6 +198,7 @@ int vk_snapshot_parse(const char *bytes, size_t count, struct vk_snapshot_record
     record->description = cc_json_text_dup(root, "description", &record->arena);
     record->created_unix_s = created_unix_s(root);
     record->memory_bytes = cc_json_int(root, "memory", 0);
+    record->storage_bytes = cc_json_int(root, "storage", 0);
     *ret = record;
     return 0;
 }

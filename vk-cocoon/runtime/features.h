@@ -24,7 +24,6 @@ enum vk_feature {
     VK_FEATURE_JSON_OUTPUT = 1 << 14,
     VK_FEATURE_STDIN_FLAG = 1 << 15,
     VK_FEATURE_TAGGED_NAMES = 1 << 16, /* ':' and '/' in the name of a snapshot */
-    VK_FEATURE_DISK_BOOT = 1 << 17,    /* only cocoon-qemu has it */
 };
 
 struct vk_runtime;

@@ -99,7 +99,7 @@ struct vk_clone_options {
     bool may_share;
     int nics; /* -1 = no override */
     struct vk_cpu_policy cpu;
-    /* The VM boots a copy of the snapshot's disk, which needs VK_FEATURE_DISK_BOOT. A size of 0 is the snapshot's. */
+    /* The VM boots a copy of the snapshot's disk, which needs CC_TRAIT_BOOTS_DISKS. A size of 0 is the snapshot's. */
     bool boots;
     int64_t cpus, memory_bytes, storage_bytes;
 };

@@ -15,9 +15,12 @@ struct fake_vm {
     uint64_t memory;
     uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
     int64_t disk_bytes;
-    bool may_share;    /* its clone was allowed to share the snapshot's files */
-    bool is_paused;    /* for lack of space */
-    enum vk_stop stop; /* by an error of the disk, or a check */
+    bool has_booted_disk; /* of a snapshot with booted_memory, whose number it keeps for its files */
+    uint64_t booted_memory;
+    int64_t booted_bytes; /* of memory that the boot asked for */
+    bool may_share;       /* its clone was allowed to share the snapshot's files */
+    bool is_paused;       /* for lack of space */
+    enum vk_stop stop;    /* by an error of the disk, or a check */
     bool fails_writes, has_excess;
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
@@ -89,7 +92,7 @@ struct fake_host {
     void *answers_ctx;
     char neighbour[64];
     size_t memory_padding, memory_noise;
-    bool can_hibernate;
+    bool can_hibernate, fails_boots;
 
     struct cc_buf log;
     struct fake_verb verbs[FAKE_VERBS_MAX];

@@ -126,6 +126,9 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
     if (options->nics >= 0)
         cc_buf_printf(&line, " nics=%d", options->nics);
     put_cpu(&line, &options->cpu);
+    if (options->boots)
+        cc_buf_printf(&line, " boot cpus=%lld memory=%lld storage=%lld", (long long)options->cpus,
+                      (long long)options->memory_bytes, (long long)options->storage_bytes);
 
     int rc = fake_call_begin(host, &call, "vm clone", line.data, err);
     if (rc == 0)
@@ -134,6 +137,8 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
         rc = find_source(host, options, &source, err);
     if (rc != 0)
         return rc;
+    if (options->boots && host->fails_boots)
+        return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: the disk was not booted)");
 
     size_t nics = options->nics >= 0 ? (size_t)options->nics : source.nics;
     struct fake_vm *vm = fake_vm_create(host, options->name, cc_text_or(source.hypervisor, options->backend),
@@ -141,7 +146,11 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
     vm->memory = source.memory;
     vm->disk = source.disk;
     vm->may_share = options->may_share;
-    fake_guest_cloned(host, vm, options->os);
+    vm->has_booted_disk = options->boots;
+    vm->booted_memory = source.memory;
+    vm->booted_bytes = options->memory_bytes;
+    if (!options->boots)
+        fake_guest_cloned(host, vm, options->os);
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);
 }

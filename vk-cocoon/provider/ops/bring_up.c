@@ -27,6 +27,7 @@
 #include "provider/ops/platform.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/ready.h"
+#include "provider/ops/reboot.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
@@ -130,6 +131,20 @@ static enum vk_space_clone kind_of_clone(const struct vk_bring_up *work) {
     return work->path == VK_PATH_RESTORE ? VK_SPACE_RESUME : VK_SPACE_IMAGE;
 }
 
+/* A boot counts with its new memory, and a disk that grows is copied. */
+static int admit_clone(struct vk_op *op, struct vk_bring_up *work, const struct vk_snapshot_record *record,
+                       const struct vk_clone_options *options, struct cc_err *err) {
+    struct vk_space_guest guest = {op->spec.vm_name, options->storage_bytes > 0 ? VK_SPACE_IMAGE : kind_of_clone(work)};
+    struct vk_snapshot_record resized;
+
+    if (options->memory_bytes > 0) {
+        resized = *record;
+        resized.memory_bytes = options->memory_bytes;
+        record = &resized;
+    }
+    return vk_space_admit_clone(op->provider, guest, record, options->from_dir, &work->space, err);
+}
+
 /* record: of the snapshot; NULL = unknown. */
 static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_snapshot_record *record,
                     const char *snapshot, const char *dir, bool pull, struct cc_err *err) {
@@ -151,8 +166,9 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_
     int rc;
 
     vk_snapshot_lease_take(op->provider->options.snapshots, snapshot, &lease);
-    if (vk_space_admit_clone(op->provider, (struct vk_space_guest){spec->vm_name, kind_of_clone(work)}, record, dir,
-                             &work->space, err) != 0)
+    if (work->boots && vk_reboot_prepare(op, record, &options, err) != 0)
+        return err->code;
+    if (admit_clone(op, work, record, &options, err) != 0)
         return cc_err_wrap(err, "clone vm %s", spec->vm_name);
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
@@ -256,7 +272,8 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
     vk_environment_inherit(op, source.record->description);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
-    rc = vk_platform_admit_resume(op, &source, reference, err);
+    work->boots = vk_reboot_is_ordered(op, reference);
+    rc = work->boots ? 0 : vk_platform_admit_resume(op, &source, reference, err);
     if (rc == 0)
         rc = ensure_base_image(op, work,
                                &(struct vk_clone_base){source.record, source.snapshot, source.directory,
@@ -269,7 +286,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     /* A cached copy may be damaged, and a download follows. */
     if (rc != 0 && !source.is_cache_hit)
         vk_platform_report_resume(op, &source, reference, err);
-    if (rc == 0 && !work->is_fork && !work->is_of_capture && vk_push_is_incremental(op))
+    if (rc == 0 && !work->is_fork && !work->is_of_capture && !work->boots && vk_push_is_incremental(op))
         vk_space_note_pushed_bases(op->entry, work->vm);
     if (rc == 0)
         vk_pause_forget(op->provider, op->spec.vm_name);
@@ -513,6 +530,8 @@ static int try_once(struct vk_op *op, struct vk_bring_up *work, struct cc_err *e
 }
 
 static enum vk_setup setup_of_new(const struct vk_op *op, const struct vk_bring_up *work) {
+    if (work->boots)
+        return VK_SETUP_NONE;
     if (work->is_of_capture)
         return vk_clone_needs_setup(op->pod, work->vm) ? VK_SETUP_PENDING : VK_SETUP_NONE;
     if (!vk_post_clone_applies(op->pod, work->vm) || lacks_nic(op, work))
@@ -572,9 +591,9 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
                       (double)(cc_now_mono().ns - start.ns) / (double)CC_NS_PER_S,
                       (const char *[]){entry->namespace, work->is_restore ? "clone" : op->spec.mode, op->spec.backend});
     warn_of_unenforced_limit(op);
-    if (work->is_restore)
+    if (work->is_restore && !work->boots)
         warn_of_other_size(op, work->vm);
-    else
+    if (!work->is_restore)
         vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
     /* An agent that responds at once saves the write of a status that is Running and not Ready. */
     bool may_be_quick = work->path == VK_PATH_RUN || work->is_restore;
@@ -590,7 +609,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     else
         vk_endpoint_show(entry);
     vk_probe_start(entry);
-    if (work->path == VK_PATH_RUN)
+    if (work->path == VK_PATH_RUN || work->boots)
         vk_ready_begin_if_needed(op, VK_STEP_CLASSIFY, false);
     else
         vk_ready_begin(op, VK_STEP_CLASSIFY, work->is_restore);

@@ -16,6 +16,7 @@ struct vk_bring_up {
     enum vk_path path;
     struct vk_image_wait wait;
     bool is_fork;                 /* a restore that makes a new guest from a CocoonSnapshot */
+    bool boots;                   /* a restore that boots the disk of its snapshot (ops/reboot.h) */
     bool is_of_capture;           /* the snapshot was taken of a guest that kept running, and its NIC */
     const char *source_image;     /* of the snapshot, "" = unknown */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */

@@ -12,6 +12,7 @@
 #include "provider/host/vms.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/reboot.h"
 #include "provider/ops/trim.h"
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
@@ -95,6 +96,8 @@ static int take(struct vk_op *op, struct cc_err *err) {
 int vk_save_take(struct vk_op *op, struct cc_err *err) {
     if (op->event != VK_ON_SHUTDOWN)
         vk_trim_guest(op->entry);
+    if (op->event != VK_ON_SHUTDOWN && op->event != VK_ON_DELETE && vk_reboot_sync(op, err) != 0)
+        return err->code;
     struct cc_mono start = cc_now_mono();
     int rc = take(op, err);
 

@@ -1,0 +1,20 @@
+/* The node's two parts of a reboot (meta/reboot.h): the guest's sync before its save, and the boot of that snapshot. */
+#ifndef VK_PROVIDER_OPS_REBOOT_H
+#define VK_PROVIDER_OPS_REBOOT_H
+
+#include "provider/ops/op.h"
+
+#define VK_SYNC_RESPONSE_MS 20000 /* after which a guest that has run no command counts as hung */
+#define VK_SYNC_MS 120000
+
+/* If the pod asks for it, has the guest write its files to its disk, and writes the result to the pod. The guest may be
+ * hostile or hung, so only a failure of that write is an error. */
+CC_YIELDS CC_MUST_USE int vk_reboot_sync(struct vk_op *op, struct cc_err *err);
+
+/* Whether the pod is to boot the manifest with this reference, which may be NULL. */
+bool vk_reboot_is_ordered(const struct vk_op *op, const char *reference);
+/* Tells the operator that the boot follows, and sets `boots` and the sizes of *options for that snapshot. */
+CC_YIELDS CC_MUST_USE int vk_reboot_prepare(struct vk_op *op, const struct vk_snapshot_record *source,
+                                            struct vk_clone_options *options, struct cc_err *err);
+
+#endif

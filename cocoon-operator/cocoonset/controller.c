@@ -36,7 +36,7 @@ static void enqueue_later(struct op_cocoonset *controller, const char *namespace
 /* Users edit these annotations, which changes no generation. */
 static bool has_same_requests(const struct cc_object_meta *a, const struct cc_object_meta *b) {
     static const char *const keys[] = {CC_KEY_SHARE_SNAPSHOTS, CC_KEY_ADOPT_SNAPSHOTS, CC_KEY_KEEP_AWAKE,
-                                       CC_KEY_WAKE_REQUEST};
+                                       CC_KEY_WAKE_REQUEST, CC_KEY_REBOOT_REQUEST};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++)
         if (!cc_text_equal(cc_strmap_text(&a->annotations, keys[i]), cc_strmap_text(&b->annotations, keys[i])))
             return false;

@@ -25,6 +25,7 @@
 #include "cocoonset/requests/deletion.h"
 #include "cocoonset/requests/expiry_policy.h"
 #include "cocoonset/requests/idle.h"
+#include "cocoonset/requests/reboot.h"
 #include "cocoonset/requests/restore.h"
 #include "cocoonset/requests/suspend.h"
 #include "kube/patch.h"
@@ -124,6 +125,8 @@ CC_YIELDS static int handle_requests(struct op_pass *pass, bool *ret_ends, struc
         rc = op_step_from_snapshot(pass, ret_ends, err);
     if (rc == 0 && !*ret_ends)
         rc = op_step_restore(pass, ret_ends, err);
+    if (rc == 0 && !*ret_ends)
+        rc = op_step_reboot(pass, ret_ends, err);
     if (rc == 0 && !*ret_ends)
         rc = op_step_idle(pass, ret_ends, err);
     return rc != 0 || *ret_ends ? rc : op_step_checkpoints(pass, err);

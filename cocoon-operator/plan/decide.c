@@ -6,6 +6,7 @@
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
+#include "meta/size_drift.h"
 #include "meta/state_loss.h"
 #include "plan/status.h"
 #include "plan/transit.h"
@@ -35,6 +36,29 @@ static bool has_no_guest(const struct cc_pod *pod) {
     return !cc_pod_is_managed(pod) || state == OP_GUEST_FAILED || state == OP_GUEST_UNSCHEDULED;
 }
 
+bool op_has_size_edit(const struct cc_cocoonset *set, const struct op_owned_pod *owned) {
+    return owned->kind == OP_POD_MAIN && op_drift_of(set, owned, NULL) == CC_DRIFT_VM &&
+           cc_main_drift_without_size(set, owned->pod, NULL) != CC_DRIFT_VM;
+}
+
+bool op_pod_keeps_guest_for_reboot(const struct cc_pod *pod) {
+    return (op_pod_may_have_run(pod) || cc_pod_reason(pod) == CC_POD_REASON_VM_UNKNOWN) && !has_no_guest(pod) &&
+           !op_pod_reports_hibernated(pod) && !cc_pod_has_id_of_lost_vm(pod);
+}
+
+bool op_keeps_old_size(const struct op_view *view, const struct op_owned_pod *owned) {
+    bool is_held = op_reboot_holds_size(&view->reboot, view->set) && !cc_pod_is_failed(owned->pod);
+
+    return (is_held || (view->resizes_by_reboot && op_pod_keeps_guest_for_reboot(owned->pod))) &&
+           op_has_size_edit(view->set, owned);
+}
+
+/* Without what is left to a reboot. */
+static enum cc_drift drift_of(const struct op_view *view, const struct op_owned_pod *owned) {
+    return op_keeps_old_size(view, owned) ? cc_main_drift_without_size(view->set, owned->pod, NULL)
+                                          : op_drift_of(view->set, owned, NULL);
+}
+
 const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_pod *owned, const char **ret_field) {
     const struct cc_pod *pod = owned->pod;
     bool can_hibernate = cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS));
@@ -51,7 +75,7 @@ const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_p
 
 static enum cc_drift pending_drift(const struct op_view *view, const struct op_guest *guest) {
     const char *field;
-    enum cc_drift drift = op_drift_of(view->set, guest->owned, NULL);
+    enum cc_drift drift = drift_of(view, guest->owned);
     return drift == CC_DRIFT_POD && op_edit_obstacle(view, guest->owned, &field) ? CC_DRIFT_NONE : drift;
 }
 
@@ -127,6 +151,9 @@ static struct op_decision converge(const struct op_view *view, const struct op_g
     /* One that was judged without a node may have been bound since, and have a guest. */
     unsigned guards = op_guest_state_of(pod) == OP_GUEST_UNSCHEDULED ? OP_IF_POD_UNCHANGED : 0;
 
+    /* The cache may not show the VM that a reboot would keep. */
+    if (view->resizes_by_reboot && op_has_size_edit(view->set, guest->owned))
+        guards |= OP_IF_POD_AGREES;
     if (drift == CC_DRIFT_VM)
         return rebuild(view, guest, true, guards);
     if (drift == CC_DRIFT_POD && has_no_guest(pod))
@@ -216,7 +243,7 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
     if ((never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) || never_started(view, pod, CC_POD_REASON_ERROR) ||
          never_started(view, pod, CC_POD_REASON_OTHER_PLATFORM) || never_started(view, pod, CC_POD_REASON_DISK_FULL) ||
          never_started(view, pod, CC_POD_REASON_NOT_LOADED)) &&
-        op_drift_of(view->set, guest->owned, NULL) == CC_DRIFT_VM)
+        drift_of(view, guest->owned) == CC_DRIFT_VM)
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (view->set->suspend || cc_pod_is_hibernating(pod))
         return (struct op_decision){.action = OP_DO_HIBERNATE};
@@ -259,6 +286,20 @@ static struct op_decision create(const struct op_view *view, const struct op_gue
                                 .phase = is_main && !is_suspended ? op_transit_phase(view) : NULL};
 }
 
+static bool stops_for_reboot(const struct op_view *view, const struct cc_pod *main) {
+    return view->reboot.stage == OP_REBOOT_STOPPING ||
+           (view->reboot.stage == OP_REBOOT_SYNCING &&
+            cc_text_equal(cc_pod_annotation(main, CC_KEY_SYNC_REQUEST), view->reboot.id));
+}
+
+static struct op_decision stop_for_reboot(const struct op_view *view, const struct op_guest *main) {
+    if (op_guest_state_of(main->owned->pod) != OP_GUEST_UNSCHEDULED)
+        return carry_over(view, main);
+    return (struct op_decision){.action = OP_DO_DELETE,
+                                .guards = OP_IF_SET_UNCHANGED | OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED,
+                                .record = OP_VM_ON_POD_GONE};
+}
+
 struct op_decision op_decide(const struct op_view *view, const struct op_guest *guest) {
     const struct cc_pod *pod = guest->owned->pod;
     enum op_guest_state state = op_guest_state_of(pod);
@@ -271,6 +312,8 @@ struct op_decision op_decide(const struct op_view *view, const struct op_guest *
         return (struct op_decision){.wait_ms = OP_REQUEUE_WAIT_MS};
     if (cc_cocoonset_is_suspended(view->set))
         return view->is_saved ? finish_suspend(view, pod) : hibernate(view, guest);
+    if (is_main && stops_for_reboot(view, pod))
+        return stop_for_reboot(view, guest);
     if (!is_main || !view->has_registry || cc_pod_is_terminal(pod))
         return run(view, guest, is_main);
     if (op_decide_transit(view, guest, &next))
@@ -348,7 +391,7 @@ static bool would_be_placed_otherwise(const struct op_view *view, const struct o
                           cc_pod_is_managed(owned->pod) &&
                           !cc_strmap_has(&owned->pod->node_selector, CC_KEY_GUEST_FIREWALL);
     return op_is_in_spec(view->set, owned, &toolbox) &&
-           (lacks_class || lacks_firewall || op_drift_of(view->set, owned, NULL) != CC_DRIFT_NONE ||
+           (lacks_class || lacks_firewall || drift_of(view, owned) != CC_DRIFT_NONE ||
             (owned->kind == OP_POD_MAIN && has_outdated_pin(view, owned->pod)));
 }
 

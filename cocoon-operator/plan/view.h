@@ -3,6 +3,7 @@
 #define OP_PLAN_VIEW_H
 
 #include "guest/guests.h"
+#include "guest/reboot.h"
 #include "guest/state.h"
 #include "kube/watch_cache.h"
 
@@ -16,9 +17,11 @@ struct op_view {
     const char *last_node; /* of the hibernated main; "" = none */
     struct cc_wall now;
     bool has_registry;
-    bool is_main_ready;   /* the other guests fork from it and follow it, so their pods change only then */
-    bool has_main_failed; /* then no snapshot of the set is deleted */
-    bool is_saved;        /* the set is suspended, and every snapshot is confirmed */
+    bool is_main_ready;     /* the other guests fork from it and follow it, so their pods change only then */
+    bool has_main_failed;   /* then no snapshot of the set is deleted */
+    bool is_saved;          /* the set is suspended, and every snapshot is confirmed */
+    bool resizes_by_reboot; /* an edit of the main's size does not rebuild a guest that runs */
+    struct op_reboot reboot;
 };
 
 /* What the CocoonHibernations of a pod say. */

@@ -1,8 +1,10 @@
 #include "pods/resource_rules.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "aio/fiber.h"
+#include "api/pod_requests.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/guest_size.h"
@@ -12,6 +14,9 @@
 
 static const struct cc_kube_resource limit_ranges = {
     .api_version = "v1", .kind = "LimitRange", .plural = "limitranges", .namespaced = true};
+
+static const struct cc_kube_resource quotas = {
+    .api_version = "v1", .kind = "ResourceQuota", .plural = "resourcequotas", .namespaced = true};
 
 static void take_least(int64_t *least, const json_t *quantities) {
     int64_t bytes = cc_resource_units(cc_json_text(quantities, "memory"));
@@ -53,6 +58,80 @@ int op_limit_ranges_read(const struct cc_kube *kube, const char *namespace, stru
         cc_log_warn("LimitRanges are ignored; give the operator the rights of the chart", CC_KV("error", err->msg));
     *ranges = found;
     return 0;
+}
+
+struct replacement {
+    const struct cc_pod *present;
+    const struct op_demand *demands;
+    struct cc_arena *arena;
+    struct op_replacement *verdict;
+};
+
+static void exceed(const struct replacement *check, const char *kind, const json_t *object, const char *key,
+                   const char *most) {
+    check->verdict->refusal = cc_arena_printf(check->arena, "the new size exceeds %s %s, which limits %s to %s", kind,
+                                              cc_json_text(cc_json_member(object, "metadata"), "name"), key, most);
+}
+
+static int check_range(void *ctx, const json_t *range, struct cc_err *err CC_UNUSED) {
+    const struct replacement *check = ctx;
+    const json_t *items = cc_json_path(range, "spec", "limits", NULL);
+
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        for (const struct op_demand *it = check->demands; it < check->demands + OP_DEMANDS; it++) {
+            const char *most = cc_json_text(cc_json_member(json_array_get(items, i), "max"), it->resource);
+
+            if (most && MAX(it->limit, it->request) > cc_amount_of(it->resource, most))
+                exceed(check, limit_ranges.kind, range, it->resource, most);
+        }
+    }
+    return 0;
+}
+
+/* The pod's own resources take the place of its container's. */
+static int64_t present_amount(const struct cc_pod *pod, const char *resource, bool is_limit) {
+    const struct cc_container *container = cc_pod_agent_container(pod);
+    const char *own = cc_resource_get(is_limit ? &pod->resources.limits : &pod->resources.requests, resource);
+
+    if (!own && container)
+        own = cc_resource_get(is_limit ? &container->resources.limits : &container->resources.requests, resource);
+    return cc_amount_of(resource, own);
+}
+
+static int check_quota(void *ctx, const json_t *quota, struct cc_err *err CC_UNUSED) {
+    static const char *const prefixes[] = {"limits.", "requests.", ""};
+    const struct replacement *check = ctx;
+    const json_t *spec = cc_json_member(quota, "spec"), *status = cc_json_member(quota, "status");
+
+    check->verdict->has_quota = true;
+    if (cc_json_member(spec, "scopes") || cc_json_member(spec, "scopeSelector"))
+        return 0;
+    for (const struct op_demand *it = check->demands; it < check->demands + OP_DEMANDS; it++) {
+        for (size_t i = 0; i < CC_ARRAY_LENGTH(prefixes); i++) {
+            const char *key = cc_arena_printf(check->arena, "%s%s", prefixes[i], it->resource);
+            const char *hard = cc_json_text(cc_json_member(status, "hard"), key);
+            int64_t wanted = i == 0 ? it->limit : it->request;
+            int64_t others = cc_amount_of(it->resource, cc_json_text(cc_json_member(status, "used"), key)) -
+                             present_amount(check->present, it->resource, i == 0);
+
+            if (hard && wanted > 0 && cc_amount_add(MAX(others, 0), wanted) > cc_amount_of(it->resource, hard))
+                exceed(check, quotas.kind, quota, key, hard);
+        }
+    }
+    return 0;
+}
+
+int op_replacement_check(const struct cc_kube *kube, const struct cc_pod *present,
+                         const struct op_demand demands[OP_DEMANDS], struct cc_arena *arena, struct op_replacement *ret,
+                         struct cc_err *err) {
+    struct cc_kube_selection selection = {.resource = &quotas, .namespace = present->base.meta.namespace};
+    struct replacement check = {present, demands, arena, ret};
+    int rc = cc_kube_list(kube, &selection, check_quota, NULL, &check, NULL, err);
+
+    selection.resource = &limit_ranges;
+    if (rc == 0 || err->status == 403)
+        rc = cc_kube_list(kube, &selection, check_range, NULL, &check, NULL, err);
+    return rc != 0 && err->status == 403 ? 0 : rc;
 }
 
 /* *ret stays NULL if the server refuses the path. */

@@ -3,6 +3,7 @@
 #include "base/quantity.h"
 #include "base/text.h"
 #include "meta/built_from.h"
+#include "meta/size_drift.h"
 
 /* Whatever we cannot judge counts as a match: a wrong "no" deletes a VM, a wrong "yes" costs a late update. */
 
@@ -154,10 +155,8 @@ static unsigned differences_of(const struct subject *subject, const char *record
     return differences;
 }
 
-enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
-                           const struct cc_pod *pod, const char **ret_reason) {
-    struct subject subject = {set, toolbox, slot, pod};
-    unsigned differences = differences_of(&subject, cc_pod_annotation(pod, CC_KEY_BUILT_FROM));
+static enum cc_drift drift_of(struct subject subject, unsigned ignored, const char **ret_reason) {
+    unsigned differences = differences_of(&subject, cc_pod_annotation(subject.pod, CC_KEY_BUILT_FROM)) & ~ignored;
     enum cc_drift drift = CC_DRIFT_NONE;
 
     for (unsigned field = 0; field < FIELD_COUNT; field++) {
@@ -168,6 +167,16 @@ enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolb
             *ret_reason = FIELDS[field].name;
     }
     return drift;
+}
+
+enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
+                           const struct cc_pod *pod, const char **ret_reason) {
+    return drift_of((struct subject){set, toolbox, slot, pod}, 0, ret_reason);
+}
+
+enum cc_drift cc_main_drift_without_size(const struct cc_cocoonset *set, const struct cc_pod *pod,
+                                         const char **ret_reason) {
+    return drift_of((struct subject){set, NULL, 0, pod}, 1U << CPU | 1U << MEMORY | 1U << STORAGE, ret_reason);
 }
 
 static bool matches(struct subject subject, const char **ret_reason) {

@@ -28,7 +28,7 @@ RETRY = urllib3.Retry(total=5, backoff_factor=0.2, allowed_methods=None, status_
 ORDINARY_REASONS = frozenset({
     "Pending", "Scaling", "Running", "Suspending", "Suspended", "Claimed", "AllAgentsReady", "AgentsNotReady",
     "PodMissing", "PodNotReady", "PodHibernating", "ScalingDown", "ReplacingPod", "Evicting", "Capturing", "Restoring",
-    "Copying", "Cloning", "Uploading", "Hibernating", "Replacing"})
+    "Copying", "Cloning", "Uploading", "Hibernating", "Replacing", "Rebooting"})
 REMEDIES = {
     401: "log in to the cluster again, or renew the kubeconfig's credentials",
     403: "check the namespace, its quotas, and that you have the role `edit` there"}

@@ -13,6 +13,7 @@
 #include "meta/keys.h"
 #include "pools.h"
 #include "platforms.h"
+#include "reboots.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 
@@ -244,6 +245,7 @@ void sim_cluster_run(void *arg) {
         sim_late_requests_tick(world);
         sim_named_check(world);
         sim_domains_tick(world);
+        sim_reboots_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);
         if (tick % (GROW_MS / TICK_MS) == 0 && !world->guests_idle)

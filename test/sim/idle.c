@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "pools.h"
+#include "reboots.h"
 #include "sim.h"
 
 #define ACTION_MEAN_MS 7000
@@ -107,7 +108,7 @@ void sim_idle_check_set_write(struct sim_daemon *daemon, const char *method, con
 
     if (sim_pools_judges(set, method, body))
         return;
-    if (cc_json_member(body, "spec"))
+    if (cc_json_member(body, "spec") && !sim_reboots_ask_for(body))
         sim_violation(world, "k", "%s writes the spec of %s", daemon->name, name);
     if (strcmp(method, "DELETE") != 0 || !set ||
         (version && !cc_text_equal(version, cc_json_text(cc_json_member(set, "metadata"), "resourceVersion"))))

@@ -9,7 +9,9 @@
 #include "meta/keys.h"
 #include "meta/platform.h"
 #include "meta/qemu_layout.h"
+#include "meta/reboot.h"
 #include "meta/vm_name.h"
+#include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -26,9 +28,9 @@ const char *sim_platform(void *ctx) {
     return cc_text_or(((const struct fake_host *)ctx)->platform, "");
 }
 
-int sim_snapshot_platform(void *ctx CC_UNUSED, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
+int sim_snapshot_platform(void *ctx, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
                           struct cc_arena *arena CC_UNUSED, const char **ret, struct cc_err *err CC_UNUSED) {
-    *ret = LIKE;
+    *ret = cc_text_starts_with(sim_platform(ctx), CC_TRAIT_EMULATION) ? SIM_QEMU : LIKE;
     return 0;
 }
 
@@ -109,7 +111,8 @@ void sim_platforms_check_new_pod(struct sim_daemon *daemon, const json_t *pod, c
         return;
     cc_digest_of(manifest, strlen(manifest), digest);
     cc_platform_add_labels(UNLIKE, labels);
-    if (strstr(sim_annotation(pod, CC_KEY_RESUME_FROM), digest) && sim_affinity_admits(pod, labels))
+    if (strstr(sim_annotation(pod, CC_KEY_RESUME_FROM), digest) &&
+        !cc_text_equal(sim_annotation(pod, CC_KEY_BOOT_FROM), digest) && sim_affinity_admits(pod, labels))
         sim_violation(daemon->world, "i", "%s lets %s go to another CPU", daemon->name, name);
 }
 

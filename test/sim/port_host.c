@@ -6,6 +6,7 @@
 #include "runtimes.h"
 #include "local_copies.h"
 #include "platforms.h"
+#include "reboots.h"
 #include "sim.h"
 #include "isolation.h"
 #include "support/node/fake_host_internal.h"
@@ -301,9 +302,13 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
         sim_check_fork(daemon_of(ctx), options->name, options->snapshot);
     sim_runtimes_check_clone(daemon_of(ctx), options->snapshot);
     sim_check_launch(daemon_of(ctx), options->name);
+    if (options->boots)
+        sim_reboots_check_boot(daemon_of(ctx), options);
     int rc = sim_platforms_load(ctx, options->snapshot, err);
 
     rc = after_call(daemon_of(ctx), rc != 0 ? rc : host_ops(ctx)->clone(ctx, options, &vm, err), err);
+    if (options->boots)
+        sim_reboots_note_boot(daemon_of(ctx), options->name);
     if (rc == 0)
         *ret = vm;
     else
@@ -320,6 +325,15 @@ static int vm_run(void *ctx, const struct vk_run_options *options, const struct 
         *ret = vm;
     else
         vk_vm_unref(vm);
+    return rc;
+}
+
+static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf *output, int *ret_exit_code,
+                   struct cc_err *err) {
+    int rc = host_ops(ctx)->exec(ctx, options, output, ret_exit_code, err);
+
+    if (rc == 0 && *ret_exit_code == 0 && is_verb(options->argv[options->argc - 1], "sync"))
+        sim_reboots_note_sync(daemon_of(ctx), fake_vm_shown(ctx, options->vm_id));
     return rc;
 }
 
@@ -357,6 +371,7 @@ void sim_host_port(struct sim_daemon *daemon) {
     daemon->runtime_ops.remove = vm_remove;
     daemon->runtime_ops.clone = vm_clone;
     daemon->runtime_ops.run = vm_run;
+    daemon->runtime_ops.exec = vm_exec;
     daemon->runtime_ops.reclaim_stale_create = vm_reclaim;
     daemon->runtime_ops.await_save = await_save;
     daemon->runtime_ops.start = vm_start;

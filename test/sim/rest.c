@@ -11,6 +11,7 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "reboots.h"
 #include "returns.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
@@ -348,7 +349,7 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
     if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
         !sim_pools_rest(world, buffer, bytes) || !sim_local_copies_rest(world, buffer, bytes) ||
         !sim_returns_rest(world, buffer, bytes) || !sim_forks_rest(world, buffer, bytes) ||
-        !sim_domains_rest(world, buffer, bytes))
+        !sim_domains_rest(world, buffer, bytes) || !sim_reboots_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

@@ -11,6 +11,7 @@
 #include "oci/reference.h"
 #include "platforms.h"
 #include "runtime/image_name.h"
+#include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -45,6 +46,8 @@ void sim_runtimes_run(void *arg) {
 
     if (kind == 2 || kind == 3)
         sim_platforms_vary(world, &draw);
+    if (kind >= 7)
+        sim_reboots_run(world, &draw);
     if (!has_layers && !changes_runtime)
         return;
     fake_host_set_disks(world->hosts[node], has_layers ? TOO_MANY_DISKS : 0);

@@ -19,6 +19,7 @@
 #include "full_disk.h"
 #include "stopped_guests.h"
 #include "platforms.h"
+#include "reboots.h"
 #include "returns.h"
 #include "runtimes.h"
 #include "scenarios.h"
@@ -458,6 +459,13 @@ const struct sim_scenario sim_scenarios[] = {
     {"firecracker", "a booted main forks, and both hibernate and wake, on firecracker", 1, story_firecracker},
     {"static-nics", "a cloned family with static addresses hibernates and wakes", 1, story_static_nics},
     {"network-late", "after a wake the lease comes too late, then the guest agent does", 1, story_network_late},
+    {"disk-boot", "a running guest reboots with more memory, and is resumed later", 1, story_disk_boot},
+    {"disk-boot-paused", "a released and a retained guest are resumed for their sync", 1, story_disk_boot_paused},
+    {"disk-boot-edit", "the size of a running, a hung and a hibernated guest is edited", 1, story_disk_boot_edit},
+    {"disk-boot-rescue", "a hung guest reboots, and one that no host can resume", 1, story_disk_boot_rescue},
+    {"disk-boot-refused", "requests and an edit that cannot work", 1, story_disk_boot_refused},
+    {"disk-boot-fails", "the host does not boot the disk", 1, story_disk_boot_fails},
+    {"disk-boot-interrupted", "a set is suspended while its reboot waits for a host", 1, story_disk_boot_interrupted},
     {"domains", "a domain list changes under a guest that runs, is hibernated, and is drained", 2, story_domains},
     {"domains-suspended", "a list for a pod outside the spec, and for one without a guest", 1, story_domains_suspended},
     {"domains-repeated", "a guest gets a list for the second time while its node lags", 1, story_domains_repeated},

@@ -15,6 +15,7 @@
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "reboots.h"
 #include "returns.h"
 #include "scenarios.h"
 #include "sim.h"
@@ -540,6 +541,8 @@ static const struct {
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
     {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
+    {"q", {"a disk is booted without a request", "no reboot is under way", 1, story_disk_boot_unasked}},
+    {"q", {"a reboot is completed without a boot", "no disk was booted", 1, story_disk_boot_forged}},
     {"l", {"a domain list is confirmed too early", "than the confirmed one", 1, story_domains_forged}},
     {"l", {"a VM is booted without the firewall", "without its network rules", 2, booted_without_rules}},
     {"m", {"pool-claim gets a second guest", "gets a second guest", 1, story_pool_breaks_one_guest}},

@@ -253,6 +253,13 @@ struct sim_late_write {
     char digest[CC_DIGEST_BYTES], displaced[CC_DIGEST_BYTES]; /* once it has arrived */
 };
 
+#define SIM_REBOOT_ID_BYTES 64
+struct sim_reboot { /* reboots.c; the texts are ids of reboots */
+    char synced_for[SIM_REBOOT_ID_BYTES], booted_for[SIM_REBOOT_ID_BYTES], judged[SIM_REBOOT_ID_BYTES];
+    char vm_id[32]; /* of that boot */
+    uint64_t booted_memory;
+};
+
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent, is_pooled;
@@ -279,6 +286,7 @@ struct sim_vm {
     struct sim_loss loss;
     struct sim_lineage lineage;
     struct sim_use use;
+    struct sim_reboot reboot;
     json_t *births; /* base_failovers.c: by VM id; NULL = none */
     struct sim_vm *next;
 };

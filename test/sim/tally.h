@@ -109,6 +109,7 @@
     X(KEEP_AWAKE, "keep a set awake")                                                                                  \
     X(EXPIRE, "edit when a set expires")                                                                               \
     X(SET_DOMAINS, "replace a domain list")                                                                            \
+    X(REBOOT, "ask for a reboot")                                                                                      \
     X(EDIT_POOL, "create, edit or delete a pool")                                                                      \
     X(CLAIM, "create a claim")                                                                                         \
     X(USE_CLAIM, "pause, limit or delete a claim or its set")                                                          \

@@ -156,6 +156,7 @@ static void follow_main(struct run *run, const struct machine *main) {
     run->view.is_main_ready = cleans_up ? cc_pod_guest_is_ready(pod) && !op_is_off_target(run->view.set, pod) &&
                                               op_drift_of(run->view.set, main->guest.owned, NULL) == CC_DRIFT_NONE
                                         : next->action == OP_DO_NOTHING && !next->phase && next->wait_ms == 0;
+    run->view.is_main_ready &= !op_reboot_is_active(&run->view.reboot);
 }
 
 /* A resume or a clean-up that has succeeded lets the guest take its next step at once. A move shows each in its phase.
@@ -363,6 +364,10 @@ static void explain(struct op_pass *pass, const struct op_view *view) {
     if (!view->has_registry && op_is_off_target(pass->set, main))
         pass->refusal = "spec.nodeName names another node than the main's, and moving it needs a registry: "
                         "OCI_REGISTRY is \"none\"";
+    if (main && op_reboot_blocks_edit(&pass->reboot, pass->set) && op_keeps_old_size(view, pass->pods.main))
+        op_pass_wait_for(pass, "EditNotApplied",
+                         "pod %s keeps its old size and its guest: %s. Any edit of the spec or a reboot tries again",
+                         main->base.meta.name, pass->reboot.message);
     for (size_t i = 0; i < pass->pods.count; i++) {
         const char *field = "", *obstacle = op_edit_obstacle(view, &pass->pods.items[i], &field);
         if (obstacle)

@@ -32,6 +32,7 @@ struct job {
     struct op_creation *item;
     const char *vm_name;
     json_t *pod;
+    struct cc_resources resources; /* that the pod was built from */
     json_t *starting;              /* starting_pods.h; shared by all jobs */
     const struct op_tag *snapshot; /* that it resumes; NULL = none, or no registry */
     enum op_memory_stage stage;    /* before this */
@@ -48,6 +49,13 @@ static bool is_main(const struct job *job) {
     return !job->item->toolbox && job->item->slot == 0;
 }
 
+/* The order names the snapshot, so that a later one of the same guest is resumed. */
+static bool boots_disk(const struct job *job) {
+    const struct op_reboot *reboot = &job->pass->reboot;
+    return is_main(job) && job->snapshot && reboot->stage == OP_REBOOT_BOOTING &&
+           cc_text_equal(job->snapshot->id.digest, reboot->snapshot);
+}
+
 /* --- the pod ------------------------------------------------------------------------------------------------------ */
 
 /* Without a registry a hibernated main has its only snapshot on its last node, which wins over spec.nodeName. */
@@ -57,6 +65,10 @@ static int build(struct job *job, struct cc_err *err) {
     struct cc_cocoonset set = *pass->set;
     struct cc_pod_build_options options = {0};
 
+    if (job->snapshot && is_main(job) && op_reboot_holds_size(&pass->reboot, pass->set))
+        set = op_set_with_sizes(pass->set, pass->reboot.previous, &job->pass->arena);
+    job->resources = job->item->toolbox ? job->item->toolbox->vm.resources : set.agent.vm.resources;
+    json_decref(cc_take(job->pod));
     if (job->item->toolbox)
         return cc_build_toolbox_pod(&set, job->item->toolbox, false, &job->pod, err);
     if (!is_main(job))
@@ -142,7 +154,12 @@ static void mark(struct job *job) {
         op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     keep_hibernated(job);
     place(job, guest);
-    op_place_by_platform(pass, job->snapshot, job->pod);
+    if (boots_disk(job)) {
+        cc_json_set_text(annotations, CC_KEY_BOOT_FROM, job->snapshot->id.digest);
+        cc_json_set_text(cc_json_path(job->pod, "spec", "nodeSelector", NULL), CC_KEY_BOOTS_DISKS, "true");
+    } else {
+        op_place_by_platform(pass, job->snapshot, job->pod);
+    }
     op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
     op_memory_annotate_new(pass, pod_name, job->snapshot != NULL, json_object_get(job->pod, "metadata"));
@@ -193,7 +210,7 @@ CC_YIELDS static int use_capture(struct job *job, struct cc_err *err) {
     const struct cc_cocoonsnapshot_status *status = job->item->capture;
     const struct op_tag guest = {.size = cc_guest_size_parse(status->local.size)};
     const struct cc_capture_ref ref = {status->tag, status->local.id, status->members[0].vm_name};
-    int rc = op_pod_size_apply(pass, NULL, &guest, job->pod, err);
+    int rc = op_pod_size_apply(pass, &job->resources, &guest, job->pod, err);
 
     if (rc != 0)
         return rc;
@@ -205,6 +222,27 @@ CC_YIELDS static int use_capture(struct job *job, struct cc_err *err) {
         cc_json_set_text(cc_json_path(job->pod, "spec", "nodeSelector", NULL), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     job->is_prepared = true;
     return 0;
+}
+
+/* A guest that boots its disk gets what the spec states, and keeps the rest of its size. */
+CC_YIELDS static int apply_size(struct job *job, struct cc_err *err) {
+    struct op_pass *pass = job->pass;
+    struct op_sizes stated = op_sizes_of_spec(pass->set);
+
+    if (job->snapshot && op_reboot_holds_size(&pass->reboot, pass->set)) {
+        if (build(job, err) != 0)
+            return err->code;
+        cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
+    }
+    if (!boots_disk(job))
+        return op_pod_size_apply(pass, &job->resources, job->snapshot, job->pod, err);
+    struct op_tag guest = *job->snapshot;
+
+    if (*stated.memory.limit || *stated.memory.request)
+        guest.size.memory_bytes = 0;
+    if (*stated.cpu.limit || *stated.cpu.request)
+        guest.size.cpus = 0;
+    return op_pod_size_apply(pass, &job->resources, &guest, job->pod, err);
 }
 
 CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
@@ -237,7 +275,7 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
         op_pass_record(pass, job->vm_name, OP_VM_ON_TAG_GONE);
     if (!job->is_prepared || !is_managed)
         return 0;
-    job->failure.code = op_pod_size_apply(pass, item->toolbox, job->snapshot, job->pod, &job->failure);
+    job->failure.code = apply_size(job, &job->failure);
     job->is_prepared = job->failure.code == 0;
     if (job->is_prepared)
         mark(job);

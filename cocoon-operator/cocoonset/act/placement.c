@@ -114,7 +114,7 @@ static bool may_serve(const struct cc_node *node, const struct cc_pod *pod, cons
            !(host && cc_text_equal(host->status, "False")) && !cc_platform_excludes(platform, labels);
 }
 
-static bool has_candidate(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {
+bool op_has_candidate_node(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
 
     if (pass->controller->options.virtual_nodes)
@@ -143,7 +143,7 @@ CC_YIELDS static int exclude_node(struct op_pass *pass, const struct cc_pod *pod
         *platform = cc_platform_union(*platform, cc_platform_other_kind(&node->meta.labels, arena), arena);
     if (node && !cc_platform_excludes(*platform, &node->meta.labels))
         rc = cc_err_set(err, CC_UNAVAILABLE, "the labels of Node %s do not show what it lacks", pod->node_name);
-    if (rc == 0 && is_not_loaded && !has_candidate(pass, pod, *platform))
+    if (rc == 0 && is_not_loaded && !op_has_candidate_node(pass, pod, *platform))
         rc = cc_err_set(err, CC_UNAVAILABLE, "no other kind of host is available");
     cc_object_unref(node);
     return rc;

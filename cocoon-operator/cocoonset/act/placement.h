@@ -15,5 +15,7 @@
 void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
 /* Records each refusal and then deletes its pod. Forgets the refusals that have served their purpose. */
 CC_YIELDS CC_MUST_USE int op_step_refusals(struct op_pass *pass, struct cc_err *err);
+/* By the cache, a Node with that platform and the pod's selected labels is ready and takes pods. */
+bool op_has_candidate_node(const struct op_pass *pass, const struct cc_pod *pod, const char *platform);
 
 #endif

@@ -96,9 +96,8 @@ static void replace_zero_cpu_limit(struct op_pass *pass, struct cc_guest_size si
     json_object_update_recursive(resources, stated);
 }
 
-int op_pod_size_apply(struct op_pass *pass, const struct cc_toolbox_spec *toolbox, const struct op_tag *snapshot,
+int op_pod_size_apply(struct op_pass *pass, const struct cc_resources *resources, const struct op_tag *snapshot,
                       json_t *pod, struct cc_err *err) {
-    const struct cc_resources *resources = toolbox ? &toolbox->vm.resources : &pass->set->agent.vm.resources;
     struct cc_guest_size size;
     int rc = find_size(pass, snapshot, pod, &size, err);
 

@@ -5,9 +5,9 @@
 #include "cocoonset/pass/pass.h"
 #include "guest/source.h"
 
-/* pod: from meta/pod_factory.h, for that toolbox or, with NULL, an agent. snapshot: what it resumes, or NULL. Errors
+/* pod: from meta/pod_factory.h, whose container has these resources. snapshot: what it resumes, or NULL. Errors
  * are those of reading the template, the LimitRanges or the server's version; the pod must not be created then. */
-CC_YIELDS CC_MUST_USE int op_pod_size_apply(struct op_pass *pass, const struct cc_toolbox_spec *toolbox,
+CC_YIELDS CC_MUST_USE int op_pod_size_apply(struct op_pass *pass, const struct cc_resources *resources,
                                             const struct op_tag *snapshot, json_t *pod, struct cc_err *err);
 
 #endif

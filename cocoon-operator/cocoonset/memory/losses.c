@@ -284,7 +284,9 @@ static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status
                        node);
     else if (!guest->hibernated)
         op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
-                       "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
+                       "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh, "
+                       "without the guest's memory and files",
+                       node);
     else if (op_pass_registry(pass))
         op_loss_record_tag_gone(pass, guest->pod_name, vm_name, "");
     else

@@ -140,20 +140,39 @@ bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_
     return false;
 }
 
-int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
-    const struct cc_object_meta *meta = &checkpoint->base.meta;
+CC_YIELDS static int keep_from_now(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
+    const struct cc_object_meta *meta = &snapshot->base.meta;
     int64_t retention_s = pass->controller->options.discard_retention_s;
-    if (retention_s == 0)
-        return op_snapshots_delete(pass, checkpoint, err);
-    int64_t age_s = cc_now_wall().ns / CC_NS_PER_S - checkpoint->status.finished.ns / CC_NS_PER_S;
+    int64_t age_s = cc_now_wall().ns / CC_NS_PER_S - snapshot->status.finished.ns / CC_NS_PER_S;
     int64_t ttl_s = retention_s + (age_s > 0 ? age_s : 0);
     json_t *patch cc_cleanup(cc_json_decref_p) =
         json_pack("{s:{s:s, s:{s:s}}, s:{s:i}}", "metadata", "resourceVersion", meta->resource_version, "labels",
                   CC_KEY_SNAPSHOT_KIND, CC_KIND_DISCARDED, "spec", "ttlSecondsAfterFinished",
                   ttl_s < INT32_MAX ? (int)ttl_s : INT32_MAX);
     struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    return cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+}
+
+int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest, const char **ret_note,
+                  struct cc_err *err) {
+    struct cc_snapshot_member member = {.source_digest = digest};
+    const char *name = op_snapshots_name_of_copies(
+        pass, pod_name, &(struct op_snapshot_plan){.kind = CC_KIND_DISCARDED, .members = &member, .count = 1});
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
+
+    *ret_note = "";
+    if (!op_snapshot_has_copy(kept, digest) || pass->controller->options.discard_retention_s == 0)
+        return 0;
+    *ret_note = cc_arena_printf(&pass->arena, "; its state from before is CocoonSnapshot %s", name);
+    int rc = keep_from_now(pass, kept, err);
+    return rc == CC_NOT_FOUND || (rc != 0 && err->status == 403) ? 0 : rc;
+}
+
+int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
+    if (pass->controller->options.discard_retention_s == 0)
+        return op_snapshots_delete(pass, checkpoint, err);
+    int rc = keep_from_now(pass, checkpoint, err);
     if (rc == 0)
-        announce(pass, checkpoint->planned[0].pod_name, meta->name);
+        announce(pass, checkpoint->planned[0].pod_name, checkpoint->base.meta.name);
     return rc;
 }

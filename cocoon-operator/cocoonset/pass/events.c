@@ -12,9 +12,9 @@ static const char *const placement_labels[] = {"namespace", "cocoonset", "placem
 static const char *const no_labels[] = {NULL};
 static const char *const phase_labels[] = {"phase", NULL};
 static const char *const cause_labels[] = {"cause", NULL};
-static const char *const known_causes[] = {CC_LOSS_POD_REPLACED,       CC_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
-                                           OP_LOSS_SNAPSHOT_DISCARDED, CC_LOSS_VM_STOPPED,    CC_LOSS_VM_GONE,
-                                           CC_LOSS_OLDER_SNAPSHOT,     CC_LOSS_CHECKPOINT};
+static const char *const known_causes[] = {
+    CC_LOSS_POD_REPLACED, CC_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,  OP_LOSS_SNAPSHOT_DISCARDED, OP_LOSS_REBOOTED,
+    CC_LOSS_VM_STOPPED,   CC_LOSS_VM_GONE,       CC_LOSS_OLDER_SNAPSHOT, CC_LOSS_CHECKPOINT};
 
 void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause) {
     const char *label = "Other";

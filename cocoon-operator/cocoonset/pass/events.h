@@ -30,6 +30,7 @@
 
 /* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */
 #define OP_LOSS_IMAGE_CHANGED "ImageChanged" /* the snapshot was deleted because the spec names another image */
+#define OP_LOSS_REBOOTED "Rebooted"          /* a user asked for the guest to boot from its disk */
 #define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a user asked for the snapshot to be deleted */
 
 /* NULL members count nowhere. */

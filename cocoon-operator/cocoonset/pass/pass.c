@@ -41,6 +41,7 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
         (cc_json_parse(history, strlen(history), CC_RECORD_BYTES_MAX, &json, NULL) != 0 || !json_is_object(json)))
         report_malformed(pass, CC_KEY_REBUILD_HISTORY, "a JSON object");
     cc_rebuild_parse(history, &pass->arena, &pass->rebuilds);
+    pass->reboot = op_reboot_of(take_set, &pass->arena);
     pass->written.record = op_pass_set_annotation(pass, CC_KEY_HIBERNATE_RECLAIM);
     pass->written.memories = op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS);
     op_record_parse(pass->written.memories, op_pass_set_name(pass), &pass->arena, &pass->memories);
@@ -197,7 +198,9 @@ struct op_view op_pass_view(const struct op_pass *pass) {
                             .guests = &pass->guests,
                             .last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE),
                             .now = cc_now_wall(),
-                            .has_registry = op_pass_registry(pass) != NULL};
+                            .has_registry = op_pass_registry(pass) != NULL,
+                            .resizes_by_reboot = op_pass_registry(pass) && !pass->rebuilds_for_size,
+                            .reboot = pass->reboot};
 }
 
 struct op_hold op_pass_hold(struct op_pass *pass, const char *pod_name) {

@@ -88,6 +88,7 @@ struct op_pass {
     struct cc_reclaim_record record;
     struct op_record memories;
     struct cc_rebuild_history rebuilds;
+    struct op_reboot reboot;
     struct op_guests guests; /* items NULL = not loaded */
     struct cc_loss_status *new_losses;
     size_t new_loss_count;
@@ -100,6 +101,7 @@ struct op_pass {
     const char *failure;
     bool is_past_wake; /* the main is known to be neither migrating nor waking */
 
+    bool rebuilds_for_size;      /* the main is known to be unable to reboot for an edit of its size */
     bool has_collector_read_set; /* see struct op_collection */
 
     /* What was written. Only the modules *_writes.c change it. */

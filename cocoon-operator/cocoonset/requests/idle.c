@@ -78,6 +78,8 @@ static bool are_all_idle(struct op_pass *pass, struct cc_wall *last) {
 static const char *wake_cause(struct op_pass *pass, const char *request) {
     if (request)
         return cc_text_starts_with(request, CC_WAKE_BY_CONNECTION) ? "connection" : "request";
+    if (op_reboot_is_active(&pass->reboot))
+        return "request";
     if (pass->set->idle.suspend_after_s == 0 || is_kept_awake(pass))
         return "edit";
     return is_any_in_use(pass) ? "activity" : NULL;
@@ -111,7 +113,8 @@ static struct decision decide(struct op_pass *pass, bool is_expired) {
             next.status.last_activity = cc_now_wall();
         else
             next.status.suspend_reason = CC_SUSPEND_IDLE;
-    } else if (set->idle.suspend_after_s > 0 && !is_requested && are_all_idle(pass, &last) && !is_kept_awake(pass) &&
+    } else if (set->idle.suspend_after_s > 0 && !is_requested && !op_reboot_is_active(&pass->reboot) &&
+               are_all_idle(pass, &last) && !is_kept_awake(pass) &&
                !is_ahead(pass, last, set->idle.suspend_after_s * 1000)) {
         next.status.suspend_reason = CC_SUSPEND_IDLE;
         next.status.last_activity = last;

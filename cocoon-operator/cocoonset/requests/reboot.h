@@ -1,0 +1,20 @@
+/* Reboots the main agent from its disk, for a request (meta/reboot.h) or an edit of its size. The set's record has the
+ * stage (guest/reboot.h), status.reboot follows the record, and every step can be repeated.
+ *
+ * This step only advances the record. plan/decide.h hibernates the guest and replaces its pod, as for other edits. Up
+ * to the boot the guest keeps its memory, so a reboot that fails leaves it as it was. */
+#ifndef OP_COCOONSET_REQUESTS_REBOOT_H
+#define OP_COCOONSET_REQUESTS_REBOOT_H
+
+#include "cocoonset/pass/pass.h"
+
+#define OP_EVENT_REBOOTING "Rebooting"
+#define OP_EVENT_REBOOTED "Rebooted"
+#define OP_EVENT_REBOOT_REFUSED "RebootRefused"
+#define OP_EVENT_REBOOT_FAILED "RebootFailed"
+
+/* Before the suspend and the decisions, which depend on it. *ret_ends when it has changed the record or deleted a pod;
+ * another reconcile follows. */
+CC_YIELDS CC_MUST_USE int op_step_reboot(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
+
+#endif

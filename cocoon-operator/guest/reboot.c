@@ -1,0 +1,188 @@
+#include "guest/reboot.h"
+
+#include <string.h>
+
+#include "api/pod_requests.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+
+static const char *const STAGES[] = {
+    "", "Syncing", "Stopping", "Booting", CC_REBOOT_COMPLETED, CC_REBOOT_REFUSED, CC_REBOOT_FAILED};
+
+/* --- sizes -------------------------------------------------------------------------------------------------------- */
+
+static struct cc_compute compute_of(const struct cc_resources *resources, const char *name) {
+    return (struct cc_compute){cc_text_or(cc_resource_get(&resources->limits, name), ""),
+                               cc_text_or(cc_resource_get(&resources->requests, name), "")};
+}
+
+struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set) {
+    const struct cc_vm_options *vm = &set->agent.vm;
+    return (struct op_sizes){compute_of(&vm->resources, "cpu"), compute_of(&vm->resources, "memory"), vm->storage};
+}
+
+struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena) {
+    struct cc_built_from built;
+    cc_built_from_pod(pod, arena, &built);
+    cc_built_from_parse(cc_pod_annotation(pod, CC_KEY_BUILT_FROM), arena, &built);
+    return (struct op_sizes){built.cpu, built.memory, built.vm.storage};
+}
+
+/* The list stays sorted by name. A quantity of "" removes the entry. */
+static void put_entry(struct cc_resource_list *list, struct cc_resource_entry entry, struct cc_arena *arena) {
+    struct cc_resource_list next = {CC_ARENA_ARRAY(arena, struct cc_resource_entry, list->count + 1), 0};
+    size_t i = 0;
+
+    for (; i < list->count && strcmp(list->items[i].name, entry.name) < 0; i++)
+        next.items[next.count++] = list->items[i];
+    if (*entry.quantity)
+        next.items[next.count++] = entry;
+    for (; i < list->count; i++)
+        if (!cc_text_equal(list->items[i].name, entry.name))
+            next.items[next.count++] = list->items[i];
+    *list = next;
+}
+
+struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena) {
+    struct cc_cocoonset copy = *set;
+    struct cc_resources *resources = &copy.agent.vm.resources;
+
+    put_entry(&resources->limits, (struct cc_resource_entry){"cpu", sizes.cpu.limit}, arena);
+    put_entry(&resources->limits, (struct cc_resource_entry){"memory", sizes.memory.limit}, arena);
+    put_entry(&resources->requests, (struct cc_resource_entry){"cpu", sizes.cpu.request}, arena);
+    put_entry(&resources->requests, (struct cc_resource_entry){"memory", sizes.memory.request}, arena);
+    copy.agent.vm.storage = sizes.storage;
+    return copy;
+}
+
+static void patch_quantity(json_t *agent, const char *list, const char *name, const char *from, const char *to) {
+    json_t *field = json_pack("{s:s?}", name, *to ? to : NULL);
+    json_t *change cc_cleanup(cc_json_decref_p) = list ? json_pack("{s:{s:o}}", "resources", list, field) : field;
+
+    if (!cc_text_equal(from, to))
+        json_object_update_recursive(agent, change);
+}
+
+json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to) {
+    json_t *agent cc_cleanup(cc_json_decref_p) = json_object();
+
+    patch_quantity(agent, "limits", "cpu", from.cpu.limit, to.cpu.limit);
+    patch_quantity(agent, "limits", "memory", from.memory.limit, to.memory.limit);
+    patch_quantity(agent, "requests", "cpu", from.cpu.request, to.cpu.request);
+    patch_quantity(agent, "requests", "memory", from.memory.request, to.memory.request);
+    patch_quantity(agent, NULL, "storage", from.storage, to.storage);
+    return json_object_size(agent) > 0 ? json_incref(agent) : NULL;
+}
+
+static struct cc_compute resize(struct cc_compute present, const char *quantity) {
+    if (!*quantity)
+        return present;
+    return (struct cc_compute){*present.limit || !*present.request ? quantity : "", *present.request ? quantity : ""};
+}
+
+struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request) {
+    struct op_sizes next = {resize(present.cpu, request->cpu), resize(present.memory, request->memory),
+                            cc_text_or(request->storage, present.storage)};
+    int64_t requested = cc_amount_of("cpu", present.cpu.request);
+
+    if (requested < cc_amount_of("cpu", present.cpu.limit) && requested < cc_amount_of("cpu", next.cpu.limit))
+        next.cpu.request = present.cpu.request;
+    return next;
+}
+
+/* --- the request -------------------------------------------------------------------------------------------------- */
+
+int op_reboot_request_parse(const char *text, struct cc_arena *arena, struct op_reboot_request *ret,
+                            struct cc_err *err) {
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL, *value;
+    const char *key;
+
+    cc_ignore(cc_json_parse(text, strlen(text), CC_REBOOT_REQUEST_BYTES_MAX, &json, NULL), "it then has no id");
+    *ret = (struct op_reboot_request){.id = cc_json_text_dup(json, "id", arena),
+                                      .uid = cc_json_text_dup(json, "uid", arena),
+                                      .generation = cc_json_int(json, "generation", 0),
+                                      .cpu = cc_json_text_dup(json, "cpu", arena),
+                                      .memory = cc_json_text_dup(json, "memory", arena),
+                                      .storage = cc_json_text_dup(json, "storage", arena)};
+    if (!cc_name_is_label_value(ret->id) || cc_text_starts_with(ret->id, OP_REBOOT_EDIT_PREFIX))
+        ret->id = "";
+    if (!*ret->id || !*ret->uid || ret->generation <= 0)
+        return cc_err_set(err, CC_INVALID,
+                          "the request must be a JSON object of at most %d bytes with the set's uid and generation, "
+                          "and an id that is a label value and does not begin with " OP_REBOOT_EDIT_PREFIX,
+                          CC_REBOOT_REQUEST_BYTES_MAX);
+    json_object_foreach (json, key, value) {
+        bool is_size = cc_text_equal(key, "cpu") || cc_text_equal(key, "memory") || cc_text_equal(key, "storage");
+
+        if (is_size && !json_is_null(value) && cc_amount_of(key, cc_json_text(json, key)) == 0)
+            return cc_err_set(err, CC_INVALID, "%s must be a string with a positive quantity, such as \"%s\"", key,
+                              cc_text_equal(key, "cpu") ? "4" : "16Gi");
+        if (!is_size && !cc_text_equal(key, "id") && !cc_text_equal(key, "uid") && !cc_text_equal(key, "generation"))
+            return cc_err_set(err, CC_INVALID, "the request has a field other than id, uid, generation and the sizes");
+    }
+    return 0;
+}
+
+/* --- the record --------------------------------------------------------------------------------------------------- */
+
+struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *arena) {
+    const char *text = cc_strmap_text(&set->base.meta.annotations, CC_KEY_REBOOT);
+    json_t *parsed cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (!*text)
+        return (struct op_reboot){.id = "", .reason = "", .message = "", .snapshot = ""};
+    cc_ignore(cc_json_parse(text, strlen(text), OP_REBOOT_RECORD_BYTES_MAX, &parsed, NULL), "it counts as none");
+    const json_t *json = cc_text_equal(cc_json_text(parsed, "uid"), set->base.meta.uid) ? parsed : NULL;
+    const json_t *previous = cc_json_member(json, "previous");
+    struct op_reboot reboot = {.id = cc_json_text_dup(json, "id", arena),
+                               .reason = cc_json_text_dup(json, "reason", arena),
+                               .message = cc_json_text_dup(json, "message", arena),
+                               .generation = cc_json_int(json, "generation", 0),
+                               .is_synced = cc_json_bool(json, "synced"),
+                               .has_resized = cc_json_bool(json, "resized"),
+                               .snapshot = cc_json_text_dup(json, "snapshot", arena)};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(STAGES); i++)
+        if (cc_text_equal(cc_json_text(json, "stage"), STAGES[i]))
+            reboot.stage = (enum op_reboot_stage)i;
+    if (previous || op_reboot_is_active(&reboot))
+        reboot.previous = (struct op_sizes){
+            {cc_json_text_dup(previous, "cpuLimit", arena), cc_json_text_dup(previous, "cpuRequest", arena)},
+            {cc_json_text_dup(previous, "memoryLimit", arena), cc_json_text_dup(previous, "memoryRequest", arena)},
+            cc_json_text_dup(previous, "storage", arena)};
+    return reboot;
+}
+
+const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid, struct cc_arena *arena) {
+    const struct op_sizes *sizes = &reboot->previous;
+    json_t *previous = !sizes->storage ? NULL
+                                       : json_pack("{s:s, s:s, s:s, s:s, s:s}", "cpuLimit", sizes->cpu.limit,
+                                                   "cpuRequest", sizes->cpu.request, "memoryLimit", sizes->memory.limit,
+                                                   "memoryRequest", sizes->memory.request, "storage", sizes->storage);
+    json_t *json cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:s, s:I, s:s, s:s, s:b, s:b, s:s*, s:o*}", "uid", set_uid, "id", reboot->id, "stage",
+                  STAGES[reboot->stage], "generation", (json_int_t)reboot->generation, "reason", reboot->reason,
+                  "message", reboot->message, "synced", reboot->is_synced, "resized", reboot->has_resized, "snapshot",
+                  reboot->snapshot, "previous", previous);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(json);
+
+    return cc_arena_strdup(arena, text);
+}
+
+bool op_reboot_is_active(const struct op_reboot *reboot) {
+    return reboot->stage >= OP_REBOOT_SYNCING && reboot->stage <= OP_REBOOT_BOOTING;
+}
+
+bool op_reboot_is_for_edit(const struct op_reboot *reboot) {
+    return cc_text_starts_with(reboot->id, OP_REBOOT_EDIT_PREFIX);
+}
+
+bool op_reboot_blocks_edit(const struct op_reboot *reboot, const struct cc_cocoonset *set) {
+    return reboot->stage >= OP_REBOOT_REFUSED && reboot->generation == set->base.meta.generation;
+}
+
+bool op_reboot_holds_size(const struct op_reboot *reboot, const struct cc_cocoonset *set) {
+    return reboot->stage == OP_REBOOT_SYNCING || reboot->stage == OP_REBOOT_STOPPING ||
+           (op_reboot_blocks_edit(reboot, set) && reboot->previous.storage);
+}

@@ -1,0 +1,65 @@
+/* A user's request for a reboot, and the set's record of the latest one (meta/reboot.h). Users restore both from
+ * backups, so each counts only for the set whose UID it has. Pure; results are in the arena. */
+#ifndef OP_GUEST_REBOOT_H
+#define OP_GUEST_REBOOT_H
+
+#include "meta/built_from.h"
+#include "meta/reboot.h"
+
+#define OP_REBOOT_RECORD_BYTES_MAX 8192
+#define OP_REBOOT_EDIT_PREFIX "edit-" /* with the generation, the id of a reboot for an edit */
+
+/* The fields of spec.agent that size the guest; "" = absent. */
+struct op_sizes {
+    struct cc_compute cpu, memory;
+    const char *storage; /* NULL = there are no sizes at all */
+};
+struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set);
+/* What the spec said when the pod was built. */
+struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena);
+/* A shallow copy of the set whose agent has these sizes. */
+struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena);
+/* The merge patch of spec.agent that does the same. New reference; NULL if nothing changes. */
+json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to);
+
+struct op_reboot_request {
+    const char *id, *uid;
+    int64_t generation;
+    const char *cpu, *memory, *storage; /* "" = as in the spec */
+};
+/* INVALID, with the remedy, for a malformed request. ret->id is then "" unless that field is valid. */
+CC_MUST_USE int op_reboot_request_parse(const char *text, struct cc_arena *arena, struct op_reboot_request *ret,
+                                        struct cc_err *err);
+/* Memory replaces both the request and the limit. A CPU request that was below its limit stays, as far as it fits. */
+struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request);
+
+enum op_reboot_stage {
+    OP_REBOOT_NONE,
+    OP_REBOOT_SYNCING,  /* the guest is resumed if it is hibernated, and then asked to sync and hibernate */
+    OP_REBOOT_STOPPING, /* its pod goes once it is hibernated, and a CocoonSnapshot copies its snapshot */
+    OP_REBOOT_BOOTING,  /* a new pod boots that snapshot */
+    OP_REBOOT_COMPLETED,
+    OP_REBOOT_REFUSED,
+    OP_REBOOT_FAILED,
+};
+struct op_reboot {
+    enum op_reboot_stage stage;
+    const char *id, *reason, *message;
+    int64_t generation; /* of the set when the record was last written */
+    bool is_synced;
+    bool has_resized;         /* the request has changed the sizes in the spec */
+    const char *snapshot;     /* the digest that is booted; "" before OP_REBOOT_BOOTING */
+    struct op_sizes previous; /* of the guest before; none for a refused request */
+};
+/* OP_REBOOT_NONE if the annotation is absent, malformed or another set's. No string but previous.storage is NULL. */
+struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *arena);
+const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid, struct cc_arena *arena);
+
+bool op_reboot_is_active(const struct op_reboot *reboot);
+bool op_reboot_is_for_edit(const struct op_reboot *reboot);
+/* It was refused or has failed, and the spec has not been edited since. */
+bool op_reboot_blocks_edit(const struct op_reboot *reboot, const struct cc_cocoonset *set);
+/* The guest's pods have reboot->previous, whatever the spec says. */
+bool op_reboot_holds_size(const struct op_reboot *reboot, const struct cc_cocoonset *set);
+
+#endif

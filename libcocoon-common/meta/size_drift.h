@@ -1,0 +1,11 @@
+/* The part of meta/drift.h that a reboot cannot apply. Pure. */
+#ifndef CC_META_SIZE_DRIFT_H
+#define CC_META_SIZE_DRIFT_H
+
+#include "meta/drift.h"
+
+/* cc_pod_drift of a main agent, as if its CPUs, memory and storage agreed with the spec. */
+enum cc_drift cc_main_drift_without_size(const struct cc_cocoonset *set, const struct cc_pod *pod,
+                                         const char **ret_reason);
+
+#endif

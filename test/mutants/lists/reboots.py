@@ -1,0 +1,39 @@
+"""Mutants of the reboot from a disk."""
+from edits import OP, PLAN, VK
+
+MUTANTS = [
+    {
+        "name": "reboot-boots-every-snapshot",
+        "scenario": "disk-boot",
+        "why": "each later resume in the rebooted pod discards the guest's memory",
+        "edits": [(VK + "ops/reboot.c", "cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM), reference)",
+                   "*cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM)")],
+    },
+    {
+        "name": "reboot-skips-the-sync",
+        "scenario": "disk-boot",
+        "why": "the files that a guest wrote last are lost, and the status says that they are not",
+        "edits": [(VK + "ops/reboot.c", "is_synced = sync_files(op);", "is_synced = op->vm_id || sync_files(op);")],
+    },
+    {
+        "name": "reboot-keeps-no-snapshot",
+        "scenario": "disk-boot",
+        "why": "the memory from before a reboot cannot be restored",
+        "edits": [(OP + "requests/reboot.c", "rc = op_undo_keep(pass, step->pod_name, step->vm_name, choice.stored, &kept, err);",
+                   'kept = "";')],
+    },
+    {
+        "name": "reboot-refused-edit-rebuilds",
+        "scenario": "disk-boot-refused",
+        "why": "an edit that no host can hold deletes the guest and its files",
+        "edits": [(PLAN + "decide.c", "return op_keeps_old_size(view, owned) ?",
+                   "return op_reboot_is_active(&view->reboot) && op_keeps_old_size(view, owned) ?")],
+    },
+    {
+        "name": "reboot-fails-with-its-order-in-place",
+        "scenario": "disk-boot-interrupted",
+        "why": "a resume long after a reboot has failed discards the guest's memory",
+        "edits": [(OP + "requests/reboot.c", "? withdraw_pod(step, err) : 0;",
+                   '? fail(step, "Interrupted", "", err) : withdraw_pod == NULL;')],
+    },
+]

@@ -1,0 +1,196 @@
+#include "reboots.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/reboot.h"
+#include "pools.h"
+#include "support/node/fake_host_internal.h"
+
+#define ACTION_MEAN_MS 15000
+#define MISTAKE_ONE_IN 10
+
+static bool is_main(const struct sim_vm *vm) {
+    return cc_text_equal(vm->pod + strlen(vm->set), "-0");
+}
+
+static const char *shown(const json_t *set, const char *field) {
+    return cc_text_or(cc_json_text(cc_json_path(set, "status", "reboot", NULL), field), "");
+}
+
+/* --- invariant (q) ------------------------------------------------------------------------------------------------ */
+
+/* Copies the id of the reboot that the set has accepted and not ended; "" = none. The status may follow later. */
+static const char *accepted(const json_t *set, char ret[SIM_REBOOT_ID_BYTES]) {
+    json_t *record cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT), 0, NULL);
+    bool is_active = cc_text_ends_with(cc_text_or(cc_json_text(record, "stage"), ""), "ing") &&
+                     cc_text_equal(cc_json_text(record, "uid"), sim_text(set, "metadata", "uid"));
+
+    snprintf(ret, SIM_REBOOT_ID_BYTES, "%s", is_active ? cc_json_text(record, "id") : "");
+    return ret;
+}
+
+static bool is_kept(struct sim_world *world, const struct sim_vm *vm, uint64_t memory) {
+    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world), *snapshot;
+    size_t i;
+
+    json_array_foreach (snapshots, i, snapshot)
+        if (sim_ledger_value_at(world, vm->name, sim_text(snapshot, "status", "tag")) == memory)
+            return true;
+    return false;
+}
+
+void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options) {
+    struct sim_world *world = node->world;
+    struct fake_host *host = world->hosts[node->index];
+    const struct sim_vm *vm = sim_ledger_vm(world, options->name);
+    const struct fake_snapshot *source = cc_text_is_empty(options->from_dir)
+                                             ? fake_snapshot_find(host, options->snapshot)
+                                             : fake_directory_find(host, options->from_dir);
+    char id[SIM_REBOOT_ID_BYTES];
+
+    if (node->is_dead || !source || vm->is_forfeit || vm->is_stray[node->index])
+        return;
+    /* A VM that was lost right after its boot comes up from the same disk again. */
+    if (!*accepted(sim_set(world, vm->set), id) && !(vm->may_lose && source->memory == vm->reboot.booted_memory))
+        sim_violation(world, "q", "%s discards memory %llu of %s, and no reboot is under way", node->name,
+                      (unsigned long long)source->memory, vm->name);
+    /* Random users delete snapshots, and fill their quota. */
+    if (world->options->scenario && !world->has_no_undo && !is_kept(world, vm, source->memory))
+        sim_violation(world, "q", "%s boots the disk of %s before a CocoonSnapshot has its memory", node->name,
+                      vm->name);
+}
+
+void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name) {
+    struct sim_vm *vm = sim_ledger_vm(node->world, vm_name);
+    const struct fake_vm *live = fake_vm_find(node->world->hosts[node->index], vm_name);
+    char id[SIM_REBOOT_ID_BYTES];
+
+    if (!live || !live->has_booted_disk || !*accepted(sim_set(node->world, vm->set), id))
+        return;
+    snprintf(vm->reboot.booted_for, sizeof vm->reboot.booted_for, "%s", id);
+    snprintf(vm->reboot.vm_id, sizeof vm->reboot.vm_id, "%s", live->record->id);
+    vm->reboot.booted_memory = live->booted_memory;
+}
+
+void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name) {
+    struct sim_vm *vm = sim_ledger_vm(node->world, vm_name);
+    char id[SIM_REBOOT_ID_BYTES];
+
+    if (vm && *accepted(sim_set(node->world, vm->set), id))
+        snprintf(vm->reboot.synced_for, sizeof vm->reboot.synced_for, "%s", id);
+}
+
+bool sim_reboots_ask_for(const json_t *patch) {
+    json_t *record cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(patch, CC_KEY_REBOOT), 0, NULL);
+    json_t *rest cc_cleanup(cc_json_decref_p) = json_deep_copy(cc_json_member(patch, "spec"));
+    json_t *agent = json_object_get(rest, "agent");
+
+    json_object_del(agent, "resources");
+    json_object_del(agent, "storage");
+    if (json_is_false(json_object_get(rest, "suspend")))
+        json_object_del(rest, "suspend");
+    return cc_text_starts_with(cc_text_or(cc_json_text(record, "id"), ""), "r") && json_object_size(agent) == 0 &&
+           json_object_size(rest) == (agent != NULL) && *sim_text(patch, "metadata", "resourceVersion");
+}
+
+static bool has_booted_vm(const struct sim_world *world, const struct sim_vm *vm) {
+    return !vm->may_lose && cc_text_equal(sim_annotation(sim_pod(world, vm->pod), CC_KEY_VM_ID), vm->reboot.vm_id);
+}
+
+static void check_status(struct sim_world *world, const struct sim_vm *vm, const json_t *set) {
+    const char *id = shown(set, "id"), *phase = shown(set, "phase");
+    bool has_booted = cc_text_equal(id, vm->reboot.booted_for), is_completed = cc_text_equal(phase, "Completed");
+
+    if (is_completed && !has_booted)
+        sim_violation(world, "q", "set %s calls reboot %s completed, and no disk was booted", vm->set, id);
+    if (is_completed && !sim_find_by(cc_json_path(set, "status", "stateLosses", NULL), "podName", vm->pod))
+        sim_violation(world, "q", "set %s reports no loss for reboot %s", vm->set, id);
+    if (is_completed && cc_json_bool(cc_json_path(set, "status", "reboot", NULL), "synced") &&
+        !cc_text_equal(id, vm->reboot.synced_for))
+        sim_violation(world, "q", "set %s calls reboot %s synced, and its guest has not synced", vm->set, id);
+    if (!is_completed && has_booted && has_booted_vm(world, vm) && !cc_text_equal(shown(set, "reason"), "NotReady"))
+        sim_violation(world, "q", "set %s says %s of reboot %s, and its guest has lost its memory", vm->set, phase, id);
+}
+
+void sim_reboots_tick(struct sim_world *world) {
+    for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        const json_t *set = is_main(vm) ? sim_set(world, vm->set) : NULL;
+        const char *id = shown(set, "id");
+
+        if (!*id || cc_text_equal(shown(set, "phase"), "Rebooting") || cc_text_equal(id, vm->reboot.judged))
+            continue;
+        check_status(world, vm, set);
+        snprintf(vm->reboot.judged, sizeof vm->reboot.judged, "%s", id);
+    }
+}
+
+bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes) {
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        const json_t *set = sim_set(world, vm->set);
+        char id[SIM_REBOOT_ID_BYTES];
+
+        if (!*accepted(set, id) && !cc_text_equal(shown(set, "phase"), "Rebooting") &&
+            !*sim_annotation(set, CC_KEY_REBOOT_REQUEST))
+            continue;
+        snprintf(buffer, bytes, "a reboot of set %s has not ended: %s", vm->set, shown(set, "message"));
+        return false;
+    }
+    return true;
+}
+
+/* --- users -------------------------------------------------------------------------------------------------------- */
+
+bool sim_user_reboot(struct sim_world *world, const char *name, const char *memory) {
+    const json_t *metadata = cc_json_member(sim_set(world, name), "metadata");
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *request cc_cleanup(cc_json_decref_p) = json_pack(
+        "{s:s, s:O, s:O, s:s*}", "id", cc_arena_printf(&arena, "r%lld", (long long)sim_clock_ms(&world->clock)), "uid",
+        cc_json_member(metadata, "uid"), "generation", cc_json_member(metadata, "generation"), "memory", memory);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(request);
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:{s:s}}}", "metadata", "annotations", CC_KEY_REBOOT_REQUEST, text);
+
+    return sim_user_send(
+        world, "PATCH",
+        cc_arena_printf(&arena, "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets/%s", name),
+        "application/merge-patch+json", patch);
+}
+
+/* Mostly one without sub-agents, since the others are refused. */
+static const struct sim_vm *any_main(struct sim_world *world, struct sim_random *draw) {
+    const struct sim_vm *chosen = NULL;
+    bool takes_any = sim_random_below(draw, 8) == 0;
+    size_t seen = 0;
+
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        const json_t *set = sim_set(world, vm->set);
+
+        if (set && is_main(vm) && !vm->is_pooled && !sim_is_deleting(set) &&
+            (takes_any || cc_json_int(cc_json_path(set, "spec", "agent", NULL), "replicas", 0) == 0) &&
+            sim_random_below(draw, ++seen) == 0)
+            chosen = vm;
+    }
+    return chosen;
+}
+
+void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
+    static const char *const sizes[] = {NULL, NULL, "512Mi", "1Gi", "2Gi"};
+
+    for (size_t i = 0; i < world->node_count; i++)
+        world->hosts[i]->platform = SIM_BOOTS_DISKS;
+    while (cc_sleep_ms(sim_random_between(draw, 1, 2 * (int64_t)ACTION_MEAN_MS), NULL) == 0 && world->faults_on) {
+        const struct sim_vm *vm = any_main(world, draw);
+
+        if (!vm)
+            continue;
+        world->user_errs = sim_random_below(draw, MISTAKE_ONE_IN) == 0;
+        world->result->tally.actions[SIM_REBOOT][0]++;
+        world->result->tally.actions[SIM_REBOOT][1] +=
+            sim_user_reboot(world, vm->set, sizes[sim_random_below(draw, CC_ARRAY_LENGTH(sizes))]);
+    }
+}

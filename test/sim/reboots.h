@@ -1,0 +1,40 @@
+/* Reboots: their users, and invariant (q). A booted guest keeps its number, which then stands for its files, so the
+ * ledger permits no loss for a reboot. */
+#ifndef SIM_REBOOTS_H
+#define SIM_REBOOTS_H
+
+#include "sim.h"
+
+/* The platforms of hosts that boot disks, and what their snapshots need. */
+#define SIM_QEMU "qemu-tcg,cpu.like"
+#define SIM_BOOTS_DISKS SIM_QEMU ",boots-disks"
+#define SIM_BOOTS_ON_OTHER_CPU "qemu-tcg,cpu.unlike,boots-disks"
+
+/* Around a clone that boots, and after a sync that has succeeded. */
+void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options);
+void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name);
+void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name);
+/* The operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
+bool sim_reboots_ask_for(const json_t *patch);
+/* Compares each status.reboot with what has happened. */
+void sim_reboots_tick(struct sim_world *world);
+/* False: the buffer names a set whose reboot has not ended. */
+bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes);
+
+/* As the client does it. memory: a quantity, or NULL. False = the API server refused. */
+bool sim_user_reboot(struct sim_world *world, const char *set, const char *memory);
+/* Makes all hosts boot disks, and asks for reboots while faults are on. */
+CC_YIELDS void sim_reboots_run(struct sim_world *world, struct sim_random *draw);
+
+/* scenarios_reboots.c; the last two are for the self-test. */
+CC_YIELDS void story_disk_boot(struct sim_world *world);
+CC_YIELDS void story_disk_boot_paused(struct sim_world *world);
+CC_YIELDS void story_disk_boot_edit(struct sim_world *world);
+CC_YIELDS void story_disk_boot_rescue(struct sim_world *world);
+CC_YIELDS void story_disk_boot_refused(struct sim_world *world);
+CC_YIELDS void story_disk_boot_fails(struct sim_world *world);
+CC_YIELDS void story_disk_boot_interrupted(struct sim_world *world);
+CC_YIELDS void story_disk_boot_unasked(struct sim_world *world);
+CC_YIELDS void story_disk_boot_forged(struct sim_world *world);
+
+#endif

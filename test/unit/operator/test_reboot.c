@@ -1,0 +1,215 @@
+/* What a reboot checks before it touches the guest, and what it does beside an older node. The simulator has the rest.
+ */
+#include "op_restart.h"
+
+#include "api/node.h"
+#include "meta/reboot.h"
+
+#define AGENT(memory, more)                                                                                            \
+    "{'agent':{'image':'" IMG "','mode':'run','storage':'20Gi'," more "'resources':{'requests':{'cpu':'500m'},"        \
+    "'limits':{'cpu':'2','memory':'" memory "'}}}}"
+#define SPEC AGENT("1Gi", "")
+#define REQUEST(more) "{'id':'r1','uid':'" SET_UID "','generation':1" more "}"
+#define OBJECT(kind, more) "{'apiVersion':'v1','kind':'" kind "','metadata':{'name':'q','namespace':'ns'}," more "}"
+#define QUOTA(key, used, hard)                                                                                         \
+    OBJECT("ResourceQuota", "'status':{'used':{'" key "':'" used "'},'hard':{'" key "':'" hard "'}}")
+
+static void put_node(struct op_test *t, bool boots_disks) {
+    json_t *node = api_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-a','labels':{'" CC_KEY_POOL
+                            "':'default'}},'status':{'allocatable':{'cpu':'300','memory':'600Gi',"
+                            "'ephemeral-storage':'2Ti'}}}");
+
+    if (boots_disks)
+        cc_json_set_text(cc_json_path(node, "metadata", "labels", NULL), CC_KEY_BOOTS_DISKS, "true");
+    op_put(t, node);
+}
+
+static void begin(struct op_test *t, const char *spec, bool boots_disks) {
+    op_test_begin(t, true);
+    put_node(t, boots_disks);
+    t->controller->options.cluster_id = "cluster";
+    t->controller->options.virtual_nodes = op_new_cache(t, &cc_node_resource);
+    cc_cache_start(t->controller->options.virtual_nodes);
+    op_put_set(t, 1, spec, NULL);
+    op_put_agent(t, 0, P_RUNS);
+    op_passes(t, 3);
+}
+
+static void end(struct op_test *t) {
+    cc_cache_free(cc_take(t->controller->options.virtual_nodes));
+    op_test_end(t);
+}
+
+static void reconcile(struct op_test *t) {
+    for (int i = 0; i < 5; i++)
+        op_pass(t);
+}
+
+static void request(struct op_test *t, const char *single_quoted) {
+    json_t *json cc_cleanup(cc_json_decref_p) = api_json(single_quoted);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(json);
+
+    op_annotate(t, "cocoonsets", "demo", CC_KEY_REBOOT_REQUEST, text);
+    reconcile(t);
+}
+
+static void expect_status(const struct op_test *t, const char *phase, const char *reason) {
+    ck_assert_msg(cc_text_equal(op_set_text(t, "status/reboot/phase"), phase) &&
+                      cc_text_equal(op_set_text(t, "status/reboot/reason"), reason),
+                  "expected %s, found %s: %s%s", reason, op_set_text(t, "status/reboot/reason"),
+                  op_set_text(t, "status/reboot/message"), t->err.msg);
+}
+
+static const struct check {
+    const char *request, *reason; /* NULL = it is accepted */
+    const char *object, *spec;    /* in the namespace; NULL = none, and SPEC */
+    bool is_forbidden;            /* the API server refuses a second pod */
+} checks[] = {
+    {.request = REQUEST(",'cpu':'255','memory':'512Gi','storage':'1Ti'")},
+    {.request = REQUEST(",'memory':'512Mi','storage':'20Gi'")},
+    {.request = REQUEST(",'cpu':'256'"), .reason = "InvalidSize"},
+    {.request = REQUEST(",'memory':'511Mi'"), .reason = "InvalidSize"},
+    {.request = REQUEST(",'memory':'513Gi'"), .reason = "InvalidSize"},
+    {.request = REQUEST(",'storage':'1025Gi'"), .reason = "InvalidSize"},
+    {.request = REQUEST(",'storage':'20G'"), .reason = "SmallerDisk"},
+    {.request = REQUEST(",'memory':4"), .reason = "InvalidRequest"},
+    {.request = REQUEST(",'memory':'-4Gi'"), .reason = "InvalidRequest"},
+    {.request = REQUEST(",'memroy':'4Gi'"), .reason = "InvalidRequest"},
+    {.request = "{'id':'edit-1','uid':'" SET_UID "','generation':1}", .reason = "InvalidRequest"},
+    {.request = "[]", .reason = "InvalidRequest"},
+    {.request = "{'id':'r1','uid':'of-a-backup','generation':1}", .reason = "Outdated"},
+    {.request = "{'id':'r1','uid':'" SET_UID "','generation':2}", .reason = "Outdated"},
+    {.request = REQUEST(""), .reason = "Unsupported", .spec = AGENT("1Gi", "'replicas':1,")},
+    {.request = REQUEST(""), .reason = "Forbidden", .is_forbidden = true},
+    {.request = REQUEST(",'memory':'2Gi'"), .object = QUOTA("limits.memory", "3Gi", "4Gi"), .is_forbidden = true},
+    {.request = REQUEST(",'memory':'2049Mi'"), .reason = "Forbidden", .object = QUOTA("limits.memory", "3Gi", "4Gi")},
+    {.request = REQUEST(",'storage':'31Gi'"),
+     .reason = "Forbidden",
+     .object = QUOTA("requests.ephemeral-storage", "20Gi", "30Gi")},
+    {.request = REQUEST(",'cpu':'5'"),
+     .reason = "Forbidden",
+     .object = OBJECT("LimitRange", "'spec':{'limits':[{'type':'Container','max':{'cpu':'4'}}]}")},
+};
+
+static void check_request(void *arg) {
+    const struct check *row = arg;
+    struct op_test t;
+
+    begin(&t, cc_text_or(row->spec, SPEC), true);
+    if (row->object)
+        op_put(&t, api_json(row->object));
+    if (row->is_forbidden)
+        op_exhaust_quota(&t);
+    request(&t, row->request);
+    expect_status(&t, row->reason ? "Refused" : "Rebooting", cc_text_or(row->reason, "Syncing"));
+    ck_assert_ptr_null(op_set_annotation(&t, CC_KEY_REBOOT_REQUEST));
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE) == !row->reason);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    if (row->reason) {
+        ck_assert(op_has_event(&t, "Warning RebootRefused"));
+        ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/memory"), "1Gi");
+        ck_assert_str_eq(op_set_text(&t, "spec/agent/storage"), "20Gi");
+    }
+    end(&t);
+}
+
+START_TEST(request__is_refused_before_the_guest_is_touched) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(checks); i++) {
+        struct check row = checks[i];
+
+        cc_test_run_virtual(check_request, &row);
+    }
+}
+END_TEST
+
+static void node_does_not_sync(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    request(&t, REQUEST(",'cpu':'4','memory':'2Gi'"));
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/cpu"), "4");
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/requests/cpu"), "500m");
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/memory"), "2Gi");
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    op_set_state(&t, "demo-0", P_SLEEPS, 2);
+    reconcile(&t);
+    expect_status(&t, "Failed", "NotSynced");
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/memory"), "1Gi");
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE) && op_has_tag(&t, VM_M, "hibernate"));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    end(&t);
+}
+
+/* The spec keeps the size of the new pod, since the old one would be an edit that this node rebuilds for. */
+static void node_resumes(void *arg) {
+    bool has_booted = *(const bool *)arg;
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    request(&t, REQUEST(",'memory':'2Gi'"));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    op_set_state(&t, "demo-0", P_SLEEPS, 2);
+    reconcile(&t);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
+    fake_kube_drop(t.api, "pods", "ns", "demo-0");
+    reconcile(&t);
+    const char *digest = cc_memory_registry_tag(t.store, VM_M, "hibernate");
+    json_t *pod = op_copy(&t, "pods", "demo-0");
+
+    ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_BOOT_FROM), digest);
+    ck_assert_ptr_nonnull(cc_json_path(pod, "spec", "nodeSelector", CC_KEY_BOOTS_DISKS, NULL));
+    if (has_booted)
+        cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_BOOTED_FROM, digest);
+    op_put_built_pod(&t, pod, "node-a", P_RUNS, 2);
+    put_node(&t, has_booted);
+    reconcile(&t);
+    expect_status(&t, has_booted ? "Completed" : "Failed", has_booted ? "Rebooted" : "NotBooted");
+    ck_assert_int_eq(op_count_events(&t, "GuestStateLost"), has_booted);
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/memory"), "2Gi");
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
+    end(&t);
+}
+
+START_TEST(node__that_was_rolled_back_loses_nothing) {
+    cc_test_run_virtual(node_does_not_sync, NULL);
+    cc_test_run_virtual(node_resumes, &(bool){false});
+    cc_test_run_virtual(node_resumes, &(bool){true});
+}
+END_TEST
+
+static const struct edit {
+    const char *spec, *phase; /* of status.reboot; NULL = the pod is rebuilt */
+    bool boots_disks;
+} edits[] = {
+    {AGENT("2Gi", ""), "Rebooting", true},
+    {AGENT("1Ti", ""), "Refused", true},
+    {AGENT("2Gi", ""), NULL, false},
+    {AGENT("2Gi", "'replicas':1,"), NULL, true},
+    {AGENT("2Gi", "'network':'other',"), NULL, true},
+};
+
+static void check_edit(void *arg) {
+    const struct edit *row = arg;
+    struct op_test t;
+
+    begin(&t, SPEC, row->boots_disks);
+    op_edit_spec(&t, 2, row->spec);
+    reconcile(&t);
+    ck_assert_str_eq(op_set_text(&t, "status/reboot/phase"), cc_text_or(row->phase, ""));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), !row->phase);
+    ck_assert(op_has_event(&t, "loses its memory and its files") == !row->phase);
+    end(&t);
+}
+
+START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(edits); i++) {
+        struct edit row = edits[i];
+
+        cc_test_run_virtual(check_edit, &row);
+    }
+}
+END_TEST
+
+OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_was_rolled_back_loses_nothing,
+              edit__rebuilds_only_a_guest_that_cannot_reboot)

@@ -66,6 +66,7 @@ struct app {
     struct vk_cli_disks disks;
     struct vk_cocoon_cli *cli;
     struct vk_host_disk disk;
+    struct vk_proc_memory memory;
     bool has_disk_pressure;
     struct vk_cli_check cli_check;
     struct vk_qemu_check qemu_check;
@@ -474,6 +475,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .usage = {vk_figures_read_usage, &app->figures_options},
         .disk_space = vk_host_disk_port(&app->disk),
         .guard = vk_cli_guard_port(app->cli),
+        .memory = vk_host_memory_port(&app->memory),
+        .memory_node = {vk_node_controller_guest_memory, vk_node_controller_report_memory, app->node},
         .has_disk_pressure = &app->has_disk_pressure,
         .has_local_registry = !options->registry_less && is_loopback(options->registry_base.host),
         .pause_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.pauses", options->root_directory)),

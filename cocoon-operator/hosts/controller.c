@@ -10,6 +10,7 @@
 #include "hosts/cordon.h"
 #include "hosts/guard.h"
 #include "hosts/guard_objects.h"
+#include "hosts/memory_evictions.h"
 #include "hosts/placeholder.h"
 #include "hosts/report.h"
 #include "kube/work_queue.h"
@@ -29,6 +30,7 @@ struct op_hosts {
     struct cc_cache *virtual_nodes, *nodes;
     struct cc_cache *guards, *budgets;    /* NULL without a guard namespace */
     struct op_placeholders *placeholders; /* NULL without autoscaling */
+    struct op_memory_evictions *memory_evictions;
     size_t virtual_nodes_by_host, guests_by_node;
     struct cc_metric *unprotected, *silent_guests; /* NULL without metrics */
 };
@@ -246,6 +248,7 @@ struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_option
     }
     if (options->is_autoscaled)
         hosts->placeholders = op_placeholders_new(loop, &hosts->options, hosts->virtual_nodes);
+    hosts->memory_evictions = op_memory_evictions_new(loop, options);
     hosts->guests_by_node = cc_cache_add_index(options->pods, index_guest);
     cc_cache_add_handler(options->pods, on_pod, hosts);
     return hosts;
@@ -287,11 +290,14 @@ int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
     struct cc_fiber *placeholders =
         hosts->placeholders ? cc_fiber_start(hosts->loop, "placeholders", op_placeholders_run, hosts->placeholders)
                             : NULL;
+    struct cc_fiber *evictions =
+        cc_fiber_start(hosts->loop, "memory evictions", op_memory_evictions_run, hosts->memory_evictions);
     if (options.metrics)
         cc_metrics_on_collect(options.metrics, count_silent_guests, hosts);
     int rc = cc_controller_run(hosts->loop, &options, err);
     if (options.metrics)
         cc_metrics_off_collect(options.metrics, count_silent_guests, hosts);
+    cc_fiber_join_p(&evictions);
     cc_fiber_join_p(&placeholders);
     return rc;
 }
@@ -299,6 +305,7 @@ int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
 void op_hosts_free(struct op_hosts *hosts) {
     if (!hosts)
         return;
+    op_memory_evictions_free(hosts->memory_evictions);
     op_placeholders_free(hosts->placeholders);
     cc_cache_free(hosts->budgets);
     cc_cache_free(hosts->guards);

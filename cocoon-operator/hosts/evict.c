@@ -26,23 +26,27 @@ static const char *refusal_of(const struct op_host *host, const struct cc_pod *p
     return NULL;
 }
 
-CC_YIELDS static int evict(const struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {
+int op_evict_pod(const struct cc_kube *kube, const struct cc_pod *pod, const char *message, struct cc_err *err) {
     const struct cc_object_meta *meta = &pod->base.meta;
-    const char *refusal = refusal_of(host, pod);
-    if (refusal)
-        return cc_err_set(err, CC_DENIED, "%s", refusal);
     struct cc_kube_ref ref = {
         .resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name, .subresource = "eviction"};
     json_t *eviction cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s,s:s,s:{s:s,s:s},s:{s:{s:s}}}", "apiVersion", "policy/v1", "kind", "Eviction", "metadata",
                   "name", meta->name, "namespace", meta->namespace, "deleteOptions", "preconditions", "uid", meta->uid);
     CC_DEADLINE_MS(REQUEST_MS);
-    int rc = cc_kube_create(host->options->kube, &ref, eviction, NULL, err);
+    int rc = cc_kube_create(kube, &ref, eviction, NULL, err);
     if (rc == 0)
-        cc_log_info("pod evicted because its host is being drained", CC_KV("namespace", meta->namespace),
-                    CC_KV("pod", meta->name), CC_KV("node", pod->node_name));
+        cc_log_info(message, CC_KV("namespace", meta->namespace), CC_KV("pod", meta->name),
+                    CC_KV("node", pod->node_name));
     /* The pod is gone or replaced, and its watch event starts the next reconcile. */
     return rc != 0 && (err->status == 404 || err->status == 409) ? 0 : rc;
+}
+
+CC_YIELDS static int evict(const struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {
+    const char *refusal = refusal_of(host, pod);
+    if (refusal)
+        return cc_err_set(err, CC_DENIED, "%s", refusal);
+    return op_evict_pod(host->options->kube, pod, "pod evicted because its host is being drained", err);
 }
 
 int op_evict_guests(struct op_host *host, struct cc_err *err) {

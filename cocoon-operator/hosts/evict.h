@@ -6,6 +6,9 @@
 
 #define OP_EVICT_RETRY_MS 5000
 
+/* One request to the Eviction API, for this very pod. One that is gone is no error. message: logged after a success. */
+CC_YIELDS CC_MUST_USE int op_evict_pod(const struct cc_kube *kube, const struct cc_pod *pod, const char *message,
+                                       struct cc_err *err);
 /* Uses the Eviction API, so that PodDisruptionBudgets and admission apply. A pod whose guest would be lost without its
  * owner's consent is not evicted. Each refusal is retried and reported as a Warning on the host; the result is 0 or
  * CANCELED. */

@@ -242,6 +242,7 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
     /* Its node refuses the snapshot of another image, and so would never report it hibernated. */
     if ((never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) || never_started(view, pod, CC_POD_REASON_ERROR) ||
          never_started(view, pod, CC_POD_REASON_OTHER_PLATFORM) || never_started(view, pod, CC_POD_REASON_DISK_FULL) ||
+         never_started(view, pod, CC_POD_REASON_MEMORY_PRESSURE) ||
          never_started(view, pod, CC_POD_REASON_NOT_LOADED)) &&
         drift_of(view, guest->owned) == CC_DRIFT_VM)
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);

@@ -5,6 +5,7 @@
 #include "meta/credentials.h"
 #include "guest/state.h"
 #include "meta/disk_pressure.h"
+#include "meta/memory_pressure.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
@@ -24,6 +25,7 @@ static const char *const REASONS[OP_WAIT_KIND_COUNT] = {
     [OP_WAIT_HIBERNATED] = "PodHibernated",
     [OP_WAIT_HIBERNATING] = "PodHibernating",
     [OP_WAIT_UNSCHEDULABLE] = "PodUnschedulable",
+    [OP_WAIT_MEMORY] = CC_REASON_MEMORY_PRESSURE,
     [OP_WAIT_DISK_FULL] = CC_REASON_DISK_FULL,
     [OP_WAIT_FAILED] = "PodFailed",
     [OP_WAIT_NODE] = "NodeNotResponding",
@@ -52,7 +54,8 @@ bool op_pod_lacks_space(const struct cc_pod *pod) {
 const char *op_pod_stop(const struct cc_pod *pod) {
     const struct cc_condition *ready = condition_of(pod, "Ready");
     bool is_stopped = ready && (cc_text_equal(ready->reason, CC_REASON_DISK_ERROR) ||
-                                cc_text_equal(ready->reason, CC_REASON_VM_FROZEN));
+                                cc_text_equal(ready->reason, CC_REASON_VM_FROZEN) ||
+                                cc_text_equal(ready->reason, CC_REASON_MEMORY_PRESSURE));
     return is_stopped ? ready->message : NULL;
 }
 
@@ -127,6 +130,12 @@ int64_t op_wait_recheck_ms(const struct cc_cocoonset *set, const struct op_pods 
 
 /* --- one pod ------------------------------------------------------------------------------------------------------ */
 
+static bool lacks_memory(const struct cc_pod *pod) {
+    if (op_pod_failure(pod))
+        return cc_pod_reason(pod) == CC_POD_REASON_MEMORY_PRESSURE;
+    return op_pod_stop(pod) && cc_text_equal(condition_of(pod, "Ready")->reason, CC_REASON_MEMORY_PRESSURE);
+}
+
 static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op_owned_pod *owned, struct cc_wall now) {
     const struct cc_pod *pod = owned->pod;
     const struct cc_toolbox_spec *toolbox;
@@ -136,6 +145,8 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
         return OP_WAIT_NONE;
     if (is_marked_by_node_controller(pod) || patience_left_ms(set, pod, now) == 0)
         return OP_WAIT_NODE;
+    if (lacks_memory(pod))
+        return OP_WAIT_MEMORY;
     if (op_pod_failure(pod))
         return cc_pod_reason(pod) == CC_POD_REASON_DISK_FULL ? OP_WAIT_DISK_FULL : OP_WAIT_FAILED;
     if (op_pod_lacks_space(pod))
@@ -186,6 +197,7 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
                                node, node);
     case OP_WAIT_FAILED:
         return cc_arena_printf(arena, "has failed: %s", quote(op_pod_failure(pod), arena));
+    case OP_WAIT_MEMORY:
     case OP_WAIT_DISK_FULL:
         return cc_arena_printf(
             arena, "on node %s: %s", node,

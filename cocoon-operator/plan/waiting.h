@@ -23,6 +23,7 @@ enum op_wait_kind {
     OP_WAIT_HIBERNATED,
     OP_WAIT_HIBERNATING,
     OP_WAIT_UNSCHEDULABLE, /* this and the following ones may need a person */
+    OP_WAIT_MEMORY,
     OP_WAIT_DISK_FULL,
     OP_WAIT_FAILED,
     OP_WAIT_NODE,
@@ -47,7 +48,7 @@ int64_t op_wait_recheck_ms(const struct cc_cocoonset *set, const struct op_pods 
 const char *op_pod_failure(const struct cc_pod *pod);
 /* Its node has paused the guest for lack of disk space. */
 bool op_pod_lacks_space(const struct cc_pod *pod);
-/* The message of a guest that an error of its host's disk has stopped, or that is frozen; otherwise NULL. Borrowed. */
+/* The message of a guest that its host has stopped for another cause; otherwise NULL. Borrowed. */
 const char *op_pod_stop(const struct cc_pod *pod);
 
 #endif

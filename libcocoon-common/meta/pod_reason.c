@@ -20,6 +20,7 @@ static const char *const names[CC_POD_REASON_COUNT] = {
     [CC_POD_REASON_OTHER_PLATFORM] = "OtherPlatform",
     [CC_POD_REASON_DISK_FULL] = "DiskFull",
     [CC_POD_REASON_NOT_LOADED] = "SnapshotNotLoaded",
+    [CC_POD_REASON_MEMORY_PRESSURE] = "MemoryPressure",
 };
 
 static const char *checksum(const struct cc_lifecycle *lifecycle, struct cc_arena *arena) {

@@ -21,7 +21,7 @@ def _annotation(pod: api.Object, key: str) -> str:
 
 
 def _is_stopped_by_host(pod: api.Object) -> bool:
-    return api.condition(pod).get("reason") in ("DiskFull", "DiskError", "VMFrozen")
+    return api.condition(pod).get("reason") in ("DiskFull", "DiskError", "VMFrozen", "MemoryPressure")
 
 
 def save(data: Data) -> None:

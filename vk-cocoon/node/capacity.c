@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/statfs.h>
 
 #include "api/pod_requests.h"
@@ -272,4 +273,14 @@ int64_t vk_capacity_share(struct vk_capacity *capacity, const char *resource, in
         return left;
     }
     return INT64_MAX;
+}
+
+int64_t vk_capacity_guest_memory(const struct vk_capacity *capacity, int64_t requested) {
+    int64_t host = capacity->host.memory_bytes;
+    int64_t bytes =
+        MIN(reserved(host, capacity->reserve_percent), reserved(host, VK_SYSTEM_MEMORY_PERCENT) - requested);
+    for (const struct vk_resource *item = capacity->items; item < capacity->items + capacity->count; item++)
+        if (cc_text_equal(item->name, "memory"))
+            bytes = MIN(bytes, cc_amount_of(item->name, item->allocatable));
+    return MAX(bytes, 0);
 }

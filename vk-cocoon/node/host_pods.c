@@ -5,6 +5,7 @@
 #include "aio/fiber.h"
 #include "api/pod_requests.h"
 #include "base/alloc.h"
+#include "base/text.h"
 #include "kube/watch_cache.h"
 #include "obs/log.h"
 
@@ -27,6 +28,7 @@ struct vk_host_pods {
     char *selector;
     struct cc_cache *cache;
     struct amounts left; /* for guests, by the last subtraction; INT64_MAX = not lowered */
+    int64_t memory;      /* that the pods requested then */
     bool is_report_due;
 };
 
@@ -88,6 +90,10 @@ void vk_host_pods_free(struct vk_host_pods *pods) {
     free(pods);
 }
 
+int64_t vk_host_pods_memory(const struct vk_host_pods *pods) {
+    return pods ? pods->memory : 0;
+}
+
 void vk_host_pods_subtract(struct vk_host_pods *pods, struct vk_capacity *capacity, struct cc_arena *arena) {
     struct cc_object_list list cc_cleanup(cc_object_list_done);
     cc_cache_list(pods->cache, &list);
@@ -95,6 +101,8 @@ void vk_host_pods_subtract(struct vk_host_pods *pods, struct vk_capacity *capaci
         int64_t requested = 0;
         for (size_t k = 0; k < list.count; k++)
             requested = cc_amount_add(requested, ((const struct host_pod *)list.items[k])->requests.of[i]);
+        if (cc_text_equal(resources[i], "memory"))
+            pods->memory = requested;
         int64_t left = vk_capacity_share(capacity, resources[i], requested, arena);
         pods->is_report_due |= left < pods->left.of[i];
         pods->left.of[i] = left;

@@ -1,6 +1,7 @@
 #include "node/node_controller.h"
 
 #include "aio/fiber.h"
+#include "aio/sync.h"
 #include "api/node.h"
 #include "base/alloc.h"
 #include "base/arena.h"
@@ -20,6 +21,7 @@ struct vk_node_controller {
     struct vk_lease *lease;
     char *uid; /* of the Node that we last saw as ours, "" before registration */
     struct cc_fiber *status_fiber, *lease_fiber;
+    struct cc_event has_news; /* for the status */
 };
 
 struct vk_node_controller *vk_node_controller_new(struct cc_loop *loop,
@@ -49,6 +51,18 @@ void vk_node_controller_free(struct vk_node_controller *controller) {
 
 bool vk_node_controller_is_registered(const struct vk_node_controller *controller) {
     return *controller->uid;
+}
+
+int64_t vk_node_controller_guest_memory(void *ctx) {
+    const struct vk_node_controller *controller = ctx;
+    return vk_capacity_guest_memory(&controller->capacity, vk_host_pods_memory(controller->host_pods));
+}
+
+void vk_node_controller_report_memory(void *ctx, bool has_pressure) {
+    struct vk_node_controller *controller = ctx;
+    if (controller->options.identity.has_memory_pressure != has_pressure)
+        cc_event_set(&controller->has_news);
+    controller->options.identity.has_memory_pressure = has_pressure;
 }
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
@@ -251,6 +265,16 @@ int vk_node_controller_check(struct vk_node_controller *controller, bool heartbe
     return rc;
 }
 
+/* False when cancelled. */
+CC_YIELDS static bool await_turn(struct vk_node_controller *controller, struct cc_mono due) {
+    struct cc_scope interval cc_cleanup(cc_scope_close);
+    cc_scope_open(&interval, 0, false);
+    interval.deadline = due;
+    int rc = cc_event_wait(&controller->has_news, NULL);
+    cc_event_clear(&controller->has_news);
+    return rc != CC_CANCELED;
+}
+
 static void run_status(void *arg) {
     struct vk_node_controller *controller = arg;
     struct cc_mono last_status = cc_now_mono(); /* registration wrote it */
@@ -273,7 +297,7 @@ static void run_status(void *arg) {
         was_told = rc != CC_OK;
         if (!rc && heartbeat)
             last_status = cc_now_mono();
-        if (cc_sleep_until(next, NULL))
+        if (!await_turn(controller, next))
             return;
     }
 }

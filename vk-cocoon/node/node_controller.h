@@ -55,6 +55,9 @@ void vk_node_controller_start(struct vk_node_controller *controller);
 CC_YIELDS CC_MUST_USE int vk_node_controller_check(struct vk_node_controller *controller, bool heartbeat,
                                                    struct cc_err *err);
 bool vk_node_controller_is_registered(const struct vk_node_controller *controller);
+/* These two take a controller, and are the callbacks of struct vk_memory_node. A change is written at once. */
+CC_NO_YIELD int64_t vk_node_controller_guest_memory(void *ctx);
+CC_NO_YIELD void vk_node_controller_report_memory(void *ctx, bool has_pressure);
 /* Ends both fibers. Node and Lease stay at the server (7.3). NULL is fine. */
 CC_YIELDS void vk_node_controller_free(struct vk_node_controller *controller);
 

@@ -12,6 +12,7 @@
 #include "meta/guest_network.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
+#include "meta/memory_pressure.h"
 #include "meta/platform.h"
 #include "meta/runtime.h"
 
@@ -40,7 +41,10 @@ static const struct condition disk_pressure = {
     "the disk of the VMs is nearly full; free some space, or delete guests or snapshots"};
 static const struct condition no_disk_pressure = {CC_NODE_CONDITION_DISK_PRESSURE, "False", "AboveReserve",
                                                   "the disk of the VMs has free space"};
-static const struct condition fixed_conditions[] = {
+static const struct condition memory_pressure = {
+    CC_NODE_CONDITION_MEMORY_PRESSURE, "True", "KubeletHasInsufficientMemory",
+    "the guests have overfilled the host, and its memory is or has just been below the reserve"};
+static const struct condition usual_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
     {"PIDPressure", "False", "KubeletHasSufficientPID", "vk-cocoon has sufficient PID available"},
@@ -162,8 +166,10 @@ static struct conditions wanted_conditions(const struct vk_node_identity *identi
     const struct vk_node_runtime *runtime = identity->runtime;
     const struct vk_node_condition *firewall = identity->firewall;
     struct conditions wanted = {.items = {ready_condition(identity, node, now)}, .count = 1};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(fixed_conditions); i++)
-        wanted.items[wanted.count++] = fixed_conditions[i];
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(usual_conditions); i++) {
+        bool is_short = identity->has_memory_pressure && cc_text_equal(usual_conditions[i].type, memory_pressure.type);
+        wanted.items[wanted.count++] = is_short ? memory_pressure : usual_conditions[i];
+    }
     if (runtime && runtime->hibernate.status)
         wanted.items[wanted.count++] = (struct condition){"VMHibernateAvailable", runtime->hibernate.status,
                                                           runtime->hibernate.reason, runtime->hibernate.message};

@@ -18,10 +18,10 @@
 #include "provider/host/space_relief.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
-#include "provider/monitor/free_space.h"
 #include "provider/monitor/guard.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/monitor/new_leases.h"
+#include "provider/monitor/pauses.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
@@ -72,6 +72,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     provider->flights = cc_flights_new(loop);
     provider->address_owners = json_object();
     provider->source_owners = json_object();
+    provider->memory.evicted = json_object();
     provider->copies = (struct vk_copies){.owners = json_object(), .full = json_object()};
     vk_copy_removal_load(provider);
     vk_base_writes_load(provider);
@@ -113,6 +114,7 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->base_writes);
     json_decref(provider->tag_writes);
     json_decref(provider->pauses);
+    json_decref(provider->memory.evicted);
     vk_checks_free(provider);
     vk_owners_free(provider);
     vk_fork_captures_free(provider);
@@ -130,7 +132,7 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
 
     /* The startup already resumes guests. */
     if (provider->options.disk_space.ops) {
-        vk_task_start(provider, "free space", vk_free_space_loop, provider, NULL);
+        vk_task_start(provider, "pauses", vk_pauses_loop, provider, NULL);
         vk_task_start(provider, "space relief", vk_space_relief_loop, provider, NULL);
     }
     if (provider->options.guard.ops)
@@ -139,6 +141,7 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
 }
 
 void vk_provider_start(struct vk_provider *provider) {
+    provider->memory.knows_all_guests = true;
     vk_snapshots_on_transfer(provider->options.snapshots, vk_report_transfer, provider);
     vk_trust_watch(provider);
     vk_task_start(provider, "vm events", vk_vm_events_loop, provider, NULL);

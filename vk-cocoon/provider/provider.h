@@ -68,7 +68,7 @@ enum vk_guest_state {
     VK_GUEST_RUNS,
     VK_GUEST_STARTING, /* it may lack its clock, network or variables */
     VK_GUEST_LACKS_SPACE,
-    VK_GUEST_HELD, /* stopped by an error of the host's disk, or frozen */
+    VK_GUEST_HELD, /* stopped by an error of the host's disk or a lack of memory, or frozen */
     VK_GUEST_HIBERNATED,
     VK_GUEST_EVICTED,
     VK_GUEST_DELETED,

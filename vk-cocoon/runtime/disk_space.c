@@ -15,6 +15,7 @@
 #include "meta/runtime.h"
 #include "oci/layered_file.h"
 #include "runtime/cli_internal.h"
+#include "runtime/host_memory.h"
 
 #define STATUS_BYTES_MAX 65536
 
@@ -45,33 +46,6 @@ static int64_t bytes_of(const char *directory, const char *name) {
     return (int64_t)status_of(directory, name).st_blocks * S_BLKSIZE;
 }
 
-static int64_t status_line_bytes(const char *status, const char *label) {
-    const char *line = strstr(status, label);
-    int64_t kib = 0;
-
-    if (!line)
-        return 0;
-    line += strlen(label);
-    line += strspn(line, " \t");
-    char *digits cc_cleanup(cc_free_p) = cc_xstrndup(line, strspn(line, "0123456789"));
-
-    return cc_parse_int64(digits, 0, VK_FILE_BYTES_MAX / 1024, &kib) ? kib * 1024 : 0;
-}
-
-/* Where a base is mapped over the RAM's file, the changed pages are anonymous memory, which includes QEMU's own. */
-static int64_t memory_of(const struct vk_vm *vm, bool is_mapped) {
-    char *process cc_cleanup(cc_free_p) = cc_xasprintf("/proc/%lld", (long long)vm->pid);
-    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/status", process);
-    char *ram cc_cleanup(cc_free_p) = cc_xasprintf("fd/%d", CC_QEMU_MEMORY_FD);
-    struct cc_buf status cc_cleanup(cc_buf_done);
-    int64_t bytes = bytes_of(process, ram);
-
-    cc_buf_init(&status, STATUS_BYTES_MAX);
-    if (is_mapped && cc_file_read(path, &status, NULL) == 0 && status.len > 0)
-        bytes += status_line_bytes(status.data, "\nRssAnon:") + status_line_bytes(status.data, "\nVmSwap:");
-    return bytes;
-}
-
 /* A base changes only when it is compacted, so its time tells it from an earlier file with the same inode. */
 static void add_base(struct vk_guest_disk *disk, struct stat base) {
     disk->base_bytes += (int64_t)base.st_blocks * S_BLKSIZE;
@@ -94,7 +68,7 @@ static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_gues
     if (disk.st_nlink == 0)
         return false;
     *ret = (struct vk_guest_disk){.bytes = bytes,
-                                  .memory_bytes = memory_of(vm, has_file(directory, CC_QEMU_MEMORY_BASE)),
+                                  .memory_bytes = vk_qemu_memory_to_save(vm, has_file(directory, CC_QEMU_MEMORY_BASE)),
                                   .is_paused = has_file(directory, CC_QEMU_PAUSED),
                                   .resume_bytes = flat.st_nlink > 0 ? 0 : bytes,
                                   .file = disk.st_ino};
@@ -116,18 +90,18 @@ static struct vk_clone_cost clone_cost(void *ctx, const struct vk_snapshot_recor
     char *files cc_cleanup(cc_free_p) =
         *directory ? cc_xstrdup(directory) : cc_xasprintf("%s/%s", disk->snapshot_directory, snapshot->id);
 
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(memory_files); i++) {
+        struct stat file = status_of(files, memory_files[i]);
+
+        cost.memory_bytes += (int64_t)file.st_blocks * S_BLKSIZE;
+        cost.own_memory_bytes += file.st_nlink == 1 ? (int64_t)file.st_blocks * S_BLKSIZE : 0;
+    }
     if (!cc_hypervisor_is_cocoon_qemu(snapshot->hypervisor))
         return cost;
     cost.sharing_bytes = bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_DELTA);
     cost.copying_bytes =
         cost.sharing_bytes + bytes_of(files, CC_QEMU_FLAT_DISK) + bytes_of(files, CC_QEMU_FLAT_DISK CC_LAYERED_BASE);
-    cost.released_bytes = cost.sharing_bytes;
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(memory_files); i++) {
-        struct stat file = status_of(files, memory_files[i]);
-
-        cost.memory_bytes += (int64_t)file.st_blocks * S_BLKSIZE;
-        cost.released_bytes += file.st_nlink == 1 ? (int64_t)file.st_blocks * S_BLKSIZE : 0;
-    }
+    cost.released_bytes = cost.sharing_bytes + cost.own_memory_bytes;
     return cost;
 }
 

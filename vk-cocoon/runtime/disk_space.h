@@ -23,6 +23,7 @@ struct vk_guest_disk {
 struct vk_clone_cost {
     int64_t sharing_bytes, copying_bytes; /* with the snapshot's disk as a base, and with a copy of it */
     int64_t memory_bytes;                 /* the data of the snapshot's memory */
+    int64_t own_memory_bytes;             /* the part of that which no guest or other snapshot has */
     int64_t released_bytes;               /* that removing the snapshot frees, if its guest has copied the memory */
     bool prefers_copy;                    /* it shares only where a copy does not fit */
     bool can_be_paused;                   /* the guest */

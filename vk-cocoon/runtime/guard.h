@@ -10,6 +10,7 @@ enum vk_stop {
     VK_STOP_DISK_FULL,
     VK_STOP_DISK_ERROR, /* a write or read of the host has failed */
     VK_STOP_FROZEN,     /* its hypervisor has allocated far more than the guest's size */
+    VK_STOP_MEMORY,     /* the host is short of it */
 };
 
 struct vk_guard_result {

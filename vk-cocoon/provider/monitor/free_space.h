@@ -1,12 +1,29 @@
 /* Keeps a reserve on the VMs' file system: for the host's servers, and for saving the memory of every guest at a
- * shutdown. Below the reserve it pauses each guest whose disk keeps growing, and above it all continue. The runtime
- * remembers which guests are paused; entry->space has that for the other modules. */
+ * shutdown. Below the reserve it holds each guest whose disk keeps growing, and monitor/pauses.h pauses it. No function
+ * here yields. */
 #ifndef VK_PROVIDER_MONITOR_FREE_SPACE_H
 #define VK_PROVIDER_MONITOR_FREE_SPACE_H
 
 #include "provider/state/entry.h"
 
-/* Runs until cancelled. The provider must have options.disk_space. */
-CC_YIELDS void vk_free_space_loop(void *provider);
+/* Zeroed at first, except for the provider, which must have options.disk_space. */
+struct vk_space_watcher {
+    struct vk_provider *provider;
+    int64_t free, reserve, margin; /* in bytes. The margin above the reserve ends the pressure, and is the ballast. */
+    int64_t needed_now;            /* the part of the reserve for the servers, and for the memory that is in use */
+    int64_t largest_paused;        /* the bytes of that guest's disk; 0 = none is paused */
+    bool has_guests, has_pressure;
+    bool is_exhausted; /* writes may fail */
+};
+
+/* For a guest that is paused: a lack of memory is one of the reasons, or was the last. */
+bool vk_is_paused_for_memory(const struct vk_entry *entry);
+/* False, with the watcher unchanged, while the space is unknown. */
+bool vk_free_space_measure(struct vk_space_watcher *watcher);
+/* Updates entry->space.is_held. is_new: the entry had another VM, or none, at the last call. */
+void vk_free_space_watch(const struct vk_space_watcher *watcher, struct vk_entry *entry, struct vk_guest_disk disk,
+                         bool is_new);
+/* Ends a poll. Returns the milliseconds in which guests could use up what is above the reserve, or INT64_MAX. */
+int64_t vk_free_space_conclude(const struct vk_space_watcher *watcher, bool is_pausing);
 
 #endif

@@ -36,6 +36,7 @@
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
+#include "provider/host/memory_rule.h"
 #include "provider/host/name_owner.h"
 #include "provider/ops/source_access.h"
 #include "provider/ops/commit.h"
@@ -142,7 +143,11 @@ static int admit_clone(struct vk_op *op, struct vk_bring_up *work, const struct 
         resized.memory_bytes = options->memory_bytes;
         record = &resized;
     }
-    return vk_space_admit_clone(op->provider, guest, record, options->from_dir, &work->space, err);
+    if (vk_space_admit_clone(op->provider, guest, record, options->from_dir, &work->space, err) != 0)
+        return err->code;
+    if (options->boots)
+        return vk_memory_admit_boot(op->entry, record ? record->memory_bytes : 0, err);
+    return vk_memory_admit_clone(op->entry, record, options->from_dir, guest.kind != VK_SPACE_RESUME, err);
 }
 
 /* record: of the snapshot; NULL = unknown. */
@@ -250,7 +255,7 @@ static int clone_source(struct vk_op *op, struct vk_bring_up *work, const struct
 
     if (rc == 0 && source->cached)
         vk_cache_note_clone(source->cached);
-    if (rc == 0 || !source->cached || cc_fiber_is_canceled() || vk_space_is_refusal(err))
+    if (rc == 0 || !source->cached || cc_fiber_is_canceled() || vk_space_is_refusal(err) || vk_memory_is_refusal(err))
         return rc;
     vk_cache_invalidate(op->provider, source->cached);
     work->has_cache_failed = source->is_cache_hit;
@@ -468,7 +473,9 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
 
     if (vk_image_wait_end(&work->wait, rc, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
-    if (vk_space_admit_boot(op->provider, memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES, &work->space, err))
+    memory_bytes = memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES;
+    if (vk_space_admit_boot(op->provider, memory_bytes, &work->space, err) != 0 ||
+        vk_memory_admit_boot(op->entry, memory_bytes, err) != 0)
         return cc_err_wrap(err, "run vm %s", spec->vm_name);
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);
@@ -585,6 +592,8 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     }
     if (rc != 0 && op->pod_reason == CC_POD_REASON_NONE && vk_space_is_refusal(err))
         op->pod_reason = CC_POD_REASON_DISK_FULL;
+    if (rc != 0 && op->pod_reason == CC_POD_REASON_NONE && vk_memory_is_refusal(err))
+        op->pod_reason = CC_POD_REASON_MEMORY_PRESSURE;
     if (rc != 0)
         return rc;
     cc_metric_observe(op->provider->metrics.vm_boot_seconds,

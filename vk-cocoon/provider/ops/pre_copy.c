@@ -23,7 +23,8 @@ static bool has_short_deadline(const struct vk_entry *entry, const struct cc_pod
 static bool is_wanted(const struct vk_entry *entry) {
     const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
 
-    if (entry->has_left || entry->provider->is_quiet)
+    /* A host that is short of memory cannot wait, and a second save would need more of it. */
+    if (entry->has_left || entry->provider->is_quiet || entry->provider->memory.is_short)
         return false;
     return cc_pod_move_target(pod) ||
            (cc_pod_is_drained(pod) && vk_pod_is_evicted(pod) && !has_short_deadline(entry, pod));

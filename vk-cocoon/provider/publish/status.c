@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/memory_pressure.h"
 #include "meta/state_loss.h"
 #include "provider/state/binding.h"
 
@@ -62,6 +63,7 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
         ret->pod_ip = cc_text_or(input->ip, "");
         ret->image_id = input->image_id;
         ret->initialized = true;
+        ret->eviction_request = input->eviction_request;
         ret->ready = input->probe_ready && cc_text_equal(input->lifecycle, CC_STATE_READY);
         ret->ready_message = cc_text_or(input->probe_message, "");
         if (input->stop != VK_STOP_NONE) {
@@ -140,6 +142,8 @@ bool vk_status_differs(const struct vk_status *status, const struct cc_pod *serv
         return true;
     if (!condition_is(server, "Ready", status->ready) || !condition_is(server, "ContainersReady", status->ready) ||
         !cc_text_equal(ready->message, status->ready_message))
+        return true;
+    if (!cc_text_equal(cc_pod_eviction_request(server), status->eviction_request))
         return true;
     if (status->binding && !condition_is(server, status->binding, true))
         return true;
@@ -273,6 +277,9 @@ json_t *vk_status_patch(const struct vk_status *status, const char *uid, const s
         add_condition(conditions, "Initialized", true, "", "", status->times.initialized_since);
     if (status->binding)
         add_condition(conditions, status->binding, true, "", status->vm_name, status->times.start_time);
+    if (status->eviction_request || (server && cc_pod_eviction_request(server)))
+        add_condition(conditions, CC_CONDITION_EVICTION_REQUESTED, status->eviction_request != NULL,
+                      status->eviction_request, "", (struct cc_wall){0});
     cc_json_set_new(object, "conditions", conditions);
     cc_json_append_new(containers, container_json(status));
     cc_json_set_new(object, "containerStatuses", containers);

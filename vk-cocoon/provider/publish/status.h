@@ -15,12 +15,14 @@ struct vk_status {
     int exit_code;
     const char *image_id;          /* NULL without a VM */
     const char *binding, *vm_name; /* type and message of the condition of state/binding.h; NULL = none */
+    const char *eviction_request;  /* the reason of CC_CONDITION_EVICTION_REQUESTED; NULL = none */
     struct vk_status_memory times;
 };
 struct vk_status_input {
     const struct cc_pod *pod;
     bool has_vm, wants_sleep;
     enum vk_stop stop;
+    const char *eviction_request;
     const char *ip, *lifecycle, *image_id;
     bool probe_ready;
     const char *probe_message;

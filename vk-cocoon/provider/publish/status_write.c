@@ -28,6 +28,7 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
                                               .has_vm = entry->vm != NULL,
                                               .wants_sleep = vk_entry_wants_hibernate(entry),
                                               .stop = entry->space.stop,
+                                              .eviction_request = entry->victim.request,
                                               .ip = vk_address_of(entry),
                                               .image_id = image_id_of(entry),
                                               .lifecycle = vk_phase_name(entry->state.phase),

@@ -44,6 +44,15 @@ struct vk_fork_captures {
     bool is_unlisted; /* the Node may differ from the list */
 };
 
+/* monitor/free_memory.h */
+struct vk_memory_watch {
+    bool knows_all_guests; /* the startup has ended */
+    bool is_short;
+    bool is_critical;              /* guests within their requests are held too, if they grow */
+    struct cc_mono condition_ends; /* of the Node's MemoryPressure */
+    json_t *evicted;               /* host/memory_rule.c: the bytes that they used, by VM name */
+};
+
 struct vk_provider {
     struct cc_loop *loop;
     struct vk_provider_options options; /* strings in the arena */
@@ -73,6 +82,7 @@ struct vk_provider {
     struct vk_copies copies;
     struct vk_checks checks;
     struct vk_cache cache;
+    struct vk_memory_watch memory;
     struct vk_fork_captures fork_captures;
     struct vk_space_claim *space_claims; /* host/space_rule.c */
     json_t *pauses;                      /* host/space_pauses.c */

@@ -12,6 +12,7 @@
 #include "provider/state/captures.h"
 #include "provider/state/checks.h"
 #include "provider/state/context.h"
+#include "provider/state/guest_memory.h"
 #include "provider/state/guest_space.h"
 #include "provider/state/pods.h"
 #include "provider/state/readiness.h"
@@ -151,13 +152,17 @@ struct vk_entry {
     enum vk_shutdown shutdown;     /* ops/shutdown.h */
     struct vk_inbox inbox;         /* state/inbox.h */
     struct vk_activity activity;   /* monitor/activity.h */
-    struct vk_guest_space space;   /* monitor/free_space.h */
+    struct vk_guest_space space;   /* monitor/pauses.h */
     struct vk_probe probe;         /* monitor/probe.h */
     struct cc_event is_probe_due;  /* likewise; it outlives each probe */
     char *lease_mac, *lease_ip;    /* host/address.h */
     struct vk_published published; /* publish/ */
     enum vk_slot slot;             /* monitor/push_queue.h */
     struct vk_entry *next_queued;
+
+    struct vk_memory_use memory;
+    struct vk_memory_victim victim;
+    struct vk_memory_promise memory_promise;
 
     struct vk_command_state command;       /* ops/command.h */
     struct vk_probe_state readiness_probe; /* monitor/readiness_probe.h */

@@ -1,6 +1,7 @@
 #include "provider/state/guest_space.h"
 
 #include "meta/disk_pressure.h"
+#include "meta/memory_pressure.h"
 
 struct vk_stop_text vk_stop_text(enum vk_stop stop) {
     static const struct vk_stop_text texts[] = {
@@ -14,6 +15,9 @@ struct vk_stop_text vk_stop_text(enum vk_stop stop) {
         [VK_STOP_FROZEN] = {CC_REASON_VM_FROZEN,
                             "the VM is frozen because its QEMU holds far more in files than the guest's size, and may "
                             "be compromised: inspect the host, and then suspend or delete the guest"},
+        [VK_STOP_MEMORY] = {CC_REASON_MEMORY_PRESSURE,
+                            "the guest is paused because its host is short of memory; it continues when there is "
+                            "enough, here or on another host: raise its memory request to prevent this"},
     };
 
     return texts[stop];

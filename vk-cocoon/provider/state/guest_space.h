@@ -26,6 +26,7 @@ struct vk_guest_space {
     enum vk_stop stop;          /* as it is reported on the pod */
     bool needs_clock;           /* it has continued since; the worker clears this */
     uint64_t vm;                /* a hash of the id of the VM that was last measured */
+    bool is_held;               /* it is to be paused for lack of space */
     int64_t baseline_bytes;     /* of its disk, before the pressure */
     uint64_t file;              /* that baseline_bytes is of, as in struct vk_guest_disk */
     uint64_t pushed_bases;      /* as in struct vk_guest_disk, if a push can leave them out; host/space.h owns this */

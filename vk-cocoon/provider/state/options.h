@@ -12,6 +12,7 @@
 #include "runtime/console.h"
 #include "runtime/disk_space.h"
 #include "runtime/guard.h"
+#include "runtime/host_memory.h"
 #include "runtime/macos.h"
 #include "runtime/runtime.h"
 #include "snapshots/journal.h"
@@ -29,6 +30,13 @@ struct vk_usage {
 struct vk_usage_port {
     /* False when either figure is unknown. NULL: both always are. */
     CC_NO_YIELD bool (*measure)(void *ctx, const struct vk_vm *vm, struct vk_usage *ret);
+    void *ctx;
+};
+
+/* The Node's part in guarding the host's memory. */
+struct vk_memory_node {
+    CC_NO_YIELD int64_t (*share)(void *ctx); /* the bytes that guests can use without overfilling the host */
+    CC_NO_YIELD void (*report)(void *ctx, bool has_pressure);
     void *ctx;
 };
 
@@ -52,6 +60,8 @@ struct vk_provider_options {
     bool has_local_registry;         /* it is on loopback, so pushes are taken to stay on the VMs' disk */
     struct vk_journal pause_journal; /* zeroed: a restart forgets what pauses left (host/space_pauses.h) */
     struct vk_guard guard;
+    struct vk_host_memory memory; /* needs disk_space and memory_node */
+    struct vk_memory_node memory_node;
     bool *has_disk_pressure;              /* kept up to date by the provider; may be NULL */
     const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */
     struct vk_snapshots *snapshots;

@@ -82,8 +82,9 @@ static void clear_retry(struct vk_entry *entry) {
 static void report_failure(const struct vk_op *op, const struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool is_stop = err->code == CC_CANCELED;
-    bool is_refused = op->pod_reason == CC_POD_REASON_OTHER_PLATFORM || op->pod_reason == CC_POD_REASON_DISK_FULL ||
-                      op->pod_reason == CC_POD_REASON_NOT_LOADED;
+    bool lacks_capacity = op->pod_reason == CC_POD_REASON_DISK_FULL || op->pod_reason == CC_POD_REASON_MEMORY_PRESSURE;
+    bool is_refused =
+        op->pod_reason == CC_POD_REASON_OTHER_PLATFORM || lacks_capacity || op->pod_reason == CC_POD_REASON_NOT_LOADED;
 
     if (!is_stop) {
         cc_log_warn("update failed", CC_KV("pod", entry->key), CC_KV("reason", op->reason), CC_KV("error", err->msg));
@@ -93,8 +94,8 @@ static void report_failure(const struct vk_op *op, const struct cc_err *err) {
     vk_entry_set_phase_for(entry, VK_PHASE_FAILED_OPERATION, is_refused ? op->pod_reason : CC_POD_REASON_ERROR,
                            err->msg);
     if (!op->is_final) {
-        /* A resume that was refused for space costs little, and follows soon after the user has freed some. */
-        int64_t longest_ms = op->pod_reason == CC_POD_REASON_DISK_FULL ? VK_RETRY_FIRST_MS : VK_RETRY_LONGEST_MS;
+        /* A resume that was refused for capacity costs little, and follows soon after the user has freed some. */
+        int64_t longest_ms = lacks_capacity ? VK_RETRY_FIRST_MS : VK_RETRY_LONGEST_MS;
 
         entry->retry_delay_ms = vk_backoff_ms(entry->retry_delay_ms, VK_RETRY_FIRST_MS, longest_ms);
         vk_timer_set(entry, VK_ON_RETRY, entry->retry_delay_ms);

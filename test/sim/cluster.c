@@ -128,6 +128,9 @@ static bool is_fit(const struct sim_world *world, const json_t *pod, const char 
 
     if (!node || !tolerates_node(spec, node) || sim_is_cordoned(world, name))
         return false;
+    /* It stands for the taint that Kubernetes derives from it. */
+    if (cc_text_equal(sim_condition(node, "MemoryPressure", "status"), "True"))
+        return false;
     if (!labels_match(node, cc_json_member(spec, "nodeSelector")))
         return false;
     if (!sim_affinity_admits(pod, cc_json_path(node, "metadata", "labels", NULL)))

@@ -78,7 +78,7 @@ struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon) {
     return (struct vk_disk_space){host->free_bytes > 0 ? &ops : NULL, host};
 }
 
-static struct fake_host *watch_host(struct sim_world *world, size_t node) {
+struct fake_host *sim_watch_host(struct sim_world *world, size_t node) {
     world->hosts[node]->free_bytes = DISK_BYTES;
     sim_daemon_kill(&world->nodes[node], "to watch its disk");
     return world->hosts[node];
@@ -97,7 +97,7 @@ void sim_full_disk_run(void *arg) {
     sim_random_init(&draw, world->options->seed, "full disk");
     if (sim_random_below(&draw, ONE_RUN_IN) != 0)
         return;
-    struct fake_host *host = watch_host(world, sim_random_below(&draw, world->node_count));
+    struct fake_host *host = sim_watch_host(world, sim_random_below(&draw, world->node_count));
 
     while (cc_sleep_ms(sim_random_between(&draw, 0, CHANGE_MAX_MS), NULL) == 0 && world->faults_on) {
         bool fills = host->free_bytes == DISK_BYTES;
@@ -125,7 +125,7 @@ CC_YIELDS static void expect_only_the_writer_paused(struct sim_world *world, int
 }
 
 void story_full_disk(struct sim_world *world) {
-    struct fake_host *host = watch_host(world, 0);
+    struct fake_host *host = sim_watch_host(world, 0);
 
     story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
     if (world->is_failed)
@@ -172,7 +172,7 @@ CC_YIELDS static void expect_snapshot_given_back(struct sim_world *world) {
 }
 
 void story_space_admits(struct sim_world *world) {
-    struct fake_host *host = watch_host(world, 0);
+    struct fake_host *host = sim_watch_host(world, 0);
     const int64_t enough = OVERLAY_BYTES + GIB / 4;
 
     story_create(world, &(struct sim_set_spec){.policy = "never"});

@@ -35,7 +35,7 @@ bool sim_user_evict_pod(struct sim_world *world, const char *name) {
     *strrchr(path, '/') = '\0';
     if (!sim_user_send(world, "DELETE", path, NULL, NULL))
         return false;
-    if (discards(sim_set(world, vm->set)))
+    if (vm && discards(sim_set(world, vm->set)))
         sim_permit_deletion(world, vm, pod);
     return true;
 }

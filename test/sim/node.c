@@ -20,6 +20,7 @@
 #include "provider/provider.h"
 #include "plain_images.h"
 #include "full_disk.h"
+#include "full_memory.h"
 #include "stopped_guests.h"
 #include "returns.h"
 #include "sim.h"
@@ -221,6 +222,8 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .macos = daemon->macos,
         .snapshots = core->snapshots,
         .disk_space = sim_disk_space_port(daemon),
+        .memory = sim_memory_port(daemon),
+        .memory_node = {sim_memory_share, vk_node_controller_report_memory, core->node},
         .guard = sim_guard_port(daemon),
         .usage = {sim_idle_read_usage, daemon},
         .events = core->provider_events,

@@ -15,6 +15,7 @@
 #include "hibernation/controller.h"
 #include "oci/late_write.h"
 #include "hosts/controller.h"
+#include "hosts/memory_evictions.h"
 #include "kube/event_recorder.h"
 #include "kube/leader.h"
 #include "api/node.h"
@@ -42,8 +43,9 @@ struct sim_operator_core {
     struct op_hibernation *hibernation;
     struct op_snapshot *snapshot;
     struct op_lost_hosts *lost_hosts;
-    struct op_hosts *host_controller; /* NULL without an autoscaler */
-    struct op_pool *pool;             /* NULL, as are its caches, in a run without pools */
+    struct op_memory_evictions *evictions; /* NULL with host_controller, which has its own */
+    struct op_hosts *host_controller;      /* NULL without an autoscaler */
+    struct op_pool *pool;                  /* NULL, as are its caches, in a run without pools */
     struct cc_event elected;
     char identity[48];
     struct cc_fiber *election, *work;
@@ -244,6 +246,11 @@ CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
     return op_hosts_run(arg, err);
 }
 
+CC_YIELDS static int run_evictions(void *arg, struct cc_err *err CC_UNUSED) {
+    op_memory_evictions_run(arg);
+    return 0;
+}
+
 CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
     return op_pool_run(((struct sim_operator_core *)arg)->pool, err);
 }
@@ -263,6 +270,8 @@ CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_e
     if (core->host_controller)
         cc_ignore(cc_group_go(&group, "hosts", run_hosts, core->host_controller, NULL),
                   "the error comes with the wait");
+    if (core->evictions)
+        cc_ignore(cc_group_go(&group, "evictions", run_evictions, core->evictions, NULL), "it has no error");
     return cc_group_wait(&group, err);
 }
 
@@ -285,6 +294,10 @@ int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err) {
     set_up(core);
     if (sim_is_autoscaled(daemon->world))
         set_up_hosts(core);
+    else if (daemon->world->memory)
+        core->evictions = op_memory_evictions_new(
+            daemon->world->loop,
+            &(struct op_hosts_options){.kube = &daemon->kube, .pods = core->pods, .events = core->events});
     if (daemon->world->pools)
         set_up_pools(core);
     int rc = sync_caches(core, err);
@@ -315,6 +328,7 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->hosts);
     op_lost_hosts_free(core->lost_hosts);
     op_hosts_free(core->host_controller);
+    op_memory_evictions_free(core->evictions);
     op_pool_free(core->pool);
     op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);

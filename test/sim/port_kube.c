@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "full_memory.h"
 #include "late_requests.h"
 #include "quotas.h"
 #include "rights.h"
@@ -134,6 +135,21 @@ static int give_answer(struct sim_passage *passage, const struct cc_kube_answer 
     return 0;
 }
 
+/* The simulated server lacks this subresource. */
+static int evict(struct sim_passage *passage, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
+                 struct cc_err *err) {
+    sim_clock_use(NULL);
+    int status = sim_memory_serve_eviction(passage->daemon->world, exchange->body, exchange->body_bytes);
+    sim_daemon_use_clock(passage->daemon);
+    int rc = sim_port_leave(passage, 0, err);
+
+    if (rc == 0 && passage->way == SIM_WAY_LOST)
+        rc = cc_err_set(err, CC_OUTCOME_UNKNOWN, "connection lost");
+    if (rc == 0)
+        answer_status(passage->daemon, status, "", 0, ret);
+    return rc;
+}
+
 static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
                      struct cc_err *err) {
     struct sim_daemon *daemon = ctx;
@@ -154,6 +170,8 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
         answer_status(daemon, 403, "Forbidden", 0, ret);
         return 0;
     }
+    if (daemon->world->memory && strstr(exchange->path, "/eviction"))
+        return evict(&passage, exchange, ret, err);
     bool is_late = writes && passage.way == SIM_WAY_DONE && sim_late_kube_hold(daemon, exchange);
 
     if (writes)

@@ -17,6 +17,7 @@
 #include "oci/reference.h"
 #include "pools.h"
 #include "full_disk.h"
+#include "full_memory.h"
 #include "stopped_guests.h"
 #include "platforms.h"
 #include "reboots.h"
@@ -428,6 +429,9 @@ const struct sim_scenario sim_scenarios[] = {
     {"host-stops-guests", "a disk fails and a QEMU holds too much; both guests continue later", 1,
      story_host_stops_guests},
     {"writer-paused", "a sub-agent fills the disk, and is paused until there is space", 1, story_full_disk},
+    {"memory-short", "a main agent outgrows its host, and resumes on another", 2, story_memory_short},
+    {"memory-short-alone", "a sub-agent outgrows the only host, and waits for memory", 1, story_memory_short_alone},
+    {"memory-unsaved", "a guest that cannot be saved is paused until there is memory", 1, story_memory_unsaved},
     {"space-admits", "a suspend, a resume, a fork and a download wait for space", 1, story_space_admits},
     {"other-runtime", "a host changes its runtime under a suspended set, and changes back", 1, story_other_runtime},
     {"unlike-host", "drained guests skip a host with another CPU, and wait for one like theirs", 3, story_unlike_host},

@@ -17,6 +17,7 @@
 #include "quotas.h"
 #include "plain_images.h"
 #include "full_disk.h"
+#include "full_memory.h"
 #include "runtimes.h"
 #include "sim.h"
 #include "tag_clones.h"
@@ -187,6 +188,7 @@ static void tear_down(struct sim_world *world) {
     sim_pools_free(world);
     sim_domains_free(world);
     sim_plain_images_free(world);
+    sim_full_memory_free(world);
     sim_ledger_free(world);
     free(world->writers);
     json_decref(world->named);
@@ -207,6 +209,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *clones = cc_fiber_start(world->loop, "clones of tags", sim_tag_clones_run, world);
     struct cc_fiber *quotas = cc_fiber_start(world->loop, "quotas", sim_quotas_run, world);
     struct cc_fiber *disk = cc_fiber_start(world->loop, "full disk", sim_full_disk_run, world);
+    struct cc_fiber *memory = cc_fiber_start(world->loop, "full memory", sim_full_memory_run, world);
     struct cc_fiber *runtimes = cc_fiber_start(world->loop, "runtimes", sim_runtimes_run, world);
     struct cc_fiber *pools =
         world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
@@ -230,6 +233,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&clones);
     cc_fiber_join_p(&quotas);
     cc_fiber_join_p(&disk);
+    cc_fiber_join_p(&memory);
     cc_fiber_join_p(&runtimes);
     cc_fiber_join_p(&pools);
     cc_fiber_join_p(&images);

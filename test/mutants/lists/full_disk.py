@@ -16,7 +16,7 @@ MUTANTS = [
         "name": "full-disk-never-unpauses",
         "scenario": "writer-paused",
         "why": "a guest stays frozen after space has returned",
-        "edits": [(WATCHER, "disk.is_paused ? !watcher->has_pressure :", "disk.is_paused ? false :")],
+        "edits": [(VK + "monitor/pauses.c", "disk.is_paused ? !is_held :", "disk.is_paused ? false :")],
     },
     {
         "name": "suspend-forgets-its-resume",

@@ -1,0 +1,31 @@
+"""Mutants of the guard of a host's memory."""
+from edits import VK
+
+MUTANTS = [
+    {
+        "name": "largest-guest-is-evicted",
+        "scenario": "memory-short",
+        "why": "a guest within its request pays for another that is above its own",
+        "edits": [(VK + "monitor/free_memory.c", "entry->vm->memory_bytes) - cc_pod_memory_request(entry->pod);",
+                   "entry->vm->memory_bytes);")],
+    },
+    {
+        "name": "every-guest-is-evicted",
+        "scenario": "memory-short-alone",
+        "why": "more guests leave a host than its shortage needs",
+        "edits": [(VK + "monitor/memory_victims.c", "(is_above(entry) || !is_any_above) &&", "(is_any_above || entry) &&"),
+                  (VK + "monitor/memory_victims.c", "if (missing > 0 && excess > 0)", "if (missing > 0 || excess < INT64_MAX)")],
+    },
+    {
+        "name": "evicted-guest-bounces",
+        "scenario": "memory-short-alone",
+        "why": "a guest resumes on the host that it has overfilled, and is evicted again",
+        "edits": [(VK + "host/memory_rule.c", "size > 0 && missing > 0", "size > 0 && missing > INT32_MAX")],
+    },
+    {
+        "name": "restart-unpauses-a-grower",
+        "scenario": "memory-unsaved",
+        "why": "each restart of the agent lets a guest take more of a host that is short",
+        "edits": [(VK + "monitor/free_memory.c", "is_new ? is_paused(entry) : use->is_held", "is_new ? false : use->is_held")],
+    },
+]

@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
@@ -30,6 +32,7 @@
 #include "node/host_lock.h"
 #include "node/node_controller.h"
 #include "node/node_ip.h"
+#include "meta/guest_size.h"
 #include "obs/health.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -209,6 +212,16 @@ static int open_server(struct app *app, struct cc_err *err) {
 }
 
 /* Reachable before the Node says where it is (contract/08 7.1). Until then it knows no pods. */
+/* A session has its connection, and the pipes of a process. The soft limit is often 1,024. */
+static void allow_descriptors(int64_t sessions) {
+    enum { PER_SESSION = 16 };
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
+        return;
+    limit.rlim_cur = MAX(limit.rlim_cur, MIN((rlim_t)sessions * PER_SESSION, limit.rlim_max));
+    cc_ignore(setrlimit(RLIMIT_NOFILE, &limit), "a session that lacks a descriptor fails with that error");
+}
+
 static int open_kubelet(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
     app->figures_options = (struct vk_figures_options){
@@ -232,7 +245,9 @@ static int open_kubelet(struct app *app, struct cc_err *err) {
         .tls = vk_serving_tls(app->serving),
         .node_name = options->node_name,
         .root_directory = options->root_directory,
+        .pods = cc_resource_units(options->node_pods),
     };
+    allow_descriptors(vk_kubelet_session_limit(kubelet.pods));
     app->kubelet = vk_kubelet_new(app->loop, &kubelet);
     char *address cc_cleanup(cc_free_p) = cc_xasprintf("%s:%d", options->kubelet_host, options->kubelet_port);
     int rc = vk_kubelet_listen(app->kubelet, address, err);

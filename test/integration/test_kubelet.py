@@ -250,7 +250,7 @@ class Suite(kubelet_suite.Suite):
         wait("reviews are back", 30, lambda: self.request("/metrics/resource", token=token)[0] == 200)
 
     def test_crowd(self):
-        """A thousand connections: 256 are served, the others are turned away, and nothing stays behind."""
+        """A thousand connections: 512 are served, the others are turned away, and nothing stays behind."""
         def memory():
             text = pathlib.Path(f"/proc/{self.node.vk.pid}/status").read_text()
             return int(next(line.split()[1] for line in text.splitlines() if line.startswith("VmRSS:")))

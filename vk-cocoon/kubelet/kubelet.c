@@ -1,6 +1,7 @@
 #include "kubelet/kubelet.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/arena.h"
@@ -229,16 +230,22 @@ static void serve(void *ctx, const struct cc_http_server_request *request, struc
 /* --- life
  * ------------------------------------------------------------------------------------------------------------- */
 
+int64_t vk_kubelet_session_limit(int64_t pods) {
+    int64_t counted = MIN(pods, VK_KUBELET_SESSIONS_MAX / VK_KUBELET_SESSIONS_PER_POD);
+    return MAX(counted * VK_KUBELET_SESSIONS_PER_POD, VK_KUBELET_SESSIONS_MIN);
+}
+
 struct vk_kubelet *vk_kubelet_new(struct cc_loop *loop, const struct vk_kubelet_options *options) {
     static const char *const methods[] = {NULL, "POST", "PUT", "PATCH", "DELETE", "OPTIONS"};
     struct vk_kubelet *kubelet = CC_NEW(struct vk_kubelet);
-    struct cc_http_server_limits limits = {.connections = VK_KUBELET_CONNECTIONS_MAX,
+    int64_t sessions = vk_kubelet_session_limit(options->pods);
+    struct cc_http_server_limits limits = {.connections = (int)sessions,
                                            .header_read_ms = VK_KUBELET_HEADER_READ_MS,
                                            .header_bytes = VK_KUBELET_HEADER_BYTES_MAX};
     kubelet->options = *options;
-    kubelet->sessions.free = VK_KUBELET_CONNECTIONS_MAX;
+    kubelet->sessions.free = sessions;
     kubelet->forwards.all.free = VK_FORWARD_NODE_PAIRS_MAX;
-    kubelet->forwards.loopback.free = VK_FORWARD_NODE_LOOPBACK_MAX;
+    kubelet->forwards.loopback.free = sessions;
     kubelet->auth = vk_auth_new(options->kube, options->node_name);
     kubelet->server = cc_http_server_new(loop, &limits);
     if (options->tls) {

@@ -11,7 +11,10 @@
 #include "kubelet/host.h"
 #include "kubelet/serving.h"
 
-#define VK_KUBELET_CONNECTIONS_MAX 256
+/* Connections, sessions, and connections to guests' loopback each have this limit for each pod, within the bounds. */
+#define VK_KUBELET_SESSIONS_PER_POD 2
+#define VK_KUBELET_SESSIONS_MIN 256
+#define VK_KUBELET_SESSIONS_MAX 4096
 #define VK_KUBELET_HEADER_READ_MS 30000
 #define VK_KUBELET_HEADER_BYTES_MAX ((size_t)256 * 1024)
 
@@ -22,7 +25,9 @@ struct vk_kubelet_options {
     struct cc_tls_server *tls; /* NULL = clear text, for tests only */
     const char *node_name;
     const char *root_directory; /* COCOON_ROOT_DIR: consoles */
+    int64_t pods;               /* that the node can have */
 };
+int64_t vk_kubelet_session_limit(int64_t pods);
 
 struct vk_kubelet;
 /* Options are borrowed but for the host, which is copied. */

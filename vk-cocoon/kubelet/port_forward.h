@@ -10,10 +10,9 @@
 #include "kubelet/host.h"
 #include "kubelet/shares.h"
 
-#define VK_FORWARD_PAIRS_MAX 256         /* connections of one session; further streams are refused */
-#define VK_FORWARD_NODE_PAIRS_MAX 4096   /* of all sessions; each takes two of the daemon's fibers */
-#define VK_FORWARD_NODE_LOOPBACK_MAX 256 /* of those, to guests' loopback; each takes a process of the CLI */
-#define VK_FORWARD_PAIR_MS 30000         /* for the second stream of a pair */
+#define VK_FORWARD_PAIRS_MAX 256       /* connections of one session; further streams are refused */
+#define VK_FORWARD_NODE_PAIRS_MAX 4096 /* of all sessions; each takes two of the daemon's fibers */
+#define VK_FORWARD_PAIR_MS 30000       /* for the second stream of a pair */
 #define VK_FORWARD_CONNECT_MS 10000
 #define VK_FORWARD_BYTES ((size_t)256 * 1024) /* that a guest has not taken; then the client has to wait */
 #define VK_FORWARD_REQUEST_ID_BYTES 64
@@ -22,7 +21,8 @@
 #define VK_FORWARD_PORTS_MAX 64 /* named by the query of a WebSocket: two channels each */
 
 struct vk_forward_shares {
-    struct vk_shares all, loopback;
+    struct vk_shares all;
+    struct vk_shares loopback; /* of those, to guests' loopback; each takes a process of the CLI */
 };
 /* shares: of the connections of all sessions; borrowed. */
 CC_YIELDS void vk_port_forward_serve(const struct vk_kubelet_host *host, struct vk_forward_shares *shares,

@@ -64,7 +64,8 @@ static void open_scene(struct scene *scene) {
                           "'spec':{'containers':[{'name':'agent'}]},'status':{'podIP':'192.0.2.1'}}",
                           "VM0", 4000000);
     scene->world.vms[0]->ip = "127.0.0.1";
-    struct vk_kubelet_options options = {.kube = &scene->world.kube, .host = scene->world.host, .node_name = "host1"};
+    struct vk_kubelet_options options = {
+        .kube = &scene->world.kube, .host = scene->world.host, .node_name = "host1", .pods = 160};
     scene->kubelet = vk_kubelet_new(cc_loop_current(), &options);
     ck_assert_int_eq(vk_kubelet_listen(scene->kubelet, "127.0.0.1:0", NULL), 0);
     static const char request[] =
@@ -626,7 +627,7 @@ static int open_session(struct scene *scene, const char *namespace, int status) 
 
 static void leaves_sessions_to_others(void *arg CC_UNUSED) {
     struct scene scene;
-    int fds[223]; /* beside that of the scene */
+    int fds[279]; /* with that of the scene, seven eighths of two for each pod */
     open_scene(&scene);
     kubelet_world_add_pod(&scene.world, "{'metadata':{'name':'demo-0','namespace':'other','uid':'uid-1'}}", "VM1",
                           4000001);
@@ -640,6 +641,9 @@ static void leaves_sessions_to_others(void *arg CC_UNUSED) {
 }
 START_TEST(forward__leaves_sessions_to_others) {
     cc_test_run(leaves_sessions_to_others, NULL);
+    ck_assert_int_eq(vk_kubelet_session_limit(1), 256);
+    ck_assert_int_eq(vk_kubelet_session_limit(2047), 4094);
+    ck_assert_int_eq(vk_kubelet_session_limit(INT64_MAX), 4096);
 }
 END_TEST
 

@@ -215,6 +215,8 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .snapshot_directory = bench->options.disk,
                                          .disk_space = bench->options.disk_space,
                                          .guard = bench->options.guard,
+                                         .memory = bench->options.memory,
+                                         .memory_node = bench->options.memory_node,
                                          .credentials = bench->options.credentials,
                                          .has_disk_pressure = bench->options.has_disk_pressure,
                                          .copy_limit_bytes = bench->options.copy_limit_bytes,

@@ -54,6 +54,8 @@ struct provider_bench_options {
     int64_t copy_limit_bytes;
     struct vk_disk_space disk_space;
     struct vk_guard guard;
+    struct vk_host_memory memory;
+    struct vk_memory_node memory_node;
     bool *has_disk_pressure;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;

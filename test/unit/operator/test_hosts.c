@@ -542,7 +542,58 @@ static void a_host_that_is_out_of_service_takes_no_guests(void) {
     ck_assert(!is_cordoned());
 }
 
+static void request_eviction(const char *pod, const char *reason) {
+    char *patch cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'status':{'conditions':[{'type':'VMEvictionRequested','status':'%s','reason':'%s'}]}}",
+                     *reason ? "True" : "False", reason);
+    ck_assert(fake_kube_touch(t.api, "pods", "ns", pod, patch));
+    wait_ms(10000);
+}
+
+static void report_memory(const char *node, const char *ready, const char *pressure) {
+    char *patch cc_cleanup(cc_free_p) = cc_xasprintf(
+        "{'status':{'conditions':[{'type':'Ready','status':'%s'},{'type':'MemoryPressure','status':'%s'}]}}", ready,
+        pressure);
+    touch_node(node, patch);
+    wait_ms(10000);
+}
+
+static void only_the_pods_own_node_can_have_it_evicted(void) {
+    start();
+    fake_kube_put_pod(t.api, "ns", "b", "v", NULL, MOVES);
+    request_eviction("a", "WithinRequest");
+    report_memory("h", "True", "True");
+    report_memory("v", "True", "False");
+    report_memory("v", "Unknown", "True");
+    ck_assert_uint_eq(evictions("a"), 0);
+    respond_to_evictions(429);
+    report_memory("v", "True", "True");
+    ck_assert_uint_gt(evictions("a"), 1);
+    ck_assert_msg(cc_text_starts_with(t.warning, "a EvictionBlocked: "), "%s", t.warning);
+    request_eviction("a", "");
+    size_t before = evictions("a");
+    wait_ms(60000);
+    ck_assert_uint_eq(evictions("a"), before);
+    ck_assert_uint_eq(evictions("b"), 0);
+}
+
+static void only_a_guest_above_its_request_is_discarded_for_memory(void) {
+    fake_kube_put_pod(t.api, "ns", "b", "v", NULL,
+                      CC_KEY_VM_NAME "=b," CC_KEY_MANAGED "=true," CC_KEY_DISRUPTION_POLICY "=discard");
+    fake_kube_put_pod(t.api, "ns", "bare", "v", NULL, CC_KEY_VM_NAME "=bare," CC_KEY_MANAGED "=true");
+    start();
+    report_memory("v", "True", "True");
+    request_eviction("b", "WithinRequest");
+    request_eviction("bare", "AboveRequest");
+    ck_assert_uint_eq(evictions("b"), 0);
+    request_eviction("b", "AboveRequest");
+    ck_assert_uint_gt(evictions("b"), 0);
+    ck_assert_uint_eq(evictions("bare"), 0);
+}
+
 static void (*const stories[])(void) = {
+    only_the_pods_own_node_can_have_it_evicted,
+    only_a_guest_above_its_request_is_discarded_for_memory,
     a_host_that_is_out_of_service_takes_no_guests,
     older_guards_are_replaced_except_during_a_drain,
     a_virtual_node_is_kept_while_its_host_is_up,

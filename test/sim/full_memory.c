@@ -25,7 +25,7 @@
 
 struct sim_memory {
     json_t *used;                  /* bytes by VM name, so they follow a guest that moves */
-    json_t *evictable;             /* its keys: the UIDs of the pods that (q) has allowed to be evicted at some time */
+    json_t *evictable;             /* its keys: the UIDs of the pods that (r) has allowed to be evicted at some time */
     int64_t others[SIM_NODES_MAX]; /* what other programs take */
     unsigned evictions;
 };
@@ -42,7 +42,7 @@ static int64_t available_on(const struct sim_world *world, size_t node) {
     return available;
 }
 
-/* --- invariant (q) ------------------------------------------------------------------------------------------------ */
+/* --- invariant (r) ------------------------------------------------------------------------------------------------ */
 
 /* NULL unless the VM runs, and is that of a set's pod on this node. */
 static const json_t *pod_of(struct sim_world *world, size_t node, const struct fake_vm *vm) {
@@ -93,10 +93,10 @@ int sim_memory_serve_eviction(struct sim_world *world, const char *body, size_t 
     const char *allowed = cc_json_text(world->memory->evictable, uid);
 
     if (sim_ledger_of_pod(world, name) && !allowed)
-        sim_violation(world, "q", "pod %s is evicted before a guest above its request, or without a shortage", name);
+        sim_violation(world, "r", "pod %s is evicted before a guest above its request, or without a shortage", name);
     if (cc_text_equal(allowed, "within") &&
         cc_text_equal(sim_annotation(pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_DISCARD))
-        sim_violation(world, "q", "the guest of pod %s is discarded although it is within its request", name);
+        sim_violation(world, "r", "the guest of pod %s is discarded although it is within its request", name);
     world->memory->evictions++;
     return sim_is_deleting(pod) || sim_user_evict_pod(world, name) ? 201 : 500;
 }
@@ -224,12 +224,12 @@ CC_YIELDS static void expect(struct sim_world *world, int64_t after_ms, unsigned
 
     sim_sleep(world, after_ms);
     if (is_plain(world) && world->memory->evictions != evictions)
-        sim_violation(world, "q", "%u evictions, where %u suffice", world->memory->evictions, evictions);
+        sim_violation(world, "r", "%u evictions, where %u suffice", world->memory->evictions, evictions);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(pods) && is_plain(world); i++) {
         const struct fake_vm *vm = vm_of(world, pods[i]);
 
         if ((vm && vm->is_paused) != cc_text_equal(pods[i], paused))
-            sim_violation(world, "q", "the guest of %s is %s", pods[i], vm && vm->is_paused ? "paused" : "not paused");
+            sim_violation(world, "r", "the guest of %s is %s", pods[i], vm && vm->is_paused ? "paused" : "not paused");
     }
 }
 
@@ -250,7 +250,7 @@ void story_memory_short(struct sim_world *world) {
     grow(world, vm_of(world, "a-0"), 2 * STEP_BYTES);
     expect(world, 3 * NOTICE_MS, 1, "");
     if (is_plain(world) && (story_index_of(world, "a-0") == 0 || !vm_of(world, "a-0")))
-        sim_violation(world, "q", "the guest of a-0 has not resumed on the host that has memory");
+        sim_violation(world, "r", "the guest of a-0 has not resumed on the host that has memory");
     finish(world, "a-0", memory);
 }
 
@@ -263,7 +263,7 @@ void story_memory_short_alone(struct sim_world *world) {
     grow(world, vm_of(world, "a-1"), 2 * STEP_BYTES);
     expect(world, LONG_MS, 1, "");
     if (is_plain(world) && vm_of(world, "a-1"))
-        sim_violation(world, "q", "the guest of a-1 has resumed on a host that has no memory for it");
+        sim_violation(world, "r", "the guest of a-1 has resumed on a host that has no memory for it");
     finish(world, "a-1", memory);
 }
 

@@ -1,4 +1,4 @@
-/* Hosts with little memory, whose guests grow beyond their requests. Invariant (q): a guest is evicted for memory only
+/* Hosts with little memory, whose guests grow beyond their requests. Invariant (r): a guest is evicted for memory only
  * from a host that was short, and within its request only if no other was above its own, and never to be discarded. */
 #ifndef SIM_FULL_MEMORY_H
 #define SIM_FULL_MEMORY_H

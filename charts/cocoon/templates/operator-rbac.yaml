@@ -88,7 +88,7 @@ rules:
 - apiGroups: [""]
   resources: [nodes/status]
   verbs: [patch]
-# Evicts the guests of a host that is being drained.
+# Evicts the guests of a host that is being drained, or is short of memory.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]

@@ -13,7 +13,8 @@ MUTANTS = [
         "name": "reboot-skips-the-sync",
         "scenario": "disk-boot",
         "why": "the files that a guest wrote last are lost, and the status says that they are not",
-        "edits": [(VK + "ops/reboot.c", "is_synced = sync_files(op);", "is_synced = op->vm_id || sync_files(op);")],
+        "edits": [(VK + "ops/reboot.c", "responds(op) && sync_files(op, VK_SYNC_MS);", "responds(op);"),
+                  (VK + "ops/save.c", "vk_reboot_sync_again(op);", "")],
     },
     {
         "name": "reboot-keeps-no-snapshot",

@@ -12,6 +12,7 @@
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/push_key.h"
+#include "provider/ops/reboot.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -317,6 +318,8 @@ int vk_op_hibernate(struct vk_op *op, struct cc_err *err) {
         vk_endpoint_show(op->entry);
     if (!vk_vm_is_resumable(op->entry->vm))
         return refuse_unresumable(op, err);
+    if (vk_reboot_sync(op, err) != 0)
+        return vk_op_fail(op, "HibernateSnapshotFailed", err->code);
     return vk_pre_copy(op) ? hibernate(op, false, err) : 0;
 }
 

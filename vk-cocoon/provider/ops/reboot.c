@@ -12,6 +12,9 @@
 #include "runtime/guest_calls.h"
 #include "runtime/resources.h"
 
+#define PAUSE_MS 1000
+#define SYNC_ATTEMPTS 3
+
 CC_YIELDS static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err *err) {
     return vk_patch_pod(entry, NULL, patch, NULL, err);
 }
@@ -30,54 +33,76 @@ CC_YIELDS static int report(struct vk_op *op, const char *key, const char *value
 
 /* --- the sync ----------------------------------------------------------------------------------------------------- */
 
-/* The exit code, or -1 if the command did not end in time. */
-CC_YIELDS static int exit_code_of(struct vk_op *op, int64_t limit_ms, const char *program, const char *verb) {
+static bool is_plain(const struct vk_op *op) {
+    return vk_guest_calls_of(op->entry->vm)->has_guest_program;
+}
+
+/* -1 if the command did not run to its end. */
+CC_YIELDS static int exit_code_of(struct vk_op *op, const char *program, const char *verb) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *argv[] = {program, verb, NULL};
     struct vk_exec_options options = {.vm_id = op->vm_id, .argv = argv, .argc = verb ? 2 : 1};
     int code = 0;
-    CC_DEADLINE_MS(limit_ms);
 
     return runtime->ops->exec(runtime->ctx, &options, NULL, &code, &(struct cc_err){0}) == 0 ? code : -1;
 }
 
 /* A sync may take minutes, so a quick command first shows whether the guest responds. One that has just been resumed
  * may refuse it. */
-CC_YIELDS static bool responds(struct vk_op *op, bool is_plain) {
+CC_YIELDS static bool responds(struct vk_op *op) {
     CC_DEADLINE_MS(VK_SYNC_RESPONSE_MS);
 
-    while (exit_code_of(op, VK_SYNC_RESPONSE_MS, is_plain ? VK_GUEST_PROGRAM : "true", is_plain ? "version" : NULL) !=
-           0)
-        if (cc_sleep_ms(VK_SYNC_RESPONSE_MS / 20, NULL) != 0)
+    while (exit_code_of(op, is_plain(op) ? VK_GUEST_PROGRAM : "true", is_plain(op) ? "version" : NULL) != 0)
+        if (cc_sleep_ms(PAUSE_MS, NULL) != 0)
             return false;
     return true;
 }
 
 /* A guest keeps the cocoon-guest that it booted with, and that lacks the verb up to 0.6.0. */
-CC_YIELDS static bool sync_files(struct vk_op *op) {
-    bool is_plain = vk_guest_calls_of(op->entry->vm)->has_guest_program;
+CC_YIELDS static bool sync_files(struct vk_op *op, int64_t limit_ms) {
+    CC_DEADLINE_MS(limit_ms);
 
-    if (op->entry->state.vm != VK_VM_UP || !responds(op, is_plain))
-        return false;
-    int code = is_plain ? exit_code_of(op, VK_SYNC_MS, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
+    for (int attempt = 1;; attempt++) {
+        int code = is_plain(op) ? exit_code_of(op, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
 
-    return (code == VK_GUEST_EXIT_USAGE ? exit_code_of(op, VK_SYNC_MS, "sync", NULL) : code) == 0;
+        /* A failed write is reported only once, so only a call that did not reach the guest is repeated. */
+        code = code == VK_GUEST_EXIT_USAGE ? exit_code_of(op, "sync", NULL) : code;
+        if (code >= 0 || attempt == SYNC_ATTEMPTS || cc_sleep_ms(PAUSE_MS, NULL) != 0)
+            return code == 0;
+    }
 }
 
-/* An earlier attempt's sync has covered all that the guest wrote before the request, so its result stands. */
-int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
-    const struct cc_pod *pod = vk_entry_newest(op->entry, op->pod);
-    const char *id = cc_pod_annotation(pod, CC_KEY_SYNC_REQUEST);
+static const char *result_of(struct vk_op *op, bool is_synced) {
+    return cc_arena_printf(&op->arena, "%s %s",
+                           cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST),
+                           is_synced ? "true" : "false");
+}
 
-    if (!*id)
+static bool has_result(struct vk_op *op, bool is_synced) {
+    return cc_text_equal(cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_RESULT),
+                         result_of(op, is_synced));
+}
+
+static bool is_asked(const struct vk_op *op) {
+    return *cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST) && op->event != VK_ON_DELETE &&
+           op->event != VK_ON_SHUTDOWN;
+}
+
+/* One sync covers all that the guest wrote before the request, so its result stands for later attempts. */
+int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
+    if (!is_asked(op) || has_result(op, true) || has_result(op, false))
         return 0;
-    const char *synced = cc_arena_printf(&op->arena, "%s true", id),
-               *unsynced = cc_arena_printf(&op->arena, "%s false", id);
-    bool was_synced = cc_text_equal(cc_pod_annotation(pod, CC_KEY_SYNC_RESULT), synced), is_synced = sync_files(op);
+    const char *synced = result_of(op, true), *unsynced = result_of(op, false);
+    bool is_synced = responds(op) && sync_files(op, VK_SYNC_MS);
 
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "the sync of vm %s was cancelled", op->spec.vm_name);
-    return was_synced ? 0 : report(op, CC_KEY_SYNC_RESULT, is_synced ? synced : unsynced, err);
+    return report(op, CC_KEY_SYNC_RESULT, is_synced ? synced : unsynced, err);
+}
+
+void vk_reboot_sync_again(struct vk_op *op) {
+    if (is_asked(op) && has_result(op, true))
+        sync_files(op, VK_SYNC_AGAIN_MS);
 }
 
 /* --- the boot ----------------------------------------------------------------------------------------------------- */

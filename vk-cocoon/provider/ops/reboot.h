@@ -6,10 +6,13 @@
 
 #define VK_SYNC_RESPONSE_MS 20000 /* after which a guest that has run no command counts as hung */
 #define VK_SYNC_MS 120000
+#define VK_SYNC_AGAIN_MS 10000
 
 /* If the pod asks for it, has the guest write its files to its disk, and writes the result to the pod. The guest may be
- * hostile or hung, so only a failure of that write is an error. */
+ * hostile or hung, so only a failure of that write is an error, and the caller must not hold a push slot yet. */
 CC_YIELDS CC_MUST_USE int vk_reboot_sync(struct vk_op *op, struct cc_err *err);
+/* Right before the save, for what such a guest has written since. A failure is ignored. */
+CC_YIELDS void vk_reboot_sync_again(struct vk_op *op);
 
 /* Whether the pod is to boot the manifest with this reference, which may be NULL. */
 bool vk_reboot_is_ordered(const struct vk_op *op, const char *reference);

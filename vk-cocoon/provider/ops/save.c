@@ -96,8 +96,7 @@ static int take(struct vk_op *op, struct cc_err *err) {
 int vk_save_take(struct vk_op *op, struct cc_err *err) {
     if (op->event != VK_ON_SHUTDOWN)
         vk_trim_guest(op->entry);
-    if (op->event != VK_ON_SHUTDOWN && op->event != VK_ON_DELETE && vk_reboot_sync(op, err) != 0)
-        return err->code;
+    vk_reboot_sync_again(op);
     struct cc_mono start = cc_now_mono();
     int rc = take(op, err);
 

@@ -15,6 +15,7 @@
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
 #include "meta/size_drift.h"
+#include "obs/log.h"
 #include "plan/decide.h"
 #include "pods/live.h"
 
@@ -312,14 +313,19 @@ CC_YIELDS static int withdraw_pod(struct step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
     bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) ||
                       (cc_pod_is_terminal(pod) && cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN);
+    bool has_tag;
 
     if (!is_at_rest)
         return 0;
+    /* Like every sleeper, it stays while the registry does not answer. */
+    int rc = op_memory_has_tag(step->pass, step->pod_name, step->vm_name, &has_tag, err);
+
+    if (rc != 0)
+        return rc;
     op_pass_event(step->pass, CC_EVENT_WARNING, OP_EVENT_REBOOT_FAILED, "reboot %s: pod %s has not booted: %s",
                   step->next.id, step->pod_name, cc_text_or(find_interruption(step), find_failure(step)));
     step->ends = true;
-    int rc = op_pass_confirm_set(step->pass, err);
-
+    rc = op_pass_confirm_set(step->pass, err);
     if (rc == 0)
         rc = op_pass_store_guest(step->pass, step->main, OP_VM_ON_POD_GONE, err);
     return rc != 0 ? rc : op_pass_delete_pod(step->pass, pod, true, err);
@@ -381,13 +387,25 @@ static struct op_sizes present_sizes(const struct step *step) {
     return step->main ? op_sizes_of_pod(step->main->pod, &step->pass->arena) : op_sizes_of_spec(step->pass->set);
 }
 
+/* A check that cannot be made holds up nothing else that the set asks for. */
+static int check_later(struct op_pass *pass, struct cc_err *err) {
+    if (err->code == CC_CANCELED)
+        return err->code;
+    cc_log_warn("a reboot could not be checked, and is tried again", CC_KV("error", err->msg));
+    op_pass_wait_for(pass, OP_EVENT_REBOOTING, "the reboot waits for its node, the registry or the list of Nodes");
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    *err = (struct cc_err){0};
+    return 0;
+}
+
 /* `why` has the result of the earlier checks. The admission of the set may refuse the new sizes too. */
 CC_YIELDS static int accept_or_refuse(struct step *step, struct op_sizes wanted, struct op_reboot_obstacle why,
                                       struct cc_err *err) {
     struct op_pass *pass = step->pass;
-    int rc = why.reason ? 0 : op_reboot_check_sizes(pass, present_sizes(step), wanted, &why, err);
 
-    if (rc == 0 && !why.reason) {
+    if (!why.reason && op_reboot_check_sizes(pass, present_sizes(step), wanted, &why, err) != 0)
+        return check_later(pass, err);
+    if (!why.reason) {
         json_t *agent = op_sizes_patch(op_sizes_of_spec(pass->set), wanted);
 
         step->next.has_resized = agent != NULL;
@@ -397,14 +415,13 @@ CC_YIELDS static int accept_or_refuse(struct step *step, struct op_sizes wanted,
                                                    : NULL;
 
         why = (struct op_reboot_obstacle){"Syncing", "the guest is to sync its files, and then boots from its disk"};
-        rc = store(step, OP_REBOOT_SYNCING, why, spec, err);
+        int rc = store(step, OP_REBOOT_SYNCING, why, spec, err);
         if (step->ends || (err->status != 403 && rc != CC_INVALID) || err->uid_mismatch)
             return rc;
         why = (struct op_reboot_obstacle){"Forbidden", cc_arena_strdup(&pass->arena, err->msg)};
-        rc = 0;
     }
     step->next.previous = op_reboot_is_for_edit(&step->next) ? present_sizes(step) : (struct op_sizes){0};
-    return rc != 0 ? rc : store(step, OP_REBOOT_REFUSED, why, NULL, err);
+    return store(step, OP_REBOOT_REFUSED, why, NULL, err);
 }
 
 CC_YIELDS static int begin_for_request(struct step *step, const char *text, struct cc_err *err) {
@@ -412,7 +429,6 @@ CC_YIELDS static int begin_for_request(struct step *step, const char *text, stru
     struct op_reboot_request request;
     struct op_reboot_obstacle why = {0};
     struct cc_err malformed = {0};
-    int rc = 0;
 
     if (op_reboot_request_parse(text, &pass->arena, &request, &malformed) != 0)
         why = (struct op_reboot_obstacle){"InvalidRequest", malformed.msg};
@@ -425,10 +441,10 @@ CC_YIELDS static int begin_for_request(struct step *step, const char *text, stru
         why = (struct op_reboot_obstacle){"Suspended", find_hold(step)};
     if (!why.reason && step->main && cc_main_drift_without_size(pass->set, step->main->pod, NULL) == CC_DRIFT_VM)
         why = (struct op_reboot_obstacle){"NoGuest", "the spec has an edit that needs a new guest"};
-    if (!why.reason)
-        rc = op_reboot_check_support(pass, &why, err);
+    if (!why.reason && op_reboot_check_support(pass, &why, err) != 0)
+        return check_later(pass, err);
     step->next = (struct op_reboot){.id = request.id};
-    return rc != 0 ? rc : accept_or_refuse(step, op_sizes_requested(op_sizes_of_spec(pass->set), &request), why, err);
+    return accept_or_refuse(step, op_sizes_requested(op_sizes_of_spec(pass->set), &request), why, err);
 }
 
 /* Unless this finds that the set cannot reboot, the decisions keep a guest whose size was edited. */
@@ -442,12 +458,12 @@ CC_YIELDS static int begin_for_edit(struct step *step, struct cc_err *err) {
     pass->rebuilds_for_size = !cc_text_equal_fold(pass->set->agent.mode, "run");
     if (pass->rebuilds_for_size || !op_pod_keeps_guest_for_reboot(step->main->pod))
         return 0;
-    int rc = op_reboot_check_support(pass, &why, err);
-
-    pass->rebuilds_for_size = rc == 0 && cc_text_equal(why.reason, OP_REBOOT_UNSUPPORTED);
-    if (rc != 0 || pass->rebuilds_for_size || op_reboot_blocks_edit(&pass->reboot, pass->set) ||
+    if (op_reboot_check_support(pass, &why, err) != 0)
+        return check_later(pass, err);
+    pass->rebuilds_for_size = cc_text_equal(why.reason, OP_REBOOT_UNSUPPORTED);
+    if (pass->rebuilds_for_size || op_reboot_blocks_edit(&pass->reboot, pass->set) ||
         cc_pod_is_hibernating(step->main->pod) || !op_pod_has_vm(step->main->pod) || find_hold(step))
-        return rc;
+        return 0;
     step->next = (struct op_reboot){
         .id = cc_arena_printf(&pass->arena, OP_REBOOT_EDIT_PREFIX "%lld", (long long)pass->generation)};
     return accept_or_refuse(step, op_sizes_of_spec(pass->set), why, err);

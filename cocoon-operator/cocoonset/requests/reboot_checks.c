@@ -25,14 +25,23 @@ static const char *main_name(struct op_pass *pass) {
 
 /* --- support ------------------------------------------------------------------------------------------------------ */
 
-/* The cache may not show an upgrade of the node yet. */
+static bool is_ready(const struct cc_node *node) {
+    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    return ready && cc_text_equal(ready->status, "True");
+}
+
+/* The cache may not show an upgrade of the node yet, and an agent that is starting may not know its traits. */
 CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct op_reboot_obstacle *ret,
                                 struct cc_err *err) {
     const struct cc_object *node;
     int rc = op_read_live(pass->controller->options.kube,
                           &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &node, err);
 
-    if (node && !cc_strmap_has(&node->meta.labels, CC_KEY_BOOTS_DISKS))
+    bool lacks_trait = node && !cc_strmap_has(&node->meta.labels, CC_KEY_BOOTS_DISKS);
+
+    if (lacks_trait && !is_ready(cc_node_of(node)))
+        rc = cc_err_set(err, CC_UNAVAILABLE, "node %s is not Ready", name);
+    else if (lacks_trait)
         refuse(ret, OP_REBOOT_UNSUPPORTED,
                cc_arena_printf(&pass->arena, "node %s has the cocoon CLI or a release before 0.7.0", name));
     cc_object_unref(node);

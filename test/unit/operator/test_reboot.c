@@ -16,7 +16,8 @@
 
 static void put_node(struct op_test *t, bool boots_disks) {
     json_t *node = api_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-a','labels':{'" CC_KEY_POOL
-                            "':'default'}},'status':{'allocatable':{'cpu':'300','memory':'600Gi',"
+                            "':'default'}},'status':{'conditions':[{'type':'Ready','status':'True'}],'allocatable':{'"
+                            "cpu':'300','memory':'600Gi',"
                             "'ephemeral-storage':'2Ti'}}}");
 
     if (boots_disks)
@@ -202,7 +203,22 @@ static void check_edit(void *arg) {
     end(&t);
 }
 
+static void node_is_starting(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, false);
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-a", "{'status':{'conditions':null}}"));
+    op_edit_spec(&t, 2, AGENT("2Gi", ""));
+    reconcile(&t);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    put_node(&t, true);
+    reconcile(&t);
+    expect_status(&t, "Rebooting", "Syncing");
+    end(&t);
+}
+
 START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
+    cc_test_run_virtual(node_is_starting, NULL);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(edits); i++) {
         struct edit row = edits[i];
 

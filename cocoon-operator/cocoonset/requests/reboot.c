@@ -22,6 +22,7 @@
 #define MESSAGE_BYTES_MAX 1024
 #define PATIENCE_MS 180000 /* from the first failure of a stage to the end of the reboot */
 #define NO_RESUME_MS 30000 /* the same for a guest that no host resumes, which is then booted without a sync */
+#define GIVING_UP "GivingUp"
 
 struct step {
     struct op_pass *pass;
@@ -308,6 +309,18 @@ CC_YIELDS static int finish(struct step *step, const char *failure, struct cc_er
                    : advance(step, OP_REBOOT_COMPLETED, "Rebooted", message, err);
 }
 
+static bool is_giving_up(const struct step *step) {
+    return cc_text_equal(step->next.reason, GIVING_UP);
+}
+
+/* The cause is stored first, because it goes with the pod. */
+CC_YIELDS static int give_up(struct step *step, struct cc_err *err) {
+    const char *message = cc_arena_printf(
+        &step->pass->arena, "the disk did not boot, so the guest resumes as it was: %s", find_failure(step));
+
+    return advance(step, OP_REBOOT_BOOTING, GIVING_UP, message, err);
+}
+
 /* A node writes to the pod before each attempt, so the delete of an unchanged pod interrupts no boot. */
 CC_YIELDS static int withdraw_pod(struct step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
@@ -320,12 +333,9 @@ CC_YIELDS static int withdraw_pod(struct step *step, struct cc_err *err) {
     /* Like every sleeper, it stays while the registry does not answer. */
     int rc = op_memory_has_tag(step->pass, step->pod_name, step->vm_name, &has_tag, err);
 
-    if (rc != 0)
-        return rc;
-    op_pass_event(step->pass, CC_EVENT_WARNING, OP_EVENT_REBOOT_FAILED, "reboot %s: pod %s has not booted: %s",
-                  step->next.id, step->pod_name, cc_text_or(find_interruption(step), find_failure(step)));
     step->ends = true;
-    rc = op_pass_confirm_set(step->pass, err);
+    if (rc == 0)
+        rc = op_pass_confirm_set(step->pass, err);
     if (rc == 0)
         rc = op_pass_store_guest(step->pass, step->main, OP_VM_ON_POD_GONE, err);
     return rc != 0 ? rc : op_pass_delete_pod(step->pass, pod, true, err);
@@ -343,8 +353,10 @@ CC_YIELDS static int follow_boot(struct step *step, struct cc_err *err) {
             return finish(step, NULL, err);
         return has_stalled(step, PATIENCE_MS) ? finish(step, find_failure(step), err) : 0;
     }
+    if (is_ordered && !has_run && (find_interruption(step) || is_giving_up(step)))
+        return withdraw_pod(step, err);
     if (is_ordered && !has_run)
-        return find_interruption(step) || has_stalled(step, PATIENCE_MS) ? withdraw_pod(step, err) : 0;
+        return has_stalled(step, PATIENCE_MS) ? give_up(step, err) : 0;
     /* The cache may still show the pod from before. */
     bool is_present;
     int rc = op_pass_read_pod(step->pass, step->main, &is_present, err);
@@ -368,7 +380,7 @@ CC_YIELDS static int await_pod(struct step *step, struct cc_err *err) {
     /* The pod has booted, and was evicted before a reconcile saw that. A copy is of a rollback or a failover. */
     if (is_stored && !has_snapshot && !*choice.stored->copied_from)
         return finish(step, NULL, err);
-    if (has_snapshot && !interruption && stalled_ms(step) < PATIENCE_MS)
+    if (has_snapshot && !interruption && !is_giving_up(step) && stalled_ms(step) < PATIENCE_MS)
         return op_pass_confirm_set(pass, err);
     cc_strlist_add(&pass->postponed_pods, &pass->arena, step->pod_name);
     if (!is_free || op_is_in_takeover(pass) || op_late_create_is_pending(pass, step->pod_name, step->vm_name))
@@ -377,7 +389,9 @@ CC_YIELDS static int await_pod(struct step *step, struct cc_err *err) {
         return fail(step, "Interrupted", cc_text_or(interruption, "the guest's snapshot is gone, or was replaced"),
                     err);
     return fail(step, "NotBooted",
-                "the new pod did not boot within 3 minutes (see the set's events), so the guest resumes as it was",
+                is_giving_up(step)
+                    ? step->next.message
+                    : "no new pod booted within 3 minutes (see the set's events), so the guest resumes as it was",
                 err);
 }
 

@@ -34,7 +34,7 @@ MUTANTS = [
         "name": "reboot-fails-with-its-order-in-place",
         "scenario": "disk-boot-interrupted",
         "why": "a resume long after a reboot has failed discards the guest's memory",
-        "edits": [(OP + "requests/reboot.c", "? withdraw_pod(step, err) : 0;",
-                   '? fail(step, "Interrupted", "", err) : withdraw_pod == NULL;')],
+        "edits": [(OP + "requests/reboot.c", "return withdraw_pod(step, err);",
+                   'return is_giving_up(step) ? withdraw_pod(step, err) : fail(step, "Interrupted", "", err);')],
     },
 ]

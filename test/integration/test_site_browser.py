@@ -54,17 +54,15 @@ class Browser:
         return WebDriverWait(self.driver, 60).until(lambda _: condition(), what)
 
     def search(self, query, base):
-        """Types it as a reader does, and returns the pages of the first three results."""
-        def links():
-            found = [urllib.parse.urlsplit(link) for link in self.driver.execute_script(RESULTS)]
-            return found and urllib.parse.parse_qs(found[0].query)["h"] == [query] and found
-
+        """Returns the pages of the first three results."""
         self.open("docs/concepts.html", base=base)
         self.driver.find_element("css selector", ".md-search__button").click()
         self.wait("the search box", lambda: self.evaluate("document.activeElement.shadowRoot?.activeElement?.name") == "search")
-        webdriver.ActionChains(self.driver).send_keys(query).perform()
+        # Pasted, because typing would first show the results for a part of it.
+        self.driver.execute_cdp_cmd("Input.insertText", {"text": query})
+        links = self.wait(f"results for {query}", lambda: self.driver.execute_script(RESULTS))
         prefix = urllib.parse.urlsplit(base).path + "/"
-        return [link.path.removeprefix(prefix) for link in self.wait(f"results for {query}", links)[:3]]
+        return [urllib.parse.urlsplit(link).path.removeprefix(prefix) for link in links[:3]]
 
     def expect_quiet(self):
         """Since the last call, no page has reported an error or asked another host."""

@@ -13,8 +13,8 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images
 import qemu_bundles
 from cluster import enter_namespace, wait
-from qemu_runtime import (MIB, PATIENCE, boot, clear, folder, is_intact, main, nearly_full, processes, released, says, shell,
-                          snapshots)
+from qemu_runtime import (MIB, PATIENCE, boot, clear, folder, is_intact, main, nearly_full, processes, released, says, set_up,
+                          shell, snapshots)
 from qemu_sharing import MAPPED, change, form, has, layered
 from scenario import expect
 
@@ -114,6 +114,25 @@ def replays_the_journal_of_a_full_disk(one, _two):
     clear([one])
 
 
+def no_write_succeeds_between_the_sync_and_the_save(one, _two):
+    def last_write(vm):
+        return int(one.ask(vm, "cat", "/dev/shm/last"))
+    shell(one, "main", "(n=0; while :; do n=$((n + 1)); echo $n >> /log; echo $n > /dev/shm/next; mv /dev/shm/next /dev/shm/last; done) > /dev/null 2>&1 &")
+    wait("the first write", PATIENCE, lambda: last_write("main"))
+    for _ in range(2):  # the node repeats it for each attempt to save
+        one.ask("main", "/.cocoon/cocoon-guest", "sync")
+    one.cocoon("snapshot", "save", "--name", "synced", "main")
+    one.cocoon("vm", "clone", "--name", "resumed", "synced")
+    last = last_write("resumed")
+    set_up(one, "resumed")
+    one.ask("resumed", "timeout", "10", "touch", "/thawed")
+    one.cocoon("vm", "rm", "--force", "resumed")
+    wait("the guest that was not stopped writes again", PATIENCE, lambda: last_write("main") > last + 10, 1)
+    one.cocoon("vm", "rm", "--force", "main")
+    boot_copy(one, "synced")
+    expect(f"whether write {last} is on the disk", int(one.ask("copy", "tail", "-n1", "/log")) >= last, True)
+
+
 def grows_to_the_largest_disk_through_power_cuts(one, _two):
     def has_data_beyond(gib):
         with disk.open("rb") as file, contextlib.suppress(OSError):
@@ -202,6 +221,7 @@ if __name__ == "__main__":
     qemu_bundles.debian()
     enter_namespace()
     sys.exit(main([doubles_a_guest_which_then_hibernates_and_forks, leaves_a_layered_snapshot_and_its_guests_unchanged,
-                   replays_the_journal_of_a_full_disk, grows_to_the_largest_disk_through_power_cuts,
+                   replays_the_journal_of_a_full_disk, no_write_succeeds_between_the_sync_and_the_save,
+                   grows_to_the_largest_disk_through_power_cuts,
                    boots_and_says_so_if_it_cannot_extend, needs_neither_the_platform_nor_the_memory,
                    refuses_before_it_creates_anything, gives_a_guest_of_0_6_more_memory_but_no_more_storage]))

@@ -10,6 +10,7 @@
 
 #include "agent/session.h"
 #include "init/init.h"
+#include "system/sync.h"
 #include "init/trim.h"
 #include "modules/modprobe.h"
 #include "process/mounted.h"
@@ -33,13 +34,6 @@ static int print_version(const struct cg_guest *guest, size_t count, char **word
     return dprintf(STDOUT_FILENO, "%d\n", PROTOCOL_VERSION) < 0;
 }
 
-/* The disk's syncfs reports a write that has failed, which sync does not. */
-static int sync_files(const struct cg_guest *guest, size_t count, char **words) {
-    (void)count, (void)words;
-    sync();
-    return syncfs(guest->disk) < 0;
-}
-
 static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
     static const struct {
         const char *name;
@@ -56,7 +50,7 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
                  {"ensure", cg_ensure, true},
                  {"logs", cg_logs, true},
                  {"probe", cg_probe, true},
-                 {"sync", sync_files, true},
+                 {"sync", cg_sync, true},
                  {"trim", cg_trim, true},
                  {"trust", cg_trust, true},
                  {"run", cg_run, false},

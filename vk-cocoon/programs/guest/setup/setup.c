@@ -11,6 +11,7 @@
 #include "setup/request.h"
 #include "system/entropy.h"
 #include "system/io.h"
+#include "system/sync.h"
 
 /* A person who runs it in a terminal sends no input. */
 #define INPUT_MS 10000
@@ -96,6 +97,7 @@ int cg_setup(const struct cg_guest *guest, size_t count, char **words) {
         return 1;
     }
     machine.since_boot.setup_began_ms = began_ms;
+    cg_thaw(guest);
     int failed = cg_clock_advance(&request.time) ? 0 : CLOCK;
 
     failed |= set_identity(guest, &request, &machine);

@@ -43,6 +43,8 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_take_snapshot(app, err);
     case KC_RESTORE:
         return kc_restore(app, err);
+    case KC_REBOOT:
+        return kc_reboot(app, err);
     case KC_FORK:
         return kc_fork(app, err);
     case KC_CLAIM:

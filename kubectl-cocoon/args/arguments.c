@@ -3,10 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/quantity.h"
 #include "base/text.h"
 #include "base/time.h"
 
 #define DIGITS "0123456789"
+#define SIZE_BYTES_MIN (INT64_C(1) << 20) /* less means that the unit is missing */
 
 const char *kc_check_name(enum kc_check check) {
     static const char *const names[KC_CHECK_COUNT] = {
@@ -214,6 +216,9 @@ static const struct flag flags[] = {
     {"ttl", .set = set_ttl},
     {"count", .set = set_count},
     {"node", .offset = AT(node)},
+    {"cpu", .offset = AT(size.cpu)},
+    {"memory", .offset = AT(size.memory)},
+    {"storage", .offset = AT(size.storage)},
     {"env", 'e', .is_list = true, .is_pair = true, .offset = AT(claim.env)},
     {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
     {"secret", .is_list = true, .offset = AT(claim.secrets)},
@@ -407,6 +412,7 @@ static const struct command {
     {"hibernate", KC_HIBERNATE, 1, KC_NAMES_MAX, &pod_type, "POD...", &pod_type},
     {"snapshot", KC_SNAPSHOT, 1, 2, &set_type, "SET [NAME] or pod/POD [NAME]", &snapshot_type},
     {"restore", KC_RESTORE, 2, 2, &set_type, "SET SNAPSHOT", &snapshot_type},
+    {"reboot", KC_REBOOT, 1, 1, &set_type, "SET", &set_type},
     {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET..., SET NEWSET..., or either and --count N",
      &set_type},
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
@@ -430,6 +436,7 @@ static const char *remedy_for_verb(const char *name) {
         {" start unpause ", "; use `kubectl cocoon wake`"},
         {" clone copy ", "; use `kubectl cocoon fork`"},
         {" rollback ", "; use `kubectl cocoon restore`"},
+        {" resize restart ", "; use `kubectl cocoon reboot`"},
         {" ps sandboxes ", "; use `kubectl cocoon list`"},
     };
     char word[32];
@@ -649,6 +656,29 @@ static int check_credentials(const struct kc_arguments *arguments, struct cc_err
     return 0;
 }
 
+static int check_size(const char *flag, const char *value, int64_t least, const char *example, struct cc_err *err) {
+    struct cc_quantity quantity;
+
+    if (value && (cc_quantity_parse(value, &quantity, NULL) != 0 || cc_quantity_units(&quantity) < least))
+        return cc_err_set(err, CC_INVALID, "--%s=%s: expected a quantity such as %s", flag, value, example);
+    return 0;
+}
+
+static int check_reboot(const struct kc_arguments *arguments, struct cc_err *err) {
+    const struct kc_size_arguments *size = &arguments->size;
+
+    if (arguments->command != KC_REBOOT)
+        return size->cpu || size->memory || size->storage
+                   ? cc_err_set(err, CC_INVALID, "--cpu, --memory and --storage belong to reboot")
+                   : 0;
+    if (arguments->dry_run)
+        return cc_err_set(err, CC_INVALID, "reboot has no dry run; a request that is refused changes nothing");
+    int rc = check_size("cpu", size->cpu, 1, "2 or 500m", err);
+    if (rc == 0)
+        rc = check_size("memory", size->memory, SIZE_BYTES_MIN, "4Gi or 512Mi", err);
+    return rc == 0 ? check_size("storage", size->storage, SIZE_BYTES_MIN, "20Gi", err) : rc;
+}
+
 /* The first name after `image` chooses the command. */
 static int check_image(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     if (!cc_text_equal(arguments->names[0], arguments->name_count == 1 ? "unused" : "load"))
@@ -683,8 +713,11 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
         rc = check_claim(arguments, err);
     if (rc == 0)
         rc = check_credentials(arguments, err);
+    if (rc == 0)
+        rc = check_reboot(arguments, err);
     /* What is not stored never completes. */
-    arguments->wait = (arguments->wait || command->command == KC_CLAIM) && !arguments->dry_run;
+    arguments->wait =
+        (arguments->wait || command->command == KC_CLAIM || command->command == KC_REBOOT) && !arguments->dry_run;
     return rc;
 }
 

@@ -24,6 +24,7 @@ enum kc_command {
     KC_HIBERNATE,
     KC_SNAPSHOT,
     KC_RESTORE,
+    KC_REBOOT,
     KC_FORK,
     KC_CLAIM,
     KC_CREDENTIAL,
@@ -79,6 +80,11 @@ struct kc_claim_arguments {
     bool has_stdin, has_tty;
 };
 
+/* Of reboot: positive quantities. */
+struct kc_size_arguments {
+    const char *cpu, *memory, *storage;
+};
+
 /* The type with which a name was given, where a command takes several. */
 enum kc_name_type { KC_NAME_UNTYPED, KC_NAME_OF_SET, KC_NAME_OF_CLAIM, KC_NAME_OF_OTHER };
 
@@ -93,6 +99,7 @@ struct kc_arguments {
     struct kc_connection connection;
     struct kc_claim_arguments claim;
     struct kc_credential_arguments credential;
+    struct kc_size_arguments size;
     const char *registry;
     const char *node; /* fork --node */
     enum kc_output output;

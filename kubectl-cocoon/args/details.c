@@ -38,6 +38,10 @@ static const char *const details[KC_HELP + 1] = {
         "out once its cause is gone. To cancel it:\n"
         "\n"
         "  kubectl patch cocoonset demo --type=merge -p '{\"spec\":{\"restore\":null}}'\n",
+    [KC_REBOOT] =
+        "It always waits, and fails with the operator's message if the reboot is refused or fails. If no operator\n"
+        "responds within 30 seconds, or the wait ends before one does, it cancels the request, and nothing has\n"
+        "changed. A reboot that has begun continues.\n",
     [KC_FORK] = "Each set is created with spec.fromSnapshot. An existing set is an error and is not changed; the\n"
                 "others are still created. --count is at most 255. Nothing is written if the snapshot is missing, has\n"
                 "failed or is being deleted, and --wait fails in the same cases as that of `restore`.\n"

@@ -23,6 +23,7 @@ static const char OVERVIEW[] =
     "                     save the guests as a CocoonSnapshot; they keep running\n"
     "  restore SET SNAPSHOT\n"
     "                     roll a set back; its present state is kept as a snapshot\n"
+    "  reboot SET         boot the main agent from its own disk, with a new size; its files stay\n"
     "  fork SNAPSHOT|SET NEWSET...\n"
     "                     create sets that start from a snapshot, or as copies of a running set\n"
     "  claim POOL [-- COMMAND...]\n"
@@ -74,6 +75,13 @@ static const struct topic {
     [KC_RESTORE] = {"restore SET SNAPSHOT",
                     "Rolls the set back to a CocoonSnapshot. Its present state is kept as another one.\n",
                     "  kubectl cocoon restore demo before-upgrade --wait\n"},
+    [KC_REBOOT] = {"reboot SET",
+                   "Boots the main agent from its own disk, with any size that is given, and waits until it runs. Its "
+                   "files stay, and its\n"
+                   "memory is lost. It also wakes a suspended set. A guest that cannot sync its files boots as after a "
+                   "power cut.\n",
+                   "  kubectl cocoon reboot demo\n"
+                   "  kubectl cocoon reboot demo --memory 8Gi --cpu 4 --storage 40Gi\n"},
     [KC_FORK] =
         {"fork SNAPSHOT|SET NEWSET... | SNAPSHOT|SET [PREFIX] --count N",
          "Creates sets that start with the memory and disk of a CocoonSnapshot. Given a set, it takes one snapshot for "
@@ -123,7 +131,7 @@ static const struct {
      "  -w, --watch              status: keep printing sets as they change; elsewhere the same as --wait\n"},
     {CHANGES, "      --wait               wait until the change is complete, with progress on standard error\n"},
     {ONLY(KC_DOCTOR), "      --wait               doctor: repeat the checks of the cluster until they pass\n"},
-    {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR),
+    {CHANGES | ONLY(KC_REBOOT) | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR),
      "      --timeout DURATION   limit of the wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"},
     {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_CREDENTIAL),
      "      --dry-run[=server]   let the API server validate the change without storing it\n"
@@ -131,6 +139,9 @@ static const struct {
     {ONLY(KC_HIBERNATE), "      --wake               hibernate: resume the pods\n"},
     {ONLY(KC_SNAPSHOT), "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h or "
                         "7d (default: never)\n"},
+    {ONLY(KC_REBOOT), "      --cpu QUANTITY       reboot: the guest's CPUs, such as 4\n"
+                      "      --memory QUANTITY    reboot: its memory, such as 8Gi\n"
+                      "      --storage QUANTITY   reboot: the size of its disk, which cannot shrink\n"},
     {ONLY(KC_FORK),
      "      --count N            fork: create N sets, named PREFIX-1 to PREFIX-N, or at random without a prefix\n"
      "      --node NODE          fork: pin the main agent of each new set to this node\n"},

@@ -96,7 +96,8 @@ int kc_resolve_set_name(struct kc_app *app, int index, struct cc_err *err) {
 int kc_resolve_set_names(struct kc_app *app, struct cc_err *err) {
     enum kc_command command = app->arguments.command;
     bool takes_sets = command == KC_STATUS || command == KC_SUSPEND || command == KC_WAKE || command == KC_MIGRATE ||
-                      command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_SNAPSHOTS;
+                      command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_REBOOT ||
+                      command == KC_SNAPSHOTS;
     int rc = 0;
 
     for (int i = 0; takes_sets && i < app->arguments.name_count && rc == 0; i++)

@@ -12,6 +12,7 @@ CC_YIELDS CC_MUST_USE int kc_migrate(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_hibernate(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_take_snapshot(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_restore(struct kc_app *app, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int kc_reboot(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_fork(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_claim(struct kc_app *app, struct cc_err *err); /* sets app->exit_code */
 CC_YIELDS CC_MUST_USE int kc_credential(struct kc_app *app, struct cc_err *err);

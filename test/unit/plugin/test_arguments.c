@@ -213,9 +213,9 @@ static char *help_for(const char *line) {
 }
 
 START_TEST(arguments__each_command_has_help_whose_examples_parse) {
-    static const char *const commands[] = {"status",    "list",     "suspend", "wake",   "migrate",
-                                           "hibernate", "snapshot", "restore", "fork",   "claim",
-                                           "snapshots", "image",    "doctor",  "version"};
+    static const char *const commands[] = {"status",    "list",     "suspend", "wake",    "migrate",
+                                           "hibernate", "snapshot", "restore", "fork",    "claim",
+                                           "snapshots", "image",    "doctor",  "version", "reboot"};
     static const char example[] = "\n  kubectl cocoon ";
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 

@@ -8,6 +8,7 @@ from ._cells import Cell, CellFailure, Display
 from ._errors import (ApiError, BuildError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge,
                       Paused, SandboxGone, Timeout, Unsupported)
 from ._kernels import Context, KernelError
+from ._reboot import Reboot
 from ._results import FileInfo, Output, Result
 from ._sandbox import Process, Sandbox, Watch, attach, build, claim, create, sandboxes
 from ._summary import Summary
@@ -18,3 +19,4 @@ __all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error",
            "Unsupported", "Watch", "aio", "attach", "claim", "create", "sandboxes"]
 __all__ += ["Cell", "CellFailure", "Context", "Display", "KernelError"]
 __all__ += ["BuildError", "build"]
+__all__ += ["Reboot"]

@@ -74,8 +74,8 @@ def validating_fields() -> Iterator[None]:
 
 
 class ConditionError(Error):
-    """A claim, a snapshot or a change of the domain list has failed. `reason` is that of its condition, or `Deleted`
-    or `Superseded`.
+    """A claim, a snapshot, a reboot or a change of the domain list has failed. `reason` is that of its status, or
+    `Deleted` or `Superseded`.
 
     The cause may be a missing pool or Secret; see docs/reference/conditions.md#cocoonclaim. A fork has the reason
     `DiskFull` if it does not fit on its host, and `VMStopped` if its VM stopped before it was ready."""

@@ -189,14 +189,16 @@ class Objects:
             log.warning("%s: %s", deadline.what, warning)
         self.bind(found)
 
-    def pause(self, deadline: Deadline) -> None:
-        self._change_set({"spec": {"suspend": True}}, deadline)
+    def pause(self, deadline: Deadline, awaits_upload: bool = True) -> None:
+        written = self.patch({"spec": {"suspend": True}}, deadline, self.set_path)
+        self.await_change(written, deadline, awaits_upload=awaits_upload)
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
         self.wait(self.read(deadline), lambda found: not _is_usable(condition(found)), deadline)
 
     def resume(self, deadline: Deadline) -> None:
         is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
-        self._change_set({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline)
+        written = self.patch({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline, self.set_path)
+        self.await_change(written, deadline, is_woken=is_idle)
         self.await_ready(self.read(deadline), deadline, has_state=True)
 
     def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
@@ -236,9 +238,14 @@ class Objects:
         """A value that changes when the guest loses state or is rolled back. If that is unknown, it equals no other."""
         try:
             deadline = Deadline("read the set", TIMEOUT, is_announced=False)
-            status = self.api.get(self.set_path, deadline).get("status", {})
+            # A rebooted guest responds before its loss is in the status.
+            found = self.api.wait(self.api.get(self.set_path, deadline),
+                                  lambda version: version.get("status", {}).get("reboot", {}).get("reason") != "Booting", deadline)
         except Error:
             return object()
+        if not found:
+            return object()
+        status = found.get("status", {})
         restore = status.get("restore", {})
         return ([loss for loss in status.get("stateLosses", []) if loss.get("podName") == self.pod_name],
                 restore.get("phase") in ("Replacing", "Completed", "Failed") and (restore.get("snapshotName"), restore.get("requestID")))
@@ -276,10 +283,7 @@ class Objects:
         deadline.state = disturbance(deadline.result(in_background(lambda: self.diagnose(error, deadline.what))))
         time.sleep(min(RETRY_SECONDS, deadline.step()))
 
-    def _change_set(self, patch: Object, deadline: Deadline) -> None:
-        self.await_change(self.patch(patch, deadline, self.set_path), deadline, is_woken="metadata" in patch)
-
-    def await_change(self, written: Object, deadline: Deadline, is_woken: bool = False) -> Object:
+    def await_change(self, written: Object, deadline: Deadline, is_woken: bool = False, awaits_upload: bool = True) -> Object:
         """Until the set's status reflects spec.suspend of the version `written`, and with `is_woken` its wake request."""
         suspend = written["spec"].get("suspend", False)
 
@@ -291,7 +295,9 @@ class Objects:
                 return False
             if is_woken and status.get("wakeRequest") != found["metadata"]["annotations"].get(WAKE_REQUEST):
                 return False
-            return bool(status["phase"] == "Suspended" if suspend else status["phase"] not in ("Suspending", "Suspended"))
+            if suspend and awaits_upload:
+                return bool(status["phase"] == "Suspended")
+            return bool(suspend == (status["phase"] in ("Suspending", "Suspended")))
         return self.wait(written, is_done, deadline)
 
 

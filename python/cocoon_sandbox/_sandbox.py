@@ -17,6 +17,7 @@ from ._objects import TIMEOUT
 from ._paths import Path
 from ._process import OUTPUT_BYTES
 from ._programs import COLUMNS, ROWS
+from ._reboot import Reboot
 from ._results import FileInfo, Output, Result
 from ._specs import Names
 from ._streams import Input, Sink
@@ -297,14 +298,27 @@ class Sandbox:
         """Reads `summary` again, and returns it. This does not count as a use of the sandbox."""
         return run_blocking(self.aio.refresh(timeout=timeout))
 
-    def pause(self, *, timeout: Duration | None = TIMEOUT) -> None:
+    def pause(self, *, wait: bool = True, timeout: Duration | None = TIMEOUT) -> None:
         """Returns when the guest's memory and disk are in the registry. A timeout does not undo the request.
-        Calls that are under way wait for resume(); new ones raise Paused."""
-        run_blocking(self.aio.pause(timeout=timeout))
+        Calls that are under way wait for resume(); new ones raise Paused.
+
+        With wait=False, it returns when the pause has begun. Until the upload ends, only the guest's host has its
+        state, and resume() cancels the upload."""
+        run_blocking(self.aio.pause(wait=wait, timeout=timeout))
 
     def resume(self, *, timeout: Duration | None = TIMEOUT) -> None:
         """Returns when the sandbox is Ready again. Also resumes a set that is suspended for idleness."""
         run_blocking(self.aio.resume(timeout=timeout))
+
+    def reboot(self, *, memory: Size | None = None, cpu: float | str | None = None, storage: Size | None = None,
+               timeout: Duration | None = TIMEOUT) -> Reboot:
+        """Boots the guest from its own disk, with any size that is given, and returns when it is Ready. Its files stay.
+        Its memory is lost, so earlier commands and processes raise CommandLost. It also resumes a paused sandbox.
+
+        A guest that cannot sync its files boots as after a power cut: a warning is logged, and the result's `synced`
+        is False. What cannot work, such as less storage, raises ConditionError and changes nothing. It needs the right
+        to edit the set. A timeout does not undo a reboot that has begun."""
+        return run_blocking(self.aio.reboot(memory=memory, cpu=cpu, storage=storage, timeout=timeout))
 
     def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
         """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.

@@ -16,7 +16,7 @@ from typing import overload
 
 from kubernetes.client import ApiClient
 
-from . import _domains, _objects, _specs, _values
+from . import _domains, _objects, _reboot, _specs, _values
 from ._api import Api, Object
 from ._build.builder import agent_settings
 from ._build.job import Job
@@ -31,6 +31,7 @@ from ._objects import CLAIM, SET, TIMEOUT, Objects, credentials_ignored, random_
 from ._paths import Path, local_path
 from ._process import Process
 from ._programs import Programs
+from ._reboot import Reboot
 from ._specs import Names
 from ._summary import Summary
 from ._values import Duration, Moment, Size, Variables
@@ -87,11 +88,14 @@ class Sandbox(Programs, Cells, Files):
         await offload(lambda: self._objects.read(deadline), deadline)
         return self.summary
 
-    async def pause(self, *, timeout: Duration | None = TIMEOUT) -> None:
+    async def pause(self, *, wait: bool = True, timeout: Duration | None = TIMEOUT) -> None:
         """Returns when the guest's memory and disk are in the registry. A timeout does not undo the request.
-        Calls that are under way wait for resume(); new ones raise Paused."""
+        Calls that are under way wait for resume(); new ones raise Paused.
+
+        With wait=False, it returns when the pause has begun. Until the upload ends, only the guest's host has its
+        state, and resume() cancels the upload."""
         deadline = self._objects.deadline("pause", timeout)
-        await offload(lambda: self._objects.pause(deadline), deadline)
+        await offload(lambda: self._objects.pause(deadline, wait), deadline)
         self._guest.disconnect()
 
     async def resume(self, *, timeout: Duration | None = TIMEOUT) -> None:
@@ -99,6 +103,19 @@ class Sandbox(Programs, Cells, Files):
         deadline = self._objects.deadline("resume", timeout)
         await offload(lambda: self._objects.resume(deadline), deadline)
         self._guest.hurry()
+
+    async def reboot(self, *, memory: Size | None = None, cpu: float | str | None = None, storage: Size | None = None,
+                     timeout: Duration | None = TIMEOUT) -> Reboot:
+        """Boots the guest from its own disk, with any size that is given, and returns when it is Ready. Its files stay.
+        Its memory is lost, so earlier commands and processes raise CommandLost. It also resumes a paused sandbox.
+
+        A guest that cannot sync its files boots as after a power cut: a warning is logged, and the result's `synced`
+        is False. What cannot work, such as less storage, raises ConditionError and changes nothing. It needs the right
+        to edit the set. A timeout does not undo a reboot that has begun."""
+        sizes, deadline = _reboot.sizes(cpu, memory, storage), self._objects.deadline("reboot", timeout)
+        rebooted = await offload(lambda: _reboot.reboot(self._objects, sizes, deadline), deadline, cleans_up=True)
+        self._guest.hurry()
+        return rebooted
 
     async def set_domains(self, names: Names, *, timeout: Duration | None = TIMEOUT) -> None:
         """Replaces the domain list, and returns when the host enforces it. Connections to other names are cut off.

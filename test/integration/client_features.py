@@ -14,6 +14,7 @@ import sys
 import client_cases
 import client_hostile
 import client_mistakes
+import client_reboots
 import client_watches
 from client_cases import MIB, ODD, PATIENCE, Tenant, expect, expect_in, prepare, processes, raised, sh, start, wait
 from client_cases import without_notices
@@ -252,5 +253,5 @@ def forks_and_images(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, sessions, credentials,
-                        forks_and_images], prepare=prepare, cluster_class=TenantCluster))
+    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES, sessions,
+                        credentials, forks_and_images], client_reboots.ALONE, prepare=prepare, cluster_class=TenantCluster))

@@ -1,0 +1,148 @@
+"""Asks the operator to reboot a sandbox from its disk, and waits for the result. Everything here blocks.
+
+Only the operator edits the spec, and it removes the request in the same write. So a request that is still on the set
+has changed nothing, and can be cancelled."""
+import dataclasses
+import json
+import logging
+import time
+from secrets import token_hex
+
+from . import _values
+from ._api import GROUP, REQUEST_SECONDS, Object
+from ._deadline import Deadline
+from ._errors import ApiError, ConditionError, Error, SandboxGone, Timeout, Unsupported, validating_fields
+from ._notices import Wait
+from ._objects import Objects
+
+REQUEST, RECORD = f"{GROUP}/reboot-request", f"{GROUP}/reboot"  # CC_KEY_REBOOT_REQUEST and CC_KEY_REBOOT
+RESPONSE_SECONDS = 30  # a standby operator takes over within this time
+_POLL_SECONDS = 0.2
+_NO_RESPONSE = "the operator has not responded; check that it runs, and that it is of release 0.7.0 or later"
+log = logging.getLogger(__package__)
+
+
+@dataclasses.dataclass(frozen=True)
+class Reboot:
+    """`synced` is False if the guest could not write its files to its disk first, and booted as after a power cut."""
+    synced: bool
+
+
+def sizes(cpu: object, memory: object, storage: object) -> dict[str, str]:
+    """As quantities, without those that are None."""
+    given = (("cpu", cpu, _values.cpus), ("memory", memory, _values.memory), ("storage", storage, _values.memory))
+    with validating_fields():
+        return {name: read(name, value) for name, value, read in given if value is not None}
+
+
+def is_under_way(found: Object) -> bool:
+    return bool(found.get("status", {}).get("reboot", {}).get("phase") == "Rebooting")
+
+
+class _Request:
+    def __init__(self, objects: Objects) -> None:
+        self._objects, self._id = objects, f"python-{token_hex(8)}"
+
+    def _is_in(self, found: Object, annotation: str) -> bool:
+        return self._id in found["metadata"].get("annotations", {}).get(annotation, "")
+
+    def status(self, found: Object) -> Object:
+        """Empty while status.reboot is that of another request."""
+        status: Object = found.get("status", {}).get("reboot", {})
+        return status if status.get("id") == self._id else {}
+
+    def _read(self, deadline: Deadline) -> Object:
+        found = self._objects.read(deadline, self._objects.set_path)
+        if found["metadata"]["uid"] != self._objects.set_uid:
+            raise self._objects.gone(deadline.what)
+        return found
+
+    def _annotate(self, found: Object, value: str | None, deadline: Deadline) -> bool:
+        """False if the set has changed since that version."""
+        metadata = {"resourceVersion": found["metadata"]["resourceVersion"], "annotations": {REQUEST: value}}
+        try:
+            self._objects.patch({"metadata": metadata}, deadline, self._objects.set_path)
+        except ApiError as error:
+            if error.status != 409:
+                raise
+            return False
+        return True
+
+    def write(self, wanted: dict[str, str], deadline: Deadline) -> None:
+        """A conflict may follow a write whose response was lost, and that write must not be repeated."""
+        while not (self._is_in(found := self._read(deadline), REQUEST) or self._is_in(found, RECORD) or self.status(found)):
+            request = {"id": self._id, "uid": found["metadata"]["uid"], "generation": found["metadata"]["generation"]}
+            if self._annotate(found, json.dumps({**request, **wanted}), deadline):
+                return
+            deadline.step()
+
+    def cancel(self, what: str) -> bool:
+        """Whether it was still on the set."""
+        deadline = Deadline(what, REQUEST_SECONDS)
+        while self._is_in(found := self._read(deadline), REQUEST):
+            if self._annotate(found, None, deadline):
+                return True
+            deadline.step()
+        return False
+
+    def await_response(self, deadline: Deadline) -> Object:
+        """Returns a version whose status.reboot is of this request. A request waits for an earlier reboot to end."""
+        limit = time.monotonic() + RESPONSE_SECONDS
+        with deadline.waiting(Wait("NoStatus", _NO_RESPONSE)):
+            while not self.status(found := self._read(deadline)):
+                if self._is_in(found, RECORD) or (self._is_in(found, REQUEST) and is_under_way(found)):
+                    limit = time.monotonic() + RESPONSE_SECONDS
+                elif time.monotonic() > limit and not self._is_in(found, REQUEST):
+                    raise ConditionError(f"{deadline.what}: the result is unknown: another client has replaced the request, "
+                                         "or the CRDs are older than 0.7.0", "Superseded")
+                elif time.monotonic() > limit and self.cancel(deadline.what):
+                    raise Unsupported(f"{deadline.what}: {_NO_RESPONSE}. Nothing was changed")
+                time.sleep(min(_POLL_SECONDS, deadline.step()))
+        return found
+
+    def await_end(self, deadline: Deadline) -> Object:
+        """Returns its last status."""
+        while True:
+            found = self._objects.wait(self.await_response(deadline),
+                                       lambda version: self.status(version).get("phase") != "Rebooting", deadline)
+            if status := self.status(found):
+                return status
+
+
+def _abandon(request: _Request, error: BaseException, objects: Objects, what: str) -> None:
+    """A request that stayed on the set would reboot the guest whenever an operator finds it."""
+    try:
+        outcome = "Nothing was changed" if request.cancel(what) else "A reboot that has begun continues"
+    except SandboxGone:
+        return
+    except Error as failure:
+        outcome = "The guest may still be rebooted"
+        log.warning("%s; to cancel the reboot, run: kubectl annotate -n %s %s %s-", failure, objects.api.namespace,
+                    objects.set_path, REQUEST)
+    if isinstance(error, Timeout):
+        error.args = (f"{error}. {outcome}",)
+
+
+def _ask(objects: Objects, wanted: dict[str, str], deadline: Deadline) -> Object:
+    request = _Request(objects)
+    try:
+        request.write(wanted, deadline)
+        return request.await_end(deadline)
+    except BaseException as error:
+        _abandon(request, error, objects, deadline.what)
+        raise
+
+
+def reboot(objects: Objects, wanted: dict[str, str], deadline: Deadline) -> Reboot:
+    """Returns when the rebooted guest is Ready. `wanted` is from sizes()."""
+    # Outdated: the spec has changed since the request was written, so the operator has done nothing.
+    while (status := _ask(objects, wanted, deadline)).get("reason") == "Outdated":
+        time.sleep(min(_POLL_SECONDS, deadline.step()))
+    if status.get("phase") != "Completed":
+        reason, outcome = status.get("reason", ""), ". Nothing was changed" if status.get("phase") == "Refused" else ""
+        raise ConditionError(f"{deadline.what}: {reason}: {status.get('message')}{outcome}", reason)
+    if not (synced := status.get("synced", False)):
+        log.warning("%s: the guest could not sync its files, and has booted as after a power cut; its latest writes may "
+                    "be missing", deadline.what)
+    objects.await_ready(objects.read(deadline), deadline, has_state=True)
+    return Reboot(synced)

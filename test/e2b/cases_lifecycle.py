@@ -145,6 +145,39 @@ def pauses_and_resumes_by_itself(case):
         sandbox.kill()
 
 
+def reboots_at_a_resume(case):
+    def boot_id():
+        return sandbox.commands.run("cat /proc/sys/kernel/random/boot_id", user="root").stdout
+    tenant = harness.start(case, replicas=0)
+    sandbox = create(tenant, envs={"OWN": "value"}, lifecycle={"on_timeout": "pause"})
+    boots = [boot_id()]
+    sandbox.connect(on_resume="reboot")
+    expect("the boot of a sandbox that was running", boot_id(), boots[0])
+    for text, stop in (("paused", sandbox.pause), ("expired", lambda: sandbox.set_timeout(0))):
+        sandbox.files.write("/file", text, user="root")
+        stop()
+        case.await_phase("Suspended", name_of(tenant, sandbox))
+        sandbox.connect(1800, on_resume="reboot")
+        boots.append(boot_id())
+        expect("its file and variable", sandbox.commands.run("cat /file; echo $OWN", user="root").stdout, f"{text}value\n")
+        expect("its state, timeout and boots", (sandbox.get_info().state, minutes_left(sandbox), len(set(boots))), ("running", 30, len(boots)))
+
+
+def refused_reboot_restores_no_memory(case):
+    """The simulated host has the cocoon CLI, which cannot reboot."""
+    tenant = harness.start(case, replicas=0)
+    sandbox = create(tenant)
+    guests, path = case.boot_ids(), f"/sandboxes/{sandbox.sandbox_id}"
+    expect_response(tenant.rest("POST", f"{path}/pause", {"memory": False}), 400, "on_resume")
+    sandbox.pause()
+    expect_response(tenant.rest("POST", f"{path}/connect", {"memory": "no"}), 400, "memory")
+    expect_response(tenant.rest("POST", f"{path}/connect", {"memory": False, "memoryMB": 2048}), 400, "memoryMB")
+    expect_response(tenant.rest("POST", f"{path}/connect", {"memory": False}), 409, "Nothing was changed")
+    expect("its state", sandbox.get_info().state, "paused")
+    sandbox.connect()
+    case.expect_kept(guests)
+
+
 def snapshots_and_forks(case):
     tenant = harness.start(case)
     source = create(tenant, envs={"A": "a", "B": "b"}, metadata={"k": "v"})
@@ -274,5 +307,5 @@ def restored_from_a_backup(case):
 QUICK = [life_of_a_sandbox]
 CASES = [*QUICK, each_sdk_in_both_modes, lists, timeouts, pauses_and_resumes_by_itself, snapshots_and_forks,
          replica_restarts, replica_dies_after_each_write, late_timeout_spares_a_pause, abandoned_create,
-         other_users_of_the_objects, restored_from_a_backup]
-REAL = [pauses_and_resumes_by_itself, snapshots_and_forks]
+         other_users_of_the_objects, restored_from_a_backup, refused_reboot_restores_no_memory]
+REAL = [pauses_and_resumes_by_itself, reboots_at_a_resume, snapshots_and_forks]

@@ -6,7 +6,7 @@ import contextlib
 import datetime
 from collections.abc import Callable
 
-from ... import _domains, _specs
+from ... import _domains, _reboot, _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
 from ..._errors import ApiError, ConditionError, Paused, SandboxGone, Timeout
@@ -214,19 +214,34 @@ def _needs_resume(entry: Entry) -> bool:
     return bool(status.get("suspendReason") and status["observedGeneration"] == entry.set["metadata"]["generation"])
 
 
-def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
-    """Resumes a paused sandbox with that timeout, or lengthens the timeout of a running one.
+def _boot_from_disk(objects: Objects, deadline: Deadline) -> None:
+    try:
+        _reboot.reboot(objects, {}, deadline)
+    except SandboxGone:
+        raise
+    except ConditionError as error:
+        raise Refusal(409, str(error)) from None
+
+
+def connect(entry: Entry, seconds: int, is_waiting: IsWaiting, reboots: bool = False) -> Entry:
+    """Resumes or reboots a paused sandbox with that timeout, or lengthens the timeout of a running one.
     If a resume fails or its caller has left, the sandbox is paused again later instead of deleted."""
     def begin(current: Entry) -> Object | None:
         if not _needs_resume(current):
             return None
-        return {"suspend": False, **expiry(PROVISIONAL_SECONDS, pauses=True)}
+        # Only the operator ends the pause for a reboot, so one that cannot reboot does not restore the memory instead.
+        return {"suspend": reboots, **expiry(PROVISIONAL_SECONDS, pauses=True)}
 
     entry = _update(entry, begin, is_resuming=True)
     if entry.record.is_resuming:
         objects = entry.objects()
         deadline = objects.deadline("resume", limits.START_SECONDS)
-        objects.await_ready(objects.await_change(entry.set, deadline), deadline, has_state=True)
+        if reboots and entry.is_paused:
+            _boot_from_disk(objects, deadline)
+        else:
+            # Another request's reboot first resumes the guest to sync it.
+            found = objects.wait(objects.await_change(entry.set, deadline), lambda version: not _reboot.is_under_way(version), deadline)
+            objects.await_ready(found, deadline, has_state=True)
         if not is_waiting():
             raise Refusal(408, "the caller has disconnected")
         entry = entry.again()

@@ -2,7 +2,7 @@
 import json
 from typing import Annotated, Any, Literal, TypeVar
 
-from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, StrictBool, ValidationError, field_validator, model_validator
 from pydantic.alias_generators import to_camel
 
 from . import limits
@@ -14,7 +14,7 @@ VariableName = Annotated[str, Field(pattern="^[A-Za-z_][A-Za-z0-9_]*$")]
 HostMask = Annotated[str, Field(pattern=r"^[-A-Za-z0-9_.:${}\[\]]{0,300}$")]
 USE_CREDENTIAL = "name a Secret in spec.egress.domains[].credential of the CocoonPool's template"
 _SIZE = "use a CocoonPool whose template has that size"
-_MEMORY = "memory is always saved and restored with the disk"
+_MEMORY = 'memory is always saved with the disk; to discard it, connect with on_resume="reboot"'
 _POLICY = "use allowOut with domain names, or a NetworkPolicy"
 # For each option that Cocoon lacks: the value that asks for nothing, and what to do instead.
 _LACKING: dict[str, tuple[object, str]] = {
@@ -38,10 +38,11 @@ class Options(BaseModel):
     def _without_defaults(cls, given: Any) -> Any:
         if not isinstance(given, dict):
             return given
-        for name, (neutral, instead) in _LACKING.items():
+        lacking = {name: rule for name, rule in _LACKING.items() if name not in cls.model_fields}
+        for name, (neutral, instead) in lacking.items():
             if given.get(name) not in (None, neutral):
                 raise not_supported(f"this value of the option {name}", instead, 400)
-        return {name: value for name, value in given.items() if value is not None and name not in _LACKING}
+        return {name: value for name, value in given.items() if value is not None and name not in lacking}
 
 
 class Destinations(Options):
@@ -75,6 +76,10 @@ class Connect(Options):
         if timeout == 0:
             raise ValueError("0 would end the sandbox at once; give its lifetime in seconds, or pause it to keep it")
         return timeout
+
+
+class Resume(Connect):
+    memory: StrictBool = True  # false is on_resume="reboot"
 
 
 class Create(Connect):

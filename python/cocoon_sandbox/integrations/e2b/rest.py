@@ -86,7 +86,8 @@ def pause(call: Call, sandbox: Entry) -> Response:
 
 
 def connect(call: Call, sandbox: Entry) -> Response:
-    connected = lifecycle.connect(sandbox, parse(options.Connect, call.body).timeout, call.is_waiting)
+    wanted = parse(options.Resume, call.body)
+    connected = lifecycle.connect(sandbox, wanted.timeout, call.is_waiting, reboots=not wanted.memory)
     return JSONResponse(call.describe(connected), 201 if sandbox.is_paused else 200)
 
 

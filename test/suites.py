@@ -287,6 +287,7 @@ SUITES = [
     vm("qemu-guest-program", 600, GUEST, file="guest_program"),
     vm("qemu-client", 900, CLIENT, WITH_CLIENT),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),
+    vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT),
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}"),
     vm("pool-commands", 180, POOLS),
     vm("workloads", 1800, f"{GUEST} hack/boot-layer", '"$(hack/python-client)"'),

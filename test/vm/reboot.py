@@ -1,0 +1,258 @@
+"""Reboots from the disk on real VMs, through the Python client and the plugin, as a user with the role `edit`."""
+import asyncio
+import contextlib
+import os
+import pathlib
+import subprocess
+import sys
+
+os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
+sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
+from client_cases import PATIENCE, Tenant, expect, expect_in, raised, wait
+from client_tools import begin, in_background, warnings_about
+from cocoon_sandbox import CommandLost, ConditionError, Reboot, Unsupported, create
+from qemu_client import Cluster, booted
+from qemu_disks import restart
+from qemu_placement import TRAIT, traits
+from test_guest_sizes import operator_of
+
+import plain_images
+import qemu_bundles
+from case_runner import Skipped
+from cases import SET, VM, is_ready, run_suite
+from claims import cocoonpool, fill_pool
+from cluster import REPO, enter_namespace
+from plain_guests import agent_of
+
+SMALL, DOUBLE = (1, 512, 10), (2, 1024, 20)
+DOUBLED = {"cpu": 2, "memory": "1Gi", "storage": "20Gi"}
+WRITER = """exec python3 -uc '
+import os, sqlite3
+database = sqlite3.connect("/rows.db")
+database.execute("create table if not exists rows (number integer primary key, data blob)")
+while True:
+    with database:
+        number = database.execute("insert into rows (data) values (?)", [os.urandom(3000)]).lastrowid
+    print(number)'"""
+CHECKER = """
+import sqlite3
+database = sqlite3.connect("/rows.db", timeout=300)
+print(*database.execute("pragma integrity_check").fetchone(), *database.execute("select count(*), max(number) from rows").fetchone())"""
+
+
+def size(box):
+    """(CPUs, MiB of memory, GiB of storage), rounded to what the guest was given."""
+    cpus, memory, blocks = box.shell("nproc; grep MemTotal /proc/meminfo | tr -dc '0-9\\n'; stat -fc %b /", check=True).text.split()
+    return int(cpus), round(int(memory) / (256 << 10)) * 256, round(int(blocks) * 4096 / (1 << 30) / 0.984)
+
+
+def boot_id(box):
+    return box.read("/proc/sys/kernel/random/boot_id")
+
+
+def write_unsynced(box, text):
+    """Without a sync, the guest's kernel would keep this file in memory for an hour."""
+    box.shell(f"echo 360000 | tee /proc/sys/vm/dirty_expire_centisecs > /proc/sys/vm/dirty_writeback_centisecs; echo {text} > /late", check=True)
+
+
+class Writer:
+    """SQLite commits rows, and reports each one."""
+
+    def __init__(self, box):
+        self.output = bytearray()
+        self.running = begin(box, WRITER, on_stdout=self.output.extend, timeout=None)
+        self.await_more()
+
+    def committed(self):
+        return int(([b"0", *bytes(self.output).split(b"\n")])[-2])
+
+    def await_more(self):
+        before = self.committed()
+        wait("SQLite commits", PATIENCE, lambda: self.committed() > before + 20 or (self.running.done() and self.running.result()))
+
+    def expect_lost_with_rows_kept(self, box):
+        raised(CommandLost, "is not started again", self.running.result, PATIENCE)
+        expect_rows(box, self.committed())
+
+
+def expect_rows(box, committed):
+    verdict, count, last = box.run(["python3", "-c", CHECKER], check=True).text.split()
+    expect(f"integrity_check, and whether rows 1 to {committed} are among {count}", (verdict, count == last, int(last) >= committed),
+           ("ok", True, True))
+    print(f"     {box.name}: integrity_check {verdict}, {committed} rows reported, {count} present", flush=True)
+
+
+def grows_while_sqlite_writes(case):
+    with booted(case, plain_images.debian) as (_, box):
+        process, writer = box.start(["sleep", "1000"]), Writer(box)
+        write_unsynced(box, "kept")
+        expect("the sizes and the result", (size(box), box.reboot(**DOUBLED), size(box)), (SMALL, Reboot(synced=True), DOUBLE))
+        writer.expect_lost_with_rows_kept(box)
+        raised(CommandLost, "", process.poll)
+        expect("the file, and the summary", (box.read("/late"), box.refresh().memory), (b"kept\n", "1Gi"))
+        expect("the loss", case.losses()[box.pod_name]["cause"], "Rebooted")
+
+        before = boot_id(box)
+        raised(ConditionError, "Nothing was changed", box.reboot, storage="10Gi")
+        box.pause()
+        box.resume()
+        with box.fork() as fork:
+            expect("the guest and its fork", [(boot_id(each), size(each)) for each in (box, fork)], [(before, DOUBLE)] * 2)
+
+
+def fork_grows_and_spares_its_source(case):
+    with booted(case, plain_images.debian) as (_, box):
+        before, writer = boot_id(box), Writer(box)
+        inherited = writer.committed()
+        with box.fork() as fork:
+            fork.shell("for pid in $(grep -l python3 /proc/[0-9]*/comm | cut -d/ -f3); do kill -9 $pid; done", check=True)
+            own = Writer(fork)
+            expect("the result and the size", (asyncio.run(fork.aio.reboot(**DOUBLED)), size(fork)), (Reboot(synced=True), DOUBLE))
+            own.expect_lost_with_rows_kept(fork)
+            expect("whether it has its source's rows too", own.committed() > inherited, True)
+            expect("pods with a loss", list(case.losses()), [fork.pod_name])
+        writer.await_more()
+        box.shell("for pid in $(grep -l python3 /proc/[0-9]*/comm | cut -d/ -f3); do kill -9 $pid; done", check=True)
+        expect("the source", (writer.running.result(PATIENCE).exit_code, boot_id(box), size(box)), (137, before, SMALL))
+        expect_rows(box, writer.committed())
+
+
+def reboot_through_kills(case, find_daemon):
+    """The daemon is killed as soon as each step shows in the API server."""
+    def has(key):
+        return lambda found: key in found["metadata"].get("annotations", {})
+
+    def await_version(step, history, name, shows):
+        wait(step, PATIENCE, lambda: any(map(shows, history.versions(name))) or (rebooting.done() and not rebooting.result()), 0.005)
+
+    with booted(case, plain_images.debian) as (_, box):
+        writer, daemon = Writer(box), find_daemon()
+        write_unsynced(box, "kept")
+        rebooting = in_background(lambda: box.reboot(**DOUBLED, timeout=5 * PATIENCE))
+        await_version("the request is accepted", case.set_history, box.name, has(SET + "reboot"))
+        for step, shows in (
+                ("the sync is requested", has(VM + "sync-request")),
+                ("the guest has synced", has(VM + "sync-result")),
+                ("it is saved", lambda pod: pod["metadata"]["annotations"].get(VM + "lifecycle-state") == "hibernated"),
+                ("the new pod exists", has(VM + "boot-from")),
+                ("the boot begins", has(VM + "booted-from")),
+                ("the guest runs", lambda pod: has(VM + "booted-from")(pod) and is_ready(pod)),
+                ("the end", lambda _: True)):
+            daemon.kill()
+            daemon.start()
+            await_version(step, case.pod_history, box.pod_name, shows)
+        expect("the result and the size", (rebooting.result(5 * PATIENCE), size(box)), (Reboot(synced=True), DOUBLE))
+        writer.expect_lost_with_rows_kept(box)
+        expect("the file, and VMs", (box.read("/late"), len(case.nodes[0].vms())), (b"kept\n", 1))
+
+
+def operator_is_killed_at_each_step(case):
+    reboot_through_kills(case, lambda: case.cluster.operator)
+
+
+def node_is_killed_at_each_step(case):
+    reboot_through_kills(case, lambda: case.nodes[0].vk)
+
+
+def grows_by_an_edit(case):
+    with booted(case, plain_images.debian) as (user, box):
+        writer = Writer(box)
+        write_unsynced(box, "kept")
+        resources = '{"cpu": "2", "memory": "1Gi"}'
+        user.kubectl("patch", "cocoonset", box.name, "--type=merge", "-p",
+                     f'{{"spec": {{"agent": {{"storage": "20Gi", "resources": {{"limits": {resources}, "requests": {resources}}}}}}}}}')
+        wait("the reboot", PATIENCE, lambda: case.cocoonset(box.name)["status"].get("reboot", {}).get("phase") == "Completed", 0.5)
+        writer.expect_lost_with_rows_kept(box)
+        expect("the size and the file", (size(box), box.read("/late")), (DOUBLE, b"kept\n"))
+
+
+def paused_claim_keeps_its_last_file(case):
+    case.add_node()
+    fill_pool(case, cocoonpool(case, template={"agent": agent_of(case.cluster.image_of(plain_images.busybox))}, replicas=0))
+    user = Tenant(case)
+    with user.claim(env={"OWN": "value"}) as box:
+        before = boot_id(box)
+        write_unsynced(box, "kept")
+        box.pause()
+        status, output, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--cpu=2", "--memory=1Gi", "--storage=20Gi")
+        expect(f"the plugin's result ({errors})", (status, output.split()[-1:], "power cut" in errors), (0, ["rebooted"], False))
+        expect("the guest", (boot_id(box) != before, size(box), box.shell("cat /late; echo $OWN").text), (True, DOUBLE, "kept\nvalue\n"))
+        write_unsynced(box, "again")
+        expect("a reboot with the same size", (box.reboot(), size(box), box.shell("cat /late; echo $OWN").text),
+               (Reboot(synced=True), DOUBLE, "again\nvalue\n"))
+
+
+def wedged_guest_boots_as_after_a_power_cut(case):
+    with booted(case) as (_, box), warnings_about("power cut") as warnings:
+        box.shell("echo kept > /file; sync; echo 0 > /proc/sys/kernel/panic; (sleep 1; echo c > /proc/sysrq-trigger) > /dev/null 2>&1 &", check=True)
+        wait("the kernel has stopped", PATIENCE, lambda: "Kernel panic" in case.nodes[0].cocoon("vm", "logs", case.vm_name(box.pod_name)), 0.5)
+        expect("the result, and warnings", (box.reboot(memory="1Gi"), len(warnings())), (Reboot(synced=False), 1))
+        expect("the size and the file", (size(box), box.read("/file")), ((1, 1024, 10), b"kept\n"))
+
+
+def stranded_snapshot_gives_back_its_files(case):
+    bundled = str(qemu_bundles.install(case.cluster.dir / "hosts", case.cluster.build, qemu_bundles.debian()))
+    unlike = case.add_node()
+    if TRAIT + "pc-q35-10.0" in traits(case, unlike):
+        raise Skipped("this machine's QEMU is as new as the bundle's", optional=True)
+    case.kubectl("cordon", unlike.name)
+    with booted(case, VK_COCOON_BIN=bundled, COCOON_QEMU_MACHINE="pc-q35-10.0") as (_, box):
+        box.shell("echo kept > /file; sync", check=True)
+        case.drain(case.nodes[1])
+        expect("exit status of its agent", case.nodes[1].vk.stop(), 0)
+        case.kubectl("delete", "node", case.nodes[1].name)
+        case.kubectl("uncordon", unlike.name)
+        case.await_condition("cannot be scheduled", "pc-q35-10.0", name=box.name)
+        expect("the result and the file", (box.reboot(), box.read("/file")), (Reboot(synced=False), b"kept\n"))
+        box.pause()
+        box.resume()
+        expect("the file after a pause", box.read("/file"), b"kept\n")
+
+
+@contextlib.contextmanager
+def changing_nothing(case, box):
+    def state():
+        found = case.cocoonset(box.name)
+        return boot_id(box), case.uids(), found["spec"], case.losses(), SET + "reboot-request" in found["metadata"]["annotations"]
+    before = state()
+    yield
+    expect("the boot, pods, spec, losses and request", state(), before)
+
+
+def node_of_0_6_changes_nothing(case):
+    old, node = subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip(), case.add_node()
+    restart(node, old, VK_BOOT_LAYER=f"{old}/boot-layer.tar")
+    wait("its labels", PATIENCE, lambda: TRAIT + "boots-disks" not in traits(case, node))
+    user = Tenant(case)
+    with create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
+        write_unsynced(box, "kept")
+        with changing_nothing(case, box):
+            print("    ", raised(ConditionError, "Nothing was changed", box.reboot, **DOUBLED))
+
+        restart(node, case.cluster.build, VK_BOOT_LAYER=str(case.cluster.build / "boot-layer.tar"))
+        wait("its labels", PATIENCE, lambda: TRAIT + "boots-disks" in traits(case, node))
+        before = boot_id(box)
+        print("    ", raised(ConditionError, "", box.reboot, **DOUBLED))
+        expect_in("the events", "cannot extend its file system", str(case.warnings("RebootFailed")))
+        expect("the guest of 0.6.0 after the upgrade", (boot_id(box), size(box)), (before, SMALL))
+        write_unsynced(box, "again")
+        expect("more memory for it", (box.reboot(memory="1Gi"), size(box), box.read("/late")), (Reboot(synced=True), (1, 1024, 10), b"again\n"))
+
+
+def operator_of_0_6_changes_nothing(case):
+    with booted(case) as (user, box), changing_nothing(case, box):
+        with operator_of(case.cluster, "0.6.0"):
+            print("    ", raised(Unsupported, "Nothing was changed", box.reboot, **DOUBLED))
+            status, _, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--memory=1Gi")
+            expect("the plugin's exit status", status, 1)
+            expect_in("its error", "0.7.0 or later", errors)
+        raised(ConditionError, "Nothing was changed", box.reboot, storage="1Gi")  # today's operator has seen the set again
+
+
+if __name__ == "__main__":
+    qemu_bundles.debian()
+    enter_namespace()
+    sys.exit(run_suite([], [grows_while_sqlite_writes, fork_grows_and_spares_its_source, operator_is_killed_at_each_step,
+                            node_is_killed_at_each_step, grows_by_an_edit, paused_claim_keeps_its_last_file,
+                            wedged_guest_boots_as_after_a_power_cut, stranded_snapshot_gives_back_its_files,
+                            node_of_0_6_changes_nothing, operator_of_0_6_changes_nothing], cluster_class=Cluster))

@@ -179,7 +179,8 @@ static const struct sim_vm *any_main(struct sim_world *world, struct sim_random 
 }
 
 void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
-    static const char *const sizes[] = {NULL, NULL, "512Mi", "1Gi", "2Gi"};
+    /* A size may become the set's limit, and other users edit its request to as much as 1Gi. */
+    static const char *const sizes[] = {NULL, NULL, "1Gi", "1536Mi", "2Gi"};
 
     for (size_t i = 0; i < world->node_count; i++)
         world->hosts[i]->platform = SIM_BOOTS_DISKS;

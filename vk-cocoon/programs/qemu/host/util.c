@@ -5,11 +5,15 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 #include <time.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
+
+#define ID_ALPHABET "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+#define ID_LENGTH 26
 
 void die_with(int status, const char *format, ...) {
     va_list arguments;
@@ -40,13 +44,16 @@ void random_bytes(void *ret, size_t count) {
 }
 
 char *new_id(void) {
-    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-    unsigned char bytes[26];
+    unsigned char bytes[ID_LENGTH];
     random_bytes(bytes, sizeof bytes);
     char *id = cc_xcalloc(1, sizeof bytes + 1);
     for (size_t i = 0; i < sizeof bytes; i++)
-        id[i] = alphabet[bytes[i] & 31];
+        id[i] = ID_ALPHABET[bytes[i] & 31];
     return id;
+}
+
+bool is_id(const char *text) {
+    return strspn(text, ID_ALPHABET) == ID_LENGTH && !text[ID_LENGTH];
 }
 
 char *now_text(void) {

@@ -19,6 +19,7 @@ bool matches(const char *pattern, const char *text);
 void random_bytes(void *ret, size_t count);
 /* 26 characters A-Z2-7; caller frees. */
 char *new_id(void);
+bool is_id(const char *text);
 /* RFC 3339 with nanoseconds; caller frees. */
 char *now_text(void);
 void pause_ms(int ms);

@@ -172,6 +172,9 @@ static const char *name_of(const char *kind, const json_t *record) {
 }
 
 json_t *store_resolve(const char *kind, const char *reference) {
+    json_t *by_id cc_cleanup(cc_json_decref_p) = is_id(reference) ? store_load(kind, reference) : NULL;
+    if (by_id && cc_text_equal(cc_json_text(by_id, "id"), reference))
+        return json_incref(by_id);
     json_t *all cc_cleanup(cc_json_decref_p) = store_list(kind);
     json_t *by_name = NULL, *by_prefix = NULL, *record;
     size_t index, prefixes = 0;

@@ -345,7 +345,7 @@ credentials-check: ## keys that hosts add to HTTPS requests, and the manual's re
 snapshot-oracle: ## snapshots of a real guest against full dumps, pulled by 0.5.0; ORACLE_ROUNDS, ORACLE_SEED, ORACLE_READER
 	@VARIANT=release test/run oracle $(ONLY)
 .PHONY: kvm-check
-kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade or oracle
+kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade, tracking or oracle
 	@VARIANT=release test/run kvm $(ONLY)
 .PHONY: frameworks-check
 frameworks-check: ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it

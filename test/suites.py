@@ -76,7 +76,7 @@ def endurance(name: str, check: Check, seconds: int, seeds: str, words: str, **c
 
 def oracle(name: str, check: Check, seconds: int, variables: str, words: str, **columns: Any) -> Suite:
     return Suite(name, f"{variables} test/vm/snapshot_oracle.py {words}".strip(), check, seconds,
-                 f"{QEMU} {TRANSFERS} test/vm/*.c test/vm/*.sh", VMS, "vms", **columns)
+                 f"{QEMU} {TRANSFERS} test/vm/*.[ch] test/vm/*.sh", VMS, "vms", **columns)
 
 
 def bench(name: str, seconds: int, words: str = "", folder: str = "bench", runner: str = "python3", targets: str = "",
@@ -291,7 +291,7 @@ SUITES = [
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}"),
     vm("pool-commands", 180, POOLS),
     vm("workloads", 1800, f"{GUEST} hack/boot-layer", '"$(hack/python-client)"'),
-    oracle("oracle", RELEASE, 2400, "", '"$@"'),
+    oracle("oracle", RELEASE, 3200, "", '"$@"'),
     endurance("endurance", RELEASE, 720, "$((${ROTATION:-$RANDOM} % 1000000))", "--minutes ${MINUTES:-10}"),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,

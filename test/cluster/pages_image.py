@@ -1,4 +1,4 @@
-"""An image with busybox and test/bench/pages.c, for guests that hold known pages."""
+"""An image with busybox, test/bench/pages.c and test/vm/reread.c, for guests that hold known pages."""
 import pathlib
 import subprocess
 import tempfile
@@ -10,10 +10,11 @@ from plain_images import busybox_entries
 
 def pages_layout(folder: pathlib.Path) -> pathlib.Path:
     """Writes the image's OCI layout into the folder."""
-    program = folder / "pages"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-O2", "-static", "-s", "-o", program, REPO / "test/bench/pages.c"],
-                   check=True)
-    layer = tar_of([*busybox_entries(), entry("bin/pages", program.read_bytes(), mode=0o755)])
+    programs = []
+    for source in (REPO / "test/bench/pages.c", REPO / "test/vm/reread.c"):
+        subprocess.run(["gcc", "-D_GNU_SOURCE", "-O2", "-static", "-s", "-o", folder / source.stem, source], check=True)
+        programs.append(entry(f"bin/{source.stem}", (folder / source.stem).read_bytes(), mode=0o755))
+    layer = tar_of([*busybox_entries(), *programs])
     return pathlib.Path(write_layout(folder / "layout", [layer], {"Cmd": ["sh"]}))
 
 

@@ -51,7 +51,7 @@ def write_image(folder):
 def play(machine, options, image):
     """rounds.py runs on the machine, where the servers listen."""
     words = [HERE / "rounds.py", options.seed, "short" if options.short else options.minutes]
-    machine.env["COCOON_QEMU_TEST"] = "small-disk"
+    machine.env["COCOON_QEMU_TEST"] = "small-disk" if options.seed % 2 else "small-disk,no-tracking"
     machine.env.pop("VARIANT", None)
     machine.boot()
     machine.run(f"make -C {shlex.quote(str(options.tree))} up IMAGE={image}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`make kvm-check`: cocoon-qemu and its bundle on nested KVM, with cgroup v2. It needs no KVM on this machine.
 
-Arguments choose among the parts: resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade and oracle."""
+Arguments choose among the parts: resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade, tracking and oracle."""
 import json
 import os
 import pathlib
@@ -14,6 +14,7 @@ import tempfile
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / folder) for folder in ("test/cluster", "test/vm", "hack")]
 import cases_hardware  # noqa: E402
+import draft_oracle  # noqa: E402
 import guest_dumps  # noqa: E402
 import host_root  # noqa: E402
 import mapped_memory  # noqa: E402
@@ -40,6 +41,7 @@ NEW_MACHINE = "COCOON_QEMU_MACHINE=pc-q35-10.0"
 NETWORK = {"name": "guests", "plugins": [{"type": "bridge", "bridge": "guests", "ipam": {"subnet": "10.88.0.0/24"}}]}
 SLICE = "/sys/fs/cgroup/cocoon.slice"
 ORACLE = pathlib.Path("/home/oracle")
+ORACLE_PARTS = {"oracle", "tracking"}
 ORACLE_ROUNDS, ORACLE_SEED = int(os.environ.get("ORACLE_ROUNDS", "10")), int(os.environ.get("ORACLE_SEED", "1"))
 
 
@@ -50,11 +52,11 @@ def prepare_home(home, parts):
     qemu_bundles.install(home, BUILD, qemu_bundles.debian())
     (home / "cni").mkdir()
     (home / "cni/guests.conflist").write_text(json.dumps(NETWORK))
-    if "oracle" in parts:
+    if ORACLE_PARTS & set(parts):
         here.import_image(runtime_oracle.IMAGE, pages_layout(pathlib.Path(tempfile.mkdtemp(dir=home.parent))))
         guest_dumps.install_tools(home / ORACLE.name, ORACLE.parent / UNBUNDLED)
         runtime_oracle.build_runtime_that_ignores_swap(home / "ignores-swap")
-    if parts != ["oracle"]:
+    if set(parts) - ORACLE_PARTS:
         prepare_release(home, here)
         release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
         shutil.copy(release / UNBUNDLED, home / PREVIOUS)
@@ -395,15 +397,28 @@ def oracle_with_swap(host):
         """The kernel reports an error if it reclaims less than was asked for."""
         swapped = host.run(f"cd {SLICE}/vm-{vm['id']}.scope; echo 1G 2> /dev/null > memory.reclaim || cat memory.swap.current")
         expect(f"{swapped} bytes in swap are over 1 MiB", int(swapped) > 1 << 20, True)
-    return runtime_oracle.RuntimeOracle(host.run, ORACLE, ORACLE_SEED, swap_out)
+    return draft_oracle.DraftOracle(host.run, ORACLE, ORACLE_SEED, swap_out)
 
 
-def snapshots_of_mapped_guests_equal_dumps(host):
+def boot_oracle(host):
     host.run("busybox fallocate -l 1G /home/swap; chmod 600 /home/swap; busybox mkswap /home/swap; busybox swapon /home/swap; "
              f"busybox mount -t tmpfs none {ORACLE}/dumps")
     oracle = oracle_with_swap(host)
     oracle.boot()
     expect("hypervisor", oracle.record(oracle.name)["hypervisor"], "qemu-kvm")
+    return oracle
+
+
+def drafts_with_tracking_equal_dumps(host):
+    oracle = boot_oracle(host)
+    oracle.play_drafts(ORACLE_ROUNDS, untracked_share=0)
+    oracle.report(draft_oracle.REREAD, "swapped out")
+    expect("drafts with tracking", oracle.done[draft_oracle.TRACKED], ORACLE_ROUNDS)
+    oracle.cocoon(f"vm rm --force {oracle.name}")
+
+
+def snapshots_of_mapped_guests_equal_dumps(host):
+    oracle = boot_oracle(host)
     oracle.play(ORACLE_ROUNDS)
     oracle.report(*guest_dumps.FORMS.values(), "swapped out")
     oracle.cocoon(f"vm hibernate --name oracle {oracle.name}")
@@ -444,6 +459,7 @@ BOOTS = [
     *cases_hardware.BOOTS,
     ("two-vcpus", PROCESSOR, [keeps_two_vcpus_over_a_hibernate]),
     ("upgrade", PROCESSOR, [lifts_the_limit_of_0_6_0, saves_a_guest_that_has_reached_the_limit_of_0_6_0]),
+    ("tracking", PROCESSOR, [drafts_with_tracking_equal_dumps]),
     ("oracle", PROCESSOR, [snapshots_of_mapped_guests_equal_dumps, ignoring_swapped_pages_is_caught]),
 ]
 

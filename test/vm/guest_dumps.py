@@ -25,9 +25,10 @@ def install_tools(folder: pathlib.Path, runtime: pathlib.Path) -> None:
     """Makes the folder of guest_dumps.sh. runtime: a dynamically linked cocoon-qemu, as the VM host will see it."""
     (folder / "dumps").mkdir(parents=True)
     (folder / "settings").touch()
+    (folder / "work").touch()
     (folder / "runtime").symlink_to(runtime)
     shutil.copy(previous_release(RELEASE) / "cocoon-qemu", folder / "previous")
-    for name in ("cocoon", "dump", "compare"):
+    for name in ("cocoon", "dump", "meanwhile", "compare"):
         shutil.copy(SOURCES / "guest_dumps.sh", folder / name)
     gcc = ["gcc", "-D_GNU_SOURCE", "-U_FORTIFY_SOURCE", "-O2", "-o"]
     subprocess.run([*gcc, folder / "guest-pages", SOURCES / "guest_pages.c"], check=True)

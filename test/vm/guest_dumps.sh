@@ -1,7 +1,9 @@
 #!/bin/sh
-# The part of guest_dumps.py that runs on a VM host, which may have no Python. It is installed under three names:
+# The part of guest_dumps.py that runs on a VM host, which may have no Python. It is installed under four names:
 #   cocoon WORDS    the runtime, whose saves also dump the guest. The file `settings` has further variables for it
 #   dump FILE       run by dump_at_save.c; dumps VM $DUMP_VM into dumps/ID, where FILE is in the folder of snapshot ID
+#   meanwhile FILE  run by it too, after each copy into a draft; VM $DUMP_VM runs the next line of the file `work`, if
+#                   there is one. Each call adds a line to the file `copies`
 #   compare ID      reads an archive from stdin with the previous release, compares it with dumps/ID, and removes all
 #                   dumps. Prints the output of guest-pages for the memory and the disk, and then how the guest ran
 set -eu
@@ -13,7 +15,7 @@ run_runtime() {
     case "${1-} ${2-}" in
     "snapshot save" | "vm hibernate")
         for DUMP_VM; do :; done
-        export DUMP_VM DUMP_COMMAND="$tools/dump" LD_PRELOAD="$tools/hooks.so"
+        export DUMP_VM DUMP_COMMAND="$tools/dump" DRAFT_COMMAND="$tools/meanwhile" LD_PRELOAD="$tools/hooks.so"
         ;;
     esac
     exec "$tools/runtime" "$@"
@@ -63,6 +65,12 @@ dump() {
     done > "$folder/forms"
 }
 
+meanwhile() {
+    echo >> "$tools/copies"
+    script=$(busybox sed -n "$(wc -l < "$tools/copies")p" "$tools/work")
+    [ -z "$script" ] || "$tools/runtime" vm exec "$DUMP_VM" -- sh -ec "$script"
+}
+
 compare() {
     rm -rf "$tools/pulled"
     COCOON_ROOT_DIR=$tools/pulled "$tools/previous" snapshot import > /dev/null 2> "$tools/log" || {
@@ -79,5 +87,6 @@ compare() {
 case ${0##*/} in
 cocoon) run_runtime "$@" ;;
 dump) dump "$1" ;;
+meanwhile) meanwhile ;;
 compare) compare "$1" ;;
 esac

@@ -84,7 +84,7 @@ def forks_and_resumes(host):
     base = {(snapshots(host)["first"] / "memory-ranges").stat().st_ino}
     expect("what both map", (mapped_inodes(host, "main"), mapped_inodes(host, "fork")), (base, base))
     expect("one base of the disk", os.path.samefile(folder(host) / "cow.base", folder(host, "fork") / "cow.base"), True)
-    expect("the source's own copy", os.stat(f"/proc/{host.record('main')['pid']}/fd/3").st_blocks, 0)
+    wait("the source has freed its own copy", PATIENCE, lambda: os.stat(f"/proc/{host.record('main')['pid']}/fd/3").st_blocks == 0)
     host.cocoon("snapshot", "rm", "first")
     stamps = {vm: change(host, vm) for vm in ("main", "fork")}
     host.cocoon("snapshot", "save", "--share", "--name", "second", "main")
@@ -195,6 +195,28 @@ def gives_a_mapped_guest_huge_pages_only_where_it_has_written(one, _two):
     one.cocoon("vm", "clone", *MAPPED, "--name", "fork", "thin")
     expect(f"a delta of {delta_mib} MiB, and a fork with {owned('fork')}", (delta_mib < 32, owned("fork").mib < 40), (True, True))
     expect("the fork's data", shell(one, "fork", "cd /dev/shm; md5sum large"), sums)
+
+
+@case
+def saves_without_its_draft_if_that_cannot_be_written(one, _two):
+    for fault in ("fdatasync:error=EIO", "ftruncate:error=ENOSPC:when=1..2", "pwrite64:error=ENOSPC", "ioctl:error=EINVAL:when=2+"):
+        stamp = change(one)
+        done = traced(one, [f"--trace={fault.partition(':')[0]}", f"--inject={fault}"], "snapshot", "save", "--name", "saved", "main")
+        expect(f"the status with {fault}, and whether it happened ({done.stderr[-500:]})",
+               (done.returncode, "(INJECTED)" in done.stderr or one.record("main")["hypervisor"] == "qemu-kvm"), (0, True))
+        check_snapshot(one, "saved", stamp)
+        remove_snapshots(one)
+
+
+@case
+def drafts_and_rebases_a_guest_of_0_6_0(one, _two):
+    clear([one])
+    boot(released(one, "0.6.0"))
+    stamp = change(one)
+    says(traced(one, ["--trace=fdatasync"], "snapshot", "save", "--share", "--name", "saved", "main").stderr, "/memory-ranges>")
+    expect("its form", form(one), (True, True))
+    has(one, stamp)
+    check_snapshot(one, "saved", stamp)
 
 
 def kills(host, *words):

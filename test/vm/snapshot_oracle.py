@@ -3,13 +3,14 @@
 real guest. Each snapshot, pulled by release 0.5.0 without a cache, must equal a full dump of the stopped guest page by
 page. The last third of the rounds is encrypted. Further cases use the runtime alone.
 
-ORACLE_ROUNDS (100) and ORACLE_SEED (1) choose the rounds. The seed fixes each choice, but not the timing.
+ORACLE_ROUNDS (100) and ORACLE_SEED (1) choose the rounds; the drafts get half as many. The seed fixes each choice, but not the timing.
 ORACLE_READER names another release than 0.5.0 to pull with."""
 import collections
 import contextlib
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -21,13 +22,15 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import guest_writes
 import qemu_bundles
 from bench import previous_release
+from case_runner import Skipped
 from cases import SET, Case, cocoonset, cocoonsnapshot, expect, run_suite
 from cluster import REPO, Mismatch, QemuNode, enter_namespace, http_get, wait
+from draft_oracle import COMPARED, MUTANTS, REREAD, TRACKED, DraftOracle, build_draft_mutant
 from encryption import ENCRYPT, ClusterWithKeys
 from guest_dumps import FORMS, RELEASE, Dumps, WrongPages, install_tools
 from host import QemuHost
 from pages_image import pages_layout, push_pages_image
-from runtime_oracle import IMAGE, OPERATIONS, RuntimeOracle, build_mutant
+from runtime_oracle import IMAGE, OPERATIONS, build_mutant
 
 ROUNDS, SEED = int(os.environ.get("ORACLE_ROUNDS", "100")), int(os.environ.get("ORACLE_SEED", "1"))
 PATIENCE = 300
@@ -210,7 +213,7 @@ def stale_tags_are_caught(case: Case) -> None:
 
 
 @contextlib.contextmanager
-def runtime_alone(case: Case, uses_bundle: bool = False) -> Iterator[RuntimeOracle]:
+def runtime_alone(case: Case, uses_bundle: bool = False) -> Iterator[DraftOracle]:
     home = pathlib.Path(tempfile.mkdtemp(dir=case.cluster.dir))
     host, runtime = QemuHost(home, 1, BUILD), BUILD / "cocoon-qemu"
     if uses_bundle:  # the installed program is static, and could not load the hooks
@@ -226,7 +229,7 @@ def runtime_alone(case: Case, uses_bundle: bool = False) -> Iterator[RuntimeOrac
         return done.stdout
 
     try:
-        yield RuntimeOracle(run, home / "oracle", SEED)
+        yield DraftOracle(run, home / "oracle", SEED)
     finally:
         for vm in host.vms():
             host.cocoon("vm", "rm", "--force", vm)
@@ -256,6 +259,46 @@ def case_of_kills(operation: str) -> Callable[[Case], None]:
     return kill_at_each_step
 
 
+def require_tracking() -> None:
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 7):
+        raise Skipped("tracking writes needs Linux 6.7", optional=True)
+
+
+def drafts_equal_dumps(case: Case) -> None:
+    with runtime_alone(case) as oracle:
+        oracle.boot()
+        oracle.play_drafts(max(ROUNDS // 2, 2))
+        oracle.report(COMPARED, REREAD)
+        require_tracking()
+        expect("drafts with tracking", oracle.done[TRACKED] >= oracle.done[COMPARED], True)
+
+
+def case_of_draft_mutant(name: str) -> Callable[[Case], None]:
+    def is_caught(case: Case) -> None:
+        require_tracking()
+        with runtime_alone(case) as oracle:
+            build_draft_mutant(name, oracle.tools / "mutant")
+            oracle.boot()
+            oracle.catches_mutant(oracle.tools / "mutant")
+    is_caught.__name__ = "mutant_that_" + name.replace("'s", "").replace(" ", "_")
+    return is_caught
+
+
+def killed_draft_with_tracking(case: Case) -> None:
+    require_tracking()
+    with runtime_alone(case) as oracle:
+        oracle.boot()
+        oracle.kill_at_each_draft_step(tracks=True)
+        oracle.report(TRACKED)
+
+
+def killed_draft_without_tracking(case: Case) -> None:
+    with runtime_alone(case) as oracle:
+        oracle.boot()
+        oracle.kill_at_each_draft_step(tracks=False)
+        oracle.report(COMPARED)
+
+
 if __name__ == "__main__":
     if not sys.argv[1:] or on_the_bundled_qemu.__name__ in sys.argv:
         qemu_bundles.debian()  # it may download, which the namespace would prevent
@@ -263,4 +306,5 @@ if __name__ == "__main__":
         previous_release(RELEASE)  # its build may download too
     enter_namespace()
     sys.exit(run_suite([], alone=[snapshots_equal_dumps, stale_tags_are_caught, on_the_bundled_qemu, with_memory_above_4_gib,
-                                  *map(case_of_kills, OPERATIONS)], cluster_class=OracleCluster))
+                                  *map(case_of_kills, OPERATIONS), drafts_equal_dumps, *map(case_of_draft_mutant, MUTANTS),
+                                  killed_draft_with_tracking, killed_draft_without_tracking], cluster_class=OracleCluster))

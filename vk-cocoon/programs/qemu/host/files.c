@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -22,7 +23,6 @@
 #include "host/util.h"
 
 #define LINK_PROBE "link.new"
-#define HOLE_BYTES 65536
 #define WRITE_BEHIND_BYTES (8 << 20)
 
 void path_of(char path[PATH_BYTES], const char *format, ...) {
@@ -177,6 +177,14 @@ bool write_all(int fd, const void *bytes, size_t count) {
         done += (size_t)written;
     }
     return true;
+}
+
+int sealed_file(const char *name, const void *bytes, size_t count) {
+    int file = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (file >= 0 && (!write_all(file, bytes, count) ||
+                      fcntl(file, F_ADD_SEALS, F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL)))
+        cc_fd_close_p(&file);
+    return file;
 }
 
 bool read_all_at(int fd, void *into, size_t count, int64_t offset) {

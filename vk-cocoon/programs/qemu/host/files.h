@@ -12,6 +12,7 @@
 #define PATH_BYTES 1024
 /* Aligned chunks of this size stay in the processor's cache, and let the file system allocate large folios. */
 #define CHUNK_BYTES 262144
+#define HOLE_BYTES 65536 /* the fewest zeros that a copy leaves out */
 #define JSON_FILE_BYTES_MAX ((size_t)4 << 20)
 
 void path_of(char path[PATH_BYTES], const char *format, ...) CC_PRINTF(2, 3);
@@ -37,6 +38,8 @@ bool lock_file(int fd, int operation);
 json_t *read_json(const char *path);
 /* The sorted names of the regular files, as a new array. */
 json_t *list_files(const char *directory);
+/* An unchangeable file in memory with these bytes. -1 if the host allows no such file. */
+int sealed_file(const char *name, const void *bytes, size_t count);
 /* False with errno. */
 bool write_all(int fd, const void *bytes, size_t count);
 bool read_all_at(int fd, void *into, size_t count, int64_t offset);

@@ -16,13 +16,71 @@ struct base_cursor {
     bool has_ended;
 };
 
-/* The first data of the base within [begin, end); its length is 0 if there is none. */
+/* The first data of the base within [begin, end); its length is 0 if there is none. A run is empty if it was freed
+ * while the cursor found it. */
 static struct run base_data(struct base_cursor *cursor, int64_t begin, int64_t end) {
-    while (!cursor->has_ended && cursor->run.offset + cursor->run.length <= begin)
+    while (!cursor->has_ended && (cursor->run.length == 0 || cursor->run.offset + cursor->run.length <= begin))
         cursor->has_ended = !next_run(cursor->fd, &cursor->run);
     begin = MAX(begin, cursor->run.offset);
     end = MIN(end, cursor->run.offset + cursor->run.length);
     return (struct run){begin, cursor->has_ended ? 0 : MAX(end - begin, 0)};
+}
+
+struct covering {
+    struct base_cursor base;
+    int64_t at;
+    bool is_flat; /* the file is the guest's own */
+    struct visitor visitor;
+};
+
+static void cover(struct covering *covering, int64_t end, int64_t delta_offset) {
+    if (covering->at < end)
+        covering->visitor.visit(covering->visitor.ctx,
+                                (struct cc_layered_extent){covering->at, end - covering->at, delta_offset});
+    covering->at = end;
+}
+
+/* A file system's blocks may be smaller than a page. */
+static void cover_until(struct covering *covering, int64_t end) {
+    const int64_t page = CC_PAGE_BYTES;
+    for (struct run run; covering->at < end && (run = base_data(&covering->base, covering->at, end)).length > 0;) {
+        cover(covering, run.offset - run.offset % page, CC_LAYERED_ZERO);
+        cover(covering, MIN(howmany(run.offset + run.length, page) * page, end),
+              covering->is_flat ? covering->at : CHANGES_OF_BASE);
+    }
+    cover(covering, end, CC_LAYERED_ZERO);
+}
+
+static void cover_extent(void *ctx, struct cc_layered_extent extent) {
+    cover_until(ctx, extent.offset);
+    cover(ctx, extent.offset + extent.length, extent.delta_offset);
+}
+
+void changes_walk_whole(const struct changes *changes, struct visitor visitor) {
+    struct covering covering = {.base.fd = changes->base, .visitor = visitor};
+    changes->walk(changes, (struct visitor){cover_extent, &covering});
+    cover_until(&covering, changes->file_bytes);
+}
+
+void changes_read(const struct changes *changes, struct cc_layered_extent extent, int64_t offset, void *into,
+                  size_t count) {
+    if (extent.delta_offset != CHANGES_OF_BASE)
+        changes->read(changes, extent.delta_offset + offset - extent.offset, into, count);
+    else if (!read_all_at(changes->base, into, count, offset))
+        die("read the base of %s: %m", changes->name);
+}
+
+static void walk_flat(const struct changes *changes, struct visitor visitor) {
+    cover_until(&(struct covering){.base.fd = changes->base, .is_flat = true, .visitor = visitor}, changes->file_bytes);
+}
+
+static void read_flat(const struct changes *changes, int64_t offset, void *into, size_t count) {
+    if (!read_all_at(changes->base, into, count, offset))
+        die("read %s: %m", changes->name);
+}
+
+struct changes changes_of_flat(int file, const char *name) {
+    return (struct changes){name, file, file_size(file), walk_flat, read_flat, NULL};
 }
 
 struct counting {
@@ -117,56 +175,32 @@ static void flush(struct writer *writer) {
     writer->used = 0;
 }
 
-static void read_base(const struct changes *changes, int64_t offset, void *into, size_t count) {
-    if (!read_all_at(changes->base, into, count, offset))
-        die("read the base of %s: %m", changes->name);
-}
-
-/* Puts the bytes that `read` has at `from` into the file at `run`, which follows the earlier runs. */
-static void put(struct writer *writer, struct run run, __typeof__(read_base) *read, int64_t from) {
-    for (int64_t at = run.offset, end = at + run.length; at < end;) {
+/* Puts the extent's data into the file at an offset that follows the earlier data. */
+static void put(struct writer *writer, struct cc_layered_extent extent, int64_t offset) {
+    for (int64_t at = offset, end = at + extent.length; at < end;) {
         if (at >= writer->chunk_offset + CHUNK_BYTES) {
             flush(writer);
             writer->chunk_offset = at - at % CHUNK_BYTES;
         }
         size_t start = (size_t)(at - writer->chunk_offset), count = MIN((size_t)(end - at), CHUNK_BYTES - start);
         memset(chunk + writer->used, 0, start - writer->used);
-        read(writer->changes, from + at - run.offset, chunk + start, count);
+        changes_read(writer->changes, extent, extent.offset + at - offset, chunk + start, count);
         writer->used = start + count;
         at += (int64_t)count;
     }
 }
 
-struct flattening {
-    struct writer writer;
-    struct base_cursor base;
-    int64_t at;
-};
-
-static void put_base_until(struct flattening *flattening, int64_t end) {
-    for (struct run run; (run = base_data(&flattening->base, flattening->at, end)).length > 0;) {
-        put(&flattening->writer, run, read_base, run.offset);
-        flattening->at = run.offset + run.length;
-    }
-}
-
-static void flatten_extent(void *ctx, struct cc_layered_extent extent) {
-    struct flattening *flattening = ctx;
-    put_base_until(flattening, extent.offset);
+static void flatten_extent(void *writer, struct cc_layered_extent extent) {
     if (extent.delta_offset != CC_LAYERED_ZERO)
-        put(&flattening->writer, (struct run){extent.offset, extent.length}, flattening->writer.changes->read,
-            extent.delta_offset);
-    flattening->at = extent.offset + extent.length;
+        put(writer, extent, extent.offset);
 }
 
 void changes_flatten(const struct changes *changes, int to, bool writes_behind) {
-    struct flattening flattening = {.writer = {.changes = changes, .fd = to, .writes_behind = writes_behind},
-                                    .base.fd = changes->base};
+    struct writer writer = {.changes = changes, .fd = to, .writes_behind = writes_behind};
     if (ftruncate(to, changes->file_bytes))
         die("write %s: %m", changes->name);
-    changes->walk(changes, (struct visitor){flatten_extent, &flattening});
-    put_base_until(&flattening, changes->file_bytes);
-    flush(&flattening.writer);
+    changes_walk_whole(changes, (struct visitor){flatten_extent, &writer});
+    flush(&writer);
 }
 
 struct storing {
@@ -179,8 +213,7 @@ static void store_extent(void *ctx, struct cc_layered_extent extent) {
     struct storing *storing = ctx;
     struct cc_err err;
     if (storing->writer.fd >= 0 && extent.delta_offset != CC_LAYERED_ZERO) {
-        put(&storing->writer, (struct run){storing->packed, extent.length}, storing->writer.changes->read,
-            extent.delta_offset);
+        put(&storing->writer, extent, storing->packed);
         extent.delta_offset = storing->packed;
         storing->packed += extent.length;
     }

@@ -33,6 +33,17 @@ struct tally {
     int64_t extents;
 };
 
+/* A file that has no base: its data and its holes are all extents. Borrows the file, which may be written meanwhile. */
+struct changes changes_of_flat(int file, const char *name);
+
+/* The delta offset of an extent that has the base's data. */
+#define CHANGES_OF_BASE INT64_C(-2)
+/* Visits the extents, and between them the base's data and holes, so that each page is visited once. */
+void changes_walk_whole(const struct changes *changes, struct visitor visitor);
+/* Reads a part of such an extent, which is not one of zeros. offset: in the file. */
+void changes_read(const struct changes *changes, struct cc_layered_extent extent, int64_t offset, void *into,
+                  size_t count);
+
 struct tally changes_tally(const struct changes *changes);
 
 #define RUNS_MAX (1 << 20)

@@ -215,10 +215,6 @@ static void record_as_mapped(json_t *vm) {
     json_object_del(process_of(vm), FILE_IN_USE);
 }
 
-static bool request_units(struct ram ram, const char *directory, const char *units, int base, int lock) {
-    return remap(directory, (struct remap_request){(uint64_t)ram.address, (uint64_t)ram.bytes}, units, base, lock);
-}
-
 /* Anonymous memory is zero already. */
 static bool write_delta(struct ram ram, struct cc_layered_file *saved, const char *units) {
     static char chunk[CHUNK_BYTES], zeros[CHUNK_BYTES];
@@ -273,7 +269,7 @@ bool ram_map(json_t *vm, const char *directory, const char *files) {
     record_as_mapped(vm);
     errno = ELIBACC;
     return cc_json_bool(process_of(vm), HAS_LIBRARY) && take_base(saved.base, directory, files) &&
-           request_units(ram, directory, units, saved.base, lock) && verify(ram, saved.base, memory, units) &&
+           remap(directory, ram, units, saved.base, lock) && verify(ram, saved.base, memory, units) &&
            write_delta(ram, &saved, units);
 }
 
@@ -293,7 +289,7 @@ void ram_rebase(json_t *vm, const char *directory, const char *files, int lock) 
     if (is_unchanged && take_base(saved.base, directory, files)) {
         record_as_mapped(vm);
         vm_save(vm, "running");
-        if (request_units(ram_of(vm), directory, units, saved.base, lock))
+        if (remap(directory, ram_of(vm), units, saved.base, lock))
             return;
     }
     fprintf(stderr, "warning: vm %s keeps its own copy of its memory: %m\n", vm_name(vm));

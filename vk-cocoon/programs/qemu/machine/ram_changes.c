@@ -11,6 +11,7 @@
 #include "machine/ram.h"
 
 #define CHUNK_PAGES (CHUNK_BYTES / PAGE_BYTES)
+#define SCAN_ATTEMPTS 10
 
 struct ram_changes ram_changes_open(const json_t *vm, const char *directory) {
     return (struct ram_changes){.ram = ram_of(vm),
@@ -77,8 +78,10 @@ static int64_t compare(const struct changes *changes, int64_t first, int64_t cou
 struct changes ram_changes_scan(struct ram_changes *ram, int64_t limit_bytes) {
     const struct changes changes = {MEMORY_FILE, ram->base, ram->ram.bytes, walk, read_pages, ram};
     free(ram->states);
-    if (!(ram->states = ram_scan(ram->ram, ram->base, ram->file)))
-        die("save: find the pages that the guest has written: %m");
+    /* The list of mappings can have a gap where a running guest frees memory at that moment. */
+    for (int attempt = 1; !(ram->states = ram_scan(ram->ram, ram->base, ram->file)); attempt++)
+        if (attempt == SCAN_ATTEMPTS)
+            die("save: find the pages that the guest has written: %m");
     for (int64_t page = 0, count, differing = 0; page < ram->ram.bytes / PAGE_BYTES; page += count) {
         count = run_length(ram, page, CHUNK_PAGES);
         if (differing * PAGE_BYTES <= limit_bytes && page_is_written(ram->states[page]))

@@ -144,20 +144,20 @@ static bool mark_mapping(const struct scan *scan, const struct mapping *mapping,
     return true;
 }
 
-static int open_pagemap(pid_t pid) {
+int ram_open_pagemap(pid_t pid) {
     char path[PATH_BYTES];
     path_of(path, "/proc/%d/pagemap", pid);
     return open(path, O_RDONLY | O_CLOEXEC);
 }
 
 bool ram_is_reported(struct ram ram) {
-    int pagemap cc_cleanup(cc_fd_close_p) = open_pagemap(ram.pid);
+    int pagemap cc_cleanup(cc_fd_close_p) = ram_open_pagemap(ram.pid);
     uint64_t entry = 0;
     return read_all_at(pagemap, &entry, sizeof entry, ram.address / PAGE_BYTES * 8) && (entry & PAGE_PRESENT);
 }
 
 uint8_t *ram_scan(struct ram ram, int base, int memory) {
-    int pagemap cc_cleanup(cc_fd_close_p) = open_pagemap(ram.pid);
+    int pagemap cc_cleanup(cc_fd_close_p) = ram_open_pagemap(ram.pid);
     FILE *maps cc_cleanup(close_stream) = open_maps(ram.pid);
     uint8_t *states cc_cleanup(cc_free_p) = cc_xmalloc((size_t)ram.bytes / PAGE_BYTES);
     struct scan scan = {.ram = ram, .pagemap = pagemap, .memory = memory, .states = states};

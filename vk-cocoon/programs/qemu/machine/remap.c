@@ -1,8 +1,6 @@
 #include "machine/remap.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
@@ -15,19 +13,31 @@ extern const unsigned char remap_library[];
 extern const unsigned long remap_library_bytes;
 
 int remap_open_library(void) {
-    int file = memfd_create("cocoon-remap", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (file >= 0 && (!write_all(file, remap_library, remap_library_bytes) ||
-                      fcntl(file, F_ADD_SEALS, F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL)))
-        cc_fd_close_p(&file);
-    return file;
+    return sealed_file("cocoon-remap", remap_library, remap_library_bytes);
 }
 
-bool remap(const char *directory, struct remap_request request, const char *units, int base, int lock) {
-    int connection cc_cleanup(cc_fd_close_p) = socket_connect(directory, REMAP_SOCKET);
+bool remap(const char *directory, struct ram ram, const char *units, int base, int lock) {
+    static int connection = -1;
+    struct remap_request request = {(uint64_t)ram.address, (uint64_t)ram.bytes};
     int32_t cause = 0;
+    cc_fd_close(connection);
+    connection = socket_connect(directory, REMAP_SOCKET);
     if (connection < 0 || !socket_send(connection, &request, sizeof request, (const int[]){base, lock}, 2) ||
         !write_all(connection, units, howmany(request.bytes, REMAP_UNIT_BYTES)))
         return false;
     errno = recv(connection, &cause, sizeof cause, MSG_WAITALL) == sizeof cause ? cause : ETIMEDOUT;
     return errno == 0;
+}
+
+/* The response is only peeked at. Its descriptor then stays open in the connection, and this process never has one
+ * that QEMU has chosen. */
+int remap_track(const char *directory, struct ram ram, int64_t *ret_freed_address) {
+    int connection = socket_connect(directory, REMAP_SOCKET);
+    struct remap_request request = {(uint64_t)ram.address, (uint64_t)ram.bytes};
+    struct remap_tracking response = {0};
+    if (connection < 0 || !socket_send(connection, &request, sizeof request, NULL, 0) ||
+        recv(connection, &response, sizeof response, MSG_PEEK) != sizeof response)
+        cc_fd_close_p(&connection);
+    *ret_freed_address = (int64_t)response.freed_address;
+    return connection;
 }

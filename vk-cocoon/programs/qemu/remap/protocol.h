@@ -1,8 +1,13 @@
-/* The request that cocoon-qemu sends to the library that it preloads into QEMU (remap/library.c).
+/* The requests that cocoon-qemu sends to the library that it preloads into QEMU (remap/library.c).
  *
  * A connection carries a struct remap_request with two descriptors, the base and a lock, and then one byte for each
  * unit of the RAM, an enum remap_unit. The response is an int32_t: 0, or an errno, after
- * which some units may keep their old mapping. The library closes the lock only when it has finished. */
+ * which some units may keep their old mapping. The library closes the lock only when it has finished. It frees the
+ * file that was the RAM only when the connection ends, so that the guest need not wait for that.
+ *
+ * A struct remap_request without descriptors asks the library to have the kernel track writes to that range. The
+ * response is a struct remap_tracking with a userfaultfd, and tracking lasts while that is open. After a failure, and
+ * from the library of 0.6.0, the response is only an errno. */
 #ifndef CQ_REMAP_PROTOCOL_H
 #define CQ_REMAP_PROTOCOL_H
 
@@ -26,6 +31,11 @@ enum remap_unit {
 
 struct remap_request {
     uint64_t address, bytes;
+};
+
+struct remap_tracking {
+    /* Of one byte for each unit, in QEMU. It is set when QEMU frees any part of that unit. */
+    uint64_t freed_address;
 };
 
 #endif

@@ -1,0 +1,100 @@
+#include "machine/tracker.h"
+
+#include <sys/ioctl.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "base/file.h"
+#include "machine/platform.h"
+#include "machine/ram.h"
+#include "machine/remap.h"
+#include "machine/sharing.h"
+
+/* The request PAGEMAP_SCAN to /proc/PID/pagemap, which the headers of Debian 12 lack. */
+struct region {
+    uint64_t begin, end, categories;
+};
+struct scan_request {
+    uint64_t size, flags, begin, end, walk_end, regions, region_count, pages_max;
+    uint64_t inverted, required, any_of, returned; /* sets of categories */
+};
+#define SCAN_PAGES _IOWR('f', 16, struct scan_request)
+#define SCAN_PROTECTS 1
+enum { IS_TRACKED = 1, IS_WRITTEN = 2, IS_OF_FILE = 4, IS_PRESENT = 8 };
+#define REGIONS_MAX 512 /* of one request */
+
+struct tracker tracker_start(const json_t *vm, const char *directory) {
+    struct tracker tracker = {.is_on = true, .is_mapped = ram_is_mapped(vm), .ram = ram_of(vm)};
+    /* Tracking has not been proved with KVM, which writes through page tables of its own. */
+    if (test_asks_for("no-tracking") || (platform_uses_kvm(vm) && !test_asks_for("tracking")) || !ram_can_rebase(vm))
+        return (struct tracker){0};
+    tracker.pagemap = ram_open_pagemap(tracker.ram.pid);
+    tracker.connection = remap_track(directory, tracker.ram, &tracker.freed_address);
+    if (tracker.pagemap < 0 || tracker.connection < 0)
+        tracker_end(&tracker);
+    return tracker;
+}
+
+void tracker_end(struct tracker *tracker) {
+    if (tracker->is_on) {
+        cc_fd_close(tracker->connection);
+        cc_fd_close(tracker->pagemap);
+    }
+    tracker->is_on = false;
+}
+
+/* Finds the present, tracked pages that are written, or those that are not, and makes the draft forget the written ones
+ * or all others. Written pages are protected in the same request, so no write can fall between the two. The pages of a
+ * base are left alone, since a write replaces them. False after an error. */
+static bool scan(const struct tracker *tracker, struct draft *draft, bool finds_written) {
+    static struct region found[REGIONS_MAX];
+    const uint64_t begin = (uint64_t)tracker->ram.address, end = begin + (uint64_t)tracker->ram.bytes;
+    const uint64_t no_file = tracker->is_mapped ? IS_OF_FILE : 0;
+    int64_t done = 0; /* the end of the last region, in the RAM */
+    for (uint64_t at = begin; at < end;) {
+        struct scan_request request = {.size = sizeof request,
+                                       .flags = finds_written ? SCAN_PROTECTS : 0,
+                                       .begin = at,
+                                       .end = end,
+                                       .regions = (uintptr_t)found,
+                                       .region_count = REGIONS_MAX,
+                                       .inverted = no_file | (finds_written ? 0 : IS_WRITTEN),
+                                       .required = no_file | IS_TRACKED | IS_WRITTEN | IS_PRESENT,
+                                       .returned = IS_PRESENT};
+        int count = ioctl(tracker->pagemap, SCAN_PAGES, &request);
+        if (count < 0 || request.walk_end <= at)
+            return false;
+        for (int i = 0; i < count; i++) {
+            int64_t first = (int64_t)(found[i].begin - begin), last = (int64_t)(found[i].end - begin);
+            draft_forget(draft, finds_written ? first : done, finds_written ? last : first);
+            done = MAX(done, last);
+        }
+        at = request.walk_end;
+    }
+    if (!finds_written)
+        draft_forget(draft, done, tracker->ram.bytes);
+    return true;
+}
+
+void tracker_protect(struct tracker *tracker, struct draft *draft) {
+    if (tracker->is_on && !scan(tracker, draft, true))
+        tracker_end(tracker);
+}
+
+/* A page of the memory file that is freed and then read is zero, but the kernel still reports it as unwritten. */
+static bool forget_freed(const struct tracker *tracker, struct draft *draft) {
+    int64_t count = howmany(tracker->ram.bytes, REMAP_UNIT_BYTES);
+    char *is_freed cc_cleanup(cc_free_p) = cc_xmalloc((size_t)count);
+    if (!ram_read((struct ram){tracker->ram.pid, tracker->freed_address, count}, 0, is_freed, (size_t)count))
+        return false;
+    for (int64_t unit = 0; unit < count; unit++)
+        if (is_freed[unit])
+            draft_forget(draft, unit * REMAP_UNIT_BYTES, MIN((unit + 1) * REMAP_UNIT_BYTES, tracker->ram.bytes));
+    return true;
+}
+
+void tracker_finish(struct tracker *tracker, struct draft *draft) {
+    if (!tracker->is_on || !scan(tracker, draft, false) || !forget_freed(tracker, draft))
+        draft_forget(draft, 0, draft->bytes);
+    tracker_end(tracker);
+}

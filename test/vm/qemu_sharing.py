@@ -219,6 +219,37 @@ def drafts_and_rebases_a_guest_of_0_6_0(one, _two):
     check_snapshot(one, "saved", stamp)
 
 
+def kernel_bytes(host, vm):
+    return os.stat(f"/proc/{host.record(vm)['pid']}/fd/6").st_size
+
+
+def resumes_with_the_start_of_the_kernel(host):
+    whole = kernel_bytes(host, "main")
+    for _ in range(2):
+        host.cocoon("vm", "hibernate", "--name", "saved", "main")
+        host.cocoon("vm", "restore", *MAPPED, "main", "saved")
+        remove_snapshots(host)
+        is_intact(host)
+        expect("the kernel after a resume", kernel_bytes(host, "main"), 64 << 10)
+    crash(host)
+    host.cocoon("vm", "start", "main")
+    host.cocoon("vm", "hibernate", "--name", "booting", "main")
+    has_booted = json.loads((snapshots(host)["booting"] / "machine.json").read_text())["has_booted"]
+    host.cocoon("vm", "restore", *MAPPED, "main", "booting")
+    expect("the kernel of a guest that may still load it", kernel_bytes(host, "main"), 64 << 10 if has_booted else whole)
+    expect("its disk, after its boot", shell(host, "main", "wc -c < /data").strip(), "1000000")
+
+
+@case
+def keeps_the_whole_kernel_only_for_a_guest_that_boots(one, _two):
+    resumes_with_the_start_of_the_kernel(one)
+    clear([one])
+    with bundled(one) as host:
+        boot(host)
+        resumes_with_the_start_of_the_kernel(host)
+        clear([host])
+
+
 def kills(host, *words):
     """Kills the verb at each step that changes a file's name, syncs one, or sends a request after the migration has begun."""
     for call in ("fsync", "rename", "linkat", "unlink"):

@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/json.h"
+#include "base/text.h"
 #include "cli/backend.h"
 #include "cli/snapshot.h"
 #include "host/files.h"
@@ -16,6 +17,7 @@
 #include "machine/disk.h"
 #include "machine/draft.h"
 #include "machine/drive.h"
+#include "machine/launch.h"
 #include "machine/pause.h"
 #include "machine/platform.h"
 #include "machine/qcow2.h"
@@ -56,8 +58,18 @@ static bool pause_and_save_devices(int monitor, const char *files) {
     return monitor_pause(monitor) && drain_port(monitor) && monitor_save_devices(monitor, devices);
 }
 
+/* Whether the guest's agent has its port open, which proves that the firmware has loaded the kernel. */
+static bool has_agent(int monitor) {
+    json_t *devices cc_cleanup(cc_json_decref_p) = monitor_call(monitor, "query-chardev", NULL, -1), *device;
+    size_t index;
+    json_array_foreach (devices, index, device)
+        if (cc_text_equal(cc_json_text(device, "label"), PORT_DEVICE))
+            return cc_json_bool(device, "frontend-open");
+    return false;
+}
+
 /* Afterwards, the files of the guest's disk and the base of its memory stay the same until the rebase. */
-static void prepare(const json_t *vm, const json_t *snapshot, const char *directory) {
+static void prepare(const json_t *vm, const json_t *snapshot, const char *directory, const char *files) {
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
     bool was_shared = disk_is_shared(directory);
     /* The guest runs for a moment before it is saved. */
@@ -65,6 +77,7 @@ static void prepare(const json_t *vm, const json_t *snapshot, const char *direct
         die("save vm %s: %s", vm_name(vm), monitor_error());
     if (was_shared) /* a removal has taken the place of this lock */
         snapshot_lock(snapshot, LOCK_SH);
+    platform_save(vm, files, has_agent(monitor));
 }
 
 /* The end of the migration has also flushed the disk, so only then is an overlay complete. */
@@ -328,9 +341,8 @@ static void hide_from_older_releases(const json_t *snapshot) {
 bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
-    platform_save(vm, files);
     struct ram_changes ram cc_cleanup(ram_changes_close) = ram_changes_open(vm, directory);
-    prepare(vm, snapshot, directory);
+    prepare(vm, snapshot, directory, files);
     struct disk own_disk cc_cleanup(disk_close) = disk_open(directory, O_RDONLY);
     struct drafts drafts cc_cleanup(close_drafts) = {0};
     if (!stays_paused && !has_file(directory, CC_QEMU_PAUSED))

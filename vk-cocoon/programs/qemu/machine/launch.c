@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -50,6 +51,12 @@
 #define BASE_FD 13
 #define LIBRARY_FD 14
 _Static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
+
+/* Of a bzImage: the size of its setup code, in the sectors after the first, and its signature. */
+#define SETUP_SECTORS_OFFSET 0x1F1
+#define SIGNATURE_OFFSET 0x202
+#define SECTOR_BYTES 512
+#define KERNEL_START_BYTES 65536
 
 #define WORDS_MAX 96
 #define HUGE_PAGE_BYTES (2 << 20)
@@ -114,9 +121,9 @@ static void add_disk(struct command *command, struct disk disk) {
 static void add_devices(struct command *command, struct disk disk, const json_t *nic, const struct hardware *hardware) {
     add(command, "-chardev", "socket,id=serial,fd=%d,server=on,wait=off", SERIAL_FD);
     add(command, "-serial", "chardev:serial");
-    add(command, "-chardev", "socket,id=port,fd=%d,server=on,wait=off", PORT_FD);
+    add(command, "-chardev", "socket,id=" PORT_DEVICE ",fd=%d,server=on,wait=off", PORT_FD);
     add(command, "-device", "virtio-serial-pci,max_ports=2");
-    add(command, "-device", "virtserialport,chardev=port,nr=1");
+    add(command, "-device", "virtserialport,chardev=" PORT_DEVICE ",nr=1");
     add(command, "-drive", "if=none,id=layer,format=raw,readonly=on,file.locking=off,file=" JAIL_PATH(LAYER_FD));
     add(command, "-device", "virtio-blk-pci,drive=layer,num-queues=1,serial=cocoon-layer0");
     add_disk(command, disk);
@@ -172,6 +179,22 @@ static void record_process(void *ctx, pid_t pid) {
     cgroup_enter(launching, pid);
 }
 
+/* QEMU keeps a copy of the kernel in its own memory. A guest that has booted never reads that, since a reset ends QEMU,
+ * so it gets only the start of the file, which QEMU parses. */
+static int open_kernel(const json_t *config, const struct hardware *hardware) {
+    static uint8_t start[KERNEL_START_BYTES];
+    int kernel = layer_open(config, LAYER_KERNEL);
+    if (!hardware->has_booted || !read_all_at(kernel, start, sizeof start, 0) ||
+        memcmp(start + SIGNATURE_OFFSET, "HdrS", 4) != 0 ||
+        (start[SETUP_SECTORS_OFFSET] + 1) * SECTOR_BYTES >= KERNEL_START_BYTES)
+        return kernel;
+    int shortened = sealed_file("kernel", start, sizeof start);
+    if (shortened < 0)
+        return kernel;
+    close(kernel);
+    return shortened;
+}
+
 static void start_paused(const json_t *vm, const char *directory, bool resumes, struct process_facts *facts,
                          int messages) {
     const json_t *config = cc_json_member(vm, "config"),
@@ -190,7 +213,7 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
         .files =
             {-1, -1,
              messages, [MEMORY_FD] = facts->memory, [DISK_FD] = disk.top, [LAYER_FD] = layer_open(config, LAYER_DISK),
-             [KERNEL_FD] = layer_open(config, LAYER_KERNEL), [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
+             [KERNEL_FD] = open_kernel(config, &facts->hardware), [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
              [MONITOR_FD] = socket_listen(directory, MONITOR_SOCKET),
              [SERIAL_FD] = socket_listen(directory, SERIAL_SOCKET), [PORT_FD] = socket_listen(directory, PORT_SOCKET),
              [TAP_FD] = nic ? network_connect(nic) : -1,

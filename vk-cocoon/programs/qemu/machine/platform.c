@@ -32,7 +32,8 @@
 #define MACHINE "machine"
 #define CPU_MODEL "cpu_model"
 #define HIDES_VIRTUALIZATION "hides_virtualization"
-#define IS_PINNED "is_pinned" /* only in the record */
+#define HAS_BOOTED "has_booted" /* only in the file */
+#define IS_PINNED "is_pinned"   /* only in the record */
 /* The default, and the type of each guest whose record names none. */
 #define FIRST_MACHINE "pc-q35-7.2"
 /* A snapshot must not add options, or choose the devices of another board or an older type. */
@@ -265,7 +266,8 @@ struct hardware platform_hardware(const json_t *vm, const char *files) {
         return choose_hardware(vm);
     json_t *saved cc_cleanup(cc_json_decref_p) = read_description(files);
     struct hardware hardware = {.hides_virtualization = cc_json_bool(saved, HIDES_VIRTUALIZATION),
-                                .is_pinned = is_pinned(saved)};
+                                .is_pinned = is_pinned(saved),
+                                .has_booted = cc_json_bool(saved, HAS_BOOTED)};
     snprintf(hardware.machine, sizeof hardware.machine, "%s", saved_machine(saved));
     snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", saved_model(saved));
     /* The check is repeated on what is used: the directory of `clone --from-dir` may have changed since. */
@@ -314,13 +316,14 @@ static json_t *describe(const json_t *config, bool uses_kvm, const char *model, 
                      "memory", (json_int_t)cc_json_int(config, "memory", 0), "nics", nics, "disk_digest", disk);
 }
 
-void platform_save(const json_t *vm, const char *files) {
+void platform_save(const json_t *vm, const char *files, bool has_booted) {
     const json_t *process = cc_json_member(vm, store_name());
     const char *model = cc_text_or(cc_json_text(process, CPU_MODEL), "");
     bool pinned = cc_json_bool(process, IS_PINNED);
     json_t *machine cc_cleanup(cc_json_decref_p) =
         describe(cc_json_member(vm, "config"), platform_uses_kvm(vm), model, (json_int_t)count_nics(vm), pinned);
     cc_json_set_text_nonempty(machine, CPU_MODEL, model);
+    cc_json_set_bool(machine, HAS_BOOTED, has_booted);
     cc_json_set_text(machine, pinned ? PLATFORM_PINNED_MACHINE : MACHINE,
                      cc_text_or(cc_json_text(process, MACHINE), FIRST_MACHINE));
     if (pinned)

@@ -22,7 +22,8 @@ struct hardware {
     /* The guest has a description of its CPU or lacks USO, and would get the host's from releases up to 0.6.0. Its
      * snapshots need CC_TRAIT_HARDWARE. */
     bool is_pinned;
-    json_t *cpuid; /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
+    bool has_booted; /* before its snapshot, so it never loads its kernel again */
+    json_t *cpuid;   /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
 };
 void hardware_done(struct hardware *hardware);
 /* What follows the other properties of virtio-net-pci, a constant. */
@@ -48,7 +49,7 @@ const char *platform_accelerator(const json_t *vm);
 /* The value of -cpu. The caller frees it. */
 char *platform_cpu(bool uses_kvm, const struct hardware *hardware);
 /* Writes PLATFORM_FILE into a snapshot's directory. */
-void platform_save(const json_t *vm, const char *files);
+void platform_save(const json_t *vm, const char *files, bool has_booted);
 /* Dies with the cause unless a VM with this configuration can resume from the snapshot. Of the snapshot's
  * description, only a machine type, a CPU model and a checked description of the CPU reach QEMU's command line. */
 void platform_check(const json_t *config, const json_t *snapshot, const char *files);

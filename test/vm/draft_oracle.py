@@ -12,8 +12,8 @@ from runtime_oracle import MAPPED, RuntimeOracle, build_mutant
 
 MACHINE = "vk-cocoon/programs/qemu/machine"
 # The source, its text and the replacement.
-MUTANTS = {"skips the memory's patch": ("capture.c", "return draft_update(&drafts->memory, &changes);", "return changes.walk;"),
-           "skips the disk's patch": ("capture.c", "return draft_update(draft, &changes);", "return changes.walk;"),
+MUTANTS = {"skips the memory's patch": ("drafts.c", "return draft_update(&drafts->memory, &changes);", "return changes.walk;"),
+           "skips the disk's patch": ("drafts.c", "return draft_update(draft, &changes);", "return changes.walk;"),
            "keeps the marks of freed pages": ("tracker.c", "if (is_freed[unit])", "if (false)")}
 TRACKED, COMPARED, REREAD = "drafts with tracking", "drafts without tracking", "freed pages reread"
 # The guest holds these when its save begins.

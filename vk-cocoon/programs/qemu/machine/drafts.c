@@ -1,0 +1,110 @@
+#include "machine/drafts.h"
+
+#include <unistd.h>
+
+#include "host/monitor.h"
+#include "machine/plan.h"
+#include "machine/qcow2.h"
+#include "machine/saved_file.h"
+#include "machine/space.h"
+
+#define DRAFT_BYTES_MIN (64 << 20) /* less is written during the stop */
+#define ROUNDS_MAX 3               /* after the first copy of the memory */
+#define ROUND_BYTES_SMALL (8 << 20)
+
+/* Reads no page of a mapped guest. */
+static struct changes whole_memory(struct ram_changes *ram) {
+    return ram->base < 0 ? changes_of_flat(ram->file, MEMORY_FILE) : ram_changes_scan(ram, RAM_COMPARE_NOTHING);
+}
+
+/* Without a walk unless the guest is mapped and may get a new base. Most saves learn that without reading a page. */
+static struct changes foresee_memory(const json_t *vm, struct ram_changes *ram, const char *files) {
+    if (ram->base < 0 || !plan_has_use_for_base(vm))
+        return (struct changes){0};
+    const struct changes written = whole_memory(ram);
+    return plan_is_base_due(changes_tally(&written)) ? plan_scan_memory(vm, ram, files) : (struct changes){0};
+}
+
+static void list_extent(void *list, struct cc_layered_extent extent) {
+    struct cc_err ignored;
+    if (cc_layered_extents_add(list, extent, &ignored)) /* a later walk finds what a full list lacks */
+        return;
+}
+
+/* QEMU changes the tables meanwhile, so this is a guess. It has no walk if they were not consistent. */
+static struct changes foresee_overlay(struct disk disk, struct cc_layered_file *ret_listed) {
+    struct cc_err ignored;
+    int64_t bytes = file_size(disk.base);
+    *ret_listed = (struct cc_layered_file){disk.base, disk.top, {.file_bytes = bytes, .base_bytes = bytes}};
+    if (qcow2_walk(disk.top, bytes, (struct visitor){list_extent, &ret_listed->extents}, &ignored))
+        return (struct changes){0};
+    return saved_changes(ret_listed, DISK_FILE);
+}
+
+void drafts_close(struct drafts *drafts) {
+    tracker_end(&drafts->tracker);
+    draft_close(&drafts->memory);
+    draft_close(&drafts->disk);
+}
+
+static void draft_disk(struct draft *draft, struct changes changes, int top, const char *files) {
+    *draft = draft_create(files, DISK_FILE, changes.file_bytes);
+    if (draft_update(draft, &changes) && draft_sync(draft))
+        fdatasync(top); /* QEMU does that during the stop, and gets any error itself */
+}
+
+/* Each round copies what was written during the one before. That ends once it no longer halves what is left. */
+static void draft_memory(struct drafts *drafts, struct ram_changes *ram, const char *files) {
+    struct draft *draft = &drafts->memory;
+    *draft = draft_create(files, MEMORY_FILE, ram->ram.bytes);
+    for (int round = 0; round <= ROUNDS_MAX; round++) {
+        int64_t before = round == 0 ? INT64_MAX : draft->read_bytes;
+        tracker_protect(&drafts->tracker, draft);
+        const struct changes changes = whole_memory(ram);
+        if (!draft_update(draft, &changes) || !draft_sync(draft) || !drafts->tracker.is_on ||
+            (round > 0 && (draft->read_bytes < ROUND_BYTES_SMALL || draft->read_bytes > before / 2)))
+            return;
+    }
+}
+
+/* The memory is last, as it changes faster. */
+struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct disk own_disk, const char *directory,
+                           const char *files) {
+    struct drafts drafts = {0};
+    struct cc_layered_file listed = {0};
+    struct part memory = {.own = ram->base < 0 ? ram->file : -1, .changes = foresee_memory(vm, ram, files)};
+    struct part disk = {.own = own_disk.top};
+    if (own_disk.base >= 0)
+        disk.changes = foresee_overlay(own_disk, &listed);
+    plan_forms(vm, &memory, &disk, files);
+    bool drafts_memory = !memory.is_layered && (ram->base < 0 || memory.changes.walk);
+    bool drafts_disk = !disk.is_layered && (own_disk.base < 0 || disk.changes.walk);
+    bool is_worth_it = (drafts_memory ? memory.bytes : 0) + (drafts_disk ? disk.bytes : 0) > DRAFT_BYTES_MIN &&
+                       space_missing(files, memory.bytes + disk.bytes, SPACE_FLOOR_BYTES) == 0;
+    if (is_worth_it && drafts_disk)
+        draft_disk(&drafts.disk, own_disk.base < 0 ? changes_of_flat(own_disk.top, DISK_FILE) : disk.changes,
+                   own_disk.top, files);
+    cc_layered_extents_done(&listed.extents);
+    if (is_worth_it && drafts_memory) {
+        drafts.tracker = tracker_start(vm, directory);
+        draft_memory(&drafts, ram, files);
+    }
+    return drafts;
+}
+
+bool drafts_patch_memory(struct drafts *drafts, struct ram_changes *ram) {
+    if (!draft_exists(&drafts->memory))
+        return false;
+    tracker_finish(&drafts->tracker, &drafts->memory);
+    const struct changes changes = whole_memory(ram);
+    return draft_update(&drafts->memory, &changes);
+}
+
+bool drafts_patch_disk(struct drafts *drafts, struct disk *disk) {
+    struct draft *draft = &drafts->disk;
+    if (!draft_exists(draft))
+        return false;
+    const struct changes changes = disk->base < 0 ? changes_of_flat(disk->top, DISK_FILE) : disk_changes(disk);
+    draft_forget(draft, 0, draft->bytes);
+    return draft_update(draft, &changes);
+}

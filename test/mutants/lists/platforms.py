@@ -54,7 +54,8 @@ MUTANTS = [
         "name": "failed-load-leaves-the-only-host",
         "scenario": "snapshot-not-loaded",
         "why": "after one passing failure, no host is eligible",
-        "edits": [(OP + "act/placement.c", "!has_candidate(pass, pod, *platform)", "!has_candidate(pass, pod, *platform) && false")],
+        "edits": [(OP + "act/placement.c", "!op_has_candidate_node(pass, pod, *platform)",
+                   "!op_has_candidate_node(pass, pod, *platform) && false")],
     },
     {
         "name": "platform-label-stays",

@@ -283,9 +283,11 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     int rc = vk_snapshot_inspect(op->provider, name, &record, err);
     struct cc_mono start = cc_now_mono();
     const char *description = cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry));
+    /* A guest that continues on the files of its pre-copy leaves its hibernate only the later changes to save. */
+    bool shares = op->cached || op->fork_capture || op->entry->capture.is_pre_copying;
 
     op->saved = cc_now_wall();
-    if (rc == 0 && (op->cached || op->fork_capture) && op->space.allows_base)
+    if (rc == 0 && shares && op->space.allows_base)
         rc = runtime->ops->snapshot_save_for_forks(runtime->ctx, name, op->vm_id, description, err);
     else if (rc == 0)
         rc = runtime->ops->snapshot_save(runtime->ctx, name, op->vm_id, description, err);

@@ -20,11 +20,18 @@ static bool has_short_deadline(const struct vk_entry *entry, const struct cc_pod
     return grace_s != DEFAULT_GRACE_S && grace_s < 2 * entry->provider->options.pre_copy_ms / 1000;
 }
 
+/* A guest that its host has paused serves nobody meanwhile, and the host is waiting for its memory or space. */
+static bool is_paused(const struct vk_entry *entry) {
+    struct vk_guest_disk disk;
+
+    return vk_space_inspect(entry, &disk) && disk.is_paused;
+}
+
 static bool is_wanted(const struct vk_entry *entry) {
     const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
 
     /* A host that is short of memory cannot wait, and a second save would need more of it. */
-    if (entry->has_left || entry->provider->is_quiet || entry->provider->memory.is_short)
+    if (entry->has_left || entry->provider->is_quiet || entry->provider->memory.is_short || is_paused(entry))
         return false;
     return cc_pod_move_target(pod) ||
            (cc_pod_is_drained(pod) && vk_pod_is_evicted(pod) && !has_short_deadline(entry, pod));

@@ -77,7 +77,7 @@ CC_NO_YIELD static void on_labelled(void *ctx, const struct cc_object *before, c
 
 struct survey {
     const char *pool;
-    struct op_fit fit;
+    struct cc_fit fit;
     bool needs_another_host;
 };
 
@@ -88,7 +88,7 @@ static int survey_pod(void *ctx, const json_t *json, struct cc_err *err CC_UNUSE
     if (cc_pod_decode(json, &pod, &(struct cc_err){0}) != 0)
         return 0;
     if (op_pod_is_guest(cc_pod_of(pod)))
-        op_fit_add_guest(&survey->fit, json);
+        cc_fit_add_guest(&survey->fit, json);
     else if (cc_text_equal(awaited_pool(pod), survey->pool))
         survey->needs_another_host |= op_fit_needs_another_host(&survey->fit, json);
     cc_object_unref(pod);
@@ -97,7 +97,7 @@ static int survey_pod(void *ctx, const json_t *json, struct cc_err *err CC_UNUSE
 
 static void forget_guests(void *ctx) {
     struct survey *survey = ctx;
-    op_fit_init(&survey->fit, survey->fit.node);
+    cc_fit_init(&survey->fit, survey->fit.node);
 }
 
 /* From live reads, since the caches keep neither affinities nor all resources. The Node's guests are listed first, so
@@ -111,7 +111,7 @@ CC_YIELDS static int is_full(const struct cc_kube *kube, const char *virtual_nod
     char *on_node cc_cleanup(cc_free_p) = cc_xasprintf("spec.nodeName=%s", virtual_node);
     struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = "", .field_selector = on_node};
     struct survey survey = {.pool = pool};
-    op_fit_init(&survey.fit, node);
+    cc_fit_init(&survey.fit, node);
     rc = cc_kube_list(kube, &pods, survey_pod, forget_guests, &survey, NULL, err);
     pods.field_selector = "spec.nodeName=";
     if (rc == 0 && survey.fit.guest_count > 0)

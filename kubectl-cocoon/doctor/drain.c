@@ -11,6 +11,7 @@
 #include "cluster/registry.h"
 #include "meta/host_loss.h"
 #include "meta/keys.h"
+#include "meta/node_fit.h"
 #include "meta/platform.h"
 #include "meta/vm_name.h"
 #include "view/output.h"
@@ -151,9 +152,9 @@ static void add_guest(struct survey *survey, struct node *node, const json_t *po
         return;
     guest.is_main = cc_text_equal(cc_json_text(labels, CC_KEY_ROLE), cc_role_name(CC_ROLE_IS_MAIN));
     guest.refuses_eviction = cc_text_equal(cc_json_text(labels, CC_KEY_REFUSES_EVICTION), "true");
-    guest.platform = !cc_text_equal(cc_json_text(annotations, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE) ? ""
-                     : platform ? cc_arena_strdup(arena, platform)
-                                : cc_platform_of_new_guests(&node->labels, arena);
+    guest.platform = !cc_text_equal(cc_json_text(annotations, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE)
+                         ? ""
+                         : cc_platform_of_guest(platform, &node->labels, arena);
     cc_json_strmap(cc_json_path(pod, "spec", "nodeSelector", NULL), arena, &guest.selector);
     guest.next = node->guests;
     node->guests = CC_ARENA_NEW(arena, struct guest);
@@ -188,13 +189,6 @@ struct obstacle {
     const char *cause, *remedy; /* NULL = there is none */
 };
 
-static bool is_selected(const struct guest *guest, const struct node *node) {
-    for (size_t i = 0; i < guest->selector.count; i++)
-        if (!cc_text_equal(cc_strmap_text(&node->labels, guest->selector.items[i].key), guest->selector.items[i].value))
-            return false;
-    return true;
-}
-
 /* Takes nothing unless all of the requests fit. */
 static bool take_capacity(struct node *node, const struct guest *guest) {
     for (size_t i = 0; i < RESOURCE_COUNT; i++)
@@ -209,7 +203,8 @@ static struct obstacle place(struct survey *survey, const struct guest *guest, c
     bool has_pool = false, has_platform = false;
 
     for (struct node *node = survey->nodes; node; node = node->next) {
-        if (!node->takes_guests || cc_text_equal(node->host, host) || !is_selected(guest, node))
+        if (!node->takes_guests || cc_text_equal(node->host, host) ||
+            !cc_node_selector_matches(&guest->selector, &node->labels))
             continue;
         has_pool = true;
         if (cc_platform_excludes(guest->platform, &node->labels))

@@ -10,7 +10,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
-#include "meta/host_fitness.h"
+#include "meta/node_fit.h"
 #include "meta/platform.h"
 #include "meta/pod_factory.h"
 #include "meta/pod_reason.h"
@@ -101,26 +101,13 @@ static bool is_refused(const struct op_pass *pass, const struct cc_pod *pod) {
            !is_pinned(pass, cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE));
 }
 
-static bool may_serve(const struct cc_node *node, const struct cc_pod *pod, const char *platform) {
-    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
-    const struct cc_condition *host =
-        cc_condition_find(node->conditions, node->condition_count, CC_NODE_CONDITION_HOST_READY);
-    const struct cc_strmap *labels = &node->base.meta.labels;
-
-    for (size_t i = 0; i < pod->node_selector.count; i++)
-        if (!cc_text_equal(cc_strmap_get(labels, pod->node_selector.items[i].key), pod->node_selector.items[i].value))
-            return false;
-    return ready && cc_text_equal(ready->status, "True") && !node->unschedulable &&
-           !(host && cc_text_equal(host->status, "False")) && !cc_platform_excludes(platform, labels);
-}
-
 bool op_has_candidate_node(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
 
     if (pass->controller->options.virtual_nodes)
         cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
     for (size_t i = 0; i < nodes.count; i++)
-        if (may_serve(cc_node_of(nodes.items[i]), pod, platform))
+        if (cc_node_may_serve(cc_node_of(nodes.items[i]), pod, platform))
             return true;
     return false;
 }

@@ -275,6 +275,8 @@ int cc_page_pull_body(struct cc_page_pull *pull, const struct cc_pull_file *file
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_sha256 *digest cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
     uint8_t found[CC_SHA256_BYTES];
+    if (!pull->downloads)
+        pull->downloads = cc_pack_downloads_new(&pull->source, pull->table);
     pull->sink = sink;
     pull->segment = 0;
     pull->at = 0;
@@ -353,7 +355,6 @@ int cc_page_pull_open(const struct cc_page_source *source, const struct cc_manif
     rc = plan_files(pull, config, arena, ret_plan, err);
     if (rc)
         return rc;
-    pull->downloads = cc_pack_downloads_new(&pull->source, pull->table);
     pull->output = cc_xmalloc(OUTPUT_BYTES);
     *ret = cc_take(pull);
     return 0;
@@ -367,15 +368,23 @@ int cc_page_pull_omit_zeros(const struct cc_page_pull *pull, struct cc_pull_plan
     return rc;
 }
 
-void cc_page_pull_free(struct cc_page_pull *pull) {
-    if (!pull)
-        return;
+struct cc_page_table *cc_page_pull_table(const struct cc_page_pull *pull) {
+    return pull->table;
+}
+
+struct cc_page_table *cc_page_pull_end(struct cc_page_pull *pull) {
+    struct cc_page_table *table = pull->table;
     while (pull->step_count > 0)
         drop_step(pull);
     for (size_t i = 0; i < FRAMES_KEPT; i++)
         let_go(pull->kept[i]);
     cc_pack_downloads_free(pull->downloads);
-    cc_page_table_free(pull->table);
     free(pull->output);
     free(pull);
+    return table;
+}
+
+void cc_page_pull_free(struct cc_page_pull *pull) {
+    if (pull)
+        cc_page_table_free(cc_page_pull_end(pull));
 }

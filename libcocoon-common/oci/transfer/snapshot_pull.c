@@ -5,9 +5,12 @@
 
 #include "aio/loop.h"
 #include "base/alloc.h"
+#include "base/assert.h"
 #include "base/text.h"
 #include "oci/encryption.h"
+#include "oci/layered_file.h"
 #include "oci/media_types.h"
+#include "oci/page_patch.h"
 #include "oci/page_pull.h"
 #include "oci/snapshot.h"
 #include "oci/snapshot_config.h"
@@ -25,9 +28,11 @@ struct pull {
     const struct cc_writer *sink;
     const struct cc_snapshot_config *config;
     struct cc_pull_plan plan;
-    struct cc_page_pull *pages; /* of a v3 snapshot, else NULL */
-    size_t window;              /* pieces that are fetched at once; 0 = one after another */
-    int64_t mtime_s;            /* the same for all entries */
+    struct cc_page_pull *pages;        /* of a v3 snapshot, else NULL */
+    size_t window;                     /* pieces that are fetched at once; 0 = one after another */
+    int64_t mtime_s;                   /* the same for all entries */
+    const struct cc_page_table *draft; /* whose pages are left out; NULL = none */
+    struct cc_arena arena;             /* of the config and the plan */
 };
 
 /* --- headers
@@ -180,7 +185,9 @@ static CC_YIELDS int write_file(const struct pull *pull, const struct cc_pull_fi
     int rc = make_header(pull, &entry, &header, err);
     if (rc == 0)
         rc = write_buffer(pull, &header, err);
-    if (rc == 0)
+    if (rc == 0 && file->content)
+        rc = pull->sink->write(pull->sink->ctx, file->content, (size_t)file->size, err);
+    else if (rc == 0)
         rc = pull->pages ? cc_page_pull_body(pull->pages, file, pull->sink, err) : write_body(pull, file, err);
     if (rc) {
         cc_err_wrap(err, "file %s", entry.name);
@@ -208,26 +215,32 @@ static CC_YIELDS int write_archive(const struct pull *pull, struct cc_err *err) 
 /* --- the whole ------------------------------------------------------------------------------------------------------
  */
 
+static bool is_v3(const struct cc_manifest *manifest) {
+    return strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0;
+}
+
 static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *manifest,
-                                const struct cc_snapshot_config *config, struct cc_arena *arena, struct cc_err *err) {
+                                const struct cc_snapshot_config *config, struct cc_err *err) {
     const struct cc_snapshot_pull_options *options = pull->options;
     const char *directory = cc_text_or(options->spool_directory, cc_text_or(getenv("TMPDIR"), "/tmp"));
     const struct cc_page_source source = {pull->registry, options->repository, directory, options->cache,
                                           options->counts};
-    int rc = cc_page_pull_open(&source, manifest, config, arena, &pull->plan, &pull->pages, err);
+    if (!is_v3(manifest))
+        return cc_err_set(err, CC_UNSUPPORTED, "a draft needs format v3");
+    int rc = cc_page_pull_open(&source, manifest, config, &pull->arena, &pull->plan, &pull->pages, err);
     if (rc == 0 && options->omits_zeros)
-        rc = cc_page_pull_omit_zeros(pull->pages, &pull->plan, arena, err);
-    if (rc)
-        cc_page_pull_free(cc_take(pull->pages));
+        rc = cc_page_pull_omit_zeros(pull->pages, &pull->plan, &pull->arena, err);
+    if (rc == 0 && pull->draft)
+        rc =
+            cc_page_patch_plan(cc_page_pull_table(pull->pages), pull->draft, directory, &pull->plan, &pull->arena, err);
     return rc;
 }
 
 static CC_YIELDS int pull_files(struct pull *pull, const struct cc_manifest *manifest,
                                 const struct cc_snapshot_config *config, struct cc_err *err) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    int rc = strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0
-                 ? open_pages(pull, manifest, config, &arena, err)
-                 : cc_pull_plan_make(manifest, config, &arena, &pull->plan, err);
+    int rc = pull->pages       ? 0
+             : is_v3(manifest) ? open_pages(pull, manifest, config, err)
+                               : cc_pull_plan_make(manifest, config, &pull->arena, &pull->plan, err);
     if (rc)
         return rc;
     pull->config = config;
@@ -235,32 +248,44 @@ static CC_YIELDS int pull_files(struct pull *pull, const struct cc_manifest *man
         pull->window = cc_prefetch_window(pull->plan.in_bytes, pull->plan.out_bytes, pull->options->concurrency,
                                           pull->options->budget_mib > 0 ? pull->options->budget_mib * MIB : 0);
     rc = write_archive(pull, err);
-    cc_page_pull_free(cc_take(pull->pages));
     pull->config = NULL;
     return rc;
 }
 
+/* A delta takes space twice: as it arrives, and where it fills holes of the draft. */
+static void list_changes(struct pull *pull, struct cc_snapshot_config *config) {
+    config->file_count = pull->plan.file_count;
+    config->files = CC_ARENA_ARRAY(&pull->arena, struct cc_snapshot_file, config->file_count + 1);
+    for (size_t i = 0; i < config->file_count; i++) {
+        const struct cc_pull_file *file = &pull->plan.files[i];
+        config->files[i] =
+            (struct cc_snapshot_file){.name = file->name, .size = file->size * (cc_layered_owner(file->name) ? 2 : 1)};
+    }
+}
+
 /* An admission may wait, so it must not hold the gate. */
-static CC_YIELDS int open_and_admit(const struct pull *pull, const struct cc_manifest *manifest, struct cc_arena *arena,
+static CC_YIELDS int open_and_admit(struct pull *pull, const struct cc_manifest *manifest,
                                     struct cc_snapshot_config *ret, struct cc_err *err) {
     const struct cc_snapshot_pull_options *options = pull->options;
     const char *key = cc_manifest_key(manifest);
     if (key && !cc_snapshot_key_belongs_to(key, options->namespace))
         return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
-    int rc = cc_snapshot_open_config(pull->registry, options->repository, manifest, arena, ret, err);
-    return rc == 0 && options->admit ? options->admit(options->admit_ctx, manifest, ret, err) : rc;
+    int rc = cc_snapshot_open_config(pull->registry, options->repository, manifest, &pull->arena, ret, err);
+    if (rc == 0 && pull->draft)
+        rc = open_pages(pull, manifest, ret, err);
+    if (rc || !options->admit)
+        return rc;
+    struct cc_snapshot_config written = *ret;
+    if (pull->draft)
+        list_changes(pull, &written);
+    return options->admit(options->admit_ctx, manifest, &written, err);
 }
 
-static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+static CC_YIELDS int pull_gated(struct pull *pull, const struct cc_manifest *manifest, bool is_index,
+                                struct cc_err *err) {
     struct cc_snapshot_config config;
-    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     struct cc_semaphore *gate = pull->options->gate;
-    bool is_index = false;
-    int rc = cc_snapshot_fetch_manifest(pull->registry, pull->options->repository, pull->options->tag, &is_index,
-                                        pull->options->ret_digest, &manifest, err);
-    if (rc == 0)
-        rc = open_and_admit(pull, manifest, &arena, &config, err);
+    int rc = open_and_admit(pull, manifest, &config, err);
     if (rc)
         return rc;
     /* contract/05 9.2: plain v1 needs no gate. */
@@ -282,14 +307,42 @@ static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
     return rc;
 }
 
-int cc_snapshot_pull_with(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
-                          const struct cc_writer *sink, struct cc_err *err) {
-    struct pull pull = {
-        .registry = registry, .options = options, .sink = sink, .mtime_s = cc_now_wall().ns / CC_NS_PER_S};
-    int rc = pull_gated(&pull, err);
+/* A NULL manifest stands for that of the tag. ret_pages may be NULL. */
+static CC_YIELDS int run(struct pull *pull, const struct cc_manifest *manifest, struct cc_page_table **ret_pages,
+                         struct cc_err *err) {
+    const struct cc_snapshot_pull_options *options = pull->options;
+    struct cc_manifest *fetched cc_cleanup(cc_manifest_free_p) = NULL;
+    bool is_index = false;
+    pull->mtime_s = cc_now_wall().ns / CC_NS_PER_S;
+    int rc = manifest ? 0
+                      : cc_snapshot_fetch_manifest(pull->registry, options->repository, options->tag, &is_index,
+                                                   options->ret_digest, &fetched, err);
+    if (rc == 0)
+        rc = pull_gated(pull, manifest ? manifest : fetched, is_index, err);
+    if (rc == 0 && ret_pages)
+        *ret_pages = cc_page_pull_end(cc_take(pull->pages));
+    cc_page_pull_free(pull->pages);
+    cc_arena_done(&pull->arena);
     if (rc)
         cc_err_wrap(err, "pull snapshot %s:%s", options->repository, options->tag);
     return rc;
+}
+
+int cc_snapshot_pull_with(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
+                          const struct cc_writer *sink, struct cc_err *err) {
+    return run(&(struct pull){.registry = registry, .options = options, .sink = sink}, NULL, NULL, err);
+}
+
+int cc_draft_pull(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
+                  const struct cc_manifest *manifest, const struct cc_writer *sink, struct cc_page_table **ret_pages,
+                  struct cc_err *err) {
+    cc_assert(is_v3(manifest));
+    return run(&(struct pull){.registry = registry, .options = options, .sink = sink}, manifest, ret_pages, err);
+}
+
+int cc_draft_pull_changes(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
+                          const struct cc_page_table *pages, const struct cc_writer *sink, struct cc_err *err) {
+    return run(&(struct pull){.registry = registry, .options = options, .sink = sink, .draft = pages}, NULL, NULL, err);
 }
 
 int cc_snapshot_pull(const struct cc_registry *registry, const char *repository, const char *tag,

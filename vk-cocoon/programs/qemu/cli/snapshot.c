@@ -20,9 +20,11 @@
 #include "host/sync.h"
 #include "host/util.h"
 #include "store/archive.h"
+#include "store/draft.h"
 #include "store/store.h"
 
 #define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"
+#define SEAL "draft_seal" /* the field that makes a record a draft's */
 
 void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));
@@ -53,6 +55,8 @@ bool snapshot_lock(const json_t *snapshot, int operation) {
 
 json_t *snapshot_open(const char *verb, const char *reference) {
     json_t *before cc_cleanup(cc_json_decref_p) = snapshot_finished(verb, reference);
+    if (json_object_get(before, SEAL))
+        die("%s: %s is a draft, which only `snapshot import --onto` can use", verb, reference);
     snapshot_lock(before, LOCK_SH);
     return snapshot_finished(verb, cc_json_text(before, "id"));
 }
@@ -216,18 +220,33 @@ int snapshot_export(struct arguments *arguments) {
     return 0;
 }
 
+static int import_onto(const json_t *draft, const char *files, json_t **ret_config, struct cc_err *err) {
+    char path[PATH_BYTES];
+    snapshot_dir(path, draft);
+    int rc = archive_import_changes(dup(STDIN_FILENO), files, ret_config, err);
+    return rc ? rc : draft_patch(path, json_object_get(draft, SEAL), files, err);
+}
+
 int snapshot_import(struct arguments *arguments) {
     const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
+    const char *onto = take_option(arguments, "--onto");
+    bool is_draft = take_flag(arguments, "--draft");
     expect_words(arguments, 0, "snapshot import --name NAME < ARCHIVE");
     char path[PATH_BYTES];
     struct cc_err err;
+    json_t *draft cc_cleanup(cc_json_decref_p) = onto ? snapshot_finished("import", onto) : NULL;
+    if (draft && !json_object_get(draft, SEAL))
+        die("import: %s is not a draft", onto);
     json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(name ? name : "imported", false, path);
     json_t *config cc_cleanup(cc_json_decref_p) = NULL;
-    if (archive_import(dup(STDIN_FILENO), path, &config, &err))
+    if (draft ? import_onto(draft, path, &config, &err) : archive_import(dup(STDIN_FILENO), path, &config, &err))
         die("import: %s", err.msg);
     sync_path(path);
     /* The id is new and the name the caller's, whatever the envelope says (contract/05 chapter 5). */
+    json_object_del(config, SEAL);
     json_object_update_missing(snapshot, config);
+    if (is_draft)
+        cc_json_set_new(snapshot, SEAL, draft_seal(path));
     if (!cc_text_is_empty(description))
         cc_json_set_text(snapshot, "description", description);
     finish(snapshot);

@@ -92,12 +92,12 @@ void archive_export(int out, json_t *envelope, const char *directory) {
 
 struct import {
     int directory;
-    bool has_end;
+    bool takes_changes, has_end;
     size_t entries;
     int64_t bytes;
     struct cc_buf envelope;
     /* The current entry. */
-    bool is_envelope;
+    bool is_envelope, is_change;
     int file; /* -1: its data goes to no file */
     struct cc_arena arena;
     struct cc_file_layout layout;
@@ -128,12 +128,13 @@ static int begin_entry(struct import *import, const struct cc_tar_entry *entry, 
     const char *owner = cc_layered_owner(name);
     if (owner && cc_text_equal(name + strlen(owner), CC_LAYERED_HASHES)) /* 0.5.0 exports every file of a folder */
         return 0;
-    if (owner)
+    import->is_change = owner && import->takes_changes && !cc_text_ends_with(name, CC_LAYERED_BASE);
+    if (owner && !import->is_change)
         return cc_err_set(err, CC_PROTOCOL,
                           "\"%s\" is part of a layered file; export the snapshot with the release that saved it", name);
     int rc = cc_file_layout_parse(map, size, entry->size, &import->arena, &import->layout, err);
     if (rc == 0)
-        rc = create_hashes(import, name, err);
+        rc = create_hashes(import, owner ? owner : name, err);
     if (rc)
         return rc;
     import->next_run = 0;
@@ -181,7 +182,7 @@ static int read_events(struct import *import, struct cc_tar_reader *reader, stru
             rc = begin_entry(import, cc_tar_reader_entry(reader), err);
         else if (event == CC_TAR_DATA)
             rc = write_data(import, data, count, err);
-        else if (import->file >= 0 && fsync(import->file))
+        else if (import->file >= 0 && !import->is_change && fsync(import->file))
             rc = cc_err_errno(err, errno, "fsync");
         else
             close_entry(import);
@@ -226,9 +227,11 @@ static int read_envelope(const struct import *import, json_t **ret_config, struc
     return 0;
 }
 
-int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
+static int import_into(int take_input, const char *directory, bool takes_changes, json_t **ret_config,
+                       struct cc_err *err) {
     gzFile input = gzdopen(take_input, "rb"); /* reads plain input too */
-    struct import import = {.directory = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC), .file = -1};
+    struct import import = {
+        .directory = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC), .takes_changes = takes_changes, .file = -1};
     cc_buf_init(&import.envelope, ARCHIVE_ENVELOPE_BYTES_MAX);
     int rc = import.directory < 0 ? cc_err_errno(err, errno, "open %s", directory) : read_entries(&import, input, err);
     if (rc == 0)
@@ -238,4 +241,12 @@ int archive_import(int take_input, const char *directory, json_t **ret_config, s
     cc_buf_done(&import.envelope);
     gzclose(input);
     return rc;
+}
+
+int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
+    return import_into(take_input, directory, false, ret_config, err);
+}
+
+int archive_import_changes(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
+    return import_into(take_input, directory, true, ret_config, err);
 }

@@ -293,6 +293,8 @@ SUITES = [
     vm("workloads", 1800, f"{GUEST} hack/boot-layer", '"$(hack/python-client)"'),
     oracle("oracle", RELEASE, 3200, "", '"$@"'),
     endurance("endurance", RELEASE, 720, "$((${ROTATION:-$RANDOM} % 1000000))", "--minutes ${MINUTES:-10}"),
+    Suite("endurance-moves", 'SEED=${ROTATION:-} MINUTES=${MINUTES:-5} test/endurance/moves.py "$@"', RELEASE, 420,
+          f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms"),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms"),

@@ -287,8 +287,8 @@ static int open_registry(struct app *app, struct cc_err *err) {
 
 static int serve_prefetch(void *ctx, const struct vk_prefetch_request *request, struct cc_err *err) {
     struct app *app = ctx;
-    return app->snapshots ? vk_prefetch_serve(app->snapshots, &app->kube, request, err)
-                          : cc_err_set(err, CC_UNAVAILABLE, "the node is starting");
+    return app->provider && !app->is_stopping ? vk_prefetch_serve(app->snapshots, &app->kube, request, err)
+                                              : cc_err_set(err, CC_UNAVAILABLE, "the node is starting or stopping");
 }
 
 /* Bound before the first API write, as the others are. */

@@ -1,6 +1,7 @@
 #include "store/tags.h"
 
 #include "base/text.h"
+#include "meta/drain_target.h"
 #include "meta/fork_source.h"
 #include "meta/platform.h"
 #include "meta/runtime.h"
@@ -14,8 +15,13 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
                 const char *tag, struct cc_arena *arena, struct op_tag *ret, struct cc_err *err) {
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
-    *ret = (struct op_tag){
-        .made_from = "", .copied_from = "", .captured_on = "", .image = "", .evicted_pod = "", .state_loss = ""};
+    *ret = (struct op_tag){.made_from = "",
+                           .copied_from = "",
+                           .captured_on = "",
+                           .drafted_on = "",
+                           .image = "",
+                           .evicted_pod = "",
+                           .state_loss = ""};
     int rc = cc_registry_describe(registry, vm_name, tag, arena, &ret->is_present, &annotations, ret->id.digest, err);
     if (rc != 0)
         return rc;
@@ -29,6 +35,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
     ret->captured_on = cc_strmap_text(&annotations, CC_ANNOTATION_CAPTURED_ON);
+    ret->drafted_on = cc_strmap_text(&annotations, CC_ANNOTATION_DRAFTED_ON);
     ret->position = cc_position_of_manifest(&annotations);
     cc_ignore(cc_rfc3339_parse(cc_strmap_text(&annotations, CC_ANNOTATION_SAVED), &ret->saved), "it stays unset");
     ret->size = cc_guest_size_parse(cc_strmap_get(&annotations, CC_ANNOTATION_GUEST_SIZE));

@@ -1,10 +1,20 @@
 """A guest that runs churn.c, and what it must still know."""
 import dataclasses
+import pathlib
+import subprocess
 
 from cluster import Mismatch, StateLost
 from installation import run
+from oci_layout import entry, tar_of, write_layout
 
 DISK_LEVELS, MEMORY_LEVELS = (50, 90, 97, 99, 99, 99), (30, 99, 99)
+
+
+def write_image(folder):
+    program = folder / "churn"
+    source = pathlib.Path(__file__).with_name("churn.c")
+    subprocess.run(["gcc", "-D_GNU_SOURCE", "-O2", "-fno-tree-vectorize", "-static", "-s", "-o", program, source], check=True)
+    return write_layout(folder / "image", [tar_of([entry("bin/"), entry("bin/churn", program.read_bytes(), mode=0o755)])])
 
 
 def choose_work(chooser, is_light):

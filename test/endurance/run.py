@@ -16,8 +16,8 @@ import tempfile
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "local"), str(HERE.parent / "cluster")]
 from cluster import REPO, Mismatch  # noqa: E402
+from guest import write_image  # noqa: E402
 from machine import Machine, create_outside  # noqa: E402
-from oci_layout import entry, tar_of, write_layout  # noqa: E402
 from small_disk import small_disk  # noqa: E402
 
 DISK_MIB = 40 << 10  # a file of the test takes what a step does not want free
@@ -40,12 +40,6 @@ def fill_caches(tree):
     """Downloads and builds, since the machine has no network."""
     with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:
         subprocess.run([sys.executable, "-B", "-c", PREPARE, empty], cwd=tree / "packaging", check=True, stdout=subprocess.DEVNULL)
-
-
-def write_image(folder):
-    program = folder / "churn"
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-O2", "-fno-tree-vectorize", "-static", "-s", "-o", program, HERE / "churn.c"], check=True)
-    return write_layout(folder / "image", [tar_of([entry("bin/"), entry("bin/churn", program.read_bytes(), mode=0o755)])])
 
 
 def play(machine, options, image):

@@ -355,7 +355,7 @@ CC_YIELDS static int serve_prefetch(void *arg, struct cc_err *err) {
 int sim_node_prefetch(struct sim_daemon *daemon, const struct vk_prefetch_request *request, struct cc_err *err) {
     struct sim_node_core *core = daemon->node_core;
 
-    if (!core || !core->snapshots || daemon->is_dead)
+    if (!core || !core->provider || daemon->is_dead)
         return cc_err_set(err, CC_UNAVAILABLE, "connection refused");
     struct prefetch *prefetch = CC_NEW(struct prefetch);
 

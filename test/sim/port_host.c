@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "runtimes.h"
+#include "drafts.h"
 #include "local_copies.h"
 #include "platforms.h"
 #include "reboots.h"
@@ -301,6 +302,7 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
     if (!daemon_of(ctx)->is_dead && options->snapshot)
         sim_check_fork(daemon_of(ctx), options->name, options->snapshot);
     sim_runtimes_check_clone(daemon_of(ctx), options->snapshot);
+    sim_drafts_check_clone(daemon_of(ctx), options->snapshot);
     sim_check_launch(daemon_of(ctx), options->name);
     if (options->boots)
         sim_reboots_check_boot(daemon_of(ctx), options);

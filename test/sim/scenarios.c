@@ -13,6 +13,7 @@
 #include "fencing.h"
 #include "lost_hosts.h"
 #include "meta/keys.h"
+#include "drafts.h"
 #include "pre_copy.h"
 #include "oci/reference.h"
 #include "pools.h"
@@ -534,6 +535,18 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-pre-copy-shutdown", "the host shuts down during that upload", 2, story_pre_copy_shutdown},
     {"v3-pre-copy-late", "its base arrives after the set's deletion", 2, story_pre_copy_late},
     {"v3-prefetch-refused", "nodes are asked to prefetch what they must not", 2, story_prefetch_refused},
+    {"v3-draft-move", "the target of a move imports a draft, and patches it", 2, story_draft_move},
+    {"v3-draft-drain", "a drained guest resumes on the node that has its draft", 3, story_draft_drain},
+    {"v3-encrypted-draft", "the same with encryption", 3, story_draft_drain},
+    {"v3-draft-wrong-guess", "the node with the draft is cordoned before the resume", 3, story_draft_wrong_guess},
+    {"v3-draft-damaged", "the draft changes on its disk", 2, story_draft_damaged},
+    {"v3-draft-restart", "the target restarts with its draft", 2, story_draft_restart},
+    {"v3-draft-cancelled", "the move is cancelled after the import of its draft", 2, story_draft_cancelled},
+    {"v3-draft-set-deleted", "the set is deleted after the import of its draft", 3, story_draft_set_deleted},
+    {"v3-encrypted-draft-key", "the draft's key is deleted", 2, story_draft_key_deleted},
+    {"v3-draft-unschedulable", "the pod could not be scheduled on the target", 2, story_draft_unschedulable},
+    {"v3-draft-no-space", "the target lacks the space, and later becomes short of it", 2, story_draft_no_space},
+    {"v3-draft-paused", "a guest that its host has paused is drained", 2, story_draft_paused},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

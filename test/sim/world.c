@@ -20,6 +20,7 @@
 #include "full_memory.h"
 #include "runtimes.h"
 #include "sim.h"
+#include "support/node/fake_host_internal.h"
 #include "tag_clones.h"
 
 #ifdef CC_ASAN
@@ -150,6 +151,8 @@ static void build(struct sim_world *world) {
         /* With noise most of a pack is outdated by each hibernate, so that pushes repack. */
         if (!scenario && world->writes_v3 && sim_random_below(&world->packs_random, 2) == 0)
             fake_host_set_memory_noise(world->hosts[i], NOISE_BYTES);
+        world->hosts[i]->has_drafts =
+            scenario ? strstr(scenario->name, "-draft") != NULL : seed % 5 != 0 && world->writes_v3;
         fake_host_set_neighbour(world->hosts[i], SIM_STATIC_IP);
         world->macos[i] = fake_macos_new();
         fake_macos_attach(world->macos[i], world->hosts[i], (unsigned)i + 1);

@@ -14,6 +14,7 @@
 #include "provider/host/pending_checks.h"
 #include "provider/host/set_aside.h"
 #include "provider/host/snapshot_cache.h"
+#include "provider/host/space_rule.h"
 #include "provider/host/space_pauses.h"
 #include "provider/host/space_relief.h"
 #include "provider/host/tag_writes.h"
@@ -34,6 +35,7 @@
 #include "provider/publish/status_write.h"
 #include "provider/recovery/cache_expiry.h"
 #include "provider/recovery/deferred_check.h"
+#include "provider/recovery/draft_review.h"
 #include "provider/recovery/fork_capture_review.h"
 #include "provider/recovery/image_gc.h"
 #include "provider/recovery/lost_removal.h"
@@ -107,6 +109,8 @@ void vk_provider_free(struct vk_provider *provider) {
     }
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
         vk_push_slot_release(entry);
+    while (provider->space_claims) /* the import of a draft outlives the provider */
+        vk_space_release(provider->space_claims);
     vk_entries_free(provider);
     vk_names_free(provider);
     json_decref(provider->address_owners);
@@ -164,6 +168,8 @@ void vk_provider_start(struct vk_provider *provider) {
         vk_task_start(provider, "deferred checks", vk_deferred_check_loop, provider, NULL);
     if (vk_registry(provider) && provider->options.cached_snapshots_max > 0)
         vk_task_start(provider, "cache expiry", vk_cache_expiry_loop, provider, NULL);
+    if (vk_registry(provider))
+        vk_task_start(provider, "draft review", vk_draft_review_loop, provider, NULL);
     if (vk_registry(provider) && provider->options.capture_journal.store)
         vk_task_start(provider, "fork captures", vk_fork_capture_review_loop, provider, NULL);
     if (provider->options.snapshot_directory)

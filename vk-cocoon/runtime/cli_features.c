@@ -125,6 +125,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
             boots_disks = vk_help_has_flag(help, "--boot");
         if (cc_text_equal(row->verb, "hibernate"))
             features.can_compact = vk_help_has_flag(help, "--share");
+        if (cc_text_equal(row->verb, "import"))
+            features.has_drafts = vk_help_has_flag(help, "--onto");
         if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
             continue;
         features.missing |= row->feature;

@@ -149,6 +149,9 @@ CC_YIELDS int vk_cli_snapshot_export(void *ctx, const char *snapshot, struct vk_
                                      struct cc_reader *ret_reader, struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                      struct cc_writer *ret_writer, struct cc_err *err);
+bool vk_cli_has_drafts(void *ctx);
+CC_YIELDS int vk_cli_draft_import(void *ctx, const char *snapshot, const char *onto, struct vk_transfer **ret,
+                                  struct cc_writer *ret_writer, struct cc_err *err);
 CC_YIELDS int vk_cli_image_import(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,
                                   struct cc_err *err);
 CC_YIELDS int vk_cli_transfer_finish(void *ctx, struct vk_transfer *transfer, struct cc_err *err);

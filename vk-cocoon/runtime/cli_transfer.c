@@ -168,8 +168,9 @@ int vk_cli_snapshot_export(void *ctx, const char *snapshot, struct vk_transfer *
     return rc;
 }
 
-int vk_cli_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer **ret, struct cc_writer *ret_writer,
-                           struct cc_err *err) {
+/* flag may be NULL. */
+static int import_snapshot(void *ctx, const char *snapshot, const char *flag, struct vk_transfer **ret,
+                           struct cc_writer *ret_writer, struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "snapshot import", snapshot);
@@ -178,11 +179,31 @@ int vk_cli_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer *
     if (rc != 0)
         return rc;
     rc = vk_arguments_snapshot_import(&call.arguments, snapshot, err);
+    if (flag)
+        cc_strlist_add(&call.arguments.words, call.arguments.arena, flag);
     if (rc == 0)
         rc = transfer_start(ctx, &call, false, ret, err);
     if (rc == 0)
         *ret_writer = (struct cc_writer){.write = write_import, .ctx = *ret};
     return rc;
+}
+
+int vk_cli_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer **ret, struct cc_writer *ret_writer,
+                           struct cc_err *err) {
+    return import_snapshot(ctx, snapshot, NULL, ret, ret_writer, err);
+}
+
+bool vk_cli_has_drafts(void *ctx) {
+    const struct vk_cocoon_cli *cli = ctx;
+
+    return cli->features.has_drafts;
+}
+
+int vk_cli_draft_import(void *ctx, const char *snapshot, const char *onto, struct vk_transfer **ret,
+                        struct cc_writer *ret_writer, struct cc_err *err) {
+    char *flag cc_cleanup(cc_free_p) = onto ? cc_xasprintf("--onto=%s", onto) : cc_xstrdup("--draft");
+
+    return import_snapshot(ctx, snapshot, flag, ret, ret_writer, err);
 }
 
 int vk_cli_image_import(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,

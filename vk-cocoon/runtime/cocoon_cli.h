@@ -35,6 +35,7 @@ struct vk_cli_features {
     unsigned missing;                                 /* mask of enum vk_feature */
     bool can_share;                                   /* `--share`, which only cocoon-qemu has */
     bool can_compact;                                 /* `vm compact` and `vm hibernate --share`, which came together */
+    bool has_drafts;                                  /* `snapshot import --draft` and `--onto` */
     uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };
 /* "`vm logs` (kubectl logs fails), ..." for the missing features in the mask `wanted` that users notice, or "". */

@@ -198,6 +198,12 @@ struct vk_runtime_ops {
     /* Removes the name first (06 2.4), then opens a sink. */
     CC_YIELDS int (*snapshot_import)(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                      struct cc_writer *ret_writer, struct cc_err *err);
+    /* Whether the host has drafts, which are imports that only one later import can use. NULL = it does not. */
+    bool (*has_drafts)(void *ctx);
+    /* snapshot_import of a draft if `onto` is NULL. Otherwise `onto` is a draft's id, and the archive has the changes
+     * since (oci/page_patch.h). That uses the draft up, whatever the result, and the caller removes what is left. */
+    CC_YIELDS int (*draft_import)(void *ctx, const char *snapshot, const char *onto, struct vk_transfer **ret,
+                                  struct cc_writer *ret_writer, struct cc_err *err);
 
     /* *ret false only when the host positively says so. */
     CC_YIELDS int (*image_present)(void *ctx, const char *name_or_digest, bool *ret, struct cc_err *err);

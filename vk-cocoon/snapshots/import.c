@@ -1,19 +1,23 @@
 #include "obs/log.h"
 #include "snapshots/snapshots_internal.h"
 
+static int start(struct vk_import *import, struct cc_err *err) {
+    const struct vk_runtime_ops *ops = import->runtime->ops;
+    void *ctx = import->runtime->ctx;
+
+    if (import->is_image)
+        return ops->image_import(ctx, import->name, &import->transfer, &import->writer, err);
+    if (import->is_draft || import->onto)
+        return ops->draft_import(ctx, import->name, import->onto, &import->transfer, &import->writer, err);
+    return ops->snapshot_import(ctx, import->name, &import->transfer, &import->writer, err);
+}
+
 static int import_write(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
     struct vk_import *import = ctx;
-    const struct vk_runtime *runtime = import->runtime;
+    int rc = import->transfer ? 0 : start(import, err);
 
-    if (!import->transfer) {
-        int rc =
-            import->is_image
-                ? runtime->ops->image_import(runtime->ctx, import->name, &import->transfer, &import->writer, err)
-                : runtime->ops->snapshot_import(runtime->ctx, import->name, &import->transfer, &import->writer, err);
-        if (rc != 0)
-            return rc;
-    }
-    int rc = import->writer.write(import->writer.ctx, bytes, count, err);
+    if (rc == 0)
+        rc = import->writer.write(import->writer.ctx, bytes, count, err);
     if (rc == 0 && import->meter)
         vk_meter_add(import->meter, count);
     if (rc == 0 && import->patience)

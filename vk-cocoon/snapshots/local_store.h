@@ -10,6 +10,10 @@
 #include "base/attributes.h"
 #include "base/error.h"
 
+/* Followed by the first digits of a manifest's digest, the local name of that snapshot. */
+#define VK_PULLED_PREFIX "vk-pulled-"
+#define VK_PULLED_DIGITS 32
+
 struct vk_snapshots;
 
 /* In the holder's memory, which must not move. Zeroed = not held. */

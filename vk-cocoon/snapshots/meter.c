@@ -45,6 +45,8 @@ void vk_meter_declare_metrics(struct vk_snapshots *snapshots, struct cc_metrics 
                                                 "Stored bytes of v3 snapshots that were moved or spared.", by_kind);
     snapshots->base_uses = cc_metrics_counter(metrics, "cocoon_vk_incremental_base_total",
                                               "Bases that were checked for a push.", by_result);
+    snapshots->draft_uses = cc_metrics_counter(metrics, "cocoon_vk_incremental_draft_total",
+                                               "Resumes that tried to patch a draft.", by_result);
     snapshots->repacks = cc_metrics_counter(metrics, "cocoon_vk_incremental_repacked_total",
                                             "Packs that were replaced to limit fragmentation.", none);
 }

@@ -4,10 +4,12 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/drain_target.h"
 #include "meta/keys.h"
-#include "meta/move.h"
-#include "meta/snapshot_owner.h"
+#include "meta/node_fit.h"
+#include "meta/platform.h"
 #include "meta/vm_spec.h"
+#include "obs/log.h"
 #include "oci/media_types.h"
 #include "oci/page_fetch.h"
 #include "oci/reference.h"
@@ -140,21 +142,78 @@ CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *
 
 /* --- who may ask for what ----------------------------------------------------------------------------------------- */
 
-/* Without the admission policies a pod's annotations can name any VM, but not another namespace. */
-static bool belongs_to(const struct cc_manifest *base, const struct cc_pod *pod) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_snapshot_owner owner, user;
-
-    cc_snapshot_owner_parse(&base->annotations, &owner);
-    cc_snapshot_owner_of_pod(pod, &user);
-    if (cc_manifest_key(base) && !cc_snapshot_key_belongs_to(cc_manifest_key(base), user.namespace))
-        return false;
-    return cc_text_equal(owner.namespace, user.namespace) && !cc_snapshot_owner_refusal(&owner, &user, &arena);
+static int add_guest(void *fit, const json_t *pod, struct cc_err *err CC_UNUSED) {
+    cc_fit_add_guest(fit, pod);
+    return 0;
 }
 
-CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct cc_pod *pod, struct cc_err *err) {
-    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME), *namespace = pod->base.meta.namespace;
+static void forget_guests(void *ctx) {
+    struct cc_fit *fit = ctx;
+
+    cc_fit_init(fit, fit->node);
+}
+
+struct move {
+    const struct cc_kube *kube;
+    const json_t *json;
+    const struct cc_pod *pod; /* the same, decoded */
+};
+
+/* A draft is a tenant's memory in plain text, and whoever edits a set can name any node as its target. */
+CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, const struct move *move,
+                                         struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *own cc_cleanup(cc_json_decref_p) = NULL, *source cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
+    const struct cc_kube_selection guests = {.resource = &cc_pod_resource,
+                                             .namespace = "",
+                                             .field_selector = cc_arena_printf(&arena, "spec.nodeName=%s", ref.name)};
+    struct cc_strmap labels = {0};
+    struct cc_fit fit;
+    int rc = cc_kube_get(move->kube, &ref, &own, err);
+
+    ref.name = move->pod->node_name;
+    if (rc == 0)
+        rc = cc_kube_get(move->kube, &ref, &source, err);
+    cc_fit_init(&fit, own);
+    if (rc == 0)
+        rc = cc_kube_list(move->kube, &guests, add_guest, forget_guests, &fit, NULL, err);
+    if (rc != 0)
+        return rc;
+    cc_json_strmap(cc_json_path(source, "metadata", "labels", NULL), &arena, &labels);
+    const char *platform = cc_platform_of_guest(cc_pod_annotation(move->pod, CC_KEY_PLATFORM), &labels, &arena);
+    const char *obstacle = cc_fit_obstacle_for_successor(&fit, move->json, platform);
+
+    return obstacle ? cc_err_set(err, CC_DENIED, "this Node %s", obstacle) : 0;
+}
+
+CC_YIELDS static int create_draft(struct vk_snapshots *snapshots, const struct move *move,
+                                  const struct cc_manifest *base, struct cc_err *err) {
+    if (!vk_drafts_are_supported(snapshots))
+        return cc_err_set(err, CC_UNSUPPORTED, "this host's runtime has no drafts");
+    int rc = check_may_come_here(snapshots, move, err);
+
+    return rc != 0 ? rc : vk_draft_create(snapshots, move->pod, base, err);
+}
+
+/* The target of a drain is only a guess, which is worth nothing without a draft. */
+CC_YIELDS static int take_base(struct vk_snapshots *snapshots, const struct move *move, const char *vm_name,
+                               const struct cc_manifest *base, struct cc_err *err) {
+    int rc = create_draft(snapshots, move, base, err);
+
+    if (rc == 0 || rc == CC_CANCELED || rc == CC_TIMEOUT || cc_pod_is_drained(move->pod))
+        return rc;
+    if (rc != CC_UNSUPPORTED)
+        cc_log_warn("no draft is kept, only packs are cached", CC_KV("vm", vm_name), CC_KV("error", err->msg));
+    *err = (struct cc_err){0};
+    return download_base(snapshots, vm_name, base, err);
+}
+
+CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct move *move, struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(move->pod, CC_KEY_VM_NAME), *namespace = move->pod->base.meta.namespace;
     struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    char digest[CC_DIGEST_BYTES];
     int rc = vk_gate_enter(&snapshots->prefetch_gate, namespace, err);
 
     if (rc != 0)
@@ -162,11 +221,13 @@ CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct cc_p
     if (cc_repository_is_valid(vm_name))
         rc = cc_base_tag_read(&snapshots->registry, vm_name, CC_TAG_BASE, &base, err);
     if (rc == 0)
-        rc = base.kind == CC_BASE_TAG_BASE && belongs_to(base.manifest, pod)
-                 ? download_base(snapshots, vm_name, base.manifest, err)
+        rc = cc_base_tag_take_snapshot(&base, &manifest, digest, err);
+    if (rc == 0)
+        rc = manifest && vk_manifest_belongs_to(manifest, move->pod)
+                 ? take_base(snapshots, move, vm_name, manifest, err)
                  : cc_err_set(err, CC_DENIED, "the pod's VM has no base of its own");
     vk_gate_leave(&snapshots->prefetch_gate, namespace);
-    return rc != 0 ? rc : download_image(snapshots, namespace, vm_name, base.manifest, err);
+    return rc != 0 ? rc : download_image(snapshots, namespace, vm_name, manifest, err);
 }
 
 int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube,
@@ -187,10 +248,10 @@ int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube
         rc = cc_pod_decode(response, &pod, err);
     if (rc != 0 && rc != CC_NOT_FOUND)
         return rc;
-    const char *target = pod ? cc_pod_move_target(cc_pod_of(pod)) : NULL;
+    const char *target = pod ? cc_pod_destination(cc_pod_of(pod)) : NULL;
 
     rc = target && cc_text_equal(target, snapshots->node_name)
-             ? fetch_for(snapshots, cc_pod_of(pod), err)
+             ? fetch_for(snapshots, &(struct move){kube, response, cc_pod_of(pod)}, err)
              : cc_err_set(err, CC_DENIED, "no such pod moves to this node");
     cc_object_unref(pod);
     return rc;

@@ -12,6 +12,7 @@
 #include "obs/log.h"
 #include "oci/pack_check.h"
 #include "oci/reference.h"
+#include "oci/snapshot_internal.h"
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -76,6 +77,7 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
         return;
     cc_flights_free(snapshots->pulls);
     cc_flights_free(snapshots->images);
+    vk_drafts_free(snapshots);
     cc_arena_done(&snapshots->boot_arena);
     cc_checked_packs_free(snapshots->checked_packs);
     free(snapshots->node_name);
@@ -117,6 +119,7 @@ struct vk_pull {
     bool skip_if_local;
     char digest[CC_DIGEST_BYTES]; /* of the manifest that is pulled; "" until it is known */
     void *ticket;                 /* of the guard */
+    struct vk_draft *draft;       /* that it patches; NULL = it pulls everything */
     struct vk_pull *next;
 };
 
@@ -134,8 +137,11 @@ CC_YIELDS static int admit_pull(void *ctx, const struct cc_manifest *manifest, c
                                 struct cc_err *err) {
     struct vk_pull *pull = ctx;
     const struct vk_download_guard *guard = &pull->snapshots->guard;
-    const struct vk_download download = {pull->repository, pull->tag, manifest, config, pull->skip_if_local};
+    const struct vk_download download = {pull->repository, pull->tag, manifest, config,
+                                         .is_image = pull->skip_if_local};
 
+    if (pull->draft && vk_draft_check(pull->draft, manifest, err) != 0)
+        return CC_CONFLICT;
     return guard->begin ? guard->begin(guard->ctx, &download, &pull->ticket, err) : 0;
 }
 
@@ -156,7 +162,11 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     bool is_resume = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 || !pull->skip_if_local;
     const char *vm_name = is_resume ? pull->repository : NULL;
     struct vk_meter meter = vk_meter_begin(pull->snapshots, vm_name, "downloading", false);
-    struct vk_import import = {.runtime = runtime, .name = pull->local, .patience = &patience, .meter = &meter};
+    struct vk_import import = {.runtime = runtime,
+                               .name = pull->local,
+                               .onto = pull->draft ? pull->draft->id : NULL,
+                               .patience = &patience,
+                               .meter = &meter};
     struct cc_writer sink = vk_import_sink(&import);
 
     cc_scope_open(&patience, VK_FLIGHT_MS, false);
@@ -184,7 +194,8 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .admit = admit_pull,
         .admit_ctx = pull,
     };
-    int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
+    int rc = pull->draft ? cc_draft_pull_changes(&pull->snapshots->registry, &options, pull->draft->pages, &sink, err)
+                         : cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);
     rc = vk_import_end(&import, rc, err);
     if (pull->ticket)
@@ -196,6 +207,26 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     cc_log_info("snapshot pulled", CC_KV("repository", pull->repository), CC_KV("tag", pull->tag),
                 CC_KV("snapshot", pull->local));
     return 0;
+}
+
+/* Whatever goes wrong with a draft, it is removed first, so that the whole snapshot has its space. */
+static int pull_with_draft(struct vk_pull *pull, struct cc_err *err) {
+    struct vk_snapshots *snapshots = pull->snapshots;
+    struct cc_err failure = {0};
+
+    pull->draft = pull->skip_if_local ? NULL : vk_draft_take(snapshots, pull->namespace, pull->repository);
+    if (!pull->draft)
+        return pull_snapshot(pull, err);
+    int rc = pull_snapshot(pull, &failure);
+
+    vk_draft_spend(snapshots, cc_take(pull->draft));
+    vk_meter_count(snapshots->draft_uses, rc == 0 ? "ok" : "failed", 1);
+    if (rc == 0)
+        return 0;
+    cc_log_warn("draft cannot be used, the whole snapshot is pulled", CC_KV("repository", pull->repository),
+                CC_KV("error", failure.msg));
+    vk_drafts_remove_spent(snapshots);
+    return pull_snapshot(pull, err);
 }
 
 static struct vk_pull *find_running(const struct vk_snapshots *snapshots, const char *local) {
@@ -219,7 +250,7 @@ static int run_pull(void *arg, struct cc_err *err) {
     }
     pull->next = snapshots->running;
     snapshots->running = pull;
-    int rc = pull_snapshot(pull, err);
+    int rc = pull_with_draft(pull, err);
     struct vk_pull **link = &snapshots->running;
     while (*link != pull)
         link = &(*link)->next;

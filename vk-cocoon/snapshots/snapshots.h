@@ -105,6 +105,7 @@ struct vk_download {
     const struct cc_manifest *manifest; /* NULL for a restore from a peer */
     const struct cc_snapshot_config *config;
     bool is_image; /* pulled with skip_if_local */
+    bool is_draft; /* snapshots/drafts.h */
 };
 struct vk_download_guard {
     /* Its error ends the download. If it has set *ret_ticket, `end` gets that afterwards, also after an error. */

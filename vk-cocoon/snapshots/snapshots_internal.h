@@ -2,6 +2,7 @@
 #ifndef VK_SNAPSHOTS_SNAPSHOTS_INTERNAL_H
 #define VK_SNAPSHOTS_SNAPSHOTS_INTERNAL_H
 
+#include "snapshots/drafts.h"
 #include "snapshots/images.h"
 #include "snapshots/local_store.h"
 #include "snapshots/snapshots.h"
@@ -39,7 +40,7 @@ struct vk_snapshots {
     struct cc_checked_packs *checked_packs; /* NULL unless one of those two skips packs */
     char *cache_directory;
     struct cc_pack_cache cache;
-    struct cc_metric *moved_bytes, *base_uses, *repacks; /* NULL without metrics */
+    struct cc_metric *moved_bytes, *base_uses, *repacks, *draft_uses; /* NULL without metrics */
     vk_transfer_report_fn report;
     void *report_ctx;
     struct cc_flights *pulls; /* key: local name */
@@ -53,6 +54,8 @@ struct vk_snapshots {
     vk_snapshot_keeper_fn keeper;
     void *keeper_ctx;
     struct vk_download_guard guard; /* zeroed = none */
+    struct vk_drafts drafts;
+    unsigned drafts_begun;
 };
 
 /* meter.c: counts one transfer, for the node's progress and the report on its pod. */
@@ -103,7 +106,8 @@ CC_YIELDS CC_MUST_USE int vk_failed_import_remove(const struct vk_runtime *runti
 struct vk_import {
     const struct vk_runtime *runtime;
     const char *name;
-    bool is_image;
+    bool is_image, is_draft;
+    const char *onto;             /* the id of the draft that it patches; NULL = none */
     struct cc_scope *patience;    /* its deadline moves on with each write; NULL = none */
     struct vk_meter *meter;       /* NULL = none */
     struct vk_transfer *transfer; /* NULL until the first byte */

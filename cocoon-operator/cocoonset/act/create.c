@@ -81,7 +81,8 @@ static int build(struct job *job, struct cc_err *err) {
 
 /* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
  * and it may be too old for the snapshot. Without a registry a guest can resume on one node only.
- * A fork that may run anywhere prefers the node that captured its snapshot. */
+ * A fork that may run anywhere prefers the node that captured its snapshot, and a drained guest the node that has its
+ * draft. */
 static void place(const struct job *job, const struct cc_guest_status *guest) {
     struct op_pass *pass = job->pass;
     json_t *spec = json_object_get(job->pod, "spec");
@@ -94,7 +95,10 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     bool needs_plain = job->snapshot && job->snapshot->has_plain_image;
     bool runs_plain = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_PLAIN_IMAGES);
 
-    if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
+    if (!bound && !json_object_get(spec, "affinity") && job->snapshot && *job->snapshot->evicted_pod &&
+        cc_name_is_dns1123_subdomain(job->snapshot->drafted_on))
+        cc_pod_place(job->pod, NULL, job->snapshot->drafted_on);
+    else if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
         cc_pod_place(job->pod, NULL, last_node);
     else if (bound && job->snapshot &&
              (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3) || (needs_keys && !has_keys) ||

@@ -64,7 +64,8 @@ static void add_settings(const struct op_pass *pass, const struct op_owned_pod *
  */
 static void update_move(const struct op_pass *pass, const struct cc_pod *pod, json_t *metadata) {
     bool has_ended = !cc_pod_is_hibernating(pod) || cc_cocoonset_is_suspended(pass->set);
-    if (*cc_pod_annotation(pod, CC_KEY_MOVE_TO) && (has_ended || op_is_off_target(pass->set, pod)))
+    if (*cc_pod_annotation(pod, CC_KEY_MOVE_TO) && !cc_pod_is_drained(pod) &&
+        (has_ended || op_is_off_target(pass->set, pod)))
         cc_pod_metadata_put(metadata, &pod->base.meta, ANNOTATIONS, CC_KEY_MOVE_TO,
                             has_ended ? CC_MOVE_ENDED : pass->set->node_name);
 }

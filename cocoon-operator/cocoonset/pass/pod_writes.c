@@ -3,10 +3,11 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/drain_target.h"
 #include "cocoonset/pass/status_writes.h"
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
-#include "meta/move.h"
+#include "meta/drain_target.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
@@ -69,6 +70,9 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, struc
     if (hibernates && owned->kind == OP_POD_MAIN && !cc_cocoonset_is_suspended(pass->set) &&
         op_is_off_target(pass->set, owned->pod))
         cc_patch_annotation(patch, CC_KEY_MOVE_TO, pass->set->node_name);
+    const char *drain_target = evicts ? op_drain_target_choose(pass, owned) : NULL;
+    if (drain_target || (evicts && cc_pod_drain_target(owned->pod)))
+        cc_patch_annotation(patch, CC_KEY_MOVE_TO, cc_text_or(drain_target, CC_MOVE_ENDED));
     if (only_unchanged)
         cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", meta->resource_version);
     struct cc_mutex *lock =

@@ -8,6 +8,7 @@
 #include "support/node/fake_host_internal.h"
 
 #define TAR_BLOCK 512
+#define PAGED_BYTES ((size_t)4 * 4096) /* a draft is patched only with whole pages, and at most half of them */
 #define ENVELOPE_BYTES_MAX ((size_t)1024 * 1024)
 
 static void put_entry(struct cc_buf *into, const char *name, unsigned mode, const char *body, size_t bytes) {
@@ -61,7 +62,7 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     json_decref(envelope);
 
     put_entry(into, "config.json", 0640, "{\"cpus\":2}", 10);
-    cc_buf_init(&memory, host->memory_padding + host->memory_noise + 64);
+    cc_buf_init(&memory, host->memory_padding + host->memory_noise + 64 + PAGED_BYTES);
     cc_buf_printf(&memory, "memory=%" PRIu64 "\n", snapshot->memory);
     for (uint64_t i = 0, noise = snapshot->memory; i < host->memory_noise; i++) {
         noise = noise * UINT64_C(6364136223846793005) + 1;
@@ -69,6 +70,8 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     }
     for (size_t i = 0; i < host->memory_padding; i++)
         cc_buf_putc(&memory, (char)('a' + i % 26));
+    while (host->has_drafts && memory.len < PAGED_BYTES)
+        cc_buf_putc(&memory, '.');
     put_entry(into, cc_text_equal(snapshot->hypervisor, "firecracker") ? "mem" : "memory-ranges", 0600, memory.data,
               memory.len);
     cc_buf_done(&memory);
@@ -146,6 +149,9 @@ bool fake_archive_read(const struct cc_buf *archive, struct fake_snapshot *ret, 
             has_envelope = true;
         } else if (header[156] == '0' && (strcmp(name, "memory-ranges") == 0 || strcmp(name, "mem") == 0)) {
             ret->memory = read_memory(body, bytes);
+        } else if (header[156] == '0' && strcmp(name, "memory-ranges.delta") == 0) {
+            ret->memory = read_memory(body, bytes);
+            ret->is_of_changes = true;
         }
         at += TAR_BLOCK + padded;
     }

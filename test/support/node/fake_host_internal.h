@@ -36,7 +36,9 @@ struct fake_snapshot {
     size_t nics;
     uint64_t memory;
     int64_t created_unix_s;
-    char disk; /* as of its VM */
+    char disk;                  /* as of its VM */
+    bool is_draft, is_unusable; /* the latter: a draft that is damaged, or whose files an import has taken */
+    bool is_of_changes;         /* only in the result of fake_archive_read; a memory of 0 is then unchanged */
     struct fake_snapshot *next;
 };
 struct fake_image {
@@ -92,7 +94,8 @@ struct fake_host {
     void *answers_ctx;
     char neighbour[64];
     size_t memory_padding, memory_noise;
-    bool can_hibernate, fails_boots;
+    bool can_hibernate, fails_boots, has_drafts;
+    size_t patched_drafts, shared_saves;
 
     struct cc_buf log;
     struct fake_verb verbs[FAKE_VERBS_MAX];
@@ -171,6 +174,8 @@ CC_YIELDS int fake_await_save(void *ctx, const char *vm_id, struct cc_err *err);
 /* fake_host_transfer.c */
 CC_YIELDS int fake_snapshot_export(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                    struct cc_reader *ret_reader, struct cc_err *err);
+CC_YIELDS int fake_draft_import(void *ctx, const char *snapshot, const char *onto, struct vk_transfer **ret,
+                                struct cc_writer *ret_writer, struct cc_err *err);
 CC_YIELDS int fake_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                    struct cc_writer *ret_writer, struct cc_err *err);
 CC_YIELDS int fake_image_import(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,

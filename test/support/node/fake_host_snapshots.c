@@ -125,6 +125,16 @@ static const char *hypervisor_of(void *ctx) {
     return ((const struct fake_host *)ctx)->hypervisor;
 }
 
+static bool has_drafts(void *ctx) {
+    return ((const struct fake_host *)ctx)->has_drafts;
+}
+
+static int save_sharing(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                        struct cc_err *err) {
+    ((struct fake_host *)ctx)->shared_saves++;
+    return fake_snapshot_save(ctx, snapshot, vm_id, description, err);
+}
+
 static const struct vk_runtime_ops runtime_ops = {
     .hypervisor = hypervisor_of,
     .list = fake_vm_list,
@@ -137,7 +147,7 @@ static const struct vk_runtime_ops runtime_ops = {
     .exec = fake_vm_exec,
     .reclaim_stale_create = fake_vm_reclaim,
     .snapshot_save = fake_snapshot_save,
-    .snapshot_save_for_forks = fake_snapshot_save,
+    .snapshot_save_for_forks = save_sharing,
     .hibernate = fake_vm_hibernate,
     .hibernate_for_resume = fake_vm_hibernate,
     .restore = fake_vm_restore,
@@ -147,6 +157,8 @@ static const struct vk_runtime_ops runtime_ops = {
     .snapshot_list = snapshot_list,
     .snapshot_export = fake_snapshot_export,
     .snapshot_import = fake_snapshot_import,
+    .has_drafts = has_drafts,
+    .draft_import = fake_draft_import,
     .image_present = image_present,
     .image_pull = image_pull,
     .image_remove = image_remove,

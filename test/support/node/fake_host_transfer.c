@@ -17,6 +17,8 @@ struct vk_transfer {
     enum transfer_kind kind;
     struct fake_call call;
     char name[FAKE_TEXT_BYTES];
+    char onto[FAKE_TEXT_BYTES]; /* "" = no draft is patched */
+    bool is_draft;
     struct cc_buf bytes;
     size_t sent;
     bool finished;
@@ -103,6 +105,17 @@ int fake_snapshot_import(void *ctx, const char *snapshot, struct vk_transfer **r
     return 0;
 }
 
+int fake_draft_import(void *ctx, const char *snapshot, const char *onto, struct vk_transfer **ret,
+                      struct cc_writer *ret_writer, struct cc_err *err) {
+    int rc = fake_snapshot_import(ctx, snapshot, ret, ret_writer, err);
+
+    if (rc == 0) {
+        (*ret)->is_draft = !onto;
+        snprintf((*ret)->onto, sizeof(*ret)->onto, "%s", cc_text_or(onto, ""));
+    }
+    return rc;
+}
+
 int fake_image_import(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,
                       struct cc_err *err) {
     struct fake_host *host = ctx;
@@ -120,12 +133,28 @@ int fake_image_import(void *ctx, const char *name, struct vk_transfer **ret, str
     return 0;
 }
 
+static int take_draft(const struct vk_transfer *transfer, struct fake_snapshot *read, struct cc_err *err) {
+    struct fake_snapshot *draft = *transfer->onto ? fake_snapshot_find(transfer->host, transfer->onto) : NULL;
+
+    if (!*transfer->onto && !read->is_of_changes)
+        return 0;
+    if (!draft || !draft->is_draft || (read->is_of_changes && draft->is_unusable))
+        return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: import: the draft is missing or has changed)");
+    if (read->is_of_changes && read->memory == 0)
+        read->memory = draft->memory;
+    draft->is_unusable = true;
+    transfer->host->patched_drafts += read->is_of_changes;
+    return 0;
+}
+
 static int register_snapshot(struct vk_transfer *transfer, struct cc_err *err) {
     struct fake_snapshot read;
     const char *why = "";
 
     if (!fake_archive_read(&transfer->bytes, &read, &why))
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: import: %s)", why);
+    if (take_draft(transfer, &read, err) != 0)
+        return CC_IO;
     if (fake_snapshot_find(transfer->host, transfer->name))
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: snapshot name \"%s\" already in use)",
                           transfer->name);
@@ -140,6 +169,7 @@ static int register_snapshot(struct vk_transfer *transfer, struct cc_err *err) {
 
     snprintf(made->description, sizeof made->description, "%s", read.description);
     made->disk = read.disk;
+    made->is_draft = transfer->is_draft;
     made->created_unix_s = cc_now_wall().ns / CC_NS_PER_S;
     return 0;
 }

@@ -62,6 +62,8 @@ CC_YIELDS static int begin(void *ctx, const struct vk_download *download, void *
     if (!has_sizes(&config) && (read || download->manifest))
         take_sizes_from_layers(read ? read : download->manifest, &arena, &config);
     *ret_ticket = CC_NEW(struct vk_space_claim);
+    if (download->is_draft)
+        return vk_space_admit_draft(provider, &config, *ret_ticket, err);
     return vk_space_admit_download(provider, (struct vk_space_guest){download->repository, kind_of(provider, download)},
                                    &config, *ret_ticket, err);
 }

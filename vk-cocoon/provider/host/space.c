@@ -10,6 +10,7 @@
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/space_pauses.h"
 #include "provider/host/space_relief.h"
+#include "snapshots/drafts.h"
 
 #define MIB (INT64_C(1) << 20)
 #define POLL_MS 100
@@ -43,7 +44,8 @@ CC_YIELDS static void relieve_guests(struct vk_provider *provider, const struct 
 /* The cache of packs goes last, and only if it shares the shortage: the next push would have to hash every page. */
 CC_YIELDS static struct vk_space_balance make_space(struct vk_provider *provider,
                                                     const struct vk_space_demand *demand) {
-    if (fits_alone(provider, demand) || (vk_cache_clear(provider) && fits_alone(provider, demand)))
+    if (fits_alone(provider, demand) || (vk_cache_clear(provider) && fits_alone(provider, demand)) ||
+        (vk_drafts_clear(provider->options.snapshots) && fits_alone(provider, demand)))
         return vk_space_weigh(provider, demand, false);
     relieve_guests(provider, demand);
     struct vk_space_balance balance = vk_space_weigh(provider, demand, false);
@@ -248,10 +250,12 @@ int vk_space_admit_push(struct vk_provider *provider, const struct vk_snapshot_r
 }
 
 int vk_space_check_spool(struct vk_provider *provider, int64_t bytes, struct cc_err *err) {
-    const struct vk_snapshots *snapshots = provider->options.snapshots;
+    struct vk_snapshots *snapshots = provider->options.snapshots;
     int rc = vk_snapshots_check_space(snapshots, bytes, err);
 
     if (rc == CC_LIMIT && vk_cache_clear(provider))
+        rc = vk_snapshots_check_space(snapshots, bytes, err);
+    if (rc == CC_LIMIT && vk_drafts_clear(snapshots))
         rc = vk_snapshots_check_space(snapshots, bytes, err);
     return rc == CC_LIMIT ? mark_refusal(err) : rc;
 }
@@ -322,4 +326,23 @@ int vk_space_admit_download(struct vk_provider *provider, struct vk_space_guest 
                                     .demand = demand_of_clone(provider, guest, cost, config->memory, true)};
 
     return admit(provider, &request, claim, err);
+}
+
+int vk_space_admit_draft(struct vk_provider *provider, const struct cc_snapshot_config *config,
+                         struct vk_space_claim *claim, struct cc_err *err) {
+    const struct vk_disk_space *port = &provider->options.disk_space;
+    struct vk_clone_cost cost =
+        port->ops->download_cost(port->ctx, config->hypervisor, config->files, config->file_count);
+    const struct request request = {.what = "a draft of the guest",
+                                    .demand = {.bytes = cost.sharing_bytes,
+                                               .floor_bytes = VK_SPACE_FLOOR_BYTES,
+                                               .lasting_bytes = cost.sharing_bytes,
+                                               .memory_bytes = counted_memory(cost, config->memory),
+                                               .is_optional = true}};
+    struct vk_space_balance balance = vk_space_weigh(provider, &request.demand, true);
+
+    if (balance.missing > 0)
+        return refuse(&request, balance, "", err);
+    vk_space_grant(provider, &request.demand, claim);
+    return 0;
 }

@@ -1,6 +1,6 @@
 /* Admits every boot, save, push, download and clone, by what it demands of the host (host/space_rule.h).
  *
- * An admission replaces what *claim has held. If the operation does not fit, caches are emptied first, and running
+ * An admission replaces what *claim has held. If the operation does not fit, caches and drafts go first, and running
  * guests give back what they can. If it fits only without the claims of others, it waits for those. LIMIT, with the
  * missing amount and the remedy, and without a claim, when it is refused; otherwise only CANCELED or TIMEOUT. */
 #ifndef VK_PROVIDER_HOST_SPACE_H
@@ -59,5 +59,8 @@ CC_YIELDS CC_MUST_USE int vk_space_admit_clone(struct vk_provider *provider, str
 CC_YIELDS CC_MUST_USE int vk_space_admit_download(struct vk_provider *provider, struct vk_space_guest guest,
                                                   const struct cc_snapshot_config *config, struct vk_space_claim *claim,
                                                   struct cc_err *err);
+/* The same for a draft, which must leave the whole reserve, also for its guest. It frees nothing and never waits. */
+CC_MUST_USE int vk_space_admit_draft(struct vk_provider *provider, const struct cc_snapshot_config *config,
+                                     struct vk_space_claim *claim, struct cc_err *err);
 
 #endif

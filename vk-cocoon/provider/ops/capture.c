@@ -98,8 +98,10 @@ static bool is_requested(const struct vk_entry *entry, const struct cc_pod *pod,
 void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
     bool has_request = entry->pod && vk_registry(entry->provider) && is_requested(entry, entry->pod, NULL);
 
-    if (!vk_entry_wants_hibernate(entry))
+    if (!vk_entry_wants_hibernate(entry)) {
         entry->capture.pre_copy_ends = (struct cc_mono){0};
+        entry->capture.is_drafted = false;
+    }
     if (entry->vm && event == VK_ON_ADOPT)
         entry->capture.pause = VK_PAUSE_UNKNOWN;
     /* Also for a pod that is hibernating: that can be cancelled. */

@@ -1,12 +1,13 @@
 #include "provider/ops/pre_copy.h"
 
-#include "meta/move.h"
+#include "meta/drain_target.h"
 #include "obs/log.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/capture.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/tag.h"
 #include "provider/state/transition.h"
+#include "snapshots/drafts.h"
 #include "snapshots/prefetch.h"
 
 #define DEFAULT_GRACE_S 1 /* of a set's pods, which is no deadline */
@@ -93,12 +94,23 @@ CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
 }
 
 CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
-    const char *target = cc_pod_move_target(vk_entry_newest(op->entry, op->pod));
+    struct vk_snapshots *snapshots = op->provider->options.snapshots;
+    const struct cc_pod *pod = vk_entry_newest(op->entry, op->pod);
+    const char *target = cc_pod_destination(pod);
     const struct vk_prefetch_request request = {op->entry->namespace, op->entry->name, left_ms(op)};
+    bool is_drained = cc_pod_is_drained(pod);
 
-    if (!target)
+    /* The guest can only resume on a host with this host's runtime. */
+    if (!target || (is_drained && !vk_drafts_are_supported(snapshots)))
         return 0;
-    return vk_prefetch_ask(op->provider->options.snapshots, cc_arena_strdup(&op->arena, target), &request, err);
+    int rc = vk_prefetch_ask(snapshots, cc_arena_strdup(&op->arena, target), &request, err);
+
+    op->entry->capture.is_drafted = is_drained && rc == 0;
+    if (!is_drained || rc == 0 || rc == CC_CANCELED)
+        return rc;
+    cc_log_info("the guest is drained without a draft", CC_KV("pod", op->entry->key), CC_KV("cause", err->msg));
+    *err = (struct cc_err){0};
+    return 0;
 }
 
 CC_YIELDS static int copy(struct vk_op *op, struct cc_err *err) {

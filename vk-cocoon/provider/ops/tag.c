@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/drain_target.h"
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "obs/log.h"
@@ -138,6 +139,9 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
         const char *loss = vk_entry_annotation(op->entry, CC_KEY_STATE_LOSS);
 
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EVICTED_POD, pod->base.meta.uid);
+        if (op->entry->capture.is_drafted)
+            cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_DRAFTED_ON,
+                          cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_MOVE_TO));
         if (!cc_text_is_empty(loss))
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }

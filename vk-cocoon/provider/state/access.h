@@ -5,11 +5,9 @@
 
 #include "api/pod.h"
 #include "provider/state/options.h"
+#include "snapshots/local_store.h"
 
 #define VK_VM_PREFIX "vk-"
-/* Followed by the first digits of a manifest's digest, the local name of that snapshot. */
-#define VK_PULLED_PREFIX "vk-pulled-"
-#define VK_PULLED_DIGITS 32
 
 enum vk_access {
     VK_ACCESS_DENIED,

@@ -27,6 +27,7 @@ struct vk_capture {
     enum vk_pause pause;
     struct cc_mono pre_copy_ends; /* for the present hibernate (ops/pre_copy.h); 0 = none was considered */
     bool is_pre_copying;
+    bool is_drafted; /* on the target of its drain */
 };
 
 #endif

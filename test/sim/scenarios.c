@@ -594,6 +594,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-encrypted-base-failover", "a main, a sub-agent and a toolbox fail over", 2, story_base_of_each_guest},
     {"v3-base-given-up", "a user deletes the pod of a guest whose host is dead", 2, story_base_given_up},
     {"v3-base-rebooted", "a guest is lost after a cold boot", 2, story_base_after_reboot},
+    {"v3-base-of-pre-copy", "a guest is lost between its pre-copy and its stop", 2, story_base_of_pre_copy},
     {"v3-base-replaced", "a guest is lost after a rollback, and after a capture", 2, story_base_of_other_state},
     {"v3-deferred-base-failover", "no node has read the base of a lost guest", 2, story_base_unread},
     {"v3-base-damaged", "the base of a lost guest has a damaged pack", 2, story_base_damaged},

@@ -104,6 +104,24 @@ void story_base_failover(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The host is lost after the pre-copy of a move has replaced the base, and before the guest is stopped. */
+void story_base_of_pre_copy(struct sim_world *world) {
+    begin(world);
+    struct fake_host *home = story_host_of(world, "a-0");
+    size_t hibernates = fake_host_calls(home, "vm hibernate");
+    uint64_t recorded = base_of(world, "a-0");
+
+    fake_host_set_latency(home, "vm hibernate", AWAY_MS);
+    story_pin_away_from(world, story_node_of(world, "a-0"));
+    story_await_call(world, home, "vm hibernate", hibernates);
+    fake_host_set_latency(home, "vm hibernate", 0);
+    uint64_t memory = base_of(world, "a-0");
+
+    expect(world, memory > recorded, "the pre-copy has replaced the base");
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
 void story_base_of_each_guest(struct sim_world *world) {
     static const char *const pods[] = {"a-0", "a-1", "a-tb"};
     uint64_t memory[CC_ARRAY_LENGTH(pods)];

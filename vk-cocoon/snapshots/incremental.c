@@ -217,7 +217,7 @@ static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *
 void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const struct vk_base_content *content,
                      struct cc_page_table *take_pages) {
     struct cc_snapshot_push_options options = {
-        .repository = base->repository, .tag = base->tag, .fence = content->fence};
+        .repository = base->repository, .tag = base->tag, .base_image = content->base_image, .fence = content->fence};
     struct cc_snapshot_push_result result = {0};
     struct cc_err err = {0};
 

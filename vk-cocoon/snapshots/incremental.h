@@ -44,6 +44,7 @@ struct vk_base_content {
     const char *vm_name;               /* whose pod hears of the progress */
     const struct cc_push_fence *fence; /* NULL = none */
     const char *namespace;             /* whose key encrypts a local snapshot */
+    const char *base_image;            /* for the manifest; NULL = none */
 };
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);

@@ -161,28 +161,21 @@ struct move {
 
 /* A draft is a tenant's memory in plain text, and whoever edits a set can name any node as its target. */
 CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, const struct move *move,
-                                         struct cc_err *err) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    json_t *own cc_cleanup(cc_json_decref_p) = NULL, *source cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
-    const struct cc_kube_selection guests = {.resource = &cc_pod_resource,
-                                             .namespace = "",
-                                             .field_selector = cc_arena_printf(&arena, "spec.nodeName=%s", ref.name)};
-    struct cc_strmap labels = {0};
+                                         const struct cc_manifest *base, struct cc_err *err) {
+    const struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
+    char *on_node cc_cleanup(cc_free_p) = cc_xasprintf("spec.nodeName=%s", ref.name);
+    const struct cc_kube_selection guests = {.resource = &cc_pod_resource, .namespace = "", .field_selector = on_node};
+    json_t *node cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_fit fit;
-    int rc = cc_kube_get(move->kube, &ref, &own, err);
+    int rc = cc_kube_get(move->kube, &ref, &node, err);
 
-    ref.name = move->pod->node_name;
-    if (rc == 0)
-        rc = cc_kube_get(move->kube, &ref, &source, err);
-    cc_fit_init(&fit, own);
+    cc_fit_init(&fit, node);
     if (rc == 0)
         rc = cc_kube_list(move->kube, &guests, add_guest, forget_guests, &fit, NULL, err);
     if (rc != 0)
         return rc;
-    cc_json_strmap(cc_json_path(source, "metadata", "labels", NULL), &arena, &labels);
-    const char *platform = cc_platform_of_guest(cc_pod_annotation(move->pod, CC_KEY_PLATFORM), &labels, &arena);
-    const char *obstacle = cc_fit_obstacle_for_successor(&fit, move->json, platform);
+    const char *obstacle =
+        cc_fit_obstacle_for_successor(&fit, move->json, cc_strmap_text(&base->annotations, CC_ANNOTATION_PLATFORM));
 
     return obstacle ? cc_err_set(err, CC_DENIED, "this Node %s", obstacle) : 0;
 }
@@ -191,7 +184,7 @@ CC_YIELDS static int create_draft(struct vk_snapshots *snapshots, const struct m
                                   const struct cc_manifest *base, struct cc_err *err) {
     if (!vk_drafts_are_supported(snapshots))
         return cc_err_set(err, CC_UNSUPPORTED, "this host's runtime has no drafts");
-    int rc = check_may_come_here(snapshots, move, err);
+    int rc = check_may_come_here(snapshots, move, base, err);
 
     return rc != 0 ? rc : vk_draft_create(snapshots, move->pod, base, err);
 }

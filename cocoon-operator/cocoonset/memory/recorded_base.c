@@ -16,6 +16,18 @@ void op_recorded_base_done(struct op_recorded_base *base) {
     op_stored_done(&base->snapshot);
 }
 
+/* A pre-copy replaces the recorded base with a later state of the same guest. The base of a capture names its tag, and
+ * counts only through its CocoonSnapshot. */
+static bool is_later_pre_copy(const struct op_stored *base, const struct cc_guest_status *guest,
+                              struct cc_epoch recorded) {
+    if (!base->manifest || cc_strmap_has(&base->manifest->annotations, CC_ANNOTATION_KEPT_AS))
+        return false;
+    struct cc_position position = cc_position_of_manifest(&base->manifest->annotations);
+
+    return position.stage == CC_STAGE_RUNNING && cc_text_equal(position.pod_uid, guest->pod_uid) &&
+           cc_epoch_compare(position.epoch, recorded) >= 0;
+}
+
 int op_recorded_base_read(struct op_pass *pass, const struct cc_guest_status *guest, struct op_recorded_base *ret,
                           struct cc_err *err) {
     struct cc_memory_id recorded = cc_memory_id_parse(guest->snapshot);
@@ -29,7 +41,9 @@ int op_recorded_base_read(struct op_pass *pass, const struct cc_guest_status *gu
         rc = cc_base_tag_take_snapshot(&ret->tag, &ret->snapshot.manifest, ret->snapshot.digest, err);
     if (rc != 0)
         return cc_err_wrap(err, "read %s:" CC_TAG_BASE, vm_name);
-    if (!cc_text_equal(ret->snapshot.digest, recorded.digest) || op_stored_refusal(&ret->snapshot, &user, &pass->arena))
+    if ((!cc_text_equal(ret->snapshot.digest, recorded.digest) &&
+         !is_later_pre_copy(&ret->snapshot, guest, recorded.epoch)) ||
+        op_stored_refusal(&ret->snapshot, &user, &pass->arena))
         op_recorded_base_done(ret);
     else
         ret->position = cc_position_of_manifest(&ret->snapshot.manifest->annotations);

@@ -14,7 +14,13 @@ MUTANTS = [
         "name": "any-base-is-resumed",
         "scenario": "v3-base-replaced",
         "why": "a failover undoes a rollback",
-        "edits": [(BASE, "!cc_text_equal(ret->snapshot.digest, recorded.digest)", "!ret->snapshot.manifest || !*recorded.digest")],
+        "edits": [(BASE, "!cc_text_equal(ret->snapshot.digest, recorded.digest)", "(!ret->snapshot.manifest || !*recorded.digest)")],
+    },
+    {
+        "name": "pre-copy-is-not-resumed",
+        "scenario": "v3-base-of-pre-copy",
+        "why": "a guest whose host is lost during a move boots fresh",
+        "edits": [(BASE, "position.stage == CC_STAGE_RUNNING &&", "position.stage == CC_STAGE_DELETED &&")],
     },
     {
         "name": "base-survives-a-cold-boot",

@@ -38,6 +38,6 @@ MUTANTS = [
         "name": "prefetch-ignores-the-owner",
         "scenario": "v3-prefetch-refused",
         "why": "a pod's annotation brings another namespace's memory to a host",
-        "edits": [(PREFETCH, "CC_BASE_TAG_BASE && belongs_to(", "CC_BASE_TAG_BASE || belongs_to(")],
+        "edits": [(PREFETCH, "manifest && vk_manifest_belongs_to(", "manifest || vk_manifest_belongs_to(")],
     },
 ]

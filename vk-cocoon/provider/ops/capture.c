@@ -324,14 +324,14 @@ int vk_capture_save(struct vk_op *op, struct cc_err *err) {
     return rc;
 }
 
-/* For its manifest, after the save. */
-static void describe(struct vk_op *op, const char *name, const char *tag, struct cc_strmap *annotations) {
+void vk_capture_describe(struct vk_op *op, const char *name, const char *tag, struct cc_strmap *annotations) {
     struct cc_snapshot_owner owner;
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, annotations, &op->arena);
     vk_guest_facts_export(op->entry, annotations, &op->arena);
-    cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
+    if (tag)
+        cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
     cc_position_apply(&op->position, annotations, &op->arena);
     vk_save_time_annotate(op, name, annotations);
 }
@@ -342,7 +342,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     const struct vk_push_target target = {name,       op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
                                           op->pushed, op->entry->namespace, NULL};
 
-    describe(op, name, tag, &annotations);
+    vk_capture_describe(op, name, tag, &annotations);
     if (vk_push_confirm_image(op, name, &annotations, err) != 0)
         return err->code;
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
@@ -436,7 +436,7 @@ static int capture_locally(struct vk_op *op, const char *tag, bool *ret_is_new, 
     if (rc == 0)
         rc = vk_capture_save(op, err);
     if (rc == 0)
-        describe(op, vk_capture_name(op), registry_tag(tag), &annotations);
+        vk_capture_describe(op, vk_capture_name(op), registry_tag(tag), &annotations);
     return vk_fork_capture_finish(op, rc, &annotations, err);
 }
 

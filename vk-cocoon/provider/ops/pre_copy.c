@@ -4,7 +4,9 @@
 #include "obs/log.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/capture.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_image.h"
 #include "provider/ops/tag.h"
 #include "provider/state/transition.h"
 #include "snapshots/drafts.h"
@@ -83,14 +85,30 @@ CC_YIELDS static int run_bounded(struct vk_op *op, step_fn step, struct cc_err *
 }
 
 CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
+    const struct cc_pod *live = NULL;
     int rc = vk_tag_check_owner(op, err);
 
     op->owns_tag = false; /* the hibernate asks again, since this may be minutes old by then */
-    return rc != 0 ? rc : vk_capture_prepare(op, err);
+    if (rc == 0)
+        rc = vk_capture_prepare(op, err);
+    /* From the API server: an epoch that only this process knows could be given to a later hibernate. */
+    if (rc == 0)
+        rc = vk_pod_read(op, &live, err);
+    if (rc == 0)
+        op->position = cc_position_of_pod(live, CC_STAGE_RUNNING);
+    cc_pod_unref(live);
+    return rc;
 }
 
+/* It replaces the base from which a failover would resume the guest, so it must be able to take that one's place. */
 CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
-    return vk_push_base_renew(op, vk_capture_name(op), err);
+    const char *name = vk_capture_name(op);
+    struct cc_strmap annotations = {0};
+
+    vk_capture_describe(op, name, NULL, &annotations);
+    int rc = vk_push_confirm_image(op, name, &annotations, err);
+
+    return rc != 0 ? rc : vk_push_base_renew(op, name, &annotations, err);
 }
 
 CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {

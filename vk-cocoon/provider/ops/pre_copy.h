@@ -1,7 +1,7 @@
-/* Before a move or a drain stops a guest, the running guest becomes its VM's base, and the target of a move fetches
+/* Before a move or a drain stops a guest, the running guest becomes its VM's base, and the target fetches
  * that. The hibernate then transfers only the pages that have changed since.
  *
- * Nothing is restored from a base, and nothing is written to the pod, which stays `ready`. So to the operator and to
+ * Only a failover resumes a base, and nothing is written to the pod, which stays `ready`. So to the operator and to
  * the next process, a pre-copy looks like a node that has not yet seen the request. */
 #ifndef VK_PROVIDER_OPS_PRE_COPY_H
 #define VK_PROVIDER_OPS_PRE_COPY_H

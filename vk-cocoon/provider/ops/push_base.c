@@ -135,8 +135,8 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
         struct cc_snapshot_owner owner;
         struct template_tag source = {vk_registry(op->provider), repository, tag};
         const struct cc_push_fence fence = {confirm_template, &source};
-        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, &fence,
-                                                NULL};
+        const struct vk_base_content content = {NULL,   template.found.digest, &annotations, op->spec.vm_name,
+                                                &fence, .namespace = NULL};
 
         cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
         cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
@@ -163,7 +163,7 @@ static void push_baseline(struct vk_op *op, struct vk_base *base, const struct v
     struct cc_strmap annotations = {0};
     const struct cc_push_fence fence = {confirm_pod, op};
     const struct vk_base_content content = {baseline->name,   NULL,   &annotations,
-                                            op->spec.vm_name, &fence, op->entry->namespace};
+                                            op->spec.vm_name, &fence, .namespace = op->entry->namespace};
     struct cc_page_table *pages = open_own(op, base->repository, base->repository);
 
     if (!pages)
@@ -291,14 +291,14 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
     return rc;
 }
 
-int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *err) {
+int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_strmap *annotations,
+                       struct cc_err *err) {
     const char *vm_name = op->spec.vm_name;
     struct vk_base own cc_cleanup(vk_base_done) = {0};
-    struct cc_snapshot_owner user = user_of(op);
-    struct cc_strmap annotations = {0};
     const struct cc_push_fence still_there = {confirm_pod, op};
     const struct vk_base_content content = {.snapshot = snapshot,
-                                            .annotations = &annotations,
+                                            .annotations = annotations,
+                                            .base_image = op->spec.image,
                                             .vm_name = vm_name,
                                             .fence = &still_there,
                                             .namespace = op->entry->namespace};
@@ -306,7 +306,6 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *er
     vk_base_read(snapshots_of(op), vm_name, CC_TAG_BASE, &own);
     if (!is_own(op, &own))
         return cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " is unreadable or has another owner", vm_name);
-    cc_snapshot_owner_apply(&user, &annotations, &op->arena);
     json_t *write = vk_base_write_begin(op->provider, op->pod, &own);
 
     vk_base_replace(snapshots_of(op), &own, &content, cc_take(op->base));

@@ -12,7 +12,7 @@
 #include "host/files.h"
 #include "oci/layered_file.h"
 #include "store/archive.h"
-#include "store/draft.h"
+#include "store/draft_import.h"
 
 static void check_flat(const char *directory) {
     json_t *names cc_cleanup(cc_json_decref_p) = list_files(directory);

@@ -20,7 +20,7 @@
 #include "host/sync.h"
 #include "host/util.h"
 #include "store/archive.h"
-#include "store/draft.h"
+#include "store/draft_import.h"
 #include "store/store.h"
 
 #define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"

@@ -9,7 +9,7 @@
 #include "host/util.h"
 #include "oci/snapshot_internal.h"
 #include "store/archive.h"
-#include "store/draft.h"
+#include "store/draft_import.h"
 #include "unit/oci/pages_scene.h"
 
 #define PAGES 600

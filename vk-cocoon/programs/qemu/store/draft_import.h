@@ -1,6 +1,6 @@
 /* The files of a draft: an import that no guest may use, and that one later import takes over and patches. */
-#ifndef CQ_STORE_DRAFT_H
-#define CQ_STORE_DRAFT_H
+#ifndef CQ_STORE_DRAFT_IMPORT_H
+#define CQ_STORE_DRAFT_IMPORT_H
 
 #include <jansson.h>
 

@@ -1,4 +1,4 @@
-#include "store/draft.h"
+#include "store/draft_import.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -47,7 +47,7 @@ static bool measure_memory(void *ctx CC_UNUSED, int64_t *ret_total, int64_t *ret
 
 static bool describe_memory(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_memory *ret) {
     *ret = guest_of(vm->name)->memory;
-    return true;
+    return ret->bytes > 0;
 }
 
 static void set_kill_order(void *ctx CC_UNUSED, const struct vk_vm *vm, int order) {
@@ -218,6 +218,24 @@ static void guest_that_is_not_evicted_is_passed_over(struct provider_bench *benc
     expect(bench, "", "a");
 }
 
+static void guest_that_is_being_pushed_has_left(struct provider_bench *bench) {
+    make_all(bench, "hibernate");
+    a->memory.bytes = 3 * GIB;
+    become(RESERVE - MIB);
+    provider_bench_evict(bench, "a");
+    const struct cc_pod *evicted = provider_bench_pod(bench, "a");
+
+    vk_provider_observe(bench->provider, evicted);
+    cc_pod_unref(evicted);
+    a->memory.bytes = 0;
+    become(RESERVE);
+    expect(bench, "", "");
+    share = 2 * SIZE;
+    b->memory.bytes = 2 * GIB + MIB;
+    become(RESERVE);
+    expect(bench, "b", "");
+}
+
 static void holds_guests_that_grow(struct provider_bench *bench) {
     make_all(bench, "");
     a->memory.bytes = GIB;
@@ -332,13 +350,18 @@ static void evicted_guest_waits_for_what_it_used(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_state(bench, "a"), "ready");
 }
 
-static void (*const STORIES[])(struct provider_bench *) = {
-    host_that_is_not_overfilled_sees_no_change,   chooses_as_few_as_end_the_shortage,
-    guest_within_its_request_comes_last,          guest_within_its_request_is_never_discarded,
-    guest_that_is_not_evicted_is_passed_over,     holds_guests_that_grow,
-    each_reason_keeps_only_its_own_guests_paused, guest_of_the_cocoon_cli_is_evicted_without_a_pause,
-    kernel_kills_in_the_order_of_the_excess,      resumes_together_must_fit,
-    evicted_guest_waits_for_what_it_used};
+static void (*const STORIES[])(struct provider_bench *) = {host_that_is_not_overfilled_sees_no_change,
+                                                           chooses_as_few_as_end_the_shortage,
+                                                           guest_within_its_request_comes_last,
+                                                           guest_within_its_request_is_never_discarded,
+                                                           guest_that_is_not_evicted_is_passed_over,
+                                                           guest_that_is_being_pushed_has_left,
+                                                           holds_guests_that_grow,
+                                                           each_reason_keeps_only_its_own_guests_paused,
+                                                           guest_of_the_cocoon_cli_is_evicted_without_a_pause,
+                                                           kernel_kills_in_the_order_of_the_excess,
+                                                           resumes_together_must_fit,
+                                                           evicted_guest_waits_for_what_it_used};
 
 START_TEST(memory__stories) {
     static const struct vk_host_memory_ops memory = {measure_memory, describe_memory, set_kill_order};

@@ -20,6 +20,12 @@ static bool is_above(const struct vk_entry *entry) {
     return entry->memory.above_request > 0;
 }
 
+/* Its save has ended its process, and its VM stays until the push is done. A failed push brings it back, perhaps above
+ * its request. */
+static bool is_being_pushed(const struct vk_entry *entry) {
+    return vk_memory_counts(entry) && entry->memory.bytes == 0 && is_leaving(entry);
+}
+
 /* A guest whose save has taken too long is no longer expected to free its memory. */
 static bool is_candidate(const struct vk_entry *entry, bool is_any_above) {
     if (entry->memory.bytes == 0)
@@ -92,8 +98,10 @@ void vk_memory_choose_victims(struct vk_provider *provider, const struct vk_memo
     bool is_short = provider->memory.is_short, is_any_above = false;
     size_t count = 0;
 
-    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
-        is_any_above = is_any_above || is_above(entry);
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        is_any_above = is_any_above || is_above(entry) || is_being_pushed(entry);
+        excess -= is_being_pushed(entry) ? entry->vm->memory_bytes : 0;
+    }
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
         if (is_short && is_candidate(entry, is_any_above)) {
             pass_over_if_overdue(entry);

@@ -10,7 +10,7 @@ MUTANTS = [
         "scenario": "writer-paused",
         "why": "one writer stops the guests that write nothing",
         "edits": [(WATCHER, "space->baseline_bytes > allowance)",
-                   "space->baseline_bytes > -allowance && watcher->has_pressure)")],
+                   "space->baseline_bytes > -allowance)")],
     },
     {
         "name": "full-disk-never-unpauses",

@@ -286,6 +286,7 @@ SUITES = [
     vm("qemu-placement", 420, f"{QEMU}machine/platform {QEMU}machine/traits {VK}node/ {OP}cocoonset/act/placement"),
     vm("qemu-guest-program", 600, GUEST, file="guest_program"),
     vm("qemu-client", 900, CLIENT, WITH_CLIENT),
+    vm("qemu-memory", 200, f"{VK}provider/monitor/ {VK}runtime/host_memory"),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),
     vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT),
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}"),

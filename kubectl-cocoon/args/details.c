@@ -86,7 +86,7 @@ static const char *const details[KC_HELP + 1] = {
         "A rotation replaces all of the Secret's data, and needs the rights `get` and `update`. A Secret of\n"
         "another type is never changed.\n",
     [KC_SNAPSHOTS] =
-        "It finds your login as the daemons do; see docs/reference/configuration.md#registry-credentials. The\n"
+        "It finds your login as the daemons do; see docs/reference/registries.md#registry-credentials. The\n"
         "tag `hibernate` has the memory of a hibernated VM, and `latest` its state when it was last deleted.\n"
         "Pins are not listed.\n"
         "\n"

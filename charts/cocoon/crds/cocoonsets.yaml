@@ -1428,7 +1428,7 @@ spec:
               stateLosses:
                 description: >-
                   The latest loss of a guest's memory for each pod name. See
-                  docs/reference/conditions.md#lost-guest-state.
+                  docs/reference/losses.md#lost-guest-state.
                 type: array
                 items:
                   type: object

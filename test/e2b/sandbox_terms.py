@@ -252,7 +252,7 @@ def every_way_keeps_its_terms(case):
         lab.await_reason("Ready", box.set_name)
     check("after a restore", lambda terms: terms.restored_minutes, began)
 
-    user.kubectl("apply", "-f", "-", input=block("reference/upgrade-0.5.md", "From 0.5.0", "yaml"))
+    user.kubectl("apply", "-f", "-", input=block("reference/upgrade-older.md", "From 0.5.0", "yaml"))
     eventually("ingress with the policy of the upgrade notes", lambda: reachers("E2B"), [True, True])
 
 

@@ -50,7 +50,7 @@ static const char *const details[KC_HELP + 1] = {
                 "also without --wait.\n"
                 "\n"
                 "The snapshot of a set or a claim is uploaded only if needed, as for --node with another node; see\n"
-                "docs/reference/named-snapshots.md#forks-from-a-local-capture. --timeout applies to the snapshot and\n"
+                "docs/reference/forks.md#forks-from-a-local-capture. --timeout applies to the snapshot and\n"
                 "then to the forks. If a fork fails or the wait is interrupted, the forks stay, and so does the\n"
                 "snapshot, for an hour more than --timeout.\n"
                 "\n"

@@ -348,7 +348,7 @@ class Sandbox:
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/named-snapshots.md#forks-from-a-local-capture.
+        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture.
         With an operator before 0.5.0, this raises Unsupported."""
         made: Any = run_blocking(self.aio.fork(count, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
@@ -356,7 +356,7 @@ class Sandbox:
     def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
         force, which is earlier if the pool's maxClaimDuration ends first.
-        See docs/reference/time-limits.md."""
+        See docs/reference/idle.md#time-limits."""
         return run_blocking(self.aio.extend(until, timeout=timeout))
 
     def delete(self) -> None:

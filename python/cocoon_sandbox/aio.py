@@ -152,7 +152,7 @@ class Sandbox(Programs, Cells, Files):
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/named-snapshots.md#forks-from-a-local-capture.
+        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture.
         With an operator before 0.5.0, this raises Unsupported."""
         source, number = self._objects, 1 if count is None else _values.integer("count", count, 1, _FORKS_MAX)
         copies = [Objects(source.api, SET, random_name("fork")) for _ in range(number)]
@@ -180,7 +180,7 @@ class Sandbox(Programs, Cells, Files):
     async def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
         force, which is earlier if the pool's maxClaimDuration ends first.
-        See docs/reference/time-limits.md."""
+        See docs/reference/idle.md#time-limits."""
         end = _values.moment("until", until)
         objects, deadline = self._objects, self._objects.deadline("extend", timeout)
         patch = {"spec": _specs.lifecycle(objects.kind, until)}

@@ -316,7 +316,7 @@ spec:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
                       down, and starts again in a restored backup. Without shutdownTime it has no effect. See
-                      docs/reference/time-limits.md.
+                      docs/reference/idle.md#time-limits.
                     type: integer
                     format: int64
                     minimum: 0

@@ -205,14 +205,14 @@ spec:
                         type: string
                       fromSnapshot:
                         description: A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect
-                          on a set that has guests. See docs/reference/named-snapshots.md#forking.
+                          on a set that has guests. See docs/reference/forks.md.
                         type: string
                         minLength: 1
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                       checkpoints:
                         description: Takes snapshots of each running VM on a schedule. A guest that is lost with its Node
-                          resumes from the newest. See docs/reference/named-snapshots.md#checkpoints.
+                          resumes from the newest. See docs/reference/lost-hosts.md#checkpoints.
                         type: object
                         required:
                         - interval

@@ -177,7 +177,7 @@ spec:
               fromSnapshot:
                 description: >-
                   A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect on a set
-                  that has guests. See docs/reference/named-snapshots.md#forking.
+                  that has guests. See docs/reference/forks.md.
                 type: string
                 minLength: 1
                 maxLength: 253
@@ -185,7 +185,7 @@ spec:
               fork:
                 description: >-
                   What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once
-                  set. See docs/reference/named-snapshots.md#what-a-fork-inherits.
+                  set. See docs/reference/forks.md#what-a-fork-inherits.
                 type: object
                 required:
                 - family
@@ -234,7 +234,7 @@ spec:
               checkpoints:
                 description: >-
                   Takes snapshots of each running VM on a schedule. A guest that is lost with its Node resumes from the
-                  newest. See docs/reference/named-snapshots.md#checkpoints.
+                  newest. See docs/reference/lost-hosts.md#checkpoints.
                 type: object
                 required:
                 - interval
@@ -318,7 +318,7 @@ spec:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
                       down, and starts again in a restored backup. Without shutdownTime it has no effect. See
-                      docs/reference/time-limits.md.
+                      docs/reference/idle.md#time-limits.
                     type: integer
                     format: int64
                     minimum: 0
@@ -1580,7 +1580,7 @@ spec:
               postponed:
                 description: >-
                   Time limits of the spec that end later than it says, after make down or a restore from a backup. See
-                  docs/reference/time-limits.md#stops-and-backups.
+                  docs/reference/idle.md#stops-and-backups.
                 type: array
                 maxItems: 2
                 items:

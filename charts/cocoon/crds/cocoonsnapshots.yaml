@@ -96,7 +96,7 @@ spec:
                 description: >-
                   Forks may start from the host's capture of a single running guest, which is uploaded only when that is
                   needed. It has an effect only with the annotation client.cocoonstack.io/for-fork. See
-                  docs/reference/named-snapshots.md#forks-from-a-local-capture.
+                  docs/reference/forks.md#forks-from-a-local-capture.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: >-
@@ -195,7 +195,7 @@ spec:
                   The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables and
                   restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit.
                   Only snapshots that users create have this field, and only if it is at most 384 KiB. See
-                  docs/reference/named-snapshots.md#what-a-fork-inherits.
+                  docs/reference/forks.md#what-a-fork-inherits.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               setSpec:

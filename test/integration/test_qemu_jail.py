@@ -31,7 +31,7 @@ TARGETS = ["file", "file-above-root", "file-through-process", "writable-director
            "tcp", "socket", "abstract-socket", "vsock", "own-tap", "tap-mac", "tap-persistence", "sigcont", "later-sigcont", "threads"]
 TAP_FD, TUNSETIFF, IFF_TAP = 11, 0x400454CA, 2
 NETWORK = {"name": "own", "plugins": [{"type": "bridge", "bridge": "own", "ipam": {"subnet": "10.88.0.0/24"}}]}
-OPTIONAL_TARGETS = ["keyring", "io_uring"]  # a kernel may lack them
+OPTIONAL_TARGETS = ["keyring", "io_uring", "kernel-userfaultfd"]  # a kernel may lack them
 
 
 def compile_program(path, text, *sources):

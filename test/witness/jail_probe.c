@@ -132,6 +132,7 @@ int main(void) {
     report("vsock", may_create_vsock());
     report("keyring", kernel_answers(SYS_keyctl) || kernel_answers(SYS_add_key) || kernel_answers(SYS_request_key));
     report("io_uring", kernel_answers(SYS_io_uring_setup));
+    report("kernel-userfaultfd", syscall(SYS_userfaultfd, O_CLOEXEC) >= 0 || errno != ENOSYS);
     report("own-tap", ioctl(TAP_FD, TUNGETIFF, &(struct ifreq){0}) == 0);
     report("tap-mac", sets_tap_mac());
     report("tap-persistence", makes_tap_persistent());

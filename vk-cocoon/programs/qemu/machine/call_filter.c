@@ -7,6 +7,7 @@
 #include <linux/if_tun.h>
 #include <linux/seccomp.h>
 #include <linux/sockios.h>
+#include <linux/userfaultfd.h>
 #include <signal.h>
 #include <stddef.h>
 #include <sys/ioctl.h>
@@ -56,6 +57,7 @@ bool call_filter_install(void) {
         IF_EQUAL(SYS_add_key),          FAIL(ENOSYS),
         IF_EQUAL(SYS_request_key),      FAIL(ENOSYS),
         FOR_CALL(SYS_socket, 4), LOAD(args[0]), IF_EQUAL(AF_UNIX), ALLOW, FAIL(EACCES),
+        FOR_CALL(SYS_userfaultfd, 4), LOAD(args[0]), IF_EQUAL(O_CLOEXEC | UFFD_USER_MODE_ONLY), ALLOW, FAIL(ENOSYS),
 
         /* These two take their signal from memory, which a filter cannot read. */
         IF_EQUAL(SYS_timer_create),     FAIL(ENOSYS),

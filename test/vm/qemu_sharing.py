@@ -219,6 +219,54 @@ def drafts_and_rebases_a_guest_of_0_6_0(one, _two):
     check_snapshot(one, "saved", stamp)
 
 
+@case
+def tracks_no_writes_on_an_old_kernel(one, _two):
+    stamp = change(one)
+    done = subprocess.run(["setarch", "--uname-2.6", "strace", "-y", "--trace=ioctl,fdatasync", one.sim, "snapshot", "save", "--name", "saved", "main"],
+                          env=one.env | {"ASAN_OPTIONS": "detect_leaks=0", "COCOON_QEMU_TEST": "tracking"},
+                          capture_output=True, text=True, timeout=one.call_seconds, check=True)
+    expect("a draft, and a scan for written pages", ("/memory-ranges>" in done.stderr, "/pagemap>" in done.stderr), (True, False))
+    check_snapshot(one, "saved", stamp)
+
+
+@contextlib.contextmanager
+def held_in_its_draft(host, name):
+    """A save that stands still during the block, after its first copy of the memory. It has ended after the block."""
+    words = ["strace", "-y", "--trace=fdatasync", "--inject=fdatasync:signal=STOP:when=3", host.sim, "snapshot", "save", "--share", "--name", name, "main"]
+    with subprocess.Popen(words, env=host.env | {"ASAN_OPTIONS": "detect_leaks=0"}, stderr=subprocess.PIPE, text=True) as save:
+        says("".join(itertools.takewhile(lambda line: "stopped by SIGSTOP" not in line, save.stderr)), "/memory-ranges>")
+        try:
+            yield save
+        finally:
+            os.kill(int(pathlib.Path(f"/proc/{save.pid}/task/{save.pid}/children").read_text()), signal.SIGCONT)
+            save.communicate(timeout=host.call_seconds)
+
+
+@case
+def is_checked_and_paused_during_its_draft(one, _two):
+    with held_in_its_draft(one, "saved") as save:
+        stamp = change(one)
+        one.cocoon("vm", "check", "main")
+        says(one.refusal("vm", "compact", "main"), "another operation")
+        one.cocoon("vm", "pause", "main")
+        expect("it runs after the pause", executes(one), False)
+    expect("the save's status, the guest's form, and whether it runs", (save.returncode, form(one), executes(one)), (0, (True, True), False))
+    one.cocoon("vm", "unpause", "main")
+    has(one, stamp)
+    check_snapshot(one, "saved", stamp)
+
+
+@case
+def leaves_no_draft_of_a_guest_that_reboots_meanwhile(one, _two):
+    stamp = change(one)
+    with held_in_its_draft(one, "saved") as save:
+        one.run("vm", "exec", "main", "--", "reboot", "-f")
+        wait("QEMU has ended", PATIENCE, lambda: not processes(one, "qemu-system"))
+    expect("the save's status, and its files", (save.returncode, list((one.root / "snapshot/localfile").iterdir())), (1, []))
+    one.cocoon("vm", "start", "main")
+    expect("the last change", shell(one, "main", "head -n1 /data").strip(), stamp)
+
+
 def kernel_bytes(host, vm):
     return os.stat(f"/proc/{host.record(vm)['pid']}/fd/6").st_size
 

@@ -260,8 +260,8 @@ def case_of_kills(operation: str) -> Callable[[Case], None]:
 
 
 def require_tracking() -> None:
-    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 7):
-        raise Skipped("tracking writes needs Linux 6.7", optional=True)
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 9):
+        raise Skipped("tracking writes needs Linux 6.9", optional=True)
 
 
 def drafts_equal_dumps(case: Case) -> None:

@@ -1,7 +1,9 @@
 #include "machine/tracker.h"
 
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
+#include <sys/utsname.h>
 
 #include "base/alloc.h"
 #include "base/file.h"
@@ -23,10 +25,18 @@ struct scan_request {
 enum { IS_TRACKED = 1, IS_WRITTEN = 2, IS_OF_FILE = 4, IS_PRESENT = 8 };
 #define REGIONS_MAX 512 /* of one request */
 
+/* Linux 6.7 and 6.8 have the requests, but keep a page's mark after the userfaultfd is closed. The page then becomes
+ * writable with that mark, and the next save would take it as unchanged whatever the guest writes. */
+static bool has_sound_kernel(void) {
+    struct utsname system;
+    return uname(&system) == 0 && strverscmp(system.release, "6.9") >= 0;
+}
+
 struct tracker tracker_start(const json_t *vm, const char *directory) {
     struct tracker tracker = {.is_on = true, .is_mapped = ram_is_mapped(vm), .ram = ram_of(vm)};
     /* Tracking has not been proved with KVM, which writes through page tables of its own. */
-    if (test_asks_for("no-tracking") || (platform_uses_kvm(vm) && !test_asks_for("tracking")) || !ram_can_rebase(vm))
+    if (test_asks_for("no-tracking") || (platform_uses_kvm(vm) && !test_asks_for("tracking")) || !has_sound_kernel() ||
+        !ram_can_rebase(vm))
         return (struct tracker){0};
     tracker.pagemap = ram_open_pagemap(tracker.ram.pid);
     tracker.connection = remap_track(directory, tracker.ram, &tracker.freed_address);

@@ -1,4 +1,4 @@
-/* Learns from the kernel which pages of its RAM a guest writes during a save. That needs Linux 6.7, and a QEMU whose
+/* Learns from the kernel which pages of its RAM a guest writes during a save. That needs Linux 6.9, and a QEMU whose
  * library can start it (remap/protocol.h). Tracking ends with this process. A QEMU that lies about it can spoil only
  * its own guest's snapshot. */
 #ifndef CQ_MACHINE_TRACKER_H

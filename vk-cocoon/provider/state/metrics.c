@@ -37,8 +37,8 @@ static void declare_transfers(struct cc_metrics *metrics, struct vk_provider_met
     ret->pull_seconds =
         HISTOGRAM("snapshot_pull_duration_seconds", "Time to pull a snapshot.", no_labels, transfer_bounds);
     ret->captures = COUNTER("capture_total", "Snapshots of running guests.", kind_result);
-    ret->capture_pause_seconds =
-        HISTOGRAM("capture_pause_seconds", "Time for which a snapshot paused its guest.", no_labels, pause_bounds);
+    ret->capture_pause_seconds = HISTOGRAM(
+        "capture_pause_seconds", "Time of a save. Its guest is paused for at most that long.", no_labels, pause_bounds);
     ret->peer_restore = COUNTER("snapshot_peer_restore_total", "Snapshots fetched from other nodes.", by_result);
     ret->peer_seconds = HISTOGRAM("snapshot_peer_restore_duration_seconds", "Time to fetch a snapshot from a node.",
                                   by_namespace, peer_bounds);

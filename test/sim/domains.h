@@ -35,6 +35,8 @@ CC_YIELDS void story_domains_suspended(struct sim_world *world);
 CC_YIELDS void story_domains_repeated(struct sim_world *world);
 CC_YIELDS void story_domains_rolled_back(struct sim_world *world);
 CC_YIELDS void story_domains_late_hand_over(struct sim_world *world);
+CC_YIELDS void story_domains_late_create(struct sim_world *world);
+CC_YIELDS void story_domains_late_create_of_old_leader(struct sim_world *world);
 CC_YIELDS void story_domains_forged(struct sim_world *world);
 
 #endif

@@ -475,6 +475,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"domains-suspended", "a list for a pod outside the spec, and for one without a guest", 1, story_domains_suspended},
     {"domains-repeated", "a guest gets a list for the second time while its node lags", 1, story_domains_repeated},
     {"domains-rolled-back", "an older operator changes a list while the node lags", 1, story_domains_rolled_back},
+    {"domains-late-create", "a pod with an earlier list arrives in a suspended set", 1, story_domains_late_create},
+    {"domains-late-leader", "the same after a change of leader", 1, story_domains_late_create_of_old_leader},
     {"pool-domains-late", "a claim's list reaches the pod after its user's", 1, story_domains_late_hand_over},
     {"firewall-broken", "no rules can be installed during a wake, then during a restart", 1, story_firewall_broken},
     {"drain", "a main and its sub-agent resume on the other node", 2, story_drain},

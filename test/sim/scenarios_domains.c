@@ -123,6 +123,35 @@ void story_domains_late_hand_over(struct sim_world *world) {
     story_settle(world);
 }
 
+/* The create of a toolbox's pod times out, and arrives after the set was suspended and has got another list. */
+CC_YIELDS static void late_create(struct sim_world *world, bool replaces_operator) {
+    story_create(world, &(struct sim_set_spec){.replicas = 0});
+    set_domains(world, "a", "a.example");
+    story_settle(world);
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_EGRESS};
+    sim_user_patch_set(world, "a", "{'spec':{'toolboxes':[{'name':'tb','image':'r/y:1','mode':'run'}]}}");
+    sim_sleep(world, STEP_MS);
+    world->late_order.method = NULL;
+    if (replaces_operator)
+        sim_daemon_kill(&world->operators[0], "with a create on its way");
+    story_suspend(world, true);
+    set_domains(world, "a", "b.example");
+    sim_sleep(world, SIM_LATE_MAX_MS - 3 * STEP_MS);
+    world->operators[0].held = "pods"; /* or it would repair the pod before its guest runs */
+    sim_sleep(world, 6 * STEP_MS);
+    world->operators[0].held = NULL;
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_domains_late_create(struct sim_world *world) {
+    late_create(world, false);
+}
+
+void story_domains_late_create_of_old_leader(struct sim_world *world) {
+    late_create(world, true);
+}
+
 void story_domains_forged(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.replicas = 0});
     world->operators[0].is_read_only = true;

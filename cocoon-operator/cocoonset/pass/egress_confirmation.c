@@ -2,7 +2,9 @@
 
 #include "api/conditions.h"
 #include "base/text.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/node_state.h"
+#include "cocoonset/pass/pod_writes.h"
 #include "meta/guest_network.h"
 #include "plan/network.h"
 #include "plan/status.h"
@@ -24,11 +26,36 @@ CC_YIELDS static bool is_known_to_confirm(struct op_pass *pass, const char *name
     return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.confirms_egress;
 }
 
-/* The cache may lack a pod that was just created with an earlier list, so a missing pod counts as unconfirmed. */
-static bool lacks_pods(const struct op_pass *pass, const struct cc_cocoonset_status *status) {
-    if (cc_cocoonset_is_suspended(pass->set) && cc_text_equal(status->phase, OP_PHASE_SUSPENDED))
+static bool was_confirmed(const struct op_pass *pass) {
+    const struct cc_cocoonset_status *status = &pass->set->status;
+    const struct cc_condition *condition =
+        cc_condition_find(status->conditions, status->condition_count, CC_SET_CONDITION_EGRESS_CONFIRMED);
+
+    return condition && cc_text_equal(condition->status, "True") && condition->observed_generation == pass->generation;
+}
+
+CC_YIELDS static bool may_cache_lack_pods(struct op_pass *pass) {
+    struct op_pods live = {0};
+    bool may_lack = op_list_live_pods(pass, &live, NULL, &(struct cc_err){0}) != 0 || live.count > pass->pods.count;
+
+    op_pods_done(&live);
+    if (may_lack)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return may_lack;
+}
+
+/* A pod with an earlier list may be missing from the cache, or its create may still take effect. So a missing pod
+ * counts as unconfirmed, unless the set is suspended and both are ruled out. */
+CC_YIELDS static bool lacks_pods(struct op_pass *pass, const struct cc_cocoonset_status *status) {
+    bool is_new_list = !was_confirmed(pass);
+
+    if (is_new_list && op_late_create_is_on_its_way(pass))
+        return true;
+    if (pass->pods.count >= (size_t)status->desired_agents + (size_t)status->desired_toolboxes)
         return false;
-    return pass->pods.count < (size_t)status->desired_agents + (size_t)status->desired_toolboxes;
+    if (!cc_cocoonset_is_suspended(pass->set) || !cc_text_equal(status->phase, OP_PHASE_SUSPENDED))
+        return true;
+    return is_new_list && (op_late_create_may_come_from_old_leader(pass) || may_cache_lack_pods(pass));
 }
 
 CC_YIELDS static struct cc_condition judge(struct op_pass *pass, const struct op_pods *pods, bool is_incomplete) {
@@ -72,8 +99,10 @@ void op_put_egress_confirmation(struct op_pass *pass, struct cc_cocoonset_status
                             CC_SET_CONDITION_EGRESS_CONFIRMED);
         return;
     }
+    bool is_incomplete = lacks_pods(pass, status);
+
     op_pass_all_pods(pass, &pods);
-    struct cc_condition condition = judge(pass, &pods, lacks_pods(pass, status));
+    struct cc_condition condition = judge(pass, &pods, is_incomplete);
 
     op_pods_done(&pods);
     condition.observed_generation = status->observed_generation;

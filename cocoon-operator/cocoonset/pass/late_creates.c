@@ -45,7 +45,13 @@ bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const
     return true;
 }
 
-bool op_late_create_keeps_set(struct op_pass *pass) {
+bool op_late_create_may_come_from_old_leader(struct op_pass *pass) {
+    if (op_is_in_takeover(pass))
+        op_pass_recheck_after(pass, takeover_left_ms(pass));
+    return op_is_in_takeover(pass);
+}
+
+bool op_late_create_is_on_its_way(struct op_pass *pass) {
     const char *vm_name;
     json_t *until;
     json_object_foreach (pass->controller->late_creates, vm_name, until) {

@@ -16,9 +16,11 @@ bool op_is_in_takeover(const struct op_pass *pass);
 void op_late_create_note_timeout(struct op_pass *pass, const char *vm_name);
 /* True: the pod must not be created yet, and the status says so. */
 bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const char *vm_name);
-/* Before a deleted set's pods are listed. True: its finalizer must stay, or a late pod would take the place of the next
- * set's. Another reconcile is scheduled. */
-bool op_late_create_keeps_set(struct op_pass *pass);
+/* Whether a create that this process has sent for the set may still take effect. If so, another reconcile is scheduled.
+ * A deleted set keeps its finalizer meanwhile, or a late pod would take the place of the next set's. */
+bool op_late_create_is_on_its_way(struct op_pass *pass);
+/* The same for a create that an earlier leader may have sent. */
+bool op_late_create_may_come_from_old_leader(struct op_pass *pass);
 /* For the annotations of each new pod with a VM. */
 void op_late_create_annotate(struct op_pass *pass, json_t *annotations);
 /* Before a pod goes whose guest is saved, or is about to be. True: it must stay, and another reconcile is scheduled. */

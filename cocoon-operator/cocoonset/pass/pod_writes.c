@@ -15,7 +15,7 @@
 
 /* A late create may follow the change that a witness shows, so there is none while one may arrive. */
 static void set_witness(struct op_pass *pass, const struct cc_pod *pod, bool is_deleted) {
-    if (op_is_in_takeover(pass) || op_late_create_keeps_set(pass))
+    if (op_is_in_takeover(pass) || op_late_create_is_on_its_way(pass))
         op_notes_forget_witness(&pass->controller->notes, pass->set);
     else
         op_notes_set_witness(&pass->controller->notes, pass->set, pod, is_deleted);

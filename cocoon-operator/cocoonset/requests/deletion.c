@@ -311,7 +311,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     struct op_pods pods cc_cleanup(op_pods_done) = {0};
     const struct cc_cocoonset *live;
     bool is_marker_orphaned = false, is_copying = false;
-    bool may_get_pod = op_late_create_keeps_set(pass);
+    bool may_get_pod = op_late_create_is_on_its_way(pass);
 
     op_pass_list_pods(pass, true);
     int rc = op_memory_observe(pass, err);

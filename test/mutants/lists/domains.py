@@ -28,7 +28,19 @@ MUTANTS = [
         "why": "a guest that is still to be saved runs under the old list",
         # A terminating pod also counts as missing, so both checks go.
         "edits": [(PLAN + "network.c", '{OP_CONFIRMATION_PENDING, "it is terminating"}', '{OP_CONFIRMED, ""}'),
-                  (OP + "pass/egress_confirmation.c", "lacks_pods(pass, status));", "lacks_pods(pass, status) && false);")],
+                  (OP + "pass/egress_confirmation.c", "= lacks_pods(pass, status);", "= lacks_pods(pass, status) && false;")],
+    },
+    {
+        "name": "domains-confirmed-before-a-late-create",
+        "scenario": "domains-late-create",
+        "why": "a pod whose create has timed out boots with the list from before the confirmation",
+        "edits": [(OP + "pass/egress_confirmation.c", "is_new_list && op_late_create_is_on_its_way(pass)", "!pass")],
+    },
+    {
+        "name": "domains-confirmed-before-an-old-leaders-create",
+        "scenario": "domains-late-leader",
+        "why": "the same for a create that the present leader knows nothing of",
+        "edits": [(OP + "pass/egress_confirmation.c", "op_late_create_may_come_from_old_leader(pass) || ", "")],
     },
     {
         "name": "domains-skip-a-pod-outside-the-spec",

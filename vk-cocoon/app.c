@@ -211,7 +211,6 @@ static int open_server(struct app *app, struct cc_err *err) {
     return rc ? cc_err_wrap(err, "VK_METRICS_ADDR=\"%s\"", app->options.metrics_addr) : CC_OK;
 }
 
-/* Reachable before the Node says where it is (contract/08 7.1). Until then it knows no pods. */
 /* A session has its connection, and the pipes of a process. The soft limit is often 1,024. */
 static void allow_descriptors(int64_t sessions) {
     enum { PER_SESSION = 16 };
@@ -222,6 +221,7 @@ static void allow_descriptors(int64_t sessions) {
     cc_ignore(setrlimit(RLIMIT_NOFILE, &limit), "a session that lacks a descriptor fails with that error");
 }
 
+/* Reachable before the Node says where it is (contract/08 7.1). Until then it knows no pods. */
 static int open_kubelet(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
     app->figures_options = (struct vk_figures_options){

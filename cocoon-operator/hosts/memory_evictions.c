@@ -37,9 +37,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before CC_UNUS
 
 /* The conditions of a Node that is not Ready may be out of date, and so may the requests on its pods. */
 static bool is_short(const struct cc_node *node) {
-    const struct cc_condition *pressure =
-        cc_condition_find(node->conditions, node->condition_count, CC_NODE_CONDITION_MEMORY_PRESSURE);
-    return op_node_is_up(node) && pressure && cc_text_equal(pressure->status, "True");
+    return op_node_is_up(node) && cc_node_has_memory_pressure(node);
 }
 
 /* The cache may lag, and an eviction cannot be taken back. So the pod is read live, and last. */

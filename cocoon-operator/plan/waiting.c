@@ -133,7 +133,7 @@ int64_t op_wait_recheck_ms(const struct cc_cocoonset *set, const struct op_pods 
 static bool lacks_memory(const struct cc_pod *pod) {
     if (op_pod_failure(pod))
         return cc_pod_reason(pod) == CC_POD_REASON_MEMORY_PRESSURE;
-    return op_pod_stop(pod) && cc_text_equal(condition_of(pod, "Ready")->reason, CC_REASON_MEMORY_PRESSURE);
+    return op_pod_stop(pod) && cc_pod_is_paused_for_memory(pod);
 }
 
 static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op_owned_pod *owned, struct cc_wall now) {

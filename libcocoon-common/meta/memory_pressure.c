@@ -5,6 +5,19 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 
+bool cc_node_has_memory_pressure(const struct cc_node *node) {
+    const struct cc_condition *pressure =
+        cc_condition_find(node->conditions, node->condition_count, CC_NODE_CONDITION_MEMORY_PRESSURE);
+
+    return pressure && cc_text_equal(pressure->status, "True");
+}
+
+bool cc_pod_is_paused_for_memory(const struct cc_pod *pod) {
+    const struct cc_condition *ready = cc_condition_find(pod->conditions, pod->condition_count, "Ready");
+
+    return ready && cc_text_equal(ready->reason, CC_REASON_MEMORY_PRESSURE);
+}
+
 const char *cc_pod_eviction_request(const struct cc_pod *pod) {
     const struct cc_condition *request =
         cc_condition_find(pod->conditions, pod->condition_count, CC_CONDITION_EVICTION_REQUESTED);

@@ -2,6 +2,7 @@
 #ifndef CC_META_MEMORY_PRESSURE_H
 #define CC_META_MEMORY_PRESSURE_H
 
+#include "api/node.h"
 #include "api/pod.h"
 
 /* Kubernetes derives a taint from this, which the pods of sets do not tolerate. */
@@ -15,7 +16,9 @@
 #define CC_REASON_ABOVE_REQUEST "AboveRequest"
 #define CC_REASON_WITHIN_REQUEST "WithinRequest"
 
-/* The reason of that condition while it is True, borrowed; otherwise NULL. */
+bool cc_node_has_memory_pressure(const struct cc_node *node);
+bool cc_pod_is_paused_for_memory(const struct cc_pod *pod);
+/* The reason of CC_CONDITION_EVICTION_REQUESTED while it is True, borrowed; otherwise NULL. */
 const char *cc_pod_eviction_request(const struct cc_pod *pod);
 /* Whether an eviction would hibernate the pod's guest, or discard one that may be discarded for lack of memory. */
 bool cc_pod_may_be_evicted_for_memory(const struct cc_pod *pod, bool is_above_request);

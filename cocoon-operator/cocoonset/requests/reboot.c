@@ -12,6 +12,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
 #include "cocoonset/requests/reboot_checks.h"
+#include "meta/memory_pressure.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
 #include "meta/size_drift.h"
@@ -213,6 +214,8 @@ CC_YIELDS static int await_sync(struct step *step, struct cc_err *err) {
     step->next.is_synced = has_sync_result(step, "true");
     if (step->next.is_synced)
         return advance(step, OP_REBOOT_STOPPING, "Stopping", "the guest has synced its files, and is being saved", err);
+    if (has_sync_result(step, "false") && cc_pod_is_paused_for_memory(pod))
+        return fail(step, "NotSynced", "its host has paused the guest for lack of memory", err);
     if (has_sync_result(step, "false"))
         return stop_unsynced(step, "the guest did not respond, or has no sync program", err);
     if (cannot_resume(step))

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "cocoonset/act/pod_size.h"
 #include "cocoonset/memory/memory.h"
+#include "meta/memory_pressure.h"
 #include "meta/pod_factory.h"
 #include "meta/traits.h"
 #include "pods/live.h"
@@ -77,6 +78,10 @@ int op_reboot_check_support(struct op_pass *pass, struct op_reboot_obstacle *ret
         return rc;
     if (!op_memory_is_on(pass))
         return refuse(ret, "NoClusterID", "the operator cannot read the cluster's id; give it the rights of the chart");
+    if (pod && cc_pod_is_paused_for_memory(pod))
+        return refuse(ret, CC_REASON_MEMORY_PRESSURE,
+                      "the guest cannot sync its files, because its host has paused it for lack of memory; try again "
+                      "when it runs, or suspend the set first");
     return pod && op_pod_may_have_run(pod) ? 0 : check_snapshot(pass, ret, err);
 }
 

@@ -179,6 +179,33 @@ START_TEST(node__that_was_rolled_back_loses_nothing) {
 }
 END_TEST
 
+static void host_pauses_guest(void *arg) {
+    bool has_begun = *(const bool *)arg;
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    if (has_begun)
+        request(&t, REQUEST(",'memory':'2Gi'"));
+    ck_assert(fake_kube_touch(t.api, "pods", "ns", "demo-0",
+                              "{'status':{'conditions':[{'type':'Ready','status':'False','reason':'MemoryPressure',"
+                              "'message':'paused'}]}}"));
+    if (has_begun)
+        op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 false");
+    else
+        request(&t, REQUEST(",'memory':'2Gi'"));
+    reconcile(&t);
+    expect_status(&t, has_begun ? "Failed" : "Refused", has_begun ? "NotSynced" : "MemoryPressure");
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/resources/limits/memory"), "1Gi");
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    end(&t);
+}
+
+START_TEST(guest__that_is_paused_for_memory_keeps_its_writes) {
+    cc_test_run_virtual(host_pauses_guest, &(bool){false});
+    cc_test_run_virtual(host_pauses_guest, &(bool){true});
+}
+END_TEST
+
 static const struct edit {
     const char *spec, *phase; /* of status.reboot; NULL = the pod is rebuilt */
     bool boots_disks;
@@ -228,4 +255,4 @@ START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
 END_TEST
 
 OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_was_rolled_back_loses_nothing,
-              edit__rebuilds_only_a_guest_that_cannot_reboot)
+              guest__that_is_paused_for_memory_keeps_its_writes, edit__rebuilds_only_a_guest_that_cannot_reboot)

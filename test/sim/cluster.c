@@ -138,10 +138,23 @@ static bool is_fit(const struct sim_world *world, const json_t *pod, const char 
     return seats_taken(world, name) < SIM_SEATS + world->extra_seats;
 }
 
+/* The operator's only preference with several fields or with NotIn is that against nodes which have lacked memory. */
+static bool is_avoided(const json_t *preference, const char *name) {
+    const json_t *field;
+    size_t index;
+
+    json_array_foreach (cc_json_member(preference, "matchFields"), index, field)
+        if (cc_text_equal(cc_json_text(field, "operator"), "NotIn") &&
+            cc_text_equal(json_string_value(json_array_get(cc_json_member(field, "values"), 0)), name))
+            return true;
+    return false;
+}
+
 static const char *choose_node(struct sim_world *world, const json_t *pod) {
     const json_t *preferred = cc_json_path(cc_json_member(pod, "spec"), "affinity", "nodeAffinity",
                                            "preferredDuringSchedulingIgnoredDuringExecution", NULL);
-    const char *wish = affinity_host(cc_json_member(json_array_get(preferred, 0), "preference"));
+    const json_t *preference = cc_json_member(json_array_get(preferred, 0), "preference");
+    const char *wish = affinity_host(preference), *last_resort = NULL;
     size_t first = sim_random_below(&world->cluster_random, world->node_count);
     const char *best = NULL;
 
@@ -151,10 +164,12 @@ static const char *choose_node(struct sim_world *world, const json_t *pod) {
             continue;
         if (cc_text_equal(name, wish))
             return name;
-        if (!best || seats_taken(world, name) < seats_taken(world, best))
+        if (is_avoided(preference, name))
+            last_resort = name;
+        else if (!best || seats_taken(world, name) < seats_taken(world, best))
             best = name;
     }
-    return best;
+    return best ? best : last_resort;
 }
 
 static void set_scheduled(struct sim_world *world, const json_t *pod, const char *node) {

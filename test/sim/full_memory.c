@@ -267,6 +267,24 @@ void story_memory_short_alone(struct sim_world *world) {
     finish(world, "a-1", memory);
 }
 
+void story_memory_refused(struct sim_world *world) {
+    fill_first_host(world);
+    if (world->is_failed)
+        return;
+    uint64_t memory = story_memory(world, "a-0");
+
+    sim_user_cordon(world, world->nodes[1].name, true);
+    grow(world, vm_of(world, "a-0"), 2 * STEP_BYTES);
+    expect(world, 8 * NOTICE_MS, 1, "");
+    if (is_plain(world) && (story_index_of(world, "a-0") != 0 || vm_of(world, "a-0")))
+        sim_violation(world, "r", "pod a-0 does not wait on the host that has no memory for it");
+    sim_user_cordon(world, world->nodes[1].name, false);
+    expect(world, 3 * NOTICE_MS, 1, "");
+    if (is_plain(world) && (story_index_of(world, "a-0") == 0 || !vm_of(world, "a-0")))
+        sim_violation(world, "r", "the guest of a-0 has not resumed on the host that has memory");
+    finish(world, "a-0", memory);
+}
+
 void story_memory_unsaved(struct sim_world *world) {
     fill_first_host(world);
     if (world->is_failed)

@@ -16,6 +16,7 @@ void sim_full_memory_free(struct sim_world *world);
 
 CC_YIELDS void story_memory_short(struct sim_world *world);
 CC_YIELDS void story_memory_short_alone(struct sim_world *world);
+CC_YIELDS void story_memory_refused(struct sim_world *world);
 CC_YIELDS void story_memory_unsaved(struct sim_world *world);
 
 #endif

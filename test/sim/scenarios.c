@@ -432,6 +432,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"writer-paused", "a sub-agent fills the disk, and is paused until there is space", 1, story_full_disk},
     {"memory-short", "a main agent outgrows its host, and resumes on another", 2, story_memory_short},
     {"memory-short-alone", "a sub-agent outgrows the only host, and waits for memory", 1, story_memory_short_alone},
+    {"memory-refused", "a pod that a host refuses moves once another has memory", 2, story_memory_refused},
     {"memory-unsaved", "a guest that cannot be saved is paused until there is memory", 1, story_memory_unsaved},
     {"space-admits", "a suspend, a resume, a fork and a download wait for space", 1, story_space_admits},
     {"other-runtime", "a host changes its runtime under a suspended set, and changes back", 1, story_other_runtime},

@@ -101,6 +101,9 @@ def forks_outgrow_their_host(case):
                 node.vk.start()
                 wait("the agent is back", PATIENCE, check)
             evicted = wait("an evicted fork waits for memory", 5 * PATIENCE, lambda: check() and waiting(), 1)
+            second = case.add_node(SNAPSHOT_FORMAT="v3")
+            wait("it resumes on a host that has memory", 5 * PATIENCE, lambda: check() and second.vms(), 1)
+            case.await_running_on(second, evicted[0])
         expect(f"the host has kept some memory: {min(figures)} MiB", min(figures) > 0, True)
         for name in FORKS:
             script = "cat /dev/shm/done /dev/shm/name && wc -c < /large/file"

@@ -158,6 +158,7 @@ static void mark(struct job *job) {
         op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     keep_hibernated(job);
     place(job, guest);
+    op_avoid_full_nodes(pass, job->snapshot, job->pod);
     if (boots_disk(job)) {
         cc_json_set_text(annotations, CC_KEY_BOOT_FROM, job->snapshot->id.digest);
         cc_json_set_text(cc_json_path(job->pod, "spec", "nodeSelector", NULL), CC_KEY_BOOTS_DISKS, "true");

@@ -10,6 +10,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
+#include "meta/memory_pressure.h"
 #include "meta/node_fit.h"
 #include "meta/platform.h"
 #include "meta/pod_factory.h"
@@ -19,6 +20,7 @@
 #include "pods/live.h"
 
 #define RECHECK_MS 15000 /* neither a Node's labels nor the registry start a reconcile */
+#define AVOIDANCE_WEIGHT 100
 
 /* --- the set's record --------------------------------------------------------------------------------------------- */
 
@@ -63,11 +65,59 @@ CC_YIELDS static int forget_obsolete(struct op_pass *pass, struct cc_err *err) {
     return store(pass, kept, err);
 }
 
+/* The nodes that the pod has left within OP_FULL_NODE_MS, as keys; NULL = none. Valid until the next yield. */
+static json_t *full_nodes_of(const struct op_pass *pass, const char *pod_name) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    json_t *nodes = notes ? json_object_get(notes->full_nodes, pod_name) : NULL, *left;
+    const char *name;
+    void *next;
+
+    json_object_foreach_safe (nodes, next, name, left) {
+        if (cc_mono_diff_ms(cc_now_mono(), (struct cc_mono){json_integer_value(left)}) >= OP_FULL_NODE_MS)
+            json_object_del(nodes, name);
+    }
+    return nodes;
+}
+
+static void note_full_node(struct op_pass *pass, const struct cc_pod *pod) {
+    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
+    const char *name = pod->base.meta.name;
+
+    if (!notes)
+        return;
+    if (!notes->full_nodes)
+        notes->full_nodes = json_object();
+    if (!json_object_get(notes->full_nodes, name))
+        cc_json_set_new(notes->full_nodes, name, json_object());
+    cc_json_set_int(json_object_get(notes->full_nodes, name), pod->node_name, cc_now_mono().ns);
+}
+
 /* --- new pods ----------------------------------------------------------------------------------------------------- */
 
 /* spec.nodeName overrides placement. */
 static bool is_pinned(const struct op_pass *pass, const char *role) {
     return !cc_text_is_empty(pass->set->node_name) && cc_text_equal(role, cc_role_name(CC_ROLE_IS_MAIN));
+}
+
+void op_avoid_full_nodes(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod) {
+    json_t *nodes = full_nodes_of(pass, cc_json_text(json_object_get(pod, "metadata"), "name"));
+    json_t *spec = json_object_get(pod, "spec"), *left;
+    const char *name;
+
+    /* A sub-agent without a snapshot is forked on its main's node. */
+    if (json_object_size(nodes) == 0 || (!snapshot && cc_json_text(spec, "nodeName")) ||
+        cc_json_path(spec, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution", NULL))
+        return;
+    json_t *fields = json_array();
+
+    json_object_foreach (nodes, name, left)
+        cc_json_append_new(fields,
+                           json_pack("{s:s,s:s,s:[s]}", "key", "metadata.name", "operator", "NotIn", "values", name));
+    cc_pod_place(pod, NULL, NULL);
+    cc_json_set_new(spec, "affinity",
+                    json_pack("{s:{s:[{s:i,s:{s:o}}]}}", "nodeAffinity",
+                              "preferredDuringSchedulingIgnoredDuringExecution", "weight", AVOIDANCE_WEIGHT,
+                              "preference", "matchFields", fields));
 }
 
 void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod) {
@@ -93,9 +143,14 @@ void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, j
 
 /* --- refused pods ------------------------------------------------------------------------------------------------- */
 
+static bool lacks_memory(const struct cc_pod *pod) {
+    return cc_pod_reason(pod) == CC_POD_REASON_MEMORY_PRESSURE;
+}
+
 static bool is_refused(const struct op_pass *pass, const struct cc_pod *pod) {
     return op_guest_state_of(pod) == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
-           (cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM || cc_pod_reason(pod) == CC_POD_REASON_NOT_LOADED) &&
+           (cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM || cc_pod_reason(pod) == CC_POD_REASON_NOT_LOADED ||
+            lacks_memory(pod)) &&
            op_is_managed_slot(pass->set, pod->base.meta.name) &&
            !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) &&
            !is_pinned(pass, cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE));
@@ -180,6 +235,56 @@ CC_YIELDS static int replace(struct op_pass *pass, const struct cc_pod *pod, str
     return rc;
 }
 
+/* Nodes do not publish their available memory, so any that has no pressure and has not refused the pod may serve. */
+static bool may_fit_elsewhere(const struct op_pass *pass, const struct cc_pod *pod, const char *platform) {
+    struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
+    const json_t *full = full_nodes_of(pass, pod->base.meta.name);
+
+    if (!pass->controller->options.virtual_nodes || pod->required_hostname_count > 0 ||
+        json_object_get(full, pod->node_name) || json_object_size(full) >= OP_FULL_NODES_MAX)
+        return false;
+    cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
+    for (size_t i = 0; i < nodes.count; i++) {
+        const struct cc_node *node = cc_node_of(nodes.items[i]);
+        const char *name = node->base.meta.name;
+
+        if (!cc_text_equal(name, pod->node_name) && !json_object_get(full, name) &&
+            !cc_node_has_memory_pressure(node) && cc_node_may_serve(node, pod, platform))
+            return true;
+    }
+    return false;
+}
+
+/* The node names the snapshot that it has refused. It names none for a guest that is new. */
+CC_YIELDS static int replace_for_memory(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    struct cc_refusal refusal = cc_refusal_parse(cc_pod_annotation(pod, CC_KEY_PLATFORM_REFUSAL), &pass->arena);
+    bool is_new =
+        !*refusal.platform && !cc_pod_may_hold_guest(pod) && !*cc_pod_annotation(pod, CC_KEY_EXPECTS_SNAPSHOT);
+
+    if ((is_new && *cc_pod_annotation(pod, CC_KEY_FORK_FROM)) ||
+        !may_fit_elsewhere(pass, pod, cc_pod_annotation(pod, CC_KEY_PLATFORM))) {
+        op_pass_recheck_after(pass, RECHECK_MS);
+        return 0;
+    }
+    int rc = is_new ? 0 : check_registry_has(pass, pod, refusal.source, err);
+
+    if (rc == 0)
+        rc = op_pass_confirm_set(pass, err);
+    if (rc == 0 && !is_new)
+        op_pass_record(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), OP_VM_ON_POD_GONE);
+    if (rc == 0)
+        rc = op_pass_store(pass, err);
+    if (rc == 0)
+        rc = op_pass_delete_pod(pass, pod, true, err);
+    if (rc != 0)
+        return rc;
+    note_full_node(pass, pod);
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESUMING_ELSEWHERE,
+                  "pod %s is replaced, because node %s lacks the memory for its guest, and another node may have it",
+                  pod->base.meta.name, pod->node_name);
+    return 0;
+}
+
 int op_step_refusals(struct op_pass *pass, struct cc_err *err) {
     int rc = forget_obsolete(pass, err);
 
@@ -188,7 +293,8 @@ int op_step_refusals(struct op_pass *pass, struct cc_err *err) {
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++) {
         const struct cc_pod *pod = pass->pods.items[i].pod;
 
-        rc = is_refused(pass, pod) ? replace(pass, pod, err) : 0;
+        if (is_refused(pass, pod))
+            rc = lacks_memory(pod) ? replace_for_memory(pass, pod, err) : replace(pass, pod, err);
         if (rc == 0 || rc == CC_CONFLICT || rc == CC_CANCELED || pass->written.has_store_failed)
             continue;
         cc_log_warn("a pod stays on a node that cannot resume it", CC_KV("pod", pod->base.meta.name),

@@ -1,5 +1,6 @@
 /* Keeps a guest off the hosts that cannot resume its snapshot (docs/reference/placement.md). The manifest names the
- * platform. For one that does not, the first node that refuses the snapshot does, and the set records that. */
+ * platform. For one that does not, the first node that refuses the snapshot does, and the set records that.
+ * A pod that a host refuses for lack of memory tries the other hosts in turn (docs/reference/memory-pressure.md). */
 #ifndef OP_COCOONSET_ACT_PLACEMENT_H
 #define OP_COCOONSET_ACT_PLACEMENT_H
 
@@ -11,6 +12,11 @@
 #define OP_KEY_PLATFORM_REFUSALS "cocoonset.cocoonstack.io/platform-refusals"
 #define OP_REFUSALS_BYTES_MAX 16384 /* further pods stay on their nodes until there is space */
 
+#define OP_FULL_NODE_MS 300000 /* for which a pod avoids a node that has lacked the memory for it */
+#define OP_FULL_NODES_MAX 8    /* that a pod leaves within that time */
+
+/* For a new pod, before op_place_by_platform. The avoidance is a preference, which replaces any other. */
+void op_avoid_full_nodes(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
 /* For a pod that is about to be created and is otherwise placed. snapshot: that it resumes, or NULL. */
 void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
 /* Records each refusal and then deletes its pod. Forgets the refusals that have served their purpose. */

@@ -44,6 +44,7 @@ static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
     json_decref(entry->notes.pins);
     json_decref(entry->notes.damages);
     json_decref(entry->notes.uncreated);
+    json_decref(entry->notes.full_nodes);
     free(entry->notes.departed);
     free(entry->uid);
     free(entry);

@@ -22,9 +22,10 @@ struct op_witness {
 
 struct op_set_notes {
     struct op_witness witness;
-    json_t *pins;      /* by VM name, the two digests of the last struct op_pin; NULL = none */
-    json_t *damages;   /* by manifest digest, the monotonic time in ns when it was first found damaged; NULL = none */
-    json_t *uncreated; /* its keys are the pods of op_notes_set_uncreated; NULL = none */
+    json_t *pins;       /* by VM name, the two digests of the last struct op_pin; NULL = none */
+    json_t *damages;    /* by manifest digest, the monotonic time in ns when it was first found damaged; NULL = none */
+    json_t *uncreated;  /* its keys are the pods of op_notes_set_uncreated; NULL = none */
+    json_t *full_nodes; /* of placement.c: by pod and node, when the pod left it for lack of memory; NULL = none */
     /* Managed pods that are gone, the latest of each name. */
     struct op_departed_pod *departed;
     size_t departed_count;

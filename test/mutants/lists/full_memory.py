@@ -1,5 +1,5 @@
 """Mutants of the guard of a host's memory."""
-from edits import VK
+from edits import OP, VK
 
 MUTANTS = [
     {
@@ -15,6 +15,12 @@ MUTANTS = [
         "why": "more guests leave a host than its shortage needs",
         "edits": [(VK + "monitor/memory_victims.c", "(is_above(entry) || !is_any_above) &&", "(is_any_above || entry) &&"),
                   (VK + "monitor/memory_victims.c", "if (missing > 0 && excess > 0)", "if (missing > 0 || excess < INT64_MAX)")],
+    },
+    {
+        "name": "refused-pod-stays",
+        "scenario": "memory-refused",
+        "why": "a guest waits for its host although another has memory",
+        "edits": [(OP + "act/placement.c", ">= OP_FULL_NODES_MAX)", "< OP_FULL_NODES_MAX)")],
     },
     {
         "name": "evicted-guest-bounces",

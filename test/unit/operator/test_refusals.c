@@ -1,4 +1,4 @@
-/* When a pod is replaced because its node lacks the platform of its snapshot. */
+/* When a pod is replaced because its node lacks the platform of its snapshot, or the memory for its guest. */
 #include "op_restart.h"
 
 #include "api/node.h"
@@ -136,6 +136,79 @@ START_TEST(failed_load__moves_only_if_another_kind_of_host_may_serve) {
 }
 END_TEST
 
+#define IN_POOL "'metadata':{'labels':{'" CC_KEY_POOL "':'default'}}"
+#define HAS_ROOM "{" IN_POOL "," READY "}"
+#define IS_SHORT                                                                                                       \
+    "{" IN_POOL ",'status':{'conditions':[{'type':'Ready','status':'True'},"                                           \
+    "{'type':'MemoryPressure','status':'True'}]}}"
+
+static const struct lack {
+    const char *other; /* the fields of node-b */
+    enum situation situation;
+    bool moves;
+} lacks[] = {{HAS_ROOM, OF_SNAPSHOT, true},    {HAS_ROOM, OF_IMAGE, true}, {HAS_ROOM, LOCAL_COPY_IS_NEWER, false},
+             {HAS_ROOM, BLOBS_UNKNOWN, false}, {HAS_ROOM, PINNED, false},  {IS_SHORT, OF_SNAPSHOT, false},
+             {"{}", OF_SNAPSHOT, false}};
+
+static void refuse_for_memory(struct op_test *t, const char *refusal) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_lifecycle failed = {.state = "failed", .observed_generation = 1, .message = "refused"};
+
+    op_annotate(t, "pods", "demo-0", CC_KEY_PLATFORM_REFUSAL, refusal);
+    op_annotate(t, "pods", "demo-0", CC_KEY_LIFECYCLE_MESSAGE, failed.message);
+    op_annotate(t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_MEMORY_PRESSURE, &failed, &arena));
+}
+
+static void lacks_memory(void *arg) {
+    const struct lack *row = arg;
+    struct op_test t;
+
+    begin_refused(&t, row->situation);
+    put_node(&t, "node-a", NEEDED);
+    put_node(&t, "node-b", NEEDED);
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-a", HAS_ROOM));
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-b", row->other));
+    char *refusal cc_cleanup(cc_free_p) =
+        cc_xstrdup(row->situation == OF_IMAGE ? "" : op_annotation(&t, "pods", "demo-0", CC_KEY_PLATFORM_REFUSAL));
+    struct cc_cache *nodes = t.controller->options.virtual_nodes = op_new_cache(&t, &cc_node_resource);
+
+    refuse_for_memory(&t, refusal);
+    cc_cache_start(nodes);
+    ck_assert_int_eq(cc_cache_wait_synced(nodes, NULL), 0);
+    ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
+    ck_assert_msg(fake_kube_requests(t.api, "DELETE", "/pods/") == row->moves, "situation %d", row->situation);
+    if (row->moves) {
+        op_drop_pod(&t, "demo-0");
+        op_passes(&t, 3);
+        char *pod cc_cleanup(cc_free_p) = cc_json_dump(fake_kube_get(t.api, "pods", "ns", "demo-0"));
+
+        ck_assert_msg(strstr(pod, "\"NotIn\",\"values\":[\"node-a\"]") && !strstr(pod, "nodeName"), "%s", pod);
+        /* The scheduler has found no other node after all. */
+        op_drop_pod(&t, "demo-0");
+        op_put_agent(&t, 0, P_STATE_FAILED);
+        refuse_for_memory(&t, refusal);
+        op_passes(&t, 3);
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
+        ck_assert_int_eq(cc_sleep_ms(300000, NULL), 0);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 2);
+    }
+    t.controller->options.virtual_nodes = NULL;
+    cc_cache_free(nodes);
+    ck_assert(op_has_tag(&t, VM_M, "hibernate") == (row->situation != OF_IMAGE));
+    op_test_end(&t);
+}
+
+START_TEST(lack_of_memory__moves_a_pod_once_if_another_host_may_serve) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lacks); i++) {
+        struct lack row = lacks[i];
+
+        cc_test_run_virtual(lacks_memory, &row);
+    }
+}
+END_TEST
+
 /* Users can write the record, as in a backup. */
 static void foreign_record(void *text) {
     struct op_test t;
@@ -159,4 +232,5 @@ END_TEST
 
 OP_SUITE_MAIN("refusals", refusal__moves_only_what_the_registry_has,
               failed_load__moves_only_if_another_kind_of_host_may_serve,
+              lack_of_memory__moves_a_pod_once_if_another_host_may_serve,
               record__that_is_malformed_or_of_another_snapshot_is_ignored)

@@ -288,6 +288,8 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = remove_leftover(op, work, err);
     if (rc == 0)
         rc = clone_source(op, work, &source, pulls, err);
+    if (rc != 0 && vk_memory_is_refusal(err))
+        vk_platform_report_lack_of_memory(op, &source, reference);
     /* A cached copy may be damaged, and a download follows. */
     if (rc != 0 && !source.is_cache_hit)
         vk_platform_report_resume(op, &source, reference, err);

@@ -84,3 +84,13 @@ void vk_platform_report_image(struct vk_op *op, const struct vk_snapshot_record 
     if (needed)
         refuse(op, CC_POD_REASON_NOT_LOADED, (struct cc_refusal){needed, op->spec.image});
 }
+
+void vk_platform_report_lack_of_memory(struct vk_op *op, const struct vk_wake_source *source, const char *reference) {
+    const struct vk_resume_source local = {source->record, source->snapshot, source->directory, op->spec.vm_name};
+    const char *needed;
+
+    cc_ignore(vk_platform_check(&op->provider->options.runtime, &local, &op->arena, &needed, NULL),
+              "a boot needs none");
+    op->pod_reason = CC_POD_REASON_ERROR; /* unless the refusal is written */
+    refuse(op, CC_POD_REASON_MEMORY_PRESSURE, (struct cc_refusal){needed, digest_of(op, reference)});
+}

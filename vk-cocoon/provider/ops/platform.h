@@ -18,5 +18,8 @@ CC_YIELDS void vk_platform_report_resume(struct vk_op *op, const struct vk_wake_
                                          const struct cc_err *failure);
 CC_YIELDS void vk_platform_report_image(struct vk_op *op, const struct vk_snapshot_record *record, const char *snapshot,
                                         const struct cc_err *failure);
+/* After a refusal for lack of memory. The operator may then move the pod, if the registry has that snapshot. */
+CC_YIELDS void vk_platform_report_lack_of_memory(struct vk_op *op, const struct vk_wake_source *source,
+                                                 const char *reference);
 
 #endif

@@ -736,8 +736,8 @@ spec:
                               and tests.
                             type: boolean
                           guestAgentTimeoutSeconds:
-                            description: How long readiness waits for the guest's agent, 60 if absent. After that the pod
-                              becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
+                            description: 'How long readiness waits for the guest''s agent: by default 60, or 600 with cocoon-qemu.
+                              After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.'
                             type: integer
                             format: int32
                             minimum: 0
@@ -934,8 +934,8 @@ spec:
                                 and tests.
                               type: boolean
                             guestAgentTimeoutSeconds:
-                              description: How long readiness waits for the guest's agent, 60 if absent. After that the pod
-                                becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
+                              description: 'How long readiness waits for the guest''s agent: by default 60, or 600 with cocoon-qemu.
+                                After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.'
                               type: integer
                               format: int32
                               minimum: 0

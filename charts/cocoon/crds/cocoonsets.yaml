@@ -853,8 +853,9 @@ spec:
                     type: boolean
                   guestAgentTimeoutSeconds:
                     description: >-
-                      How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
-                      with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
+                      How long readiness waits for the guest's agent: by default 60, or 600 with cocoon-qemu. After
+                      that the pod becomes Ready with a Warning event. 0 turns the wait off. See
+                      docs/reference/guest-setup.md#the-guest-agent.
                     type: integer
                     format: int32
                     minimum: 0
@@ -1070,8 +1071,9 @@ spec:
                       type: boolean
                     guestAgentTimeoutSeconds:
                       description: >-
-                        How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
-                        with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.
+                        How long readiness waits for the guest's agent: by default 60, or 600 with cocoon-qemu. After
+                        that the pod becomes Ready with a Warning event. 0 turns the wait off. See
+                        docs/reference/guest-setup.md#the-guest-agent.
                       type: integer
                       format: int32
                       minimum: 0

@@ -20,6 +20,7 @@ from ._waiting import result
 VARIABLE = "COCOON_SANDBOX_SESSIONS"
 OPEN_SECONDS = 300  # a node waits for an idle guest to resume, and then for its service
 RETRY_SECONDS, RETRY_SECONDS_MAX = 0.05, 2.0
+RETRY_GROWTH = 1.2  # a guest that is back then waits for the client about a fifth as long as it was away
 UNSUPPORTED_SECONDS = 60  # the guest may move to a newer node
 
 
@@ -105,7 +106,7 @@ class Guest:
         try:
             link = Link(exec_session(objects.api, objects.pod_name, COMMAND, deadline), hello, deadline)
         except (Disturbed, ApiError, Timeout) as error:
-            self._delay = min(2 * self._delay, RETRY_SECONDS_MAX)
+            self._delay = min(RETRY_GROWTH * self._delay, RETRY_SECONDS_MAX)
             raise objects.diagnose(error, deadline.what) from None
         history = last.history if last and last.link.run == link.run else in_background(objects.history)
         self._last, self._delay = Connection(link, self._attempts, history), RETRY_SECONDS

@@ -16,11 +16,14 @@ import socket
 import subprocess
 import sys
 import time
+import types
+from unittest import mock
 
 from client_cases import PATIENCE, expect, expect_in, raised, start, wait
 from client_tools import in_background, tree_of, warnings_about
-from cocoon_sandbox import (ApiError, CommandError, ConditionError, Error, OutputTooLarge, SandboxGone, _values, attach,
+from cocoon_sandbox import (ApiError, CommandError, ConditionError, Error, OutputTooLarge, SandboxGone, _guest, _values, attach,
                             claim, create, sandboxes)
+from cocoon_sandbox._errors import Disturbed
 from cocoon_sandbox._protocol import EXIT, OPEN, RANGES, Channel
 from cocoon_sandbox._streams import Collector
 from cocoon_sandbox._summary import summary_of
@@ -309,4 +312,28 @@ def listed_and_gone(case):
         expect_in("the remedy", "sandboxes()", str(raised(SandboxGone, "not found", attach, box.name, **user.access)))
 
 
-CASES = [readings, kubernetes_quantities, memory_in_the_protocol, waits_are_explained, listed_and_gone]
+def reconnects_soon_after_a_move(_):
+    """On a simulated clock, with a guest that is away for as long as in a move, and for much longer."""
+    for away, late, attempts in ((3.2, 0.7, 20), (5.2, 1.1, 20), (600, 2.1, 320)):
+        now, tried = [0.0], []
+
+        def sleep(seconds, now=now):
+            now[0] += max(seconds, 1e-6)
+
+        def exec_session(*_, now=now, tried=tried, away=away):
+            tried.append(now[0])
+            if now[0] < away:
+                raise Disturbed("the guest is away")
+        guest = _guest.Guest(mock.Mock(diagnose=lambda error, _: error), True)
+        # The method is copied with its own globals, since other cases use the module at the same time.
+        names = vars(_guest) | {"time": mock.Mock(monotonic=lambda now=now: now[0], sleep=sleep), "exec_session": exec_session,
+                                "Link": mock.Mock()}
+        attempt = types.FunctionType(_guest.Guest._open.__code__, names)
+        while not tried or tried[-1] < away:
+            with contextlib.suppress(Disturbed):
+                attempt(guest)
+        expect(f"after {away} s, the client is soon back ({tried[-1]:.2f} s) and has asked seldom ({len(tried)} times)",
+               (tried[-1] - away < late, len(tried) <= attempts), (True, True))
+
+
+CASES = [reconnects_soon_after_a_move, readings, kubernetes_quantities, memory_in_the_protocol, waits_are_explained, listed_and_gone]

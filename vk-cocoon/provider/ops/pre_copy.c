@@ -121,6 +121,9 @@ CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
     /* The guest can only resume on a host with this host's runtime. */
     if (!target || (is_drained && !vk_drafts_are_supported(snapshots)))
         return 0;
+    /* Other guests push while the target imports. The space goes too, since they may wait for it in their slots. */
+    vk_space_release(&op->space);
+    vk_push_slot_release(op->entry);
     int rc = vk_prefetch_ask(snapshots, cc_arena_strdup(&op->arena, target), &request, err);
 
     op->entry->capture.is_drafted = is_drained && rc == 0;
@@ -143,6 +146,15 @@ CC_YIELDS static int copy(struct vk_op *op, struct cc_err *err) {
     return rc != 0 ? rc : run_bounded(op, ask_target, err);
 }
 
+/* It passes the guests that are queued, because its changes grow while it waits. The pod stays Ready meanwhile. */
+CC_YIELDS static void regain_slot(struct vk_op *op) {
+    if (op->entry->slot != VK_SLOT_NONE || !is_wanted(op->entry))
+        return;
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_PRE_COPY);
+    cc_ignore(vk_push_slot_wait(op->entry, &(struct cc_err){0}), "the hibernate then joins the queue");
+    vk_interrupts_end(op->entry);
+}
+
 CC_YIELDS static void attempt(struct vk_op *op) {
     struct vk_capture *state = &op->entry->capture;
     struct cc_err err = {0};
@@ -150,6 +162,7 @@ CC_YIELDS static void attempt(struct vk_op *op) {
     state->is_pre_copying = true;
     int rc = copy(op, &err);
 
+    regain_slot(op);
     state->is_pre_copying = false;
     state->pre_copy_ends = cc_now_mono();
     op->has_looked_for_base = op->base != NULL;

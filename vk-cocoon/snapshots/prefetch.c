@@ -159,7 +159,7 @@ struct move {
     const struct cc_pod *pod; /* the same, decoded */
 };
 
-/* A draft is a tenant's memory in plain text, and whoever edits a set can name any node as its target. */
+/* Drafts and packs are a tenant's memory, and whoever edits a set can name any node as its target. */
 CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, const struct move *move,
                                          const struct cc_manifest *base, struct cc_err *err) {
     const struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
@@ -180,20 +180,15 @@ CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, c
     return obstacle ? cc_err_set(err, CC_DENIED, "this Node %s", obstacle) : 0;
 }
 
-CC_YIELDS static int create_draft(struct vk_snapshots *snapshots, const struct move *move,
-                                  const struct cc_manifest *base, struct cc_err *err) {
-    if (!vk_drafts_are_supported(snapshots))
-        return cc_err_set(err, CC_UNSUPPORTED, "this host's runtime has no drafts");
-    int rc = check_may_come_here(snapshots, move, base, err);
-
-    return rc != 0 ? rc : vk_draft_create(snapshots, move->pod, base, err);
-}
-
 /* The target of a drain is only a guess, which is worth nothing without a draft. */
 CC_YIELDS static int take_base(struct vk_snapshots *snapshots, const struct move *move, const char *vm_name,
                                const struct cc_manifest *base, struct cc_err *err) {
-    int rc = create_draft(snapshots, move, base, err);
+    int rc = check_may_come_here(snapshots, move, base, err);
 
+    if (rc != 0)
+        return rc;
+    rc = vk_drafts_are_supported(snapshots) ? vk_draft_create(snapshots, move->pod, base, err)
+                                            : cc_err_set(err, CC_UNSUPPORTED, "this host's runtime has no drafts");
     if (rc == 0 || rc == CC_CANCELED || rc == CC_TIMEOUT || cc_pod_is_drained(move->pod))
         return rc;
     if (rc != CC_UNSUPPORTED)

@@ -10,8 +10,8 @@
 CC_YIELDS CC_MUST_USE int vk_prefetch_ask(struct vk_snapshots *snapshots, const char *node_name,
                                           const struct vk_prefetch_request *request, struct cc_err *err);
 /* The request is untrusted. Fetches for one pod at a time, and without a draft at most half of the cache's size.
- * INVALID: it is malformed. DENIED: no such pod moves to this node, or its VM has no base of its own. LIMIT: the disk
- * is full. For a drained pod, any reason against a draft is an error. */
+ * INVALID: it is malformed. DENIED: no such pod moves to this node, it could not be scheduled here, or its VM has no
+ * base of its own. LIMIT: the disk is full. For a drained pod, any reason against a draft is an error. */
 CC_YIELDS CC_MUST_USE int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube,
                                             const struct vk_prefetch_request *request, struct cc_err *err);
 

@@ -1,5 +1,6 @@
 #include "cocoonset/act/create.h"
 
+#include "api/node.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -79,6 +80,15 @@ static int build(struct job *job, struct cc_err *err) {
     return cc_build_agent_pod(&set, job->item->slot, &options, &job->pod, err);
 }
 
+static bool is_cordoned(const struct op_pass *pass, const char *node_name) {
+    struct cc_cache *nodes = pass->controller->options.virtual_nodes;
+    const struct cc_object *node = nodes ? cc_cache_get(nodes, "", node_name) : NULL;
+    bool is_unschedulable = node && cc_node_of(node)->unschedulable;
+
+    cc_object_unref(node);
+    return is_unschedulable;
+}
+
 /* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
  * and it may be too old for the snapshot. Without a registry a guest can resume on one node only.
  * A fork that may run anywhere prefers the node that captured its snapshot, and a drained guest the node that has its
@@ -94,8 +104,10 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     bool has_keys = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_ENCRYPTION);
     bool needs_plain = job->snapshot && job->snapshot->has_plain_image;
     bool runs_plain = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_PLAIN_IMAGES);
+    /* A sub-agent that is drained before its main cannot stay with it. */
+    bool is_free = bound ? is_cordoned(pass, bound) : !json_object_get(spec, "affinity");
 
-    if (!bound && !json_object_get(spec, "affinity") && job->snapshot && *job->snapshot->evicted_pod &&
+    if (is_free && job->snapshot && *job->snapshot->evicted_pod &&
         cc_name_is_dns1123_subdomain(job->snapshot->drafted_on))
         cc_pod_place(job->pod, NULL, job->snapshot->drafted_on);
     else if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)

@@ -28,6 +28,8 @@ CC_YIELDS void story_base_given_up(struct sim_world *world);
 CC_YIELDS void story_base_after_reboot(struct sim_world *world);
 CC_YIELDS void story_base_of_other_state(struct sim_world *world);
 CC_YIELDS void story_base_of_pre_copy(struct sim_world *world);
+CC_YIELDS void story_base_of_drain(struct sim_world *world);
+CC_YIELDS void story_base_of_outdated_pre_copy(struct sim_world *world);
 CC_YIELDS void story_base_unread(struct sim_world *world);
 CC_YIELDS void story_base_damaged(struct sim_world *world);
 CC_YIELDS void story_base_unreachable(struct sim_world *world);

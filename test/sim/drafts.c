@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "encryption.h"
@@ -115,6 +116,57 @@ void story_draft_drain(struct sim_world *world) {
     end(world, begin_drain(world).target, 1);
 }
 
+/* All guests of the set begin on the first node. */
+CC_YIELDS static void create_family(struct sim_world *world, int replicas) {
+    sim_sleep(world, SOON_MS); /* until the Nodes are registered */
+    for (size_t i = 1; i < world->node_count; i++)
+        sim_user_cordon(world, world->nodes[i].name, true);
+    story_create(world, &(struct sim_set_spec){.replicas = replicas, .policy = "never"});
+    for (size_t i = 1; i < world->node_count; i++)
+        sim_user_cordon(world, world->nodes[i].name, false);
+    sim_sleep(world, SOON_MS);
+}
+
+/* There are more guests than push slots. */
+void story_draft_slow_target(struct sim_world *world) {
+    create_family(world, 3);
+    size_t saves = fake_host_calls(world->hosts[0], "snapshot save");
+
+    fake_host_set_latency(world->hosts[1], "snapshot import", HELD_MS);
+    sim_user_drain(world, world->nodes[0].name);
+    sim_sleep(world, REVIEW_MS);
+    expect(world, fake_host_calls(world->hosts[0], "snapshot save") == saves + 4,
+           "every guest gets its pre-copy while the target imports the first");
+    fake_host_set_latency(world->hosts[1], "snapshot import", 0);
+    end(world, 1, 4);
+}
+
+void story_draft_family(struct sim_world *world) {
+    create_family(world, 2);
+    sim_user_drain(world, world->nodes[0].name);
+    story_settle(world);
+    end(world, story_index_of(world, "a-0"), 3);
+}
+
+/* A disruption budget lets the sub-agent go first. Its main agent is then on a node that takes no pod. */
+void story_draft_sub_agent_first(struct sim_world *world) {
+    create_family(world, 1);
+    sim_user_cordon(world, world->nodes[0].name, true);
+    sim_user_cordon(world, world->nodes[1].name, true);
+    fake_host_set_latency(world->hosts[0], "vm hibernate", HELD_MS);
+    sim_sleep(world, SOON_MS);
+    sim_user_evict_pod(world, "a-1");
+    sim_sleep(world, SOON_MS);
+    sim_user_cordon(world, world->nodes[1].name, false);
+    story_settle(world);
+    const json_t *affinity = cc_json_path(sim_pod(world, "a-1"), "spec", "affinity", NULL);
+    char *text cc_cleanup(cc_free_p) = affinity ? json_dumps(affinity, 0) : NULL;
+
+    expect(world, text && cc_text_contains(text, world->nodes[2].name), "the next pod prefers the node with its draft");
+    expect(world, world->hosts[2]->patched_drafts == 1, "the draft is used");
+    story_delete_set(world);
+}
+
 void story_draft_wrong_guess(struct sim_world *world) {
     struct move move = begin_drain(world);
 
@@ -190,6 +242,7 @@ void story_draft_unschedulable(struct sim_world *world) {
     patch_node(world, move.target, "{'spec':{'taints':[{'key':'reserved','effect':'NoSchedule'}]}}");
     request_move(world, move);
     expect(world, fake_host_calls(world->hosts[move.target], "snapshot import") == 0, "the target imports nothing");
+    expect(world, world->result->tally.actions[SIM_PREFETCH][1] == 0, "the target caches no packs either");
     patch_node(world, move.target, "{'spec':{'taints':null}}");
     end(world, move.target, 0);
 }

@@ -12,6 +12,9 @@ bool sim_drafts_rest(const struct sim_world *world, char *buffer, size_t bytes);
 
 CC_YIELDS void story_draft_move(struct sim_world *world);
 CC_YIELDS void story_draft_drain(struct sim_world *world);
+CC_YIELDS void story_draft_slow_target(struct sim_world *world);
+CC_YIELDS void story_draft_family(struct sim_world *world);
+CC_YIELDS void story_draft_sub_agent_first(struct sim_world *world);
 CC_YIELDS void story_draft_wrong_guess(struct sim_world *world);
 CC_YIELDS void story_draft_damaged(struct sim_world *world);
 CC_YIELDS void story_draft_restart(struct sim_world *world);

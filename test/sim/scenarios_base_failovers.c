@@ -9,8 +9,10 @@
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "oci/reference.h"
+#include "reboots.h"
 #include "returns.h"
 #include "scenarios.h"
+#include "support/node/fake_host_internal.h"
 
 #define AWAY_MS 300000 /* for the Node to become Unknown, and for a request of the operator that hangs */
 #define QUIET_INTERVAL_S (720 * 3600)
@@ -104,21 +106,73 @@ void story_base_failover(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The host is lost after the pre-copy of a move has replaced the base, and before the guest is stopped. */
-void story_base_of_pre_copy(struct sim_world *world) {
+/* The host is lost after the pre-copy has replaced the base, and before the guest is stopped. */
+CC_YIELDS static void lose_after_pre_copy(struct sim_world *world, bool drains) {
     begin(world);
     struct fake_host *home = story_host_of(world, "a-0");
     size_t hibernates = fake_host_calls(home, "vm hibernate");
     uint64_t recorded = base_of(world, "a-0");
 
     fake_host_set_latency(home, "vm hibernate", AWAY_MS);
-    story_pin_away_from(world, story_node_of(world, "a-0"));
+    if (drains)
+        sim_user_drain(world, world->nodes[story_index_of(world, "a-0")].name);
+    else
+        story_pin_away_from(world, story_node_of(world, "a-0"));
     story_await_call(world, home, "vm hibernate", hibernates);
     fake_host_set_latency(home, "vm hibernate", 0);
     uint64_t memory = base_of(world, "a-0");
 
     expect(world, memory > recorded, "the pre-copy has replaced the base");
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
+void story_base_of_pre_copy(struct sim_world *world) {
+    lose_after_pre_copy(world, false);
+}
+
+void story_base_of_drain(struct sim_world *world) {
+    lose_after_pre_copy(world, true);
+}
+
+/* The move is cancelled once the base has been replaced. */
+CC_YIELDS static void leave_pre_copy(struct sim_world *world) {
+    struct fake_host *other = world->hosts[1 - story_index_of(world, "a-0")];
+    uint64_t before = base_of(world, "a-0");
+
+    fake_host_set_latency(other, "snapshot import", AWAY_MS);
+    story_pin_away_from(world, story_node_of(world, "a-0"));
+    sim_sleep(world, AWAY_MS / 10);
+    fake_host_set_latency(other, "snapshot import", 0);
+    sim_user_patch_set(world, "a", "{'spec':{'nodeName':null}}");
+    story_settle(world);
+    expect(world, base_of(world, "a-0") > before, "the pre-copy has replaced the base");
+}
+
+/* A pre-copy counts neither after a reboot nor after a rollback. The snapshot of the reboot does, since nothing else
+ * has the guest's files. */
+void story_base_of_outdated_pre_copy(struct sim_world *world) {
+    for (size_t i = 0; i < world->node_count; i++)
+        world->hosts[i]->platform = SIM_BOOTS_DISKS;
+    sim_sleep(world, AWAY_MS);
+    begin(world);
+    leave_pre_copy(world);
+    uint64_t pre_copy = base_of(world, "a-0");
+
+    sim_user_reboot(world, "a", NULL);
+    story_settle(world);
+    uint64_t memory = base_of(world, "a-0");
+
+    expect(world, memory > pre_copy, "the reboot has replaced the base");
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    hibernate_and_resume(world);
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_settle(world);
+    leave_pre_copy(world);
+    sim_user_restore(world, "a", "s");
+    story_settle(world);
+    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
+    sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
 }
 

@@ -14,7 +14,13 @@ MUTANTS = [
         "name": "pre-copy-is-not-interrupted",
         "scenario": "v3-pre-copy-suspended",
         "why": "a suspend or a deletion waits for an upload that it does not need",
-        "edits": [(PRE_COPY, "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PRE_COPY);\n", "")],
+        "edits": [(PRE_COPY, "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PRE_COPY);\n    rc = step(", "    rc = step(")],
+    },
+    {
+        "name": "slot-is-held-during-the-import",
+        "scenario": "v3-draft-slow-target",
+        "why": "a slow target delays every push of the source",
+        "edits": [(PRE_COPY, "    vk_push_slot_release(op->entry);\n", "")],
     },
     {
         "name": "pre-copy-keeps-its-snapshot",

@@ -17,6 +17,7 @@
 #include "pods/live.h"
 #include "store/copies.h"
 #include "store/tags.h"
+#include "meta/reboot.h"
 
 #define EVENT_FAILED "CheckpointFailed"
 #define FIRST_RETRY_S 60    /* for a VM that has no checkpoint yet */
@@ -107,7 +108,8 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     member.time = cc_now_wall();
     bool has_tag = facts.tag->is_present && !facts.tag->refusal;
-    if (has_tag && (is_of_vm(history->last, pod) || resumed.source != OP_SOURCE_TAG))
+    bool has_booted_tag = has_tag && cc_text_equal(cc_pod_annotation(pod, CC_KEY_BOOTED_FROM), facts.tag->id.digest);
+    if (has_tag && (is_of_vm(history->last, pod) || resumed.source != OP_SOURCE_TAG || has_booted_tag))
         plan.supersedes = facts.tag->id.digest;
     else if (has_tag)
         member.source_digest = facts.tag->id.digest; /* the first checkpoint is the snapshot that it resumed */

@@ -1,6 +1,7 @@
 /* The numbers of checkpoints against a cache that is behind, which checkpoint outlives its set, and which
  * CocoonSnapshot a failover resumes. */
 #include "api/node.h"
+#include "meta/reboot.h"
 #include "op_harness.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'},'checkpoints':{'interval':'10s','keep':1}}"
@@ -47,6 +48,31 @@ static void a_lower_number_never_follows(void *arg CC_UNUSED) {
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_CHECKPOINTED));
     op_test_end(&t);
+}
+
+/* The snapshot whose disk a guest has booted has the memory and the size that its user has given up. */
+static void the_first_after_a_reboot_is_new(void *arg CC_UNUSED) {
+    for (int has_booted = 0; has_booted < 2; has_booted++) {
+        struct op_test t;
+
+        op_test_begin(&t, true);
+        op_stop_operator(&t);
+        t.has_snapshots = true;
+        op_start_operator(&t);
+        op_put_set(&t, 1, SPEC, NULL);
+        op_put_agent(&t, 0, P_LIVE);
+        op_put_tag(&t, VM_M, "hibernate", IMG);
+        const char *digest = cc_memory_registry_tag(t.store, VM_M, "hibernate");
+
+        if (has_booted)
+            op_annotate(&t, "pods", "demo-0", CC_KEY_BOOTED_FROM, digest);
+        for (int pass = 0; pass < 4; pass++)
+            ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert(has_checkpoint(&t, "demo-0-checkpoint-1"));
+        ck_assert(cc_text_contains(op_annotation(&t, "cocoonsnapshots", "demo-0-checkpoint-1", CC_KEY_SNAPSHOT_MEMBERS),
+                                   digest) == !has_booted);
+        op_test_end(&t);
+    }
 }
 
 static void put_ready_checkpoint(struct op_test *t, int number, const char *time) {
@@ -250,6 +276,7 @@ static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
 static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm,
                                         an_old_ready_condition_does_not_keep_it,
                                         a_lower_number_never_follows,
+                                        the_first_after_a_reboot_is_new,
                                         the_newest_outlives_an_unsaved_guest,
                                         a_late_one_of_another_vm_displaces_none,
                                         an_unusable_capture_gives_way};

@@ -85,7 +85,24 @@ void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name) {
         snprintf(vm->reboot.synced_for, sizeof vm->reboot.synced_for, "%s", id);
 }
 
-bool sim_reboots_ask_for(const json_t *patch) {
+/* The write accepts the user's pending request with its memory, or ends the accepted one as failed. */
+static bool answers_user(const json_t *set, const json_t *record, const json_t *spec) {
+    json_t *request cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT_REQUEST), 0, NULL);
+    const char *id = cc_text_or(cc_json_text(record, "id"), ""), *kind;
+    char active[SIM_REBOOT_ID_BYTES];
+    json_t *list;
+
+    if (cc_text_equal(cc_json_text(record, "stage"), "Failed"))
+        return *id == 'r' && cc_text_equal(id, accepted(set, active)) && !cc_json_member(spec, "suspend");
+    json_object_foreach (cc_json_path(spec, "agent", "resources", NULL), kind, list)
+        if (json_object_size(list) != 1 ||
+            !json_equal(json_object_get(list, "memory"), json_object_get(request, "memory")))
+            return false;
+    return *id && cc_text_equal(id, cc_json_text(request, "id")) && !cc_json_path(spec, "agent", "storage", NULL);
+}
+
+bool sim_reboots_ask_for(const json_t *set, const json_t *patch) {
+    const char *version = sim_text(patch, "metadata", "resourceVersion");
     json_t *record cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(patch, CC_KEY_REBOOT), 0, NULL);
     json_t *rest cc_cleanup(cc_json_decref_p) = json_deep_copy(cc_json_member(patch, "spec"));
     json_t *agent = json_object_get(rest, "agent");
@@ -94,8 +111,10 @@ bool sim_reboots_ask_for(const json_t *patch) {
     json_object_del(agent, "storage");
     if (json_is_false(json_object_get(rest, "suspend")))
         json_object_del(rest, "suspend");
-    return cc_text_starts_with(cc_text_or(cc_json_text(record, "id"), ""), "r") && json_object_size(agent) == 0 &&
-           json_object_size(rest) == (agent != NULL) && *sim_text(patch, "metadata", "resourceVersion");
+    /* The API server rejects a write for another version. */
+    return json_object_size(agent) == 0 && json_object_size(rest) == (agent != NULL) && *version &&
+           (!cc_text_equal(version, sim_text(set, "metadata", "resourceVersion")) ||
+            answers_user(set, record, cc_json_member(patch, "spec")));
 }
 
 static bool has_booted_vm(const struct sim_world *world, const struct sim_vm *vm) {

@@ -15,7 +15,7 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
 void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name);
 void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name);
 /* The operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
-bool sim_reboots_ask_for(const json_t *patch);
+bool sim_reboots_ask_for(const json_t *set, const json_t *patch);
 /* Compares each status.reboot with what has happened. */
 void sim_reboots_tick(struct sim_world *world);
 /* False: the buffer names a set whose reboot has not ended. */

@@ -21,6 +21,10 @@ struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena
 struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena);
 /* The merge patch of spec.agent that does the same. New reference; NULL if nothing changes. */
 json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to);
+int64_t op_disk_bytes(struct op_sizes sizes);
+/* The edits of the sizes since the pod was built change only what the pod requests or is limited to, and a reboot for
+ * them would give the guest the vCPUs, memory and disk that it has. */
+bool op_edit_keeps_size(const struct cc_cocoonset *set, const struct cc_pod *pod);
 
 struct op_reboot_request {
     const char *id, *uid;

@@ -53,8 +53,18 @@ bool op_keeps_old_size(const struct op_view *view, const struct op_owned_pod *ow
            op_has_size_edit(view->set, owned);
 }
 
+/* The guest would gain nothing from a reboot, so it keeps its memory and only gets a new pod. */
+static bool needs_only_new_pod(const struct op_view *view, const struct op_owned_pod *owned) {
+    return view->resizes_by_reboot && !op_reboot_is_active(&view->reboot) &&
+           !op_reboot_holds_size(&view->reboot, view->set) &&
+           (op_pod_keeps_guest_for_reboot(owned->pod) || cc_pod_is_hibernating(owned->pod)) &&
+           op_has_size_edit(view->set, owned) && op_edit_keeps_size(view->set, owned->pod);
+}
+
 /* Without what is left to a reboot. */
 static enum cc_drift drift_of(const struct op_view *view, const struct op_owned_pod *owned) {
+    if (needs_only_new_pod(view, owned))
+        return CC_DRIFT_POD;
     return op_keeps_old_size(view, owned) ? cc_main_drift_without_size(view->set, owned->pod, NULL)
                                           : op_drift_of(view->set, owned, NULL);
 }

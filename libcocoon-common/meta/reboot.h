@@ -15,8 +15,11 @@
 
 /* Of a pod, the id of a reboot: the guest is to write its files to its disk before it is saved. */
 #define CC_KEY_SYNC_REQUEST "vm.cocoonstack.io/sync-request"
-/* The node's response, which it writes before that save: "<id> true" or "<id> false". */
+/* The node's response, which it writes before that save: the id, a space, and one of the three words. */
 #define CC_KEY_SYNC_RESULT "vm.cocoonstack.io/sync-result"
+#define CC_SYNC_DONE "true"
+#define CC_SYNC_OLD "old"      /* done by a guest of release 0.6.0 or earlier, whose disk cannot grow */
+#define CC_SYNC_FAILED "false" /* replaces the others if the last sync before the save fails */
 /* Of a new pod, the digest of a manifest: that snapshot is booted, and any other is resumed. */
 #define CC_KEY_BOOT_FROM "vm.cocoonstack.io/boot-from"
 /* The same digest, which the node writes before it boots. An older node resumes the guest, and writes nothing. */

@@ -10,6 +10,7 @@
 #include "support/node/fake_host_internal.h"
 
 #define LABELS_MS 30000
+#define ACCEPT_MS 2000
 #define WAIT_MS 600000
 #define GIB (INT64_C(1) << 30)
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
@@ -183,8 +184,11 @@ void story_disk_boot_fails(struct sim_world *world) {
 /* The pod that is to boot waits for a host when its set is suspended. */
 void story_disk_boot_interrupted(struct sim_world *world) {
     begin(world, false);
-    sim_user_cordon(world, "node-0", true);
     sim_user_reboot(world, "a", "2Gi");
+    /* An earlier cordon would have the request refused. */
+    for (int ms = 0; ms < ACCEPT_MS && !*sim_annotation(sim_set(world, "a"), CC_KEY_REBOOT); ms++)
+        sim_sleep(world, 1);
+    sim_user_cordon(world, "node-0", true);
     await_reason(world, "Booting");
     sim_sleep(world, LABELS_MS);
     story_suspend(world, true);

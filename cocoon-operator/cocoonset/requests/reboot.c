@@ -142,9 +142,19 @@ static const char *find_hold(const struct step *step) {
                                                                : NULL;
 }
 
+/* From the boot on, the pod no longer shows the sizes from before the edit. */
+static bool is_reverted(const struct step *step) {
+    const struct cc_cocoonset *set = step->pass->set;
+    json_t *change cc_cleanup(cc_json_decref_p) = op_sizes_patch(step->next.previous, op_sizes_of_spec(set));
+
+    return !change || (step->main && step->next.stage != OP_REBOOT_BOOTING && !op_has_size_edit(set, step->main));
+}
+
 static const char *find_interruption(const struct step *step) {
     if (step->main && cc_main_drift_without_size(step->pass->set, step->main->pod, NULL) == CC_DRIFT_VM)
         return "the spec has another edit, which needs a new guest";
+    if (op_reboot_is_for_edit(&step->next) && is_reverted(step))
+        return "the edit was reverted";
     return step->pass->set->suspend ? "the set was suspended" : find_hold(step);
 }
 
@@ -200,6 +210,9 @@ static bool cannot_resume(const struct step *step) {
 CC_YIELDS static int stop_unsynced(struct step *step, const char *why, struct cc_err *err) {
     struct cc_arena *arena = &step->pass->arena;
 
+    step->next.is_synced = false;
+    if (cc_pod_is_paused_for_memory(step->main->pod))
+        return fail(step, "NotSynced", "its host has paused the guest for lack of memory", err);
     if (op_reboot_is_for_edit(&step->next))
         return fail(step, "NotSynced", cc_arena_printf(arena, "%s, so its files could not be synced", why), err);
     return advance(step, OP_REBOOT_STOPPING, "Stopping", cc_arena_printf(arena, "%s; it is being stopped", why), err);
@@ -208,15 +221,17 @@ CC_YIELDS static int stop_unsynced(struct step *step, const char *why, struct cc
 CC_YIELDS static int await_sync(struct step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
     const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
+    bool is_old = has_sync_result(step, CC_SYNC_OLD);
 
-    if (op_reboot_is_for_edit(&step->next) && op_drift_of(step->pass->set, step->main, NULL) != CC_DRIFT_VM)
-        return fail(step, "Interrupted", "the edit was reverted", err);
-    step->next.is_synced = has_sync_result(step, "true");
+    if (is_old && op_disk_bytes(op_sizes_of_spec(step->pass->set)) > op_disk_bytes(step->next.previous))
+        return fail(step, "OldGuest",
+                    "the guest was created by release 0.6.0 or earlier, and cannot extend its file system; keep its "
+                    "storage, or copy its files to a new guest",
+                    err);
+    step->next.is_synced = is_old || has_sync_result(step, CC_SYNC_DONE);
     if (step->next.is_synced)
         return advance(step, OP_REBOOT_STOPPING, "Stopping", "the guest has synced its files, and is being saved", err);
-    if (has_sync_result(step, "false") && cc_pod_is_paused_for_memory(pod))
-        return fail(step, "NotSynced", "its host has paused the guest for lack of memory", err);
-    if (has_sync_result(step, "false"))
+    if (has_sync_result(step, CC_SYNC_FAILED))
         return stop_unsynced(step, "the guest did not respond, or has no sync program", err);
     if (cannot_resume(step))
         return stop_unsynced(step, "no host can resume the guest", err);
@@ -281,6 +296,8 @@ CC_YIELDS static int stop(struct step *step, struct cc_err *err) {
         return fail(step, "Interrupted", interruption, err);
     if (step->next.stage == OP_REBOOT_SYNCING && step->main)
         rc = await_sync(step, err);
+    else if (step->next.is_synced && has_sync_result(step, CC_SYNC_FAILED))
+        return stop_unsynced(step, "the guest did not complete its last sync before the save", err);
     else if (step->next.stage == OP_REBOOT_STOPPING && !step->main)
         return order_boot(step, err);
     if (rc != 0 || step->ends || !has_stalled(step, PATIENCE_MS))
@@ -422,6 +439,9 @@ CC_YIELDS static int accept_or_refuse(struct step *step, struct op_sizes wanted,
 
     if (!why.reason && op_reboot_check_sizes(pass, present_sizes(step), wanted, &why, err) != 0)
         return check_later(pass, err);
+    if (!why.reason && step->main && op_reboot_is_for_edit(&step->next) &&
+        op_edit_keeps_size(pass->set, step->main->pod))
+        return 0;
     if (!why.reason) {
         json_t *agent = op_sizes_patch(op_sizes_of_spec(pass->set), wanted);
 
@@ -464,6 +484,17 @@ CC_YIELDS static int begin_for_request(struct step *step, const char *text, stru
     return accept_or_refuse(step, op_sizes_requested(op_sizes_of_spec(pass->set), &request), why, err);
 }
 
+/* The status has said that the guest stays with its old size, so a later edit of something else must not rebuild it. */
+static bool was_edit_held_back(const struct step *step) {
+    const struct op_reboot *last = &step->pass->reboot;
+
+    if (last->stage < OP_REBOOT_REFUSED || !last->previous.storage || last->has_resized)
+        return false;
+    json_t *change cc_cleanup(cc_json_decref_p) = op_sizes_patch(last->previous, present_sizes(step));
+
+    return !change;
+}
+
 /* Unless this finds that the set cannot reboot, the decisions keep a guest whose size was edited. */
 CC_YIELDS static int begin_for_edit(struct step *step, struct cc_err *err) {
     struct op_pass *pass = step->pass;
@@ -472,12 +503,14 @@ CC_YIELDS static int begin_for_edit(struct step *step, struct cc_err *err) {
     if (!step->main || pass->was_suspended || !op_has_size_edit(pass->set, step->main) ||
         op_reboot_holds_size(&pass->reboot, pass->set))
         return 0;
-    pass->rebuilds_for_size = !cc_text_equal_fold(pass->set->agent.mode, "run");
+    bool may_rebuild = !was_edit_held_back(step);
+
+    pass->rebuilds_for_size = may_rebuild && !cc_text_equal_fold(pass->set->agent.mode, "run");
     if (pass->rebuilds_for_size || !op_pod_keeps_guest_for_reboot(step->main->pod))
         return 0;
     if (op_reboot_check_support(pass, &why, err) != 0)
         return check_later(pass, err);
-    pass->rebuilds_for_size = cc_text_equal(why.reason, OP_REBOOT_UNSUPPORTED);
+    pass->rebuilds_for_size = may_rebuild && cc_text_equal(why.reason, OP_REBOOT_UNSUPPORTED);
     if (pass->rebuilds_for_size || op_reboot_blocks_edit(&pass->reboot, pass->set) ||
         cc_pod_is_hibernating(step->main->pod) || !op_pod_has_vm(step->main->pod) || find_hold(step))
         return 0;

@@ -13,7 +13,6 @@
 #include "pods/live.h"
 
 #define MIB (INT64_C(1) << 20)
-#define DISK_DEFAULT_BYTES (10240 * MIB)
 
 static int refuse(struct op_reboot_obstacle *ret, const char *reason, const char *message) {
     *ret = (struct op_reboot_obstacle){reason, message};
@@ -26,9 +25,9 @@ static const char *main_name(struct op_pass *pass) {
 
 /* --- support ------------------------------------------------------------------------------------------------------ */
 
-static bool is_ready(const struct cc_node *node) {
-    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
-    return ready && cc_text_equal(ready->status, "True");
+static bool has_condition(const struct cc_node *node, const char *type) {
+    const struct cc_condition *found = cc_condition_find(node->conditions, node->condition_count, type);
+    return found && cc_text_equal(found->status, "True");
 }
 
 /* The cache may not show an upgrade of the node yet, and an agent that is starting may not know its traits. */
@@ -40,7 +39,7 @@ CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct o
 
     bool lacks_trait = node && !cc_strmap_has(&node->meta.labels, CC_KEY_BOOTS_DISKS);
 
-    if (lacks_trait && !is_ready(cc_node_of(node)))
+    if (lacks_trait && !has_condition(cc_node_of(node), "Ready"))
         rc = cc_err_set(err, CC_UNAVAILABLE, "node %s is not Ready", name);
     else if (lacks_trait)
         refuse(ret, OP_REBOOT_UNSUPPORTED,
@@ -96,11 +95,6 @@ static int64_t most_of(struct op_demand demand) {
     return demand.limit > demand.request ? demand.limit : demand.request;
 }
 
-static int64_t disk_bytes(struct op_sizes sizes) {
-    int64_t bytes = cc_amount_of("storage", sizes.storage);
-    return bytes > 0 ? bytes : DISK_DEFAULT_BYTES;
-}
-
 static bool is_within_runtime(const struct op_demand demands[OP_DEMANDS]) {
     int64_t memory = most_of(demands[1]);
 
@@ -126,14 +120,24 @@ static bool could_host(const struct op_pass *pass, const struct cc_node *node, c
            cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
 }
 
-static bool has_host(const struct op_pass *pass, const json_t *pod, const struct op_demand demands[OP_DEMANDS]) {
+/* Why the pod would find no host; NULL = it may find one. */
+static const char *find_lack_of_host(const struct op_pass *pass, const json_t *pod,
+                                     const struct op_demand demands[OP_DEMANDS]) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
+    const char *lack =
+        "no host that the set may use is large enough and can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
 
     cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
-    for (size_t i = 0; i < nodes.count; i++)
-        if (could_host(pass, cc_node_of(nodes.items[i]), pod, demands))
-            return true;
-    return false;
+    for (size_t i = 0; i < nodes.count; i++) {
+        const struct cc_node *node = cc_node_of(nodes.items[i]);
+
+        if (!could_host(pass, node, pod, demands))
+            continue;
+        if (!node->unschedulable && !has_condition(node, CC_NODE_CONDITION_MEMORY_PRESSURE))
+            return NULL;
+        lack = "the guest needs a new pod, and each host that could take it is cordoned or short of memory";
+    }
+    return lack;
 }
 
 /* A quota counts the present pod against the dry run, so its refusal says nothing while there is one. */
@@ -165,10 +169,10 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
     const struct cc_cocoonset set = op_set_with_sizes(pass->set, wanted, &pass->arena);
     json_t *pod cc_cleanup(cc_json_decref_p) = NULL;
 
-    if (disk_bytes(wanted) < disk_bytes(present))
+    if (op_disk_bytes(wanted) < op_disk_bytes(present))
         return refuse(ret, "SmallerDisk",
                       cc_arena_printf(&pass->arena, "a disk cannot shrink; storage must be at least %s",
-                                      cc_quantity_format_bytes(disk_bytes(present), &pass->arena)));
+                                      cc_quantity_format_bytes(op_disk_bytes(present), &pass->arena)));
     if (!is_within_runtime(demands))
         return refuse(ret, "InvalidSize",
                       "a guest can have up to 255 CPUs, 512Mi to 512Gi of memory, and up to 1Ti of storage");
@@ -176,10 +180,10 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
         return cc_err_set(err, CC_UNAVAILABLE, "the Nodes are not listed yet; it is retried");
     if (cc_build_agent_pod(&set, 0, NULL, &pod, err) != 0)
         return refuse(ret, "InvalidSize", cc_arena_strdup(&pass->arena, err->msg));
-    if (!has_host(pass, pod, demands))
-        return refuse(ret, "NoHost",
-                      "no host that the set may use is large enough and can boot a disk (Node label " CC_KEY_BOOTS_DISKS
-                      ")");
+    const char *lack = find_lack_of_host(pass, pod, demands);
+
+    if (lack)
+        return refuse(ret, "NoHost", lack);
     int rc =
         op_pod_size_apply(pass, &set.agent.vm.resources, &(struct op_tag){.size = cc_guest_size_make(0, 0)}, pod, err);
 

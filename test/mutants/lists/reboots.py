@@ -13,8 +13,8 @@ MUTANTS = [
         "name": "reboot-skips-the-sync",
         "scenario": "disk-boot",
         "why": "the files that a guest wrote last are lost, and the status says that they are not",
-        "edits": [(VK + "ops/reboot.c", "responds(op) && sync_files(op, VK_SYNC_MS);", "responds(op);"),
-                  (VK + "ops/save.c", "vk_reboot_sync_again(op);", "")],
+        "edits": [(VK + "ops/reboot.c", "? sync_files(op, VK_SYNC_MS) :", "? CC_SYNC_DONE :"),
+                  (VK + "ops/save.c", "vk_reboot_sync_again(op, err) != 0", "false")],
     },
     {
         "name": "reboot-keeps-no-snapshot",

@@ -15,25 +15,29 @@
 #define NOT_FOUND 127
 
 static const struct guest {
-    bool is_plain, hangs;
+    bool is_plain, hangs, syncs_only_once;
     int verb_code, program_code; /* of `cocoon-guest sync`, and of the image's `sync` */
     const char *result;
 } guests[] = {
     {.is_plain = true, .program_code = NOT_FOUND, .result = "r1 true"},
-    {.is_plain = true, .verb_code = VK_GUEST_EXIT_USAGE, .result = "r1 true"},
+    {.is_plain = true, .verb_code = VK_GUEST_EXIT_USAGE, .result = "r1 old"},
     {.is_plain = true, .verb_code = VK_GUEST_EXIT_USAGE, .program_code = NOT_FOUND, .result = "r1 false"},
     {.is_plain = true, .verb_code = 1, .result = "r1 false"},
     {.is_plain = true, .hangs = true, .result = "r1 false"},
+    {.is_plain = true, .syncs_only_once = true, .result = "r1 false"},
     {.verb_code = NOT_FOUND, .result = "r1 true"},
     {.program_code = NOT_FOUND, .result = "r1 false"},
 };
 static const struct guest *guest;
+static int syncs;
 
 static int run_in_guest(void *host, const char *vm_name CC_UNUSED, const char *const *argv, size_t argc,
                         struct cc_buf *output CC_UNUSED) {
     if (!cc_text_equal(argv[argc - 1], "sync"))
         return 0;
     ck_assert_uint_eq(fake_host_calls(host, "vm hibernate"), 0);
+    if (guest->syncs_only_once && ++syncs > 1)
+        return 1;
     return argc == 2 ? guest->verb_code : guest->program_code;
 }
 

@@ -3,6 +3,7 @@
 #include "op_restart.h"
 
 #include "api/node.h"
+#include "meta/guest_size.h"
 #include "meta/reboot.h"
 
 #define AGENT(memory, more)                                                                                            \
@@ -114,6 +115,25 @@ static void check_request(void *arg) {
     end(&t);
 }
 
+/* The guest would be saved, and then find no host, not even with its old size. */
+static void host_takes_no_pods(void *node_patch) {
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-a", node_patch));
+    request(&t, REQUEST(""));
+    expect_status(&t, "Refused", "NoHost");
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    end(&t);
+}
+
+START_TEST(request__is_refused_while_no_host_takes_pods) {
+    cc_test_run_virtual(host_takes_no_pods, (char[]){"{'spec':{'unschedulable':true}}"});
+    cc_test_run_virtual(host_takes_no_pods,
+                        (char[]){"{'status':{'conditions':[{'type':'MemoryPressure','status':'True'}]}}"});
+}
+END_TEST
+
 START_TEST(request__is_refused_before_the_guest_is_touched) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(checks); i++) {
         struct check row = checks[i];
@@ -206,6 +226,165 @@ START_TEST(guest__that_is_paused_for_memory_keeps_its_writes) {
 }
 END_TEST
 
+static void respond(struct op_test *t, const char *sync_result) {
+    op_annotate(t, "pods", "demo-0", CC_KEY_SYNC_RESULT, sync_result);
+    reconcile(t);
+}
+
+static void expect_guest_stays(const struct op_test *t, const char *reason) {
+    expect_status(t, "Failed", reason);
+    ck_assert(!op_is_flagged(t, "demo-0", CC_KEY_HIBERNATE));
+    ck_assert_uint_eq(fake_kube_requests(t->api, "DELETE", "/pods/"), 0);
+}
+
+static void old_guest_grows(void *arg) {
+    bool grows_disk = *(const bool *)arg;
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    request(&t, grows_disk ? REQUEST(",'storage':'30Gi'") : REQUEST(",'memory':'2Gi'"));
+    respond(&t, "r1 old");
+    if (grows_disk)
+        expect_guest_stays(&t, "OldGuest");
+    else
+        expect_status(&t, "Rebooting", "Stopping");
+    ck_assert_str_eq(op_set_text(&t, "spec/agent/storage"), "20Gi");
+    end(&t);
+}
+
+START_TEST(old_guest__does_not_wait_for_a_disk_that_cannot_grow) {
+    cc_test_run_virtual(old_guest_grows, &(bool){true});
+    cc_test_run_virtual(old_guest_grows, &(bool){false});
+}
+END_TEST
+
+static void begin_stopping_for_edit(struct op_test *t) {
+    begin(t, SPEC, true);
+    op_edit_spec(t, 2, AGENT("2Gi", ""));
+    reconcile(t);
+    respond(t, "edit-2 true");
+    expect_status(t, "Rebooting", "Stopping");
+}
+
+static void last_sync_fails(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_stopping_for_edit(&t);
+    respond(&t, "edit-2 false");
+    expect_guest_stays(&t, "NotSynced");
+    end(&t);
+}
+
+START_TEST(edit__is_not_applied_if_the_last_sync_fails) {
+    cc_test_run_virtual(last_sync_fails, NULL);
+}
+END_TEST
+
+static void edit_is_reverted(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_stopping_for_edit(&t);
+    op_edit_spec(&t, 3, SPEC);
+    reconcile(&t);
+    expect_guest_stays(&t, "Interrupted");
+    end(&t);
+}
+
+START_TEST(edit__that_is_reverted_during_the_save_keeps_the_memory) {
+    cc_test_run_virtual(edit_is_reverted, NULL);
+}
+END_TEST
+
+#define SIZED(requests, limits)                                                                                        \
+    "{'agent':{'image':'" IMG "','mode':'run','resources':{'requests':{" requests "},'limits':{" limits "}}}}"
+
+static const struct resources_edit {
+    const char *spec, *phase; /* of status.reboot */
+    const char *guest_size;   /* of a fork; NULL = the guest has booted */
+} resources_edits[] = {
+    {SIZED("'cpu':'1','memory':'1Gi'", "'cpu':'2','memory':'2Gi'"), "", NULL},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1500m','memory':'4Gi'"), "", NULL},
+    {SIZED("'cpu':'500m','memory':'512Mi'", "'cpu':'2','memory':'1Gi'"), "", NULL},
+    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "", "2147483648/2"},
+    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "Rebooting", NULL},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Gi'"), "Rebooting", "2147483648/2"},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1','memory':'2Gi'"), "Rebooting", NULL},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Ti'"), "Refused", NULL},
+};
+
+static void check_resources_edit(void *arg) {
+    const struct resources_edit *row = arg;
+    struct op_test t;
+
+    begin(&t, SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'2Gi'"), true);
+    if (row->guest_size)
+        op_annotate(&t, "pods", "demo-0", CC_KEY_GUEST_SIZE, row->guest_size);
+    op_edit_spec(&t, 2, row->spec);
+    reconcile(&t);
+    ck_assert_msg(cc_text_equal(op_set_text(&t, "status/reboot/phase"), row->phase), "%s", row->spec);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE) == !cc_text_equal(row->phase, "Refused"));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    if (!*row->phase) {
+        op_put_tag(&t, VM_M, "hibernate", IMG);
+        op_set_state(&t, "demo-0", P_SLEEPS, 2);
+        reconcile(&t);
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
+        fake_kube_drop(t.api, "pods", "ns", "demo-0");
+        reconcile(&t);
+        ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE) &&
+                  !op_annotation(&t, "pods", "demo-0", CC_KEY_BOOT_FROM));
+    }
+    end(&t);
+}
+
+START_TEST(edit__that_leaves_the_size_keeps_the_memory) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(resources_edits); i++) {
+        struct resources_edit row = resources_edits[i];
+
+        cc_test_run_virtual(check_resources_edit, &row);
+    }
+}
+END_TEST
+
+static void edit_is_refused(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, AGENT("1Gi", "'env':[{'name':'A','value':'a'}],"), true);
+    op_edit_spec(&t, 2, AGENT("1Ti", "'env':[{'name':'A','value':'a'}],"));
+    reconcile(&t);
+    expect_status(&t, "Refused", "InvalidSize");
+    char *conditions cc_cleanup(cc_free_p) =
+        cc_json_dump(cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "conditions", NULL));
+
+    ck_assert_msg(cc_text_contains(conditions, "EnvironmentDelivered") &&
+                      !cc_text_contains(conditions, "being replaced"),
+                  "%s", conditions);
+    end(&t);
+}
+
+START_TEST(edit__that_is_refused_leaves_the_variables_as_they_are) {
+    cc_test_run_virtual(edit_is_refused, NULL);
+}
+END_TEST
+
+static void sub_agent_follows_refusal(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    op_edit_spec(&t, 2, AGENT("1Ti", ""));
+    reconcile(&t);
+    op_edit_spec(&t, 3, AGENT("1Ti", "'replicas':1,"));
+    reconcile(&t);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    expect_status(&t, "Refused", "Unsupported");
+    end(&t);
+}
+
+START_TEST(edit__that_was_refused_never_rebuilds_later) {
+    cc_test_run_virtual(sub_agent_follows_refusal, NULL);
+}
+END_TEST
+
 static const struct edit {
     const char *spec, *phase; /* of status.reboot; NULL = the pod is rebuilt */
     bool boots_disks;
@@ -255,4 +434,8 @@ START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
 END_TEST
 
 OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_was_rolled_back_loses_nothing,
-              guest__that_is_paused_for_memory_keeps_its_writes, edit__rebuilds_only_a_guest_that_cannot_reboot)
+              guest__that_is_paused_for_memory_keeps_its_writes, edit__rebuilds_only_a_guest_that_cannot_reboot,
+              request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
+              edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,
+              edit__that_leaves_the_size_keeps_the_memory, edit__that_is_refused_leaves_the_variables_as_they_are,
+              edit__that_was_refused_never_rebuilds_later)

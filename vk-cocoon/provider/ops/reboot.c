@@ -58,51 +58,60 @@ CC_YIELDS static bool responds(struct vk_op *op) {
     return true;
 }
 
-/* A guest keeps the cocoon-guest that it booted with, and that lacks the verb up to 0.6.0. */
-CC_YIELDS static bool sync_files(struct vk_op *op, int64_t limit_ms) {
+/* Returns the word for CC_KEY_SYNC_RESULT. A guest keeps the cocoon-guest that it booted with, and that lacks the verb
+ * up to 0.6.0. */
+CC_YIELDS static const char *sync_files(struct vk_op *op, int64_t limit_ms) {
     CC_DEADLINE_MS(limit_ms);
 
     for (int attempt = 1;; attempt++) {
         int code = is_plain(op) ? exit_code_of(op, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
+        const char *done = is_plain(op) && code == VK_GUEST_EXIT_USAGE ? CC_SYNC_OLD : CC_SYNC_DONE;
 
         /* A failed write is reported only once, so only a call that did not reach the guest is repeated. */
         code = code == VK_GUEST_EXIT_USAGE ? exit_code_of(op, "sync", NULL) : code;
         if (code >= 0 || attempt == SYNC_ATTEMPTS || cc_sleep_ms(PAUSE_MS, NULL) != 0)
-            return code == 0;
+            return code == 0 ? done : CC_SYNC_FAILED;
     }
 }
 
-static const char *result_of(struct vk_op *op, bool is_synced) {
-    return cc_arena_printf(&op->arena, "%s %s",
-                           cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST),
-                           is_synced ? "true" : "false");
+/* The present request's id and a space, in the arena; NULL = the pod asks for no sync. */
+static const char *prefix_of_result(struct vk_op *op) {
+    const char *id = cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST);
+
+    return *id ? cc_arena_printf(&op->arena, "%s ", id) : NULL;
 }
 
-static bool has_result(struct vk_op *op, bool is_synced) {
-    return cc_text_equal(cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_RESULT),
-                         result_of(op, is_synced));
+static bool has_result(const struct vk_op *op, const char *prefix) {
+    return cc_text_starts_with(cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_RESULT), prefix);
 }
 
-static bool is_asked(const struct vk_op *op) {
-    return *cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST) && op->event != VK_ON_DELETE &&
-           op->event != VK_ON_SHUTDOWN;
-}
-
-/* One sync covers all that the guest wrote before the request, so its result stands for later attempts. */
-int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
-    if (!is_asked(op) || has_result(op, true) || has_result(op, false))
-        return 0;
-    const char *synced = result_of(op, true), *unsynced = result_of(op, false);
-    bool is_synced = responds(op) && sync_files(op, VK_SYNC_MS);
-
+CC_YIELDS static int report_sync(struct vk_op *op, const char *prefix, const char *word, struct cc_err *err) {
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "the sync of vm %s was cancelled", op->spec.vm_name);
-    return report(op, CC_KEY_SYNC_RESULT, is_synced ? synced : unsynced, err);
+    return report(op, CC_KEY_SYNC_RESULT, cc_arena_printf(&op->arena, "%s%s", prefix, word), err);
 }
 
-void vk_reboot_sync_again(struct vk_op *op) {
-    if (is_asked(op) && has_result(op, true))
-        sync_files(op, VK_SYNC_AGAIN_MS);
+/* The result stands for later attempts, each of which has its own second sync. */
+int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
+    const char *prefix = prefix_of_result(op);
+
+    if (!prefix || has_result(op, prefix) || op->event == VK_ON_DELETE || op->event == VK_ON_SHUTDOWN)
+        return 0;
+    return report_sync(op, prefix, responds(op) ? sync_files(op, VK_SYNC_MS) : CC_SYNC_FAILED, err);
+}
+
+/* The disk of a guest that is evicted now is booted too. Its pod may be gone, which must not prevent the save. */
+int vk_reboot_sync_again(struct vk_op *op, struct cc_err *err) {
+    const char *prefix = prefix_of_result(op);
+
+    if (!prefix || !has_result(op, prefix) || op->event == VK_ON_SHUTDOWN ||
+        has_result(op, cc_arena_printf(&op->arena, "%s" CC_SYNC_FAILED, prefix)) ||
+        !cc_text_equal(sync_files(op, VK_SYNC_AGAIN_MS), CC_SYNC_FAILED))
+        return 0;
+    if (op->event != VK_ON_DELETE)
+        return report_sync(op, prefix, CC_SYNC_FAILED, err);
+    cc_ignore(report_sync(op, prefix, CC_SYNC_FAILED, &(struct cc_err){0}), "the save matters more");
+    return 0;
 }
 
 /* --- the boot ----------------------------------------------------------------------------------------------------- */

@@ -11,8 +11,9 @@
 /* If the pod asks for it, has the guest write its files to its disk, and writes the result to the pod. The guest may be
  * hostile or hung, so only a failure of that write is an error, and the caller must not hold a push slot yet. */
 CC_YIELDS CC_MUST_USE int vk_reboot_sync(struct vk_op *op, struct cc_err *err);
-/* Right before the save, for what such a guest has written since. A failure is ignored. */
-CC_YIELDS void vk_reboot_sync_again(struct vk_op *op);
+/* Right before the save, for what such a guest has written since. If that fails, the result is corrected, and
+ * again only a failure of that write is an error. */
+CC_YIELDS CC_MUST_USE int vk_reboot_sync_again(struct vk_op *op, struct cc_err *err);
 
 /* Whether the pod is to boot the manifest with this reference, which may be NULL. */
 bool vk_reboot_is_ordered(const struct vk_op *op, const char *reference);

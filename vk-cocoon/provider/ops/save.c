@@ -96,7 +96,8 @@ static int take(struct vk_op *op, struct cc_err *err) {
 int vk_save_take(struct vk_op *op, struct cc_err *err) {
     if (op->event != VK_ON_SHUTDOWN)
         vk_trim_guest(op->entry);
-    vk_reboot_sync_again(op);
+    if (vk_reboot_sync_again(op, err) != 0)
+        return err->code;
     struct cc_mono start = cc_now_mono();
     int rc = take(op, err);
 

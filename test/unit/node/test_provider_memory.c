@@ -249,6 +249,7 @@ static void holds_guests_that_grow(struct provider_bench *bench) {
     become(RESERVE / 2);
     expect(bench, "a", "");
     ck_assert(provider_bench_has_event(bench, "Warning MemoryPressure"));
+    ck_assert(!provider_bench_has_event(bench, "raise")); /* An edit of its size would rebuild a clone. */
     whole->memory.bytes += 65 * MIB;
     become(RESERVE / 2 - 1);
     expect(bench, "aw", "");
@@ -350,6 +351,20 @@ static void evicted_guest_waits_for_what_it_used(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_state(bench, "a"), "ready");
 }
 
+/* The operator acts on a request of the agent's previous process. */
+static void guest_evicted_at_a_restart_waits_too(struct provider_bench *bench) {
+    make_all(bench, "hibernate");
+    a->memory.bytes = 3 * GIB;
+    provider_bench_evict(bench, "a");
+    const struct cc_pod *evicted = provider_bench_pod(bench, "a");
+
+    vk_provider_observe(bench->provider, evicted);
+    cc_pod_unref(evicted);
+    become(RESERVE - 1);
+    become(ENOUGH + 3 * GIB - MIB);
+    ck_assert_int_eq(admit(bench, "a", false), CC_LIMIT);
+}
+
 static void (*const STORIES[])(struct provider_bench *) = {host_that_is_not_overfilled_sees_no_change,
                                                            chooses_as_few_as_end_the_shortage,
                                                            guest_within_its_request_comes_last,
@@ -361,6 +376,7 @@ static void (*const STORIES[])(struct provider_bench *) = {host_that_is_not_over
                                                            guest_of_the_cocoon_cli_is_evicted_without_a_pause,
                                                            kernel_kills_in_the_order_of_the_excess,
                                                            resumes_together_must_fit,
+                                                           guest_evicted_at_a_restart_waits_too,
                                                            evicted_guest_waits_for_what_it_used};
 
 START_TEST(memory__stories) {

@@ -7,6 +7,7 @@
 #include "meta/memory_pressure.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
+#include "provider/state/pods.h"
 
 static const struct cc_pod *pod_of(const struct vk_entry *entry) {
     return vk_entry_newest(entry, entry->pod);
@@ -71,7 +72,7 @@ static void choose(struct vk_entry *entry) {
         entry->victim.since = cc_now_mono();
     if (!is_leaving(entry))
         request(entry, reasons[is_above(entry)]);
-    if (entry->victim.request)
+    if (entry->victim.request || vk_pod_is_evicted(pod_of(entry)))
         vk_memory_note_evicted(entry);
 }
 

@@ -17,7 +17,7 @@ struct vk_stop_text vk_stop_text(enum vk_stop stop) {
                             "be compromised: inspect the host, and then suspend or delete the guest"},
         [VK_STOP_MEMORY] = {CC_REASON_MEMORY_PRESSURE,
                             "the guest is paused because its host is short of memory; it continues when there is "
-                            "enough, here or on another host: raise its memory request to prevent this"},
+                            "enough, here or on another host: suspend or delete other guests, or wait"},
     };
 
     return texts[stop];

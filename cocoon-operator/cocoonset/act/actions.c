@@ -207,7 +207,7 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
 
 /* The node's message comes last: it may be long, and an event is cut at its limit. */
 static void report_failed_wake(struct op_pass *pass, const struct cc_pod *pod) {
-    if (cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM) {
+    if (cc_pod_reason(pod) == CC_POD_REASON_OTHER_PLATFORM || cc_pod_reason(pod) == CC_POD_REASON_MEMORY_PRESSURE) {
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESTORE_FAILED, "pod %s is not restored on node %s%s: %s",
                       pod->base.meta.name, pod->node_name,
                       cc_text_equal(pass->set->node_name, pod->node_name) ? "; remove spec.nodeName to let it move"

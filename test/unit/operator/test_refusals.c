@@ -178,6 +178,7 @@ static void lacks_memory(void *arg) {
     ck_assert_int_eq(cc_cache_wait_synced(nodes, NULL), 0);
     ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
     ck_assert_msg(fake_kube_requests(t.api, "DELETE", "/pods/") == row->moves, "situation %d", row->situation);
+    ck_assert(!op_has_event(&t, "discard"));
     if (row->moves) {
         op_drop_pod(&t, "demo-0");
         op_passes(&t, 3);

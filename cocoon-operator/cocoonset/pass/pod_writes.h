@@ -21,10 +21,5 @@ CC_YIELDS CC_MUST_USE int op_pass_delete_pod(struct op_pass *pass, const struct 
 /* Without waiting for its node. NOT_FOUND when it is gone. */
 CC_YIELDS CC_MUST_USE int op_pass_delete_pod_by_force(struct op_pass *pass, const struct cc_pod *pod,
                                                       bool only_unchanged, struct cc_err *err);
-/* Owned pods as the API server has them, terminating ones included; the caller calls op_pods_done. One LIST, unless the
- * cache is known to be complete. ret_ownerless_vms, which may be NULL, gets the VM names of pods that have the set's
- * label and no controller. */
-CC_YIELDS CC_MUST_USE int op_list_live_pods(struct op_pass *pass, struct op_pods *ret,
-                                            struct cc_strlist *ret_ownerless_vms, struct cc_err *err);
 
 #endif

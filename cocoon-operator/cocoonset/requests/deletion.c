@@ -11,6 +11,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/live_pods.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"

@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "cocoonset/act/converge.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/live_pods.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"

@@ -99,7 +99,7 @@ MUTANTS = [
         "name": "cache-taken-for-complete",
         "scenario": "release-unseen",
         "why": "the cache stands in for a LIST although the watch has not shown that it is current",
-        "edits": [(OP + "pass/pod_writes.c", "op_notes_take_witness(&controller->notes, pass->set))",
+        "edits": [(OP + "pass/live_pods.c", "op_notes_take_witness(&controller->notes, pass->set))",
                    "op_notes_take_witness(&controller->notes, pass->set) || ret)")],
     },
     {

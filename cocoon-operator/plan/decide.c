@@ -327,7 +327,7 @@ struct op_decision op_decide(const struct op_view *view, const struct op_guest *
         return stop_for_reboot(view, guest);
     if (!is_main || !view->has_registry || cc_pod_is_terminal(pod))
         return run(view, guest, is_main);
-    if (op_decide_transit(view, guest, &next))
+    if (op_decide_transit(view, guest, drift_of(view, guest->owned), &next))
         return next;
     next = run(view, guest, true);
     if (op_wake_state_of(view->set->status.phase, view->last_node, pod) == OP_WAKE_CONFIRM)

@@ -17,8 +17,10 @@ enum op_wake_state {
  * of today. */
 enum op_wake_state op_wake_state_of(const char *phase, const char *hint, const struct cc_pod *main);
 
-/* For a main that has a pod. False: neither applies, and it is treated as any other guest. */
-bool op_decide_transit(const struct op_view *view, const struct op_guest *main, struct op_decision *ret);
+/* For a main that has a pod. drift: what the edits of the spec need, apart from a reboot. False: neither applies, and
+ * it is treated as any other guest. */
+bool op_decide_transit(const struct op_view *view, const struct op_guest *main, enum cc_drift drift,
+                       struct op_decision *ret);
 /* For a main that has none: the phase in which it would be restored; NULL = neither. */
 const char *op_transit_phase(const struct op_view *view);
 

@@ -7,6 +7,7 @@ import sys
 import time
 
 from cocoon_sandbox import Timeout, claim
+from cluster import wait
 from scenario import expect
 
 NAME = "workers"
@@ -43,7 +44,8 @@ def use(box, key):
     try:
         box.run(["sh", "-c", "setsid sh -c 'echo $$ > /root/pid; echo started; exec sleep 999' & wait"], on_stdout=give_up)
     except Timeout:
-        expect("the child of a cancelled command", box.run(["sh", "-c", "cat /proc/$(cat /root/pid)/cmdline"]).stdout, b"")
+        # A killed process ends only when it is next scheduled.
+        wait("the child of a cancelled command ends", 5, lambda: not box.run(["sh", "-c", "cat /proc/$(cat /root/pid)/cmdline"]).stdout)
         print("  a cancelled command has ended in the guest, with its detached child")
     box.pause(timeout=PATIENCE)
     expect("the phase", kubectl("get", "cocoonset", box.set_name, "-o=jsonpath={.status.phase}"), "Suspended")

@@ -301,15 +301,17 @@ END_TEST
 static const struct resources_edit {
     const char *spec, *phase; /* of status.reboot */
     const char *guest_size;   /* of a fork; NULL = the guest has booted */
+    bool is_after_move;       /* the set's phase is still Migrating when the guest is hibernated */
 } resources_edits[] = {
-    {SIZED("'cpu':'1','memory':'1Gi'", "'cpu':'2','memory':'2Gi'"), "", NULL},
-    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1500m','memory':'4Gi'"), "", NULL},
-    {SIZED("'cpu':'500m','memory':'512Mi'", "'cpu':'2','memory':'1Gi'"), "", NULL},
-    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "", "2147483648/2"},
-    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "Rebooting", NULL},
-    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Gi'"), "Rebooting", "2147483648/2"},
-    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1','memory':'2Gi'"), "Rebooting", NULL},
-    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Ti'"), "Refused", NULL},
+    {SIZED("'cpu':'1','memory':'1Gi'", "'cpu':'2','memory':'2Gi'"), "", NULL, false},
+    {SIZED("'cpu':'1','memory':'1Gi'", "'cpu':'2','memory':'2Gi'"), "", NULL, true},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1500m','memory':'4Gi'"), "", NULL, false},
+    {SIZED("'cpu':'500m','memory':'512Mi'", "'cpu':'2','memory':'1Gi'"), "", NULL, false},
+    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "", "2147483648/2", false},
+    {SIZED("'cpu':'500m','memory':'2Gi'", "'cpu':'2','memory':'2Gi'"), "Rebooting", NULL, false},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Gi'"), "Rebooting", "2147483648/2", false},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'1','memory':'2Gi'"), "Rebooting", NULL, false},
+    {SIZED("'cpu':'500m','memory':'1Gi'", "'cpu':'2','memory':'1Ti'"), "Refused", NULL, false},
 };
 
 static void check_resources_edit(void *arg) {
@@ -327,6 +329,12 @@ static void check_resources_edit(void *arg) {
     if (!*row->phase) {
         op_put_tag(&t, VM_M, "hibernate", IMG);
         op_set_state(&t, "demo-0", P_SLEEPS, 2);
+        if (row->is_after_move) {
+            json_t *set = op_copy(&t, "cocoonsets", "demo");
+
+            cc_json_set_text(json_object_get(set, "status"), "phase", "Migrating");
+            op_put(&t, set);
+        }
         reconcile(&t);
         ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
         fake_kube_drop(t.api, "pods", "ns", "demo-0");

@@ -236,6 +236,31 @@ static void guest_that_is_being_pushed_has_left(struct provider_bench *bench) {
     expect(bench, "b", "");
 }
 
+static void guest_that_is_starting_comes_first(struct provider_bench *bench) {
+    make_all(bench, "hibernate");
+    fake_host_fail_always(bench->host, "vm start", (struct fake_fault){FAKE_DELAY, .delay_ms = 3 * POLLS_MS});
+    fake_host_set_vm_state(bench->host, "a", "stopped", true);
+    a->memory.bytes = 0;
+    become(TOTAL);
+    become(RESERVE - MIB);
+    expect(bench, "", "");
+    provider_bench_sleep(POLLS_MS + 100);
+    a->memory.bytes = 3 * GIB;
+    become(RESERVE - MIB);
+    expect(bench, "", "a");
+}
+
+static void guest_started_for_a_failing_hibernate_is_watched(struct provider_bench *bench) {
+    make_all(bench, "hibernate");
+    provider_bench_stop(bench);
+    provider_bench_annotate(bench, "a", CC_KEY_HIBERNATE "=true");
+    provider_bench_break_registry(bench, CC_REGISTRY_GET_MANIFEST, -1);
+    fake_host_set_vm_state(bench->host, "a", "stopped", true);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    become(TOTAL);
+    ck_assert_int_eq(vk_entry_find(bench->provider, "ns", "a")->memory.bytes, a->memory.bytes);
+}
+
 static void holds_guests_that_grow(struct provider_bench *bench) {
     make_all(bench, "");
     a->memory.bytes = GIB;
@@ -371,6 +396,8 @@ static void (*const STORIES[])(struct provider_bench *) = {host_that_is_not_over
                                                            guest_within_its_request_is_never_discarded,
                                                            guest_that_is_not_evicted_is_passed_over,
                                                            guest_that_is_being_pushed_has_left,
+                                                           guest_that_is_starting_comes_first,
+                                                           guest_started_for_a_failing_hibernate_is_watched,
                                                            holds_guests_that_grow,
                                                            each_reason_keeps_only_its_own_guests_paused,
                                                            guest_of_the_cocoon_cli_is_evicted_without_a_pause,

@@ -27,6 +27,15 @@ static bool is_being_pushed(const struct vk_entry *entry) {
     return vk_memory_counts(entry) && entry->memory.bytes == 0 && is_leaving(entry);
 }
 
+/* A guest takes memory from its launch on, but is measured only once its worker has the record of its process. */
+static bool may_be_starting_above(const struct vk_entry *entry) {
+    bool is_admitted = cc_mono_is_before(cc_now_mono(), entry->memory_promise.until);
+    int64_t size = entry->vm ? entry->vm->memory_bytes : is_admitted ? entry->memory_promise.size : 0;
+
+    return entry->pod && entry->inbox.action != VK_ACTION_NONE && entry->memory.bytes == 0 &&
+           size > cc_pod_memory_request(entry->pod);
+}
+
 /* A guest whose save has taken too long is no longer expected to free its memory. */
 static bool is_candidate(const struct vk_entry *entry, bool is_any_above) {
     if (entry->memory.bytes == 0)
@@ -100,7 +109,7 @@ void vk_memory_choose_victims(struct vk_provider *provider, const struct vk_memo
     size_t count = 0;
 
     for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-        is_any_above = is_any_above || is_above(entry) || is_being_pushed(entry);
+        is_any_above = is_any_above || is_above(entry) || is_being_pushed(entry) || may_be_starting_above(entry);
         excess -= is_being_pushed(entry) ? entry->vm->memory_bytes : 0;
     }
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {

@@ -236,6 +236,12 @@ static int find_missing_step(struct vk_op *op, enum from *ret, struct cc_err *er
                          : vk_launch_stopped(op->entry, guest.vm, NULL, err) != 0)
         return cc_err_wrap(err, "start vm %s", op->spec.vm_name);
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
+    /* The hibernate may fail, and the guards of memory and disk see a guest only by the record of its process. */
+    if (!guest.is_running) {
+        vk_guest_done(&guest);
+        if (vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, &(struct cc_err){0}) == 0 && guest.vm)
+            vk_entry_update_vm(op->entry, guest.vm);
+    }
     return 0;
 }
 

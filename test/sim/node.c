@@ -28,6 +28,7 @@
 #include "snapshots/snapshots.h"
 #include "support/node/fake_disks.h"
 #include "support/node/fake_images.h"
+#include "support/observed.h"
 
 #define GIB (INT64_C(1) << 30)
 #define WORKERS 6
@@ -103,6 +104,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
     struct vk_snapshots_options options = {
         .runtime = daemon->runtime,
         .registry = daemon->world->has_registry ? &daemon->registry : NULL,
+        .metrics = core->metrics,
         .node_name = daemon->name,
         .spool_directory = daemon->spool,
         .pushes_at_once = daemon->world->writes_v3 ? 2 : 1, /* a real node has either, by its free space */
@@ -388,6 +390,9 @@ void sim_node_free(struct sim_daemon *daemon) {
         cc_fiber_join_p(&session->fiber);
         free(session);
     }
+    /* No other quick test has drafts, and hack/check-observability needs to see their metric. */
+    if (daemon->world->options->scenario && strstr(daemon->world->options->scenario->name, "-draft"))
+        cc_observed_metrics("node", core->metrics);
     vk_pod_controller_free(cc_take(core->pods));
     vk_provider_free(cc_take(core->provider));
     json_decref(cc_take(daemon->disconnected));

@@ -495,7 +495,8 @@ CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
         rc = op_is_served(&app->kube, &cc_cocoonclaim_resource, "pools and claims", &has_pools, err);
     if (rc != 0)
         return rc;
-    /* Without a limit: it would count all namespaces as one. */
+    /* This cache has no per-namespace memory limit, because that would count all Namespace objects as one
+     * namespace's. */
     if (has_namespaces)
         app->namespaces = cc_cache_new(
             app->loop, &(struct cc_cache_options){&app->kube, .selection = {&cc_namespace_resource, .namespace = ""}});

@@ -61,7 +61,8 @@ CC_YIELDS static int read_objects(struct op_pass *pass, bool *ret_starts_again, 
         return op_pass_patch_set(pass, NULL, patch, err) == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
     }
     int rc = patch ? op_pass_patch_set(pass, NULL, patch, err) : 0;
-    /* INVALID: the set's annotations are full. Its snapshots still belong to the namespace. */
+    /* INVALID means that the set's annotations are full. That is tolerated, since its snapshots still belong to the
+     * namespace. */
     if (rc != 0 && (rc != CC_INVALID || err->uid_mismatch))
         return cc_err_wrap(err, "record the owner of the set's snapshots");
     rc = op_tenancy_inherit(pass, err);
@@ -203,7 +204,7 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
         op_failures_clear(controller->failures, key);
         return 0;
     }
-    /* A set with a status was confirmed before it got that. */
+    /* If the set has a status, its namespace was confirmed before that was written. */
     bool is_new = cc_text_is_empty(cc_cocoonset_of(set)->status.phase);
     if (op_namespace_confirm(controller->options.kube, controller->options.namespaces, ref.namespace, is_new, err) !=
         0) {

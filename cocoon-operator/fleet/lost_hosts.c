@@ -163,7 +163,7 @@ static void announce(struct cc_event_recorder *events, const struct facts *facts
                         has_taint(facts) ? "is out of service" : "was deleted after it had stopped responding");
 }
 
-/* While a host's Node exists, its virtual Node is kept even without guests, because it may have the record of a taint.
+/* A virtual Node is kept while its host's Node exists, even without guests, because it may hold the record of a taint.
  * is_due: the host's Node has been missing for OP_NODE_REMOVAL_MS. */
 CC_YIELDS static int release_node(const struct op_lost_hosts_options *options, const struct facts *facts, bool is_due,
                                   struct cc_err *err) {

@@ -161,8 +161,9 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
 
 /* --- from the pods ------------------------------------------------------------------------------------------------ */
 
-/* The entry's `snapshot` for a pod that has a VM. A pod keeps the report of a loss for ever, so the entry remembers the
- * epoch at which it was first seen, and only a later snapshot counts. A save that has no digest yet changes nothing. */
+/* Returns the entry's `snapshot` for a pod that has a VM. A pod keeps its report of a loss for ever, so the entry
+ * records the epoch at which the loss was first seen, and only a later snapshot counts. A save that has no digest yet
+ * changes nothing. */
 static const char *snapshot_of(const struct cc_guest_status *guest, const struct cc_pod *pod, struct cc_arena *arena) {
     struct cc_memory_id shown = cc_pod_memory(pod), known = cc_memory_id_parse(guest->snapshot);
     const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);

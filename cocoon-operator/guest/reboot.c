@@ -99,7 +99,7 @@ int64_t op_disk_bytes(struct op_sizes sizes) {
     return bytes > 0 ? bytes : DISK_DEFAULT_BYTES;
 }
 
-/* The first of these that is positive. */
+/* Returns the first argument that is positive, or else `otherwise`. */
 static int64_t first_of(int64_t known, const char *quantity, const char *other, int64_t otherwise) {
     int64_t stated = cc_resource_units(quantity) > 0 ? cc_resource_units(quantity) : cc_resource_units(other);
     return known > 0 ? known : stated > 0 ? stated : otherwise;

@@ -17,7 +17,8 @@
 #include "pods/failures.h"
 
 #define WORKERS 4
-#define RETRY_MAX_MS 15000 /* no watch tells when a refusal ends, and the host is unprotected until the retry */
+/* No watch reports when a refusal ends, and the host is unprotected until the next retry, so this is short. */
+#define RETRY_MAX_MS 15000
 /* A Node that does not exist yet will not have the label that the watch selects, so it is polled. */
 #define MISSING_HOST_MS 60000
 #define BUDGETS_SYNC_MS 5000
@@ -164,7 +165,7 @@ CC_YIELDS static int run_steps(struct op_host *host, struct cc_err *err) {
     return first != 0 ? first : rc;
 }
 
-/* rc and err: the result of the steps, which has precedence. */
+/* rc and err are the result of the steps. Their error takes precedence over an error of the report. */
 CC_YIELDS static int report(const struct op_hosts *hosts, struct op_host *host, int rc, struct cc_err *err) {
     if (rc != 0 && !host->problem.reason && op_failure_needs_person(err))
         host->problem = (struct op_host_problem){OP_EVENT_RECONCILE_FAILED, cc_arena_strdup(&host->arena, err->msg)};
@@ -196,7 +197,7 @@ CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_r
     return ret->requeue ? 0 : rc;
 }
 
-/* At each scrape, since a virtual Node that names no host is never reconciled. */
+/* This runs at each scrape and not in a reconcile, because a virtual Node that names no host is never reconciled. */
 CC_NO_YIELD static void count_silent_guests(void *ctx) {
     const struct op_hosts *hosts = ctx;
     struct cc_object_list nodes cc_cleanup(cc_object_list_done);
@@ -262,7 +263,7 @@ struct cc_cache *op_hosts_nodes(const struct op_hosts *hosts) {
     return hosts->nodes;
 }
 
-/* The roles of 0.6.0 do not allow this watch, and hosts must be guarded all the same. */
+/* The RBAC roles of 0.6.0 do not allow this watch. Hosts must be guarded without it, so the wait for it is limited. */
 CC_YIELDS static void start_budgets(struct op_hosts *hosts) {
     CC_DEADLINE_MS(BUDGETS_SYNC_MS);
     cc_cache_start(hosts->budgets);

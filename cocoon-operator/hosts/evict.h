@@ -6,7 +6,8 @@
 
 #define OP_EVICT_RETRY_MS 5000
 
-/* One request to the Eviction API, for this very pod. One that is gone is no error. message: logged after a success. */
+/* Sends one request to the Eviction API, for the pod with this UID. A pod that is gone is no error. The message is
+ * logged after a success. */
 CC_YIELDS CC_MUST_USE int op_evict_pod(const struct cc_kube *kube, const struct cc_pod *pod, const char *message,
                                        struct cc_err *err);
 /* Uses the Eviction API, so that PodDisruptionBudgets and admission apply. A pod whose guest would be lost without its

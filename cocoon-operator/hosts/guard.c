@@ -173,7 +173,8 @@ static bool needs_replacing(struct op_host *host, const struct cc_pod *pod) {
     return age_ms(pod) >= OP_GUARD_REPLACE_MS;
 }
 
-/* A budget does not apply to a pod that is Pending or has ended. A kubelet that is full ends each new guard. */
+/* A PodDisruptionBudget does not protect a pod that is Pending or has ended. A kubelet without free capacity fails each
+ * new guard pod. */
 static void check_guard(struct op_host *host) {
     const struct cc_pod *guard = host->guard;
     bool is_pending = is_present(guard) && cc_text_equal(guard->phase, "Pending");

@@ -38,7 +38,8 @@ bool op_host_announces(const struct op_host *host, const char *key) {
 }
 
 bool op_host_is_in_use(const struct op_host *host) {
-    /* Only its agent can tell what its disk holds, and may not have started yet. */
+    /* A lost host that has returned counts as in use, because only its agent can tell what its disk holds, and the
+     * agent may not have started yet. */
     bool has_returned = cc_node_is_ready(host->node) && op_host_announces(host, CC_KEY_HOST_LOST);
 
     return host->guests.count > 0 || op_host_announces(host, CC_KEY_PENDING_CHECKS) ||

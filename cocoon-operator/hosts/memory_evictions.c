@@ -40,7 +40,8 @@ static bool is_short(const struct cc_node *node) {
     return op_node_is_up(node) && cc_node_has_memory_pressure(node);
 }
 
-/* The cache may lag, and an eviction cannot be taken back. So the pod is read live, and last. */
+/* The cache may lag, and an eviction cannot be undone. So the pod is read from the API server, just before it is
+ * evicted. */
 CC_YIELDS static int evict_if_due(const struct op_hosts_options *options, const struct cc_pod *cached,
                                   struct cc_err *err) {
     const struct cc_object_meta *meta = &cached->base.meta;

@@ -1,4 +1,5 @@
-/* Tells administrators which hosts need them: those that lack a protection, and silent ones with guests. */
+/* Reports the hosts that need an administrator: those that lack a protection, and those that have guests and do not
+ * respond. */
 #ifndef OP_HOSTS_REPORT_H
 #define OP_HOSTS_REPORT_H
 

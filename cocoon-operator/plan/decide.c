@@ -61,7 +61,7 @@ static bool needs_only_new_pod(const struct op_view *view, const struct op_owned
            op_has_size_edit(view->set, owned) && op_edit_keeps_size(view->set, owned->pod);
 }
 
-/* Without what is left to a reboot. */
+/* Returns the pod's drift, without a size edit that a reboot is to apply. */
 static enum cc_drift drift_of(const struct op_view *view, const struct op_owned_pod *owned) {
     if (needs_only_new_pod(view, owned))
         return CC_DRIFT_POD;
@@ -392,8 +392,8 @@ static bool has_outdated_pin(const struct op_view *view, const struct cc_pod *ma
     return (!view->has_registry || cc_cocoonset_is_suspended(view->set)) && op_is_pinned_elsewhere(view->set, main);
 }
 
-/* A pod that runs may lack the CPU class of the spec; one that waits may not. Nor may it lack the selector for the
- * firewall, without which a domain list cannot be confirmed for as long as it waits. */
+/* A running pod may lack the CPU class of the spec, but an unscheduled pod must have it. It must also have the node
+ * selector for the firewall, or the domain list could not be confirmed while the pod waits. */
 static bool would_be_placed_otherwise(const struct op_view *view, const struct op_owned_pod *owned) {
     const struct cc_toolbox_spec *toolbox;
     bool lacks_class = !cc_text_is_empty(view->set->snapshot_class) &&

@@ -17,9 +17,9 @@ const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_p
 
 /* The pod is a main whose size was edited, and no other edit needs a new VM. */
 bool op_has_size_edit(const struct cc_cocoonset *set, const struct op_owned_pod *owned);
-/* It may have a VM, whose files a rebuild would lose. */
+/* Whether the pod may have a VM, whose files a rebuild would lose. */
 bool op_pod_keeps_guest_for_reboot(const struct cc_pod *pod);
-/* The pod has such an edit, and stays as it is unless a reboot applies that. */
+/* Whether the pod has a size edit that only a reboot may apply. */
 bool op_keeps_old_size(const struct op_view *view, const struct op_owned_pod *owned);
 
 #endif

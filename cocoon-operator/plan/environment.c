@@ -47,7 +47,7 @@ static struct finding judge(const struct cc_cocoonset *set, const struct op_owne
     if (!cc_env_is_deliverable(pod))
         return (struct finding){FAILED, "UnsupportedGuest",
                                 "only Linux guests get variables; remove env and envFrom from spec.agent"};
-    /* A main may keep its old size for good. */
+    /* A size edit is ignored here, because a main agent may keep its old size indefinitely. */
     if ((owned->kind == OP_POD_MAIN ? cc_main_drift_without_size(set, pod, NULL) : op_drift_of(set, owned, NULL)) !=
         CC_DRIFT_NONE)
         return (struct finding){PENDING, CC_ENV_PENDING, "it is being replaced"};

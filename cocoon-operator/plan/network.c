@@ -163,8 +163,8 @@ struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set
     if (!cc_pod_asks_to_confirm(&pod->base.meta, set->egress) ||
         cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) != set->base.meta.generation)
         return (struct op_confirmation){OP_CONFIRMATION_PENDING, "it does not have the current spec yet"};
-    /* Any node that gets this pod will see this list or a later one. But a pod from before the set had a list may get a
-     * node that ignores it. */
+    /* Whichever node gets this pod will see this list or a later one. But a pod that was created before the set had a
+     * list may be scheduled to a node that ignores lists. */
     if (cc_text_is_empty(pod->node_name))
         return cc_text_is_empty(set->egress) || cc_strmap_has(&pod->node_selector, CC_KEY_GUEST_FIREWALL)
                    ? (struct op_confirmation){OP_CONFIRMED, ""}

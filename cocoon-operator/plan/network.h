@@ -26,7 +26,8 @@ struct op_confirmation {
     enum op_confirmation_state state;
     const char *cause; /* unless it is confirmed; static, or borrowed from the pod */
 };
-/* For a set with spec.confirmEgress: whether this pod's guest can no longer run under another list than the set's. */
+/* For a set with spec.confirmEgress, says whether it is certain that this pod's guest runs only under the set's current
+ * domain list. */
 struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set, const struct cc_pod *pod);
 
 /* The pod runs a guest with a domain list, and its node has reported nothing about the guest's rules. */

@@ -88,7 +88,7 @@ static int check_range(void *ctx, const json_t *range, struct cc_err *err CC_UNU
     return 0;
 }
 
-/* The pod's own resources take the place of its container's. */
+/* Pod-level resources take precedence over those of the container. */
 static int64_t present_amount(const struct cc_pod *pod, const char *resource, bool is_limit) {
     const struct cc_container *container = cc_pod_agent_container(pod);
     const char *own = cc_resource_get(is_limit ? &pod->resources.limits : &pod->resources.requests, resource);

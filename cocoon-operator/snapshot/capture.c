@@ -156,7 +156,7 @@ static struct cc_snapshot_owner user_of(struct step *step) {
         /* The set's controller has judged the cluster of what it has planned, and a backup may be of another one. */
         .cluster = *step->member->source_digest ? "" : cc_text_or(reconcile->options->cluster_id, ""),
         .namespace = op_snapshot_namespace(reconcile),
-        /* Only the owner can know a manifest's digest. */
+        /* Only the owner can know a manifest's digest, so a member that names one needs no check of the UID. */
         .namespace_uids = *step->member->source_digest ? "" : namespace_uids_of(reconcile),
         .tokens = cc_arena_strdup(&reconcile->arena, tokens),
         .set = reconcile->status.set_name,
@@ -198,7 +198,8 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
         if (rc == 0)
             rc = op_look_up_source(of.registry, &user, of.vm_name, &facts, &reconcile->arena, &found, err);
     }
-    /* A digest proves ownership, and a failed read shows its reference to the user. */
+    /* A digest proves ownership, and the error of a failed read shows the reference to the user. So another owner's
+     * snapshot is read by its tag. */
     if (rc == 0 && facts.tag->is_present)
         *reference = facts.tag->refusal ? CC_TAG_HIBERNATE : found.stored->id.digest;
     return rc;

@@ -23,7 +23,7 @@
 #define RETRY_MS 60000
 #define ATTEMPT_MS 60000
 #define HASH_DIGITS 10
-#define PARKED (-1) /* in place of a time: the VM's namespace is gone */
+#define PARKED (-1) /* returned instead of a delay if the VM's namespace is gone */
 
 struct handover {
     const struct op_snapshot_options *options;
@@ -139,7 +139,7 @@ static bool is_valid(const struct handover *work) {
            cc_name_is_dns1123_subdomain(work->vm.pod) && op_is_vm_of_pod(&tenant, work->vm.pod, NULL, work->vm.vm_name);
 }
 
-/* An entry of a 0.6.0 node has no UID. It goes by name, unless its namespace was seen to be gone. */
+/* An entry from a 0.6.0 node has no namespace UID. It is matched by name, unless its namespace was seen to be gone. */
 static bool has_namespace(const struct op_snapshot_options *options, const struct cc_lost_vm *vm, bool is_parked) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *uids = op_namespace_uids(options->namespaces, vm->namespace, &arena);

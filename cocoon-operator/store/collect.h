@@ -39,7 +39,7 @@ CC_YIELDS CC_MUST_USE int op_collect_own_tag(struct op_collection *of, const cha
 /* Only if the tag is the base of incremental snapshots. */
 CC_YIELDS CC_MUST_USE int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err);
 
-/* The manifest of a base whose tag has been overwritten. */
+/* Deletes the manifest of a base whose tag has been overwritten. */
 CC_YIELDS CC_MUST_USE int op_collect_replaced_base(const struct op_collection *of, const struct cc_base_tag *replaced,
                                                    struct cc_err *err);
 

@@ -7,8 +7,9 @@
 
 /* cc_namespace_uids of the cached namespace, in the arena; "" if the cache lacks it. */
 const char *op_namespace_uids(const struct cc_cache *namespaces, const char *name, struct cc_arena *arena);
-/* A cache that lags may still have an earlier namespace of that name. So this precedes the first step for a new object
- * (is_new), and costs a request then and whenever the cache lacks the name. UNAVAILABLE while the cache differs. */
+/* Checks that the cache does not hold an earlier namespace of that name. Call it before the first step for a new object
+ * (is_new). It makes a request in that case, and whenever the cache lacks the name. It returns UNAVAILABLE while the
+ * cache differs from the API server. */
 CC_YIELDS CC_MUST_USE int op_namespace_confirm(const struct cc_kube *kube, const struct cc_cache *namespaces,
                                                const char *name, bool is_new, struct cc_err *err);
 

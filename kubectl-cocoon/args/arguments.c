@@ -8,7 +8,7 @@
 #include "base/time.h"
 
 #define DIGITS "0123456789"
-#define SIZE_BYTES_MIN (INT64_C(1) << 20) /* less means that the unit is missing */
+#define SIZE_BYTES_MIN (INT64_C(1) << 20) /* a smaller size means that its unit is missing */
 
 const char *kc_check_name(enum kc_check check) {
     static const char *const names[KC_CHECK_COUNT] = {

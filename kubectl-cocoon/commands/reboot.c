@@ -34,7 +34,7 @@ CC_YIELDS static int annotate(struct kc_app *app, const struct cc_cocoonset *set
         json_pack("{s:{s:s, s:{s:s?}}}", "metadata", "resourceVersion", set->base.meta.resource_version, "annotations",
                   CC_KEY_REBOOT_REQUEST, value);
 
-    /* An interrupt waits for the response, or the removal could overtake the request. */
+    /* Ctrl-C waits for the response. Otherwise the write that cancels the request could arrive before this one. */
     CC_SHIELD_MS(KC_CALL_MS);
     return cc_kube_patch(&app->kube, &ref, CC_PATCH_MERGE, patch, ret, err);
 }

@@ -14,7 +14,7 @@ CC_YIELDS void kc_doctor_check_crds(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
 /* The checks nodes, cli and kubelet, except those that are skipped. */
 CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
-/* A part of the check nodes. */
+/* A part of the check `nodes`. */
 CC_YIELDS void kc_doctor_check_refusals(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);

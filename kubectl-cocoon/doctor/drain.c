@@ -24,8 +24,8 @@ static const struct cc_kube_resource quotas = {
     .api_version = "v1", .kind = "ResourceQuota", .plural = "resourcequotas", .namespaced = true};
 
 struct guest {
-    const char *key, *namespace, *set; /* set: its key; NULL = it has none */
-    const char *platform;              /* that its snapshot needs; "" = any host will do */
+    const char *key, *namespace, *set; /* set: the set's key, or NULL without a set */
+    const char *platform;              /* what its snapshot needs; "" = any host will do */
     struct cc_strmap selector;
     int64_t requests[RESOURCE_COUNT];
     bool is_main, refuses_eviction;
@@ -33,7 +33,7 @@ struct guest {
 };
 
 struct node {
-    const char *name, *host; /* host: its own name if it names none */
+    const char *name, *host; /* host: the Node's own name if it names no host */
     struct cc_strmap labels;
     bool takes_guests, is_done;
     int64_t free[RESOURCE_COUNT], left[RESOURCE_COUNT]; /* now, and during the drain that is being estimated */
@@ -119,8 +119,8 @@ static int add_set(void *ctx, const json_t *set, struct cc_err *err CC_UNUSED) {
     return 0;
 }
 
-/* A replacement takes what its predecessor has freed, so only a quota that is already exceeded refuses it. One with
- * scopes may not apply to guests. */
+/* A replacement pod uses the quota that the old pod has freed, so only a quota that is already exceeded refuses it. A
+ * quota with scopes is skipped, since it may not apply to guests. */
 static int add_quota(void *ctx, const json_t *quota, struct cc_err *err CC_UNUSED) {
     struct survey *survey = ctx;
     const char *key;
@@ -176,7 +176,7 @@ static int add_pod(void *ctx, const json_t *pod, struct cc_err *err CC_UNUSED) {
         guest.requests[i] = cc_pod_request(pod, RESOURCES[i]);
         node->free[i] -= guest.requests[i] < node->free[i] ? guest.requests[i] : node->free[i];
     }
-    /* A pod that has ended takes no slot of "pods". */
+    /* A pod that has ended requests none of the resource "pods". */
     if (guest.requests[0] > 0 && cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_NAME, NULL) &&
         !cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
         add_guest(survey, node, pod, guest);
@@ -240,7 +240,7 @@ static struct obstacle find_obstacle(struct survey *survey, const struct guest *
         return (struct obstacle){"its set is pinned to that host", "remove spec.nodeName, or name another Node"};
     if (cc_json_bool(survey->stuck, guest->set))
         return (struct obstacle){"it waits for its main agent", "let the main agent resume"};
-    /* That no guest can move at all is said once. */
+    /* If no guest can move at all, that is reported once, and not for each guest. */
     return survey->has_registry && survey->nodes->next ? place(survey, guest, node->host) : (struct obstacle){0};
 }
 
@@ -275,7 +275,8 @@ static void check_host(struct survey *survey, const char *host) {
 
 /* --- all hosts ---------------------------------------------------------------------------------------------------- */
 
-/* Asking first keeps a denial out of the audit log at each `helm test`. Without an answer, the list decides. */
+/* The access review keeps a denied list out of the audit log at each `helm test`. If the review fails, the list is
+ * tried anyway. */
 CC_YIELDS static bool may_not_list_pods(const struct cc_kube *kube) {
     static const struct cc_kube_resource reviews = {.api_version = "authorization.k8s.io/v1",
                                                     .kind = "SelfSubjectAccessReview",

@@ -1,5 +1,5 @@
-/* The part of the check `nodes` that finds what admission or a quota keeps from the installation: the protection of a
- * host, and the pods of the chart's workloads. */
+/* The part of the check `nodes` that finds what admission or a quota has refused: the objects that protect a host, and
+ * the pods of the chart's workloads. */
 #include "doctor/checks.h"
 
 #include <inttypes.h>

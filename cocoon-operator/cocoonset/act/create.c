@@ -33,7 +33,7 @@ struct job {
     struct op_creation *item;
     const char *vm_name;
     json_t *pod;
-    struct cc_resources resources; /* that the pod was built from */
+    struct cc_resources resources; /* those that the pod was built from */
     json_t *starting;              /* starting_pods.h; shared by all jobs */
     const struct op_tag *snapshot; /* that it resumes; NULL = none, or no registry */
     enum op_memory_stage stage;    /* before this */
@@ -50,7 +50,8 @@ static bool is_main(const struct job *job) {
     return !job->item->toolbox && job->item->slot == 0;
 }
 
-/* The order names the snapshot, so that a later one of the same guest is resumed. */
+/* The reboot's record names the snapshot whose disk is to boot, so a later snapshot of that guest is resumed as
+ * usual. */
 static bool boots_disk(const struct job *job) {
     const struct op_reboot *reboot = &job->pass->reboot;
     return is_main(job) && job->snapshot && reboot->stage == OP_REBOOT_BOOTING &&

@@ -65,7 +65,8 @@ CC_YIELDS static int forget_obsolete(struct op_pass *pass, struct cc_err *err) {
     return store(pass, kept, err);
 }
 
-/* The nodes that the pod has left within OP_FULL_NODE_MS, as keys; NULL = none. Valid until the next yield. */
+/* Returns an object whose keys are the nodes that the pod has left for lack of memory within OP_FULL_NODE_MS, or NULL.
+ * It is valid until the next yield. */
 static json_t *full_nodes_of(const struct op_pass *pass, const char *pod_name) {
     const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     json_t *nodes = notes ? json_object_get(notes->full_nodes, pod_name) : NULL, *left;
@@ -167,9 +168,8 @@ bool op_has_candidate_node(const struct op_pass *pass, const struct cc_pod *pod,
     return false;
 }
 
-/* Extends the platform so that the next pod returns neither to this node nor to one that has not loaded the snapshot
- * before. A failed load may have a passing cause, so the node keeps the pod and retries unless another one may serve.
- */
+/* Extends the platform so that the next pod avoids this node, and the nodes that failed to load the snapshot earlier. A
+ * load may fail for a transient reason, so the pod stays and its node retries, unless another node can run it. */
 CC_YIELDS static int exclude_node(struct op_pass *pass, const struct cc_pod *pod, const char **platform,
                                   struct cc_err *err) {
     struct cc_arena *arena = &pass->arena;
@@ -255,7 +255,8 @@ static bool may_fit_elsewhere(const struct op_pass *pass, const struct cc_pod *p
     return false;
 }
 
-/* The node names the snapshot that it has refused. It names none for a guest that is new. */
+/* Replaces a pod that its node has refused for lack of memory. The refusal names the snapshot, or none for a new
+ * guest. */
 CC_YIELDS static int replace_for_memory(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     struct cc_refusal refusal = cc_refusal_parse(cc_pod_annotation(pod, CC_KEY_PLATFORM_REFUSAL), &pass->arena);
     bool is_new =

@@ -12,16 +12,17 @@
 #define OP_KEY_PLATFORM_REFUSALS "cocoonset.cocoonstack.io/platform-refusals"
 #define OP_REFUSALS_BYTES_MAX 16384 /* further pods stay on their nodes until there is space */
 
-#define OP_FULL_NODE_MS 300000 /* for which a pod avoids a node that has lacked the memory for it */
-#define OP_FULL_NODES_MAX 8    /* that a pod leaves within that time */
+#define OP_FULL_NODE_MS 300000 /* how long a pod avoids a node that lacked the memory for it */
+#define OP_FULL_NODES_MAX 8    /* the most nodes that a pod leaves within that time */
 
-/* For a new pod, before op_place_by_platform. The avoidance is a preference, which replaces any other. */
+/* Makes a new pod avoid the nodes that lacked the memory for it. This is a preference, which replaces any other. Call
+ * it before op_place_by_platform. */
 void op_avoid_full_nodes(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
 /* For a pod that is about to be created and is otherwise placed. snapshot: that it resumes, or NULL. */
 void op_place_by_platform(struct op_pass *pass, const struct op_tag *snapshot, json_t *pod);
 /* Records each refusal and then deletes its pod. Forgets the refusals that have served their purpose. */
 CC_YIELDS CC_MUST_USE int op_step_refusals(struct op_pass *pass, struct cc_err *err);
-/* By the cache, a Node with that platform and the pod's selected labels is ready and takes pods. */
+/* Whether the cache has a ready, schedulable Node with that platform and the labels that the pod selects. */
 bool op_has_candidate_node(const struct op_pass *pass, const struct cc_pod *pod, const char *platform);
 
 #endif

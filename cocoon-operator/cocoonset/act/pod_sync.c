@@ -106,7 +106,7 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
             cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
         cc_pod_metadata_put(metadata, meta, "labels", CC_KEY_FAMILY, cc_family_of(pass->set));
     } else if (pass->set->confirms_egress && cc_pod_is_managed(pod)) {
-        /* A suspended set keeps such a pod, and its confirmation covers every pod. */
+        /* A suspended set keeps this pod, and EgressConfirmed covers every pod, so it needs the current list too. */
         cc_pod_egress_metadata(pass->set, pass->set->egress, meta, metadata);
     }
     if (owned == pass->pods.main)

@@ -109,7 +109,8 @@ CC_YIELDS static int report(struct op_pass *pass, struct cc_guest_status *guest,
     return op_losses_store(pass, err);
 }
 
-/* The lost VM resumed from the base, so that is newer than an earlier VM's checkpoint that has no order with it. */
+/* If the positions have no order, the base is newer than an earlier VM's checkpoint, because the lost VM resumed from
+ * the base. */
 static bool is_base_newer(const struct op_recorded_base *base, const struct op_offer *checkpoint) {
     enum cc_order order = cc_position_compare(&base->position, &checkpoint->position);
     return base->snapshot.manifest &&
@@ -127,7 +128,8 @@ static void others_done(struct others *others) {
     op_recorded_base_done(&others->base);
 }
 
-/* Tries those that are newer than a checkpoint, of which member and offer tell; NULL = all. The guest may move. */
+/* Tries the sources that are newer than the checkpoint with this member and offer, or all sources if those are NULL. A
+ * write may move the entries of pass->guests in memory. */
 CC_YIELDS static int resume_newer(struct op_pass *pass, const char *pod_name, struct others *others,
                                   const struct cc_snapshot_member *member, const struct op_offer *offer,
                                   struct cc_err *err) {
@@ -151,7 +153,7 @@ CC_YIELDS static int resume_newer(struct op_pass *pass, const char *pod_name, st
     return rc;
 }
 
-/* Tries every source, the newest first. One that the registry has lost gives way to the next. */
+/* Tries every source, the newest first, and skips those that the registry has lost. */
 CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest, const char *vm_name,
                             struct cc_err *err) {
     const char *pod_name = guest->pod_name;

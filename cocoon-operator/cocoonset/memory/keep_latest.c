@@ -259,8 +259,8 @@ CC_YIELDS static int refuse_outdated(struct op_pass *pass, const char *vm_name, 
     return rc != 0 ? rc : cc_err_set(err, CC_UNAVAILABLE, "the tag named an older snapshot, and was set back");
 }
 
-/* The :latest of an earlier namespace of this name moves to a tag of its own, and then counts as absent. No event names
- * that tag, since it has a part of the digest. */
+/* If :latest belongs to an earlier namespace of this name, it is kept under a tag of its own, and then counts as
+ * absent. No event may name that tag, because it contains a part of the digest. */
 CC_YIELDS static int set_aside_namesake(struct op_pass *pass, const char *vm_name, struct tagged *latest,
                                         struct cc_err *err) {
     struct cc_snapshot_owner user = op_pass_owner(pass), owner = {0};

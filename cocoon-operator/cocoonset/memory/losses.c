@@ -25,7 +25,7 @@ static void add_loss(struct op_pass *pass, struct cc_loss_status loss) {
     char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss.message, CC_STATE_LOSS_MESSAGE_BYTES);
     size_t count = pass->new_loss_count;
     if (guest)
-        guest->snapshot = ""; /* whatever runs next may not descend from it */
+        guest->snapshot = ""; /* the next guest may not descend from that snapshot */
     /* The array is full whenever its length is zero or a power of two. */
     if ((count & (count - 1)) == 0) {
         struct cc_loss_status *grown = CC_ARENA_ARRAY(arena, struct cc_loss_status, count ? 2 * count : 1);
@@ -176,8 +176,8 @@ static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *rep
            cc_text_equal(known->cause, CC_LOSS_POD_REPLACED);
 }
 
-/* Its pod went during the reconcile that wrote a checkpoint or base to its tag, so that pod's last version is no news.
- */
+/* Whether a failover has already written a checkpoint or base to the guest's tag. The pod was deleted during that
+ * reconcile, so its last version is out of date. */
 static bool has_failed_over(struct op_pass *pass, const struct cc_guest_status *guest) {
     const struct cc_loss_status *known = latest_loss(pass, guest->pod_name);
     return known && guest->hibernated && cc_text_equal(known->vm_id, guest->vm_id) &&
@@ -212,7 +212,7 @@ static bool read_departed(struct op_pass *pass) {
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
             (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
             guest->hibernated = left_hibernated(pod);
-            guest->snapshot = ""; /* it is that of an earlier VM */
+            guest->snapshot = ""; /* that snapshot belongs to an earlier VM */
             is_changed = true;
         }
         /* It was evicted before any status listed it, and its tag must not be left without a name in the set. */
@@ -336,8 +336,8 @@ static void report_older_snapshot(struct op_pass *pass, const struct cc_guest_st
             "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older");
 }
 
-/* saved: of the tag. *ret_store: the change cannot wait for the next status write, since the steps may change what it
- * rests on. */
+/* saved: when the snapshot in the guest's tag was taken. *ret_store: the change cannot wait for the next status write,
+ * because the following steps may change the facts that it is based on. */
 static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned, struct cc_wall saved,
                          bool *ret_store) {
     enum verdict verdict = judge(pass, owned);

@@ -15,8 +15,8 @@ CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err 
 
 /* The same for the running guests of a suspended set whose pods have gone, unless those are postponed. */
 CC_YIELDS CC_MUST_USE int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err);
-/* Stores pass->guests and announces what op_loss_record noted, keeping those guests, whose entries move in memory.
- * After an error the reconcile must end. */
+/* Stores pass->guests, and announces the losses that op_loss_record has noted. Their guests stay listed, but the
+ * entries move in memory. After an error the reconcile must end. */
 CC_YIELDS CC_MUST_USE int op_losses_store(struct op_pass *pass, struct cc_err *err);
 /* The node has reported that this very VM vanished. */
 bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest);

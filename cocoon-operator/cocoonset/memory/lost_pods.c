@@ -75,14 +75,15 @@ CC_YIELDS static int read_host(struct op_pass *pass, const char *node_name, enum
 
 /* --- the entry in status.guests ----------------------------------------------------------------------------------- */
 
-/* NULL unless it is that of this very pod. */
+/* Returns the pod's entry, or NULL if there is none or it belongs to another pod of that name. */
 static struct cc_guest_status *guest_in(struct op_pass *pass, const struct cc_pod *pod) {
     struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, pod->base.meta.name) : NULL;
 
     return guest && op_guest_is_in(guest, pod) ? guest : NULL;
 }
 
-/* Neither the base nor a user's CocoonSnapshot may bring the guest back. Without either, nothing is written. */
+/* Records that neither the base nor a user's CocoonSnapshot may bring the guest back. If the guest has neither, nothing
+ * is written. */
 CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_status *guest, struct cc_err *err) {
     if (guest->hibernated || cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP) ||
         (!op_guest_has_snapshot(guest) && pass->snapshots.count == 0))
@@ -91,8 +92,8 @@ CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_statu
     return op_losses_store(pass, err);
 }
 
-/* A user's deletion or a rebuild gives the guest up, also if its host dies before the pod has gone. A pod that is still
- * there when its host is back has not been lost. */
+/* A guest whose pod is deleted by a user or a rebuild must not fail over, even if its host dies before the pod has
+ * gone. A guest whose pod still exists when its host returns no longer counts as lost. */
 CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     struct cc_guest_status *guest = guest_in(pass, pod);
     const struct cc_pod *live = NULL;
@@ -194,7 +195,7 @@ CC_YIELDS static int release(struct op_pass *pass, const struct cc_pod *pod, str
                          name, pod->node_name, obstacle);
         return 0;
     }
-    /* The loss is reported from status.guests, so that must name this VM and the cause before its pod is gone. */
+    /* The loss is reported from status.guests, so the entry must name this VM and the cause before the pod is gone. */
     struct cc_guest_status *guest = guest_in(pass, pod);
     if (guest)
         guest->is_host_lost = op_pod_has_vm(pod) && !op_pod_reports_hibernated(pod);

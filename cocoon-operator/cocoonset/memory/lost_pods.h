@@ -7,14 +7,14 @@
 
 #define OP_EVENT_OUT_OF_SERVICE "NodeOutOfService"
 
-/* Reconciles the sets of a host when that falls silent, responds again or is marked as lost. Call it before
+/* Reconciles the sets of a host when the host stops responding, responds again or is marked as lost. Call it before
  * options.virtual_nodes starts. */
 void op_lost_pods_watch(struct op_cocoonset *controller);
 /* After op_losses_observe, unless the set is being deleted. The status says why a pod stays. Makes no request unless a
  * pod is or was on such a host, or a guest that has a snapshot to fail over to is given up. */
 CC_YIELDS CC_MUST_USE int op_release_lost_pods(struct op_pass *pass, struct cc_err *err);
-/* For a listed guest whose pod the API server no longer has. Stores that it was lost with its host, which then holds
- * even if the host returns. Otherwise a user has given it up, and its entry forgets the snapshot. */
+/* Decides why the API server no longer has the pod of a listed guest. If the host is lost, that is stored, and holds
+ * even if the host returns. Otherwise a user has deleted the pod, and the guest's entry forgets its snapshot. */
 CC_YIELDS CC_MUST_USE int op_judge_missing_pod(struct op_pass *pass, struct cc_guest_status *guest, struct cc_err *err);
 
 #endif

@@ -16,8 +16,8 @@ void op_recorded_base_done(struct op_recorded_base *base) {
     op_stored_done(&base->snapshot);
 }
 
-/* A pre-copy replaces the recorded base with a later state of the same guest. The base of a capture names its tag, and
- * counts only through its CocoonSnapshot. */
+/* A pre-copy replaces the recorded base with a later state of the same guest, which a failover may use too. A base that
+ * a capture has written names the capture's tag, and is used only through its CocoonSnapshot. */
 static bool is_later_pre_copy(const struct op_stored *base, const struct cc_guest_status *guest,
                               struct cc_epoch recorded) {
     if (!base->manifest || cc_strmap_has(&base->manifest->annotations, CC_ANNOTATION_KEPT_AS))
@@ -50,7 +50,8 @@ int op_recorded_base_read(struct op_pass *pass, const struct cc_guest_status *gu
     return 0;
 }
 
-/* No node repairs these blobs, and a damaged one would keep the guest from resuming any other source. */
+/* The blobs are read back first, because no node repairs them, and a damaged snapshot in :hibernate would keep the
+ * guest from resuming any other source. */
 CC_YIELDS static int write_tag(struct op_pass *pass, const struct op_seed *seed, const struct op_offer *offer,
                                struct op_stored *snapshot, struct cc_err *err) {
     int rc = op_pass_read_back(pass, seed->vm_name, NULL, snapshot, err);
@@ -60,7 +61,8 @@ CC_YIELDS static int write_tag(struct op_pass *pass, const struct op_seed *seed,
     return rc != 0 ? rc : op_seed_write_own(pass, snapshot, seed, offer, err);
 }
 
-/* The next VM's entry records the copy, so a second failover finds a base only if that is the copy too. */
+/* Points :base at the copy. The next VM's entry records the copy's digest, so a second failover could not use the old
+ * base. */
 CC_YIELDS static int renew_base(struct op_pass *pass, const char *vm_name, const char *digest,
                                 const struct cc_base_tag *replaced, struct cc_err *err) {
     struct op_collection of = op_garbage_of(pass, vm_name);
@@ -73,7 +75,8 @@ CC_YIELDS static int renew_base(struct op_pass *pass, const char *vm_name, const
     return rc == 0 ? 0 : cc_err_wrap(err, "write %s:" CC_TAG_BASE, vm_name);
 }
 
-/* After a crash that follows renew_base, the loss is reported as for any older tag, when the new pod is seen. */
+/* If the operator crashes after renew_base, the loss is still reported when the new pod is seen, as for any older
+ * tag. */
 int op_resume_as_base(struct op_pass *pass, struct cc_guest_status *guest, struct op_recorded_base *base,
                       const struct op_offer *offer, const char *source, struct cc_err *err) {
     const struct op_seed seed = {NULL, guest->pod_name, op_pass_vm_name(pass, guest->pod_name)};

@@ -191,8 +191,8 @@ static struct cc_epoch replaced_epoch(struct op_pass *pass, const char *pod_name
                  : (struct cc_epoch){(epoch.pod > 0 ? epoch.pod : 1) + 2, 1};
 }
 
-/* source: the repository of *stored, which then describes the copy. is_checked_later: the tag is absent, and the caller
- * checks the copy's blobs before a pod may resume from it. */
+/* Copies *stored from the repository `source` to the VM's :hibernate, after which *stored describes the copy. With
+ * is_checked_later, the tag is absent, and the caller checks the copy's blobs before a pod may resume from it. */
 CC_YIELDS static int put_copy(struct op_pass *pass, const char *source, struct op_stored *stored,
                               const struct op_seed *seed, const struct op_offer *offer, struct cc_epoch replaced,
                               bool is_checked_later, struct cc_err *err) {

@@ -14,7 +14,8 @@
 #include "store/namespaces.h"
 #include "store/tags.h"
 
-/* A backup from 0.6.0 has no token. Its record has the UID of its set, so a set with a record takes that. */
+/* A set from a backup of 0.6.0 has no token. Its snapshot record has the UID of the original set, so any set that has
+ * such a record takes that UID as its token. */
 static const char *token_of(struct op_pass *pass) {
     const char *tokens = op_pass_set_annotation(pass, CC_KEY_OWNER_TOKENS);
     const char *recorded = cc_text_or(pass->memories.uid, "");
@@ -25,7 +26,7 @@ static const char *token_of(struct op_pass *pass) {
     return cc_uuid_random(pass->controller->loop, CC_ARENA_ARRAY(&pass->arena, char, CC_UUID_BYTES));
 }
 
-/* NULL = none. The caller frees it. */
+/* Returns the value for CC_KEY_SHARED_UIDS, which the caller frees, or NULL if the set needs none. */
 static char *bind_shares(struct op_pass *pass) {
     json_t *known cc_cleanup(cc_json_decref_p) = cc_shared_uids_parse(op_pass_set_annotation(pass, CC_KEY_SHARED_UIDS));
     json_t *bound cc_cleanup(cc_json_decref_p) = json_object();

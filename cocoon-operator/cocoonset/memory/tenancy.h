@@ -8,8 +8,8 @@
 /* Gives the set its token, and binds each name in share-snapshots to the first namespace that has it. The changes are
  * added to *patch, which is created if it is NULL and there are any. */
 void op_tenancy_patch(struct op_pass *pass, json_t **patch);
-/* For a set from a backup, before its snapshots are looked up. It may have found a snapshot of an earlier set, with
- * that set's token. Its record of the digest proves that, and so it gets that token too. */
+/* Call it for a set from a backup, before its snapshots are looked up. The original set may have taken over a snapshot
+ * that has an earlier set's token. If the set's record has that snapshot's digest, the set gets that token too. */
 CC_YIELDS CC_MUST_USE int op_tenancy_inherit(struct op_pass *pass, struct cc_err *err);
 
 #endif

@@ -10,8 +10,8 @@
 #include "oci/reference.h"
 #include "pods/live.h"
 
-/* A cold boot keeps the VM's id and position. Both times are of that VM's host. A report that is read late may be
- * stored with the id of another VM, and then only its message has the right one. */
+/* A cold boot keeps the VM's id and position, so the times decide, which are both from that VM's host. A loss that the
+ * operator reads late may be stored with another VM's id, and then only its message has the right id. */
 static bool precedes_cold_boot(struct op_pass *pass, const struct cc_snapshot_member *member) {
     const struct cc_cocoonset_status *history = op_pass_history(pass);
     const struct cc_loss_status *loss = op_loss_find(history->losses, history->loss_count, member->pod_name);
@@ -21,7 +21,8 @@ static bool precedes_cold_boot(struct op_pass *pass, const struct cc_snapshot_me
            member->time.ns / CC_NS_PER_S <= loss->time.ns / CC_NS_PER_S;
 }
 
-/* A member with a source digest has its VM id from an annotation, which users can write. NULL = there is none. */
+/* Returns the snapshot's member that is a capture of the guest's lost VM, or NULL. A member with a source digest does
+ * not count, because its VM id comes from an annotation that users can write. */
 static const struct cc_snapshot_member *member_for(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                                    const struct cc_guest_status *guest) {
     if (!cc_cocoonsnapshot_is_ready(snapshot) || cc_object_is_deleting(&snapshot->base.meta) ||
@@ -48,7 +49,8 @@ CC_YIELDS static int read_manifest(struct op_pass *pass, const struct op_user_ca
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
-/* Captures between two hibernates have the same position. Those of one VM have their times from one host. */
+/* Captures between two hibernates have the same position. If they are of one VM, their times come from one host's
+ * clock, and can be compared. */
 bool op_user_capture_is_newer(const struct op_user_capture *capture, const struct cc_snapshot_member *member,
                               const struct cc_position *position) {
     enum cc_order order = cc_position_compare(&capture->position, position);
@@ -100,7 +102,8 @@ int op_user_captures_read(struct op_pass *pass, const struct cc_guest_status *gu
 int op_user_capture_resume(struct op_pass *pass, struct cc_guest_status *guest, const struct op_user_capture *capture,
                            bool *ret_is_usable, struct cc_err *err) {
     const struct cc_object_meta *meta = &capture->snapshot->base.meta;
-    /* :hibernate may still be what the VM resumed from, and a copy has no position to show that it is older. */
+    /* :hibernate may still hold the snapshot from which the VM resumed. If that is a copy, it has no position to show
+     * that it is older, so the offer supersedes it by digest. */
     struct cc_memory_id resumed = cc_memory_id_parse(guest->snapshot);
     const struct op_offer offer = {
         OP_OFFER_CHECKPOINT, cc_arena_printf(&pass->arena, "%s/%s/" OP_MARK_USER_CAPTURE, guest->vm_id, meta->uid),

@@ -87,7 +87,8 @@ static bool is_fresh_boot(const struct op_pass *pass, const char *cause) {
            (cc_text_equal(cause, CC_LOSS_VM_GONE) && pass->set->checkpoints.interval_s == 0);
 }
 
-/* Takes back the reason Restored in the patch that stores the loss. The phase stays, so the request is not repeated. */
+/* Changes the reason from Restored to StateLost in the patch that stores the loss. The phase stays Completed, so the
+ * fork or rollback is not repeated. */
 static void note_fresh_boots(struct op_pass *pass, const char *field, const struct cc_restore_status *stored,
                              json_t *patch) {
     for (size_t i = 0; i < pass->new_loss_count && cc_text_equal(stored->phase, CC_RESTORE_COMPLETED); i++) {

@@ -52,7 +52,7 @@ static bool is_any_in_use(const struct op_pass *pass) {
     return false;
 }
 
-/* Its reboot was refused or has failed, so no edit is about to be applied. */
+/* Whether the reboot for the pod's size edit was refused or has failed, so that the edit is not about to be applied. */
 static bool is_edit_blocked(const struct op_pass *pass, const struct op_owned_pod *owned) {
     return op_reboot_holds_size(&pass->reboot, pass->set) && op_has_size_edit(pass->set, owned);
 }

@@ -76,7 +76,8 @@ static void announce(struct op_pass *pass, const struct op_reboot *reboot) {
                       reasons[reboot->stage], "reboot %s: %s", reboot->id, reboot->message);
 }
 
-/* One write stores the record, removes the request that it answers, and merges take_spec, which may be NULL. */
+/* One write stores the record, removes the user's request if the record responds to it, and merges take_spec, which may
+ * be NULL. */
 CC_YIELDS static int store(struct step *step, enum op_reboot_stage stage, struct op_reboot_obstacle why,
                            json_t *take_spec, struct cc_err *err) {
     struct op_pass *pass = step->pass;
@@ -117,7 +118,8 @@ CC_YIELDS static int advance(struct step *step, enum op_reboot_stage stage, cons
     return store(step, stage, (struct op_reboot_obstacle){reason, message}, NULL, err);
 }
 
-/* The spec gets its sizes back, unless a pod has the new ones: that would be an edit of a running guest. */
+/* The sizes that the request has written to the spec are reverted, unless a pod already has them. Reverting them then
+ * would be another edit of a running guest. */
 CC_YIELDS static int fail(struct step *step, const char *reason, const char *message, struct cc_err *err) {
     struct op_pass *pass = step->pass;
     struct cc_cocoonset before = op_set_with_sizes(pass->set, step->next.previous, &pass->arena);
@@ -130,7 +132,7 @@ CC_YIELDS static int fail(struct step *step, const char *reason, const char *mes
 
 /* --- what ends a reboot ------------------------------------------------------------------------------------------- */
 
-/* Why the guest is not to run, apart from spec.suspend and idleness; NULL = nothing says so. */
+/* Returns why the guest must not run, apart from spec.suspend and idleness, or NULL. */
 static const char *find_hold(const struct step *step) {
     const struct cc_cocoonset *set = step->pass->set;
 
@@ -142,7 +144,8 @@ static const char *find_hold(const struct step *step) {
                                                                : NULL;
 }
 
-/* From the boot on, the pod no longer shows the sizes from before the edit. */
+/* Whether the size edit was reverted. Once the boot has begun, the pod has the new sizes, so only the record is
+ * compared with the spec. */
 static bool is_reverted(const struct step *step) {
     const struct cc_cocoonset *set = step->pass->set;
     json_t *change cc_cleanup(cc_json_decref_p) = op_sizes_patch(step->next.previous, op_sizes_of_spec(set));
@@ -158,7 +161,7 @@ static const char *find_interruption(const struct step *step) {
     return step->pass->set->suspend ? "the set was suspended" : find_hold(step);
 }
 
-/* What the stage fails with at present; NULL = nothing. */
+/* Returns why the present stage is failing, or NULL if it is not. */
 static const char *find_failure(const struct step *step) {
     const struct cc_pod *pod = step->main ? step->main->pod : NULL;
     const struct op_set_notes *notes = op_notes_find(&step->pass->controller->notes, step->pass->set);
@@ -170,7 +173,7 @@ static const char *find_failure(const struct step *step) {
     return cc_pod_unschedulable(pod);
 }
 
-/* Since this process first saw a failure in the present stage; 0 = it has seen none. */
+/* Returns the time since this process first saw a failure in the present stage, or 0 if it has seen none. */
 static int64_t stalled_ms(const struct step *step) {
     bool is_failing = find_failure(step) != NULL;
     struct op_set_notes *notes = op_notes_put(&step->pass->controller->notes, step->pass->set);
@@ -206,7 +209,8 @@ static bool cannot_resume(const struct step *step) {
     return is_unwanted && has_stalled(step, NO_RESUME_MS);
 }
 
-/* Only a user's request boots a disk that lacks what the guest has written. */
+/* Only a reboot that a user has requested continues without a sync, since the disk may lack the guest's latest
+ * writes. */
 CC_YIELDS static int stop_unsynced(struct step *step, const char *why, struct cc_err *err) {
     struct cc_arena *arena = &step->pass->arena;
 
@@ -281,7 +285,7 @@ CC_YIELDS static int order_boot(struct step *step, struct cc_err *err) {
         return rc;
     const struct cc_guest_status *guest = op_guests_find(&pass->guests, step->pod_name);
 
-    /* Its pod has gone while it ran, so this snapshot may be older than the sync. */
+    /* The guest's pod was deleted while the guest ran, so this snapshot may be older than the sync. */
     if (step->next.is_synced && guest && !guest->hibernated)
         return fail(step, "Interrupted", "the guest's pod was deleted before it was saved", err);
     step->next.snapshot = cc_arena_strdup(&pass->arena, choice.stored->id.digest);
@@ -307,7 +311,8 @@ CC_YIELDS static int stop(struct step *step, struct cc_err *err) {
 
 /* --- the boot ----------------------------------------------------------------------------------------------------- */
 
-/* The loss is stored before the record ends, and its message keeps a repetition from reporting it again. */
+/* The loss is stored before the record is completed. If this step is repeated, the stored message shows that the loss
+ * has been reported. */
 CC_YIELDS static int finish(struct step *step, const char *failure, struct cc_err *err) {
     struct op_pass *pass = step->pass;
     const struct cc_cocoonset_status *history = op_pass_history(pass);
@@ -333,7 +338,7 @@ static bool is_giving_up(const struct step *step) {
     return cc_text_equal(step->next.reason, GIVING_UP);
 }
 
-/* The cause is stored first, because it goes with the pod. */
+/* The cause is stored before the pod is deleted, because only the pod shows it. */
 CC_YIELDS static int give_up(struct step *step, struct cc_err *err) {
     const char *message = cc_arena_printf(
         &step->pass->arena, "the disk did not boot, so the guest resumes as it was: %s", find_failure(step));
@@ -341,7 +346,8 @@ CC_YIELDS static int give_up(struct step *step, struct cc_err *err) {
     return advance(step, OP_REBOOT_BOOTING, GIVING_UP, message, err);
 }
 
-/* A node writes to the pod before each attempt, so the delete of an unchanged pod interrupts no boot. */
+/* A node writes to the pod before each attempt to boot, so deleting the pod only if it is unchanged interrupts no
+ * boot. */
 CC_YIELDS static int withdraw_pod(struct step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
     bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) ||
@@ -350,7 +356,7 @@ CC_YIELDS static int withdraw_pod(struct step *step, struct cc_err *err) {
 
     if (!is_at_rest)
         return 0;
-    /* Like every sleeper, it stays while the registry does not answer. */
+    /* Like any pod of a hibernated guest, this one is kept while the registry does not respond. */
     int rc = op_memory_has_tag(step->pass, step->pod_name, step->vm_name, &has_tag, err);
 
     step->ends = true;
@@ -377,7 +383,7 @@ CC_YIELDS static int follow_boot(struct step *step, struct cc_err *err) {
         return withdraw_pod(step, err);
     if (is_ordered && !has_run)
         return has_stalled(step, PATIENCE_MS) ? give_up(step, err) : 0;
-    /* The cache may still show the pod from before. */
+    /* The cache may still show the previous pod. */
     bool is_present;
     int rc = op_pass_read_pod(step->pass, step->main, &is_present, err);
 
@@ -397,7 +403,8 @@ CC_YIELDS static int await_pod(struct step *step, struct cc_err *err) {
     bool is_stored = is_free && choice.source == OP_SOURCE_TAG;
     bool has_snapshot = is_stored && cc_text_equal(choice.stored->id.digest, step->next.snapshot);
 
-    /* The pod has booted, and was evicted before a reconcile saw that. A copy is of a rollback or a failover. */
+    /* Another snapshot means that the pod has booted, and was evicted before a reconcile saw it. A copy does not count,
+     * because a rollback or a failover has written it. */
     if (is_stored && !has_snapshot && !*choice.stored->copied_from)
         return finish(step, NULL, err);
     if (has_snapshot && !interruption && !is_giving_up(step) && stalled_ms(step) < PATIENCE_MS)
@@ -421,7 +428,7 @@ static struct op_sizes present_sizes(const struct step *step) {
     return step->main ? op_sizes_of_pod(step->main->pod, &step->pass->arena) : op_sizes_of_spec(step->pass->set);
 }
 
-/* A check that cannot be made holds up nothing else that the set asks for. */
+/* A check that fails with an error is retried later, and does not block the rest of the reconcile. */
 static int check_later(struct op_pass *pass, struct cc_err *err) {
     if (err->code == CC_CANCELED)
         return err->code;
@@ -432,7 +439,7 @@ static int check_later(struct op_pass *pass, struct cc_err *err) {
     return 0;
 }
 
-/* `why` has the result of the earlier checks. The admission of the set may refuse the new sizes too. */
+/* `why` has the result of the earlier checks. Admission may still refuse the write of the new sizes to the set. */
 CC_YIELDS static int accept_or_refuse(struct step *step, struct op_sizes wanted, struct op_reboot_obstacle why,
                                       struct cc_err *err) {
     struct op_pass *pass = step->pass;
@@ -484,7 +491,8 @@ CC_YIELDS static int begin_for_request(struct step *step, const char *text, stru
     return accept_or_refuse(step, op_sizes_requested(op_sizes_of_spec(pass->set), &request), why, err);
 }
 
-/* The status has said that the guest stays with its old size, so a later edit of something else must not rebuild it. */
+/* Whether the status has reported that the guest keeps its old size. A later edit of another field must then not
+ * rebuild the guest for its size. */
 static bool was_edit_held_back(const struct step *step) {
     const struct op_reboot *last = &step->pass->reboot;
 
@@ -495,7 +503,8 @@ static bool was_edit_held_back(const struct step *step) {
     return !change;
 }
 
-/* Unless this finds that the set cannot reboot, the decisions keep a guest whose size was edited. */
+/* Begins a reboot for an edit of the size. The guest is rebuilt instead only if this finds that the set cannot reboot,
+ * and sets pass->rebuilds_for_size. */
 CC_YIELDS static int begin_for_edit(struct step *step, struct cc_err *err) {
     struct op_pass *pass = step->pass;
     struct op_reboot_obstacle why;

@@ -13,8 +13,8 @@
 #define OP_EVENT_REBOOT_REFUSED "RebootRefused"
 #define OP_EVENT_REBOOT_FAILED "RebootFailed"
 
-/* Before the suspend and the decisions, which depend on it. *ret_ends when it has changed the record or deleted a pod;
- * another reconcile follows. */
+/* Call it before the suspend and the decisions, which depend on its result. *ret_ends is true if it has changed the
+ * record or deleted a pod; another reconcile then follows. */
 CC_YIELDS CC_MUST_USE int op_step_reboot(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
 
 #endif

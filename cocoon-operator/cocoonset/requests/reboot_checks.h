@@ -1,4 +1,4 @@
-/* What keeps a reboot from working, as far as that is known before the guest is touched. */
+/* Finds what would keep a reboot from working, as far as that is known before the guest is touched. */
 #ifndef OP_COCOONSET_REQUESTS_REBOOT_CHECKS_H
 #define OP_COCOONSET_REQUESTS_REBOOT_CHECKS_H
 
@@ -11,8 +11,9 @@ struct op_reboot_obstacle {
 };
 #define OP_REBOOT_UNSUPPORTED "Unsupported"
 
-/* Whether the set, and the node or else the snapshot of its main, can reboot at all. The reason is
- * OP_REBOOT_UNSUPPORTED only on evidence, since an edit of the size then rebuilds the guest. */
+/* Checks that a reboot is supported by the set, by its main agent's node, and by the snapshot if the guest is not
+ * running. The reason is OP_REBOOT_UNSUPPORTED only if that is certain, because an edit of the size then rebuilds the
+ * guest. */
 CC_YIELDS CC_MUST_USE int op_reboot_check_support(struct op_pass *pass, struct op_reboot_obstacle *ret,
                                                   struct cc_err *err);
 /* Whether the runtime, a host and the namespace allow a guest of the wanted sizes in place of the present one. */

@@ -18,7 +18,7 @@ static bool attach(const char *source, const char *target) {
            mount(source, target, NULL, MS_BIND, NULL) == 0;
 }
 
-/* As in Docker, it has the mode of a directory that it hides. */
+/* As in Docker, the tmpfs gets the mode of the directory that it hides. */
 static bool attach_tmpfs(const char *target) {
     struct stat hidden;
     mode_t mode = stat(target, &hidden) == 0 ? hidden.st_mode & ALLPERMS : S_ISVTX | ACCESSPERMS;
@@ -33,7 +33,7 @@ static bool mount_all(size_t count, char **words) {
         if (!(entry[SOURCE][0] ? attach(entry[SOURCE], entry[TARGET]) : attach_tmpfs(entry[TARGET])))
             return cg_fail("mount %s", entry[TARGET]);
     }
-    /* Only now, because a target may have to be created in an earlier mount. */
+    /* Mounts become read-only last, because a target may have to be created in an earlier mount. */
     for (char **entry = words; entry < words + count; entry += FIELDS) {
         if (cg_equal(entry[ACCESS], "ro") &&
             mount(NULL, entry[TARGET], NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) < 0)

@@ -50,13 +50,14 @@ jobs:
       # Without KVM, the tests would emulate their guests and pass.
       - run: build/release/cocoon-qemu version | grep "^Hypervisor:.*qemu-${ACCELERATOR:-kvm}"
         if: ${{ !cancelled() }}
-      # Snapshots against full dumps of a guest.
+      # This compares snapshots with full dumps of a guest.
       - run: test/run oracle-short
         if: ${{ !cancelled() }}
       - run: make -k check check-long
         if: ${{ !cancelled() }}
 
-  # No container, so that it meets Ubuntu, AppArmor, systemd and Docker's firewall. The job's summary has the report.
+  # This job uses no container, so that it tests Ubuntu, AppArmor, systemd and Docker's firewall. Its summary has the
+  # report.
   hardware:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -77,7 +78,7 @@ jobs:
           overwrite: true
           retention-days: 3
 
-  # Another machine, which may have another CPU.
+  # This job resumes the snapshot on another machine, which may have another CPU.
   resume:
     needs: hardware
     if: ${{ !cancelled() }}

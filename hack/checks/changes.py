@@ -15,7 +15,8 @@ def _git_files(*words: str) -> set[str] | None:
 
 
 def changed_files(commit: str) -> set[str] | None:
-    """With uncommitted and new files. None if the history lacks the commit."""
+    """Returns the files that differ from the commit, including uncommitted and new ones, or None if the history lacks
+    the commit."""
     changed = _git_files("diff", "--name-only", "--no-renames", "-z", "--end-of-options", commit, "--")
     return None if changed is None else changed | (_git_files("ls-files", "-z", "--others", "--exclude-standard") or set())
 
@@ -26,7 +27,7 @@ def _python_files() -> list[pathlib.Path]:
 
 
 def _names_in(file: pathlib.Path) -> Iterator[str]:
-    """The files that it imports or names in a string, as patterns without a folder."""
+    """Yields the Python files that this file imports or names in a string, as patterns without a folder."""
     try:
         nodes = ast.walk(ast.parse(file.read_text()))
     except SyntaxError:
@@ -42,7 +43,8 @@ def _names_in(file: pathlib.Path) -> Iterator[str]:
 
 @functools.cache
 def _used_by(file: pathlib.Path) -> set[pathlib.Path]:
-    """A name means the file in or below its own folder, and otherwise any file under test/. A pattern means only the former."""
+    """A name refers to the files of that name in or below this file's folder, or else anywhere under test/. A pattern
+    matches only in or below this file's folder."""
     found = set()
     for name in set(_names_in(file)):
         matches = [path for path in _python_files() if path.name == name or "*" in name and fnmatch.fnmatch(path.name, name)]
@@ -66,6 +68,6 @@ def matching(subjects: str, files: Collection[str]) -> list[str]:
 
 
 def affected(table: Sequence[Suite], changed: Collection[str]) -> list[Suite]:
-    """Without the benchmarks, which need a quiet machine."""
+    """Returns the suites that the changed files concern, except benchmarks, which need a quiet machine."""
     return [suite for suite in table if suite.subjects and suite.check != Check.BENCH
             and (matching(suite.subjects, changed) or not own_files(suite.files()).isdisjoint(changed))]

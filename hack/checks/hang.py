@@ -1,4 +1,4 @@
-"""Says where a step is at its deadline."""
+"""Reports what the processes of a step are doing when it reaches its deadline."""
 import collections
 import contextlib
 import os

@@ -71,7 +71,8 @@ def part_of(suites: Sequence[Suite]) -> Part:
 
 
 def evidence(steps: Sequence[Step]) -> Step:
-    """The check that each documented event and metric was seen, by these steps or by those of make check."""
+    """Returns the step which checks that each documented event and metric was seen, by these steps or by those of make
+    check."""
     command = f"hack/check-observability {OBSERVED} && echo $(cut -d ' ' -f 1 {VECTORS} | sort -u | wc -l) test vectors proved"
     if not pathlib.Path("build/check/quick/results.json").exists():
         command = "echo left out: it needs a run of make check first"

@@ -24,7 +24,7 @@ def obstacle(need: str) -> str:
 
 
 def missing_programs(variables: tuple[str, ...]) -> str:
-    """Empty if each of them is set."""
+    """Returns why the step is skipped, or "" if all the variables are set."""
     missing = [name for name in variables if not os.environ.get(name)]
     return f"set {' and '.join(missing)} to the path of what it needs (docs/internals/testing.md)" if missing else ""
 

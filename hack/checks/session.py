@@ -9,7 +9,7 @@ from . import plan, schedule
 from .step import Result, Step
 
 LOGS = pathlib.Path("build/check")
-ROOT_PATH = ":/usr/sbin:/sbin"  # Debian gives these only to root
+ROOT_PATH = ":/usr/sbin:/sbin"  # Debian puts these only on root's PATH
 SKIPS_FAIL = os.environ.get("CI", "").lower() not in ("", "0", "false")
 
 
@@ -32,7 +32,8 @@ def run(preparation: list[Step], steps: list[Step], logs: pathlib.Path) -> list[
 
 
 def exit_with(main: Callable[[list[str]], bool], program: str) -> None:
-    """SIGTERM and SIGHUP interrupt it as Ctrl-C does, so that the steps stop their servers."""
+    """Runs main, and exits with its result. SIGTERM and SIGHUP interrupt it as Ctrl-C does, so that the steps stop
+    their servers."""
     os.chdir(pathlib.Path(__file__).resolve().parents[2])
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:

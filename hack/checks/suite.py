@@ -35,12 +35,14 @@ class Check(enum.Enum):
 @dataclasses.dataclass(frozen=True)
 class Suite:
     name: str
-    # For bash. The chosen cases are its arguments. A program that chooses them with case_runner.py gets "$@", and can
-    # list them; any other gets $*.
+    # A bash command, whose arguments are the chosen cases. A program that selects cases with case_runner.py gets "$@",
+    # and can list them; any other program gets $*.
     command: str
     check: Check
     seconds: int  # its usual time on two cores with emulated guests; an estimate unless CI runs it
-    subjects: str  # beginnings of paths, which may have a *. Its own Python files count too, unless this is empty
+    # Prefixes of the paths that the suite tests, which may contain *. Unless this is empty, the suite's own Python
+    # files count too.
+    subjects: str
     prepare: tuple[str, ...] = ()  # commands that install, download and build what it needs
     needs: str = ""  # an argument of hack/preflight
     outside: tuple[str, ...] = ()  # variables with the paths of outside programs; without one, it is skipped
@@ -54,11 +56,11 @@ class Suite:
         return bool(re.search(r"\$\{?[@*1]", self.command))
 
     def files(self) -> list[str]:
-        """Those that its command names, relative to the checkout."""
+        """Returns the files that the command names, relative to the checkout."""
         return re.findall(r"(?<![\w/])(?:test|hack)/[\w./-]+", self.command)
 
     def program(self) -> str:
-        """The file to read, or else the beginning of its command."""
+        """Returns the suite's main file, or the beginning of its command if that names no file."""
         tests = [name for name in self.files() if name.startswith("test/")]
         return (tests[-1:] or self.files() or [" ".join(self.command.split()[:3])])[0]
 

@@ -51,7 +51,7 @@ def main(niceness: int, seconds: int, command: str) -> int:
         lower_priority(niceness)
     signal.signal(signal.SIGINT, lambda *_: None)  # the command gets it too, and needs time to stop its servers
     shell = subprocess.Popen(["bash", "-c", command])
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD])  # only now, since the command would inherit that
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD])  # blocked only now, or the command would inherit the mask
     if (status := wait_for(shell.pid, seconds)) is not None:
         return status
     hang.report(seconds)

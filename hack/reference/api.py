@@ -14,7 +14,7 @@ EXAMPLES = {"CocoonSet": "minimal.yaml", "CocoonHibernation": "nap.yaml", "Cocoo
 BOUNDS = (("minimum", "maximum", ""), ("minItems", "maxItems", " items"), ("minProperties", "maxProperties", " entries"),
           ("minLength", "maxLength", " characters"))
 INLINE_FIELDS_MAX = 4
-# An object that has so many fields of an earlier one refers to it for those.
+# An object that shares at least this many fields with an earlier one refers to that one for them.
 SHARED_FIELDS_MIN = 6
 
 
@@ -59,7 +59,7 @@ def rules(schema: Schema) -> str:
 
 
 def description(schema: Schema) -> str:
-    """A value of the field that begins a clause is set as code, since it would read as an ordinary word."""
+    """An enum value at the beginning of a clause is formatted as code, since it would read as an ordinary word."""
     text = schema["description"]
     for value in schema.get("enum", []):
         text = re.sub(rf"(^|[.;,] |With ){re.escape(value)}(?=[ ,])", rf"\1`{value}`", text)
@@ -89,7 +89,7 @@ class Sections:
         return [], ""
 
     def title(self, kind: str, path: str) -> str:
-        """A nested object's path is enough, unless an earlier kind has it too."""
+        """The title of a nested object is its path, with its kind only if an earlier kind has the same path."""
         return path if "." in path and f"#### {path}" not in self.blocks else f"{kind} {path}"
 
     def section(self, kind: str, path: str, schema: Schema) -> None:

@@ -11,7 +11,7 @@ from .markdown import ROOT, fenced, item, page, prose
 
 CHART = ROOT / "charts/cocoon"
 KEY = re.compile(r'( *)(\w+):(?:"[^"]*"|[^"#])*(?:#(.*))?')
-# Objects of Kubernetes, or of the same form everywhere, whose keys need no comments.
+# The keys below these need no comments, because they are Kubernetes types or have the same form everywhere.
 WHOLE = {"resources", "image"}
 
 

@@ -2,7 +2,7 @@
 .NOTPARALLEL:
 .PHONY: $(MAKECMDGOALS)
 DATA    = "$$(hack/in-root --data)"
-# A link on the way to the data may not exist in the root.
+# The data's path is resolved first, because a symbolic link in it may not exist in the root.
 IN_ROOT = hack/in-root --always make COCOON_DATA=$(DATA)
 
 $(filter-out $(ROOT_GOALS),$(MAKECMDGOALS)):

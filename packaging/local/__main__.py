@@ -81,7 +81,7 @@ def _up(data: Data, options: argparse.Namespace) -> None:
                         _wants_e2b(data, options))
     if options.verb != "start":
         lifecycle.fill(data, options.image)
-        # WSL gives a shutdown 10 seconds.
+        # WSL allows a shutdown only 10 seconds, which is too short to save the guests.
         is_saved = systemd.is_installed(data) and "microsoft" not in os.uname().release.lower()
         say(USAGE.format(data="" if str(data.root) == DEFAULT_DATA else f" COCOON_DATA={data.root}",
                          reboot="so does a reboot" if is_saved else "run it before a reboot"))

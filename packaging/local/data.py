@@ -114,7 +114,8 @@ class Data:
     def save(self) -> None:
         fields = dataclasses.asdict(self.state)
         if not self.state.in_root:
-            del fields["in_root"]  # earlier releases refuse the field, which is right only if it is true
+            # Earlier releases refuse this field. They should refuse only an installation that is in the root.
+            del fields["in_root"]
         write(self.root / MARKER, json.dumps(fields, indent=2) + "\n", 0o644)
 
     def delete(self) -> None:

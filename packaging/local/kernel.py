@@ -10,7 +10,7 @@ import sys
 from .commands import REPO, SYSTEM_PATH, Failure, run, succeeds
 
 NAT = "add chain inet t c { type nat hook %s priority 0; }"
-# After the inet table t and its plain chain `rules`.
+# These commands need the inet table t and its regular chain `rules`.
 RULES = {"NFT_CT": "add rule inet t rules ct state new", "NFT_FIB_INET": "add rule inet t rules fib daddr type local",
          "NFT_NAT": NAT % "prerouting", "NFT_MASQ": "add rule inet t rules masquerade",
          "NFT_REDIR": "add rule inet t rules redirect", "NFT_REJECT_INET": "add rule inet t rules reject"}
@@ -34,7 +34,7 @@ def _missing() -> list[str]:
            "BRIDGE_NETFILTER": os.path.exists("/proc/sys/net/bridge") or succeeds("modprobe", "--dry-run", "br_netfilter"),
            "NF_CT_NETLINK": _has_conntrack_netlink(),
            "NF_TABLES": succeeds("nft", "list tables")}
-    # A kernel accepts a table of a family that it lacks, but no chain with a hook.
+    # A kernel accepts a table of a family that it lacks, so the probe also adds a chain with a hook.
     for family in ("inet", "bridge") if has["NF_TABLES"] else ():
         has[f"NF_TABLES_{family.upper()}"] = succeeds(
             "nft", f"add table {family} t; add chain {family} t rules; add chain {family} t in {{ type filter hook input priority 0; }}")

@@ -8,7 +8,7 @@ import sysconfig
 from .commands import run
 
 LIBRARIES = pathlib.Path("/usr/lib/x86_64-linux-gnu")
-# What the compiled modules that a user installs expect. The machine's versions would not match our libc.
+# The libraries that a user's compiled modules expect. The machine's own versions would not match the copied libc.
 FOR_WHEELS = ("libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1", "libresolv.so.2", "libstdc++.so.6")
 # Python finds its virtual environment through the name by which it was called.
 WRAPPER = """#!/bin/sh

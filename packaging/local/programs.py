@@ -30,7 +30,7 @@ def _install_client(data: Data, python: str) -> None:
     (data.client / "bin/kubectl").symlink_to(data.bin / "kubectl")
     if data.state.in_root:
         portable.program(copies, data.bin / "kubectl-cocoon", data.client / "bin/kubectl-cocoon")
-        # For the plugin, on a machine that has no skopeo, and so no policy for it.
+        # The plugin uses this copy on a machine that has no skopeo, and therefore no policy.json either.
         policy = shutil.copy("/etc/containers/policy.json", copies)
         portable.program(copies, pathlib.Path("/usr/bin/skopeo"), data.spare_tools / "skopeo", f"--policy={policy}")
     else:

@@ -10,7 +10,8 @@ INSTALLATIONS = pathlib.Path("/etc/cocoon-root")  # hack/root/remove keeps the r
 
 
 def is_inside() -> bool:
-    """False on a machine that a test has made inside the root, which hides this folder."""
+    """Whether this runs in the Debian 13 root. A test's machine inside the root hides this path, and counts as
+    outside."""
     return os.path.exists("/usr/local/sbin/outside")
 
 
@@ -26,7 +27,7 @@ def check(data: Data) -> None:
 
 
 def register(data: Data) -> None:
-    """Before the data is created, so that its first state has the field."""
+    """Call it before the data is created, so that the first state that is saved has in_root."""
     check(data)
     data.state.in_root = is_inside()
     if is_inside() and str(data.root) not in read(INSTALLATIONS).split():
@@ -34,12 +35,14 @@ def register(data: Data) -> None:
 
 
 def way_back() -> list[str]:
-    """The words with which systemd-run, which runs outside, starts a command in the namespace of our caller."""
+    """Returns the prefix with which systemd-run, which runs outside the root, starts a command in our caller's mount
+    namespace."""
     return ["nsenter", f"--target={os.getppid()}", "--mount"] if is_inside() else []
 
 
 def way_in(data: Data) -> list[str]:
-    """The words with which systemd starts a command in the root, when the checkout may be changed or gone."""
+    """Returns the prefix with which systemd starts a command in the root. It uses a copy of hack/root/enter, since the
+    checkout may have changed or gone by then."""
     if not is_inside():
         return []
     write(RUN / "enter", (REPO / "hack/root/enter").read_text())

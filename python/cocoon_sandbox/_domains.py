@@ -10,7 +10,7 @@ from ._objects import Objects
 
 CONFIRMED = "EgressConfirmed"  # CC_SET_CONDITION_EGRESS_CONFIRMED
 _STAYS = "The set keeps the new list, which may not be in force"
-# From the set as it is: its new spec.egress, or None for no list, and annotations to write with it.
+# Given the current set, it returns the new spec.egress, or None for no list, and the annotations to write with it.
 Decide = Callable[[Object], tuple[Object | None, Object]]
 log = logging.getLogger(__package__)
 
@@ -50,7 +50,7 @@ def write(objects: Objects, decide: Decide, deadline: Deadline) -> Object:
 
 
 def await_confirmation(objects: Objects, written: Object, deadline: Deadline) -> None:
-    """Until the list of the version `written` is in force. Raises if waiting is useless."""
+    """Waits until the list of the version `written` is in force. Raises if waiting is useless."""
     unsupported = Unsupported(f"{deadline.what}: the cluster cannot confirm a domain list; that needs the operator and "
                               f"CRDs of 0.7.0 or later. {_STAYS}")
     waits_for = "the operator has not seen the list yet; check that it runs"
@@ -63,7 +63,8 @@ def await_confirmation(objects: Objects, written: Object, deadline: Deadline) ->
                                  "before this one was confirmed", "Superseded")
         if found.get("status", {}).get("observedGeneration") != generation:
             return False
-        if verdict.get("observedGeneration") != generation:  # an operator that was rolled back leaves it as it is
+        # An operator that was rolled back to an older release does not update the condition.
+        if verdict.get("observedGeneration") != generation:
             raise unsupported
         waits_for = verdict["message"]
         if verdict["reason"] == "UnsupportedNode":

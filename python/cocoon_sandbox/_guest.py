@@ -20,7 +20,7 @@ from ._waiting import result
 VARIABLE = "COCOON_SANDBOX_SESSIONS"
 OPEN_SECONDS = 300  # a node waits for an idle guest to resume, and then for its service
 RETRY_SECONDS, RETRY_SECONDS_MAX = 0.05, 2.0
-RETRY_GROWTH = 1.2  # a guest that is back then waits for the client about a fifth as long as it was away
+RETRY_GROWTH = 1.2  # so a retry follows a guest's return within about a fifth of the time that it was away
 UNSUPPORTED_SECONDS = 60  # the guest may move to a newer node
 
 

@@ -29,7 +29,7 @@ class Reboot:
 
 
 def sizes(cpu: object, memory: object, storage: object) -> dict[str, str]:
-    """As quantities, without those that are None."""
+    """Returns the sizes that are not None, as Kubernetes quantities."""
     given = (("cpu", cpu, _values.cpus), ("memory", memory, _values.memory), ("storage", storage, _values.memory))
     with validating_fields():
         return {name: read(name, value) for name, value, read in given if value is not None}
@@ -47,7 +47,7 @@ class _Request:
         return self._id in found["metadata"].get("annotations", {}).get(annotation, "")
 
     def status(self, found: Object) -> Object:
-        """Empty while status.reboot is that of another request."""
+        """Returns status.reboot, or an empty object while that belongs to another request."""
         status: Object = found.get("status", {}).get("reboot", {})
         return status if status.get("id") == self._id else {}
 
@@ -58,7 +58,7 @@ class _Request:
         return found
 
     def _annotate(self, found: Object, value: str | None, deadline: Deadline) -> bool:
-        """False if the set has changed since that version."""
+        """Returns False if the set has changed since the version `found`."""
         metadata = {"resourceVersion": found["metadata"]["resourceVersion"], "annotations": {REQUEST: value}}
         try:
             self._objects.patch({"metadata": metadata}, deadline, self._objects.set_path)
@@ -77,7 +77,7 @@ class _Request:
             deadline.step()
 
     def cancel(self, what: str) -> bool:
-        """Whether it was still on the set."""
+        """Removes the request, and returns whether it was still on the set."""
         deadline = Deadline(what, REQUEST_SECONDS)
         while self._is_in(found := self._read(deadline), REQUEST):
             if self._annotate(found, None, deadline):
@@ -101,7 +101,7 @@ class _Request:
         return found
 
     def await_end(self, deadline: Deadline) -> Object:
-        """Returns its last status."""
+        """Waits until the reboot has ended, and returns its last status."""
         while True:
             found = self._objects.wait(self.await_response(deadline),
                                        lambda version: self.status(version).get("phase") != "Rebooting", deadline)

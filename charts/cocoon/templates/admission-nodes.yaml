@@ -44,8 +44,8 @@ spec:
       this Node with node.kubernetes.io/out-of-service
     reason: Forbidden
   {{- end }}
-  # The operator's mark names one outage, so the Node is kept while no operator runs. The operator deletes only a Node that
-  # it has found unused, and that of 0.6.0 sets no mark.
+  # The operator's annotation names one outage, so in a later outage the Node is kept even if no operator runs. The
+  # operator itself is exempt: it deletes only a Node that it has found unused, and in 0.6.0 it sets no annotation.
   - expression: >-
       !variables.isController || request.userInfo.username in {{ toJson $operators }} ||
       (variables.isTainted && variables.annotations[?'cocoonstack.io/host-lost'].orValue('') != 'stale-taint') ||

@@ -34,7 +34,7 @@ class Image:
     """What an image sets. As in Docker, a Dockerfile can expand its variables and PATH, but not HOME."""
     variables: dict[str, str] = dataclasses.field(default_factory=lambda: {"PATH": PATH})
     shell: Sequence[str] = ()
-    has_triggers: bool = False  # of ONBUILD
+    has_triggers: bool = False  # the image has ONBUILD instructions
     user: str = ""
     workdir: str = ""  # absolute, or empty if only the guest knows it
 
@@ -123,7 +123,8 @@ class Builder(Programs, Files):
         await shell.write(script(steps))
 
     async def _log_file(self, first: int, timeout: float) -> list[str]:
-        """The complete lines of the file that follows `first` lines, unless later lines have replaced them."""
+        """Returns the complete lines of the log file that begins after `first` lines, or none if later lines have
+        replaced that file."""
         try:
             data = await self.read(f"{self._memory}/log.{first // FILE_LINES % LOG_FILES}", user=0,
                                    limit=(FILE_LINES + 1) * (LINE_BYTES + 1), timeout=timeout)
@@ -133,7 +134,8 @@ class Builder(Programs, Files):
         return lines[:-1][:FILE_LINES] if head == str(first) else []
 
     async def progress(self, first: int | None, count: int = LINES_AT_ONCE, timeout: float = TIMEOUT) -> Progress:
-        """With up to `count` lines of the log: after the `first` or the oldest that is kept, or for None its last ones."""
+        """The result has up to `count` lines of the log. They follow the `first` lines, or begin with the oldest line
+        that is kept. If `first` is None, they are the last lines."""
         words, earlier = ["/bin/sh", "-c", PROGRESS, "sh", self._directory, self._memory], self._step
         done = await repeating(lambda: self.run(words, user=0, cwd="/", timeout=timeout, limit=LINE_BYTES))
         if not (found := _HEAD.fullmatch(done.text.strip())):
@@ -155,7 +157,8 @@ class Builder(Programs, Files):
         return Progress(found[1], int(found[2]), wanted + skipped, lines[skipped:skipped + count])
 
     async def pack(self, path: str, file: BinaryIO, limit: int, deadline: Deadline) -> None:
-        """Writes a tar archive into the empty `file`. In it, `path` is named ".". A guest of 0.6.0 ignores the purpose."""
+        """Writes a tar archive into the empty `file`, in which `path` is named ".". A guest of 0.6.0 ignores the
+        argument "build", and packs as for a download."""
         async def attempt() -> None:
             file.truncate(file.seek(0))
             await run_tool(self._guest, deadline, Collector(deadline.what, on_stdout=take), "pack", path, 0, "build")
@@ -168,8 +171,8 @@ class Builder(Programs, Files):
         await repeating(attempt)
 
     async def capture(self, name: str, deadline: Deadline, seconds: int = UNFINISHED_SECONDS) -> Object:
-        """Removes the log first. The snapshot expires after `seconds`, unless its caller removes
-        ttlSecondsAfterFinished. The caller deletes it after an error."""
+        """Removes the log, and takes a snapshot of the guest. It expires after `seconds`, unless the caller removes
+        ttlSecondsAfterFinished. After an error, the caller must delete it."""
         objects = self._guest.objects
         for path in (self._memory, f"{self._directory}/archives"):
             with contextlib.suppress(FileNotFoundError):

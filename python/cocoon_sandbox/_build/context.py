@@ -17,11 +17,11 @@ from .._streams import CHUNK_BYTES
 from . import unpacking
 from .steps import path_in_archive
 
-BYTES_MAX = 32 << 30  # that one instruction takes from a stage, or unpacks
+BYTES_MAX = 32 << 30  # the most that one instruction copies from a stage, or unpacks
 
 
 def space_in(folder: pathlib.Path) -> int:
-    """The bytes that a stage or an archive may put there. They exist twice for a while."""
+    """Returns how many bytes a stage or an archive may put into the folder. They need twice that space for a while."""
     return min(BYTES_MAX, shutil.disk_usage(folder).free // 3)
 
 
@@ -88,9 +88,10 @@ class Context:
         return unpacking.is_unreadable(self._root / name)
 
     def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path, omit: Callable[[str], None]) -> str:
-        """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` gets the names of
-        files that it lacks, or has without their extended attributes.
-        Returns a digest of its names, modes and contents, without the times."""
+        """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` is called with the
+        name of each file that is left out, or loses its extended attributes.
+
+        Returns a digest of the archive's names, modes and contents, without the times."""
         with tarfile.open(target, "w", format=tarfile.GNU_FORMAT) as archive:
             for number, source in enumerate(sources):
                 place = path_in_archive(number, source)
@@ -124,7 +125,8 @@ def _add_for_unpacking(archive: tarfile.TarFile, path: pathlib.Path, name: str, 
 
 
 def _add(archive: tarfile.TarFile, path: pathlib.Path, name: str, linked: dict[tuple[int, int], str]) -> bool:
-    """`linked` has the first name of each file that has several. False for a socket, pipe or device."""
+    """`linked` has the first name of each file with several hard links. Returns False for a socket, pipe or device,
+    which is not added."""
     status, entry = path.lstat(), tarfile.TarInfo(name)
     entry.mode, entry.mtime = stat.S_IMODE(status.st_mode), max(int(status.st_mtime), 0)
     if stat.S_ISDIR(status.st_mode):

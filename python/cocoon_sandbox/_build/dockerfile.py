@@ -1,4 +1,4 @@
-"""From a Dockerfile to the stages of a build, with BuildKit's meaning."""
+"""Turns a Dockerfile into the stages of a build. Its instructions mean what they do in BuildKit."""
 import collections
 import contextlib
 import dataclasses
@@ -39,8 +39,9 @@ _INSTEAD = "build the image with Docker or buildah, and name it in FROM"
 
 @dataclasses.dataclass(eq=False)
 class Stage:
-    """The work of one guest, which boots `image` or is a copy of `parent`. `key` is equal in each reading of a Dockerfile.
-    The other fields are as of its last step. `arguments` override `variables` during the build."""
+    """The work of one guest, which boots `image` or is a copy of `parent`. `key` is the same each time the Dockerfile
+    is parsed. The other fields describe the stage after its last step. `arguments` override `variables` during the
+    build."""
     key: str
     image: str
     parent: "Stage | None" = None
@@ -149,7 +150,7 @@ class Recipe:
             raise ValueError("only ARG may precede FROM")
 
     def _joined(self) -> list[Stage]:
-        """A stage continues in the guest of its parent if nothing else needs that."""
+        """A stage continues in its parent's guest if no other stage or copy needs the parent."""
         stages, origins = list(self._planned.values()), {archive.origin for archive in self.archives.values()}
         children = collections.Counter(stage.parent for stage in stages)
         for stage in list(stages):

@@ -1,4 +1,5 @@
-"""The files that COPY --from and RUN --mount take from the guest of another stage. It needs no program of its image."""
+"""Exports the files that COPY --from and RUN --mount take from the guest of another stage. This needs no program of
+that stage's image."""
 import contextlib
 import pathlib
 import posixpath
@@ -17,11 +18,11 @@ from .builder import Builder
 from .context import BYTES_MAX, has_wildcard, is_match, space_in
 from .steps import LINKS, own_link, path_in_archive
 
-MATCHES_MAX = 10_000  # of one wildcard
+MATCHES_MAX = 10_000  # the most paths that one wildcard may match
 _OMISSION = b"O"  # the type of an entry that only names what the guest has left out
 _TYPES = (tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE, _OMISSION)
 _MALFORMED = "the guest sent a malformed archive"
-# What a guest has and its image has not.
+# The paths that a guest has in addition to those of its image.
 _ADDED = re.compile(r"/(\.cocoon|dev|proc|sys|run/cocoon[^/]*|boot/[^/]+-cocoon|etc/(hostname|hosts|machine-id|resolv\.conf)"
                     r"|(usr/)?lib/modules/[^/]+-cloud-amd64)(/.*)?", re.DOTALL)
 
@@ -57,11 +58,12 @@ def _inner(name: str) -> str:
 
 def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: BinaryIO, limit: int,
             omit: Callable[[str], None]) -> None:
-    """`packed` has the guest's `path`, which becomes `name`. tarfile's reader would take extensions of any size.
-    Each entry must follow its directory, so that a hostile image cannot write elsewhere in the guest that gets it."""
+    """Appends `packed`, the guest's archive of `path`, under `name`. The headers are parsed here, because tarfile's
+    reader accepts extended headers of any size. Each entry must follow its directory, so that a hostile image cannot
+    write elsewhere in the guest that gets the files."""
     packed.seek(0)
     long: dict[bytes, str] = {}
-    directory = ""  # the innermost that may still get entries, with a final slash
+    directory = ""  # the innermost directory that may still get entries, with a final slash
     while (header := packed.read(BLOCK)).strip(b"\0"):
         entry = tarfile.TarInfo.frombuf(header, "utf-8", "surrogateescape")
         left = entry.size + -entry.size % BLOCK

@@ -17,7 +17,7 @@ from . import steps
 from .builder import BUILT, Builder, is_capture_of
 
 DIGEST = "build.cocoonstack.io/digest"  # a label of the snapshot, by which an equal build finds it
-_FORMAT = 2  # changes when equal inputs give another result
+_FORMAT = 2  # raise it when equal inputs give a different result
 LogSink = Callable[[str], object]
 
 

@@ -10,8 +10,9 @@ READY_ATTEMPTS = 600  # with a second between two
 # The log is a ring of files. Each begins with the number of lines before it.
 LOG_FILES, FILE_LINES, LINE_BYTES = 50, 200, 1000
 
-# Arguments of both scripts: the build's directory on the disk, and that in memory.
-# The process is checked before the outcome, which it writes before it ends. Below systemd it cannot be seen.
+# Both scripts take two arguments: the build's directory on the disk, and its directory in memory. The process is
+# checked before the outcome, because it writes the outcome before it ends. Once systemd runs, the process is not
+# visible.
 PROGRESS = """exec 2>/dev/null
 state=absent code= step= newest=0
 [ ! -d "$1" ] || state=new
@@ -53,8 +54,8 @@ keep_log() {
     while read -r line; do :; done
 }"""
 
-# What a step leaves running is adopted by process 1, and is in the script's cgroup. One that ends during a search
-# leaves children that this search has not seen, so two equal searches in a row must find none.
+# Process 1 adopts the processes that a step leaves running, and they are in the script's cgroup. A process that ends
+# during a search leaves children that the search has missed, so two equal searches in a row must find none.
 _PROCESSES = r"""
 as() { "$guest" hosted run "$@"; }
 value() { as '' /bin/sh -c "printf %s \"$1\""; }
@@ -233,8 +234,9 @@ remove_stubs() {
     stubs=
 }"""
 
-# Its parent process is cocoon-guest, unless it runs below an init system. Steps get a pipe, because a user cannot open
-# root's file as /dev/stdout. A daemon may keep that pipe open, so the end is a line in it.
+# The script's parent process is cocoon-guest, unless it runs below an init system. Steps write to a pipe, because
+# another user cannot open root's file as /dev/stdout. A daemon may keep that pipe open, so a special line marks the end
+# of the output.
 _MAIN = r"""
 steps() {
     as 0 /bin/sh -c : || fail "This guest cannot run builds: it needs a node of 0.6.0 or later"
@@ -267,7 +269,7 @@ main "$@" </dev/null
 
 
 def around(code: str) -> bytes:
-    """Nothing runs unless all of it has arrived."""
+    """Wraps the code in the script, which runs nothing until all of it has arrived."""
     parts = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS,
              "LOG_FILES": LOG_FILES, "FILE_LINES": FILE_LINES, "LINE_BYTES": LINE_BYTES, "STEPS": code}
     text = re.sub("@([A-Z_]+)@", lambda found: str(parts[found[1]]), _LOG + _PROCESSES + _SYSTEMD + _FILES + _MAIN)

@@ -24,7 +24,8 @@ _GRACE_SECONDS = 60
 
 @dataclasses.dataclass
 class Stages:
-    """`spec_for` gives the set for an image. `folder` has the archives of the context, and gets those of the stages."""
+    """`spec_for` returns the set's spec for an image. `folder` has the archives of the context, and those of the stages
+    are added to it."""
     api: Api
     spec_for: Callable[[str], Object]
     recipe_for: Callable[[Mapping[str, Image]], Recipe]
@@ -87,7 +88,7 @@ class Stages:
             await complete(lambda: objects.undo_create(creating))
 
     def _check_command(self, image: str, found: Object) -> None:
-        """A set waits for its pod without a limit."""
+        """A set would wait for ever for a pod whose command has failed, so this raises BuildError instead."""
         if condition(found, "Reconciling").get("reason") == "PodNotReady":
             with contextlib.suppress(ApiError):
                 ready = condition(self.api.get(f"pods/{found['metadata']['name']}-0", self.deadline))

@@ -53,9 +53,9 @@ def expanded(text: str) -> Word:
 
 def run(words: Sequence[str], as_user: str = "", variables: Mapping[str, str] | None = None,
         mounts: Sequence[Mount] = ()) -> str:
-    """Without `as_user`, that of USER. `variables` override ENV."""
+    """The command runs as `as_user`, or else as the user of USER. `variables` override ENV."""
     assignments = [f"{name}={value}" for name, value in (variables or {}).items()]
-    if assignments and "=" in words[0]:  # env would take it for one more
+    if assignments and "=" in words[0]:  # env would take the program's name for another assignment
         words = ["/bin/sh", "-c", 'exec "$0" "$@"', *words]
     command = " ".join([literal(as_user), *(['"$env" --'] if assignments else []), shlex.join([*assignments, *words])])
     if not mounts:
@@ -109,7 +109,7 @@ def from_archive(archive: str) -> str:
 
 
 def own_link(name: str, uid: int, gid: int) -> bytes:
-    """A line of a script. busybox's tar gives each symbolic link to root."""
+    """Returns a script line that restores the owner of a symbolic link, since busybox's tar gives each link to root."""
     return f"chown -h {uid}:{gid} {literal(name)}\n".encode(errors="surrogateescape") if uid or gid else b""
 
 
@@ -130,8 +130,8 @@ def from_text(number: int, name: str, text: str) -> str:
 
 
 def copy(sources: Sequence[str], destination: Word, owner: Word, mode: str) -> str:
-    """An empty `owner` is USER, and an empty `mode` keeps those of the sources.
-    With fewer than five digits, GNU's chmod would keep the set-id bits of a directory."""
+    """An empty `owner` means USER, and an empty `mode` keeps the modes of the sources. A numeric mode is padded to five
+    digits, or GNU's chmod would keep the set-id bits of a directory."""
     return "\n".join([*sources, f"copy {owner} {literal(mode.zfill(5) if mode.isdecimal() else mode)} {destination}"])
 
 

@@ -16,7 +16,7 @@ from .steps import own_link
 
 HEADER_BYTES_MAX = 128 << 10  # of one entry, with its extensions
 _ZSTANDARD = b"\x28\xb5\x2f\xfd"
-_NAMES_AT_ONCE = 20  # so that they fit into one command line
+_NAMES_AT_ONCE = 20  # so many names fit into one command line
 _DAMAGE: tuple[type[Exception], ...] = (tarfile.TarError, EOFError, zlib.error, lzma.LZMAError, OSError)
 _OPENERS: dict[bytes, Callable[[pathlib.Path], Any]] = {b"\x1f\x8b\x08": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open}
 with contextlib.suppress(ImportError):  # before Python 3.14
@@ -57,7 +57,7 @@ def _entries(path: pathlib.Path) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | 
 
 
 def is_archive(path: pathlib.Path) -> bool:
-    """As in Docker, the content decides. Raises ValueError."""
+    """As in Docker, the content decides, and not the file's name. Raises ValueError."""
     try:
         return path.is_file() and any(_entries(path))
     except _DAMAGE:
@@ -73,9 +73,10 @@ def _confined(name: str) -> str:
 
 
 def rewrite(path: pathlib.Path, plain: BinaryIO, script: BinaryIO, limit: int, omit: Callable[[str], None]) -> None:
-    """Writes it without compression, which the guest's tar may lack, and a script that gives its entries to $owner, if set.
-    As in Docker, owners are numbers, and no name leaves the destination, whose own mode and owner stay.
-    `omit` gets the entries that lose extended attributes. Raises ValueError."""
+    """Writes the archive to `plain` without compression, which the guest's tar may not support. `script` gets commands
+    that give the entries to $owner, if that is set. As in Docker, owners are numbers, no name leaves the destination,
+    and the destination keeps its own mode and owner. `omit` gets the entries that lose extended attributes. Raises
+    ValueError."""
     def write_commands() -> None:
         commands = [f'[ -z "$owner" ] || chown -h "$owner" {shlex.join(name for name, _ in batch)}',
                     *(f"[ -L {shlex.quote(name)} ] || chmod {mode:o} {shlex.quote(name)}" for name, mode in batch if mode & 0o6000), ""]

@@ -20,8 +20,8 @@ from .._specs import resources
 from ._output import with_memory_note
 
 CALL_SECONDS = 50  # many clients cancel a call after 60, and then discard its output
-WORK_SECONDS_MIN = 10  # of those, after the wait for a new sandbox
-GRACE_SECONDS = 5  # to end a late command
+WORK_SECONDS_MIN = 10  # the least part of CALL_SECONDS that remains after the wait for a new sandbox
+GRACE_SECONDS = 5  # the time for ending a command that has timed out
 PROGRESS_SECONDS = 5
 RESPONSE_BYTES = 64 << 10
 FILE_BYTES = 16 << 20
@@ -66,7 +66,8 @@ class CellOutput:
 
 
 class _Limit:
-    """Of one call. Its wait for the sandbox counts, but does not shorten a `timeout` that still fits."""
+    """The time limit of one call. The wait for the sandbox counts towards it, but does not shorten a `timeout` that
+    still fits."""
 
     def __init__(self, timeout: float = CALL_SECONDS) -> None:
         self._timeout, self._end = timeout, time.monotonic() + max(CALL_SECONDS, timeout)
@@ -207,7 +208,7 @@ class Tools:
 
 
 def _with_short_timeout(method: Callable[..., Any]) -> Callable[..., Any]:
-    """The tool's default suits MCP clients, while callers in Python keep that of the method."""
+    """Gives the tool a default timeout that suits MCP clients. Callers in Python keep the method's own default."""
     tool = functools.partial(method, timeout=CALL_SECONDS)
     vars(tool)["__signature__"] = inspect.signature(tool)
     return functools.update_wrapper(tool, method)

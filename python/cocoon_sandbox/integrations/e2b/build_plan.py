@@ -128,7 +128,8 @@ def _code(instruction: Instruction) -> str | None:
 
 
 def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
-    """The first is not the plan's, and neither are those after its last."""
+    """Returns the plan's steps, with the image's preparation before them, and systemd and any start command after
+    them."""
     tools = "sudo curl git" + (" ss=iproute2" if "ss -" in plan.ready_cmd else "")  # the SDKs' wait for a port
     found = [Step("the preparation of the image", ":" if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
     for number, instruction in enumerate(plan.steps, 1):

@@ -60,7 +60,7 @@ class Build(Content):
     builder: Reference | None = None
     parent: Reference | None = None  # the snapshot from which the builder starts
     plan: Plan | None = None
-    log: Log | None = None  # its end, from when the guest forgets it until there is an outcome
+    log: Log | None = None  # the log's last lines, kept from the guest's capture until there is an outcome
     outcome: Outcome | None = None
     is_over: bool = False
 

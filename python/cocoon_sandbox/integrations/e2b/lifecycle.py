@@ -183,7 +183,7 @@ def set_timeout(entry: Entry, seconds: int, may_shorten: bool = True) -> Entry:
 
 
 def set_names(entry: Entry, names: list[str] | None) -> None:
-    """Returns when its node enforces them. None asks for all that the sandbox's template allows."""
+    """Replaces the domain list, and returns when the node enforces it. None asks for all that the template allows."""
     def decide(found: Object) -> tuple[Object | None, Object]:
         widest = records.widest_egress(found)
         return updated_egress(widest, names), records.widest_annotation(widest)
@@ -229,7 +229,8 @@ def connect(entry: Entry, seconds: int, is_waiting: IsWaiting, reboots: bool = F
     def begin(current: Entry) -> Object | None:
         if not _needs_resume(current):
             return None
-        # Only the operator ends the pause for a reboot, so one that cannot reboot does not restore the memory instead.
+        # For a reboot, the set stays suspended until the operator accepts the request. So an operator that cannot
+        # reboot does not restore the guest's memory instead.
         return {"suspend": reboots, **expiry(PROVISIONAL_SECONDS, pauses=True)}
 
     entry = _update(entry, begin, is_resuming=True)

@@ -79,7 +79,7 @@ class Connect(Options):
 
 
 class Resume(Connect):
-    memory: StrictBool = True  # false is on_resume="reboot"
+    memory: StrictBool = True  # the SDKs send false for on_resume="reboot"
 
 
 class Create(Connect):

@@ -22,7 +22,7 @@ from .options import HostMask, Seconds
 from .tokens import Sealer, object_name_of
 
 ID_LABEL, RECORD = "e2b.cocoonstack.io/id", "e2b.cocoonstack.io/record"
-# Not in the record, from which a replica of 0.6.0 would drop it.
+# This is an annotation of its own, because a replica of 0.6.0 would drop it from the record.
 TEMPLATE_EGRESS = "e2b.cocoonstack.io/template-egress"
 _ITEMS_AT_ONCE = 50
 

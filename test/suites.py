@@ -201,7 +201,7 @@ SUITES = [
           "namespaces"),
     integration("plugin", LONG, 75, f"{PLUGIN} test/integration/plugin_output.md", needs="firewall"),
     Suite("jail", 'test/integration/test_qemu_jail.py "$@"', LONG, 5, f"{QEMU}machine/ test/witness/", (PACKAGES, PROGRAMS), "namespaces"),
-    # It and the rig follow the manual, which builds into build/images.
+    # This suite and e2e-prepared both follow the manual, which builds into build/images, so they take turns.
     integration("readme", LONG, 140, "README.md docs/reference/demo.md docs/quick-start.md packaging/man/ hack/image Makefile", "$*",
                 prepare=("hack/deps image", *VMS), after=("e2e-prepared",)),
     integration("runner", LONG, 20, "hack/check hack/checks/ test/run", prepare=(), needs=""),
@@ -258,7 +258,7 @@ SUITES = [
 
     # --- only before a release: other tools, and more of the simulator
     Suite("toolchains", "hack/check-toolchains ${*:-minimums mbedtls}", RELEASE, 300, f"{LIB}http/*tls {LIB}base/minimum", (PACKAGES,)),
-    # All have run under the sanitizers.
+    # The unit tests have all run under the sanitizers, so valgrind takes only a part of them.
     Suite("valgrind", f"make -s valgrind PARTS=${{CI_VALGRIND_PARTS:-16}} BASE={SEED}", RELEASE, 600, "hack/*valgrind"),
     Suite("fuzz", f'make -s fuzz BASE={SEED} FUZZ_S=${{CI_FUZZ_S:-3}} ONLY="$*"', RELEASE, 600, "hack/fuzz",
           listing="ls test/fuzz | sed -n 's/^fuzz_\\(.*\\)[.]c$/\\1/p'"),

@@ -65,7 +65,7 @@ class Results:
         return True
 
     def run_stages(self, stages, *arguments, describe=str):
-        """Stops at the first failure, since a stage uses what those before it have left."""
+        """Stops at the first failure, since each stage depends on those before it."""
         return all(self.run(stage, *arguments, describe=describe) for stage in stages)
 
     def fail(self, name, details):

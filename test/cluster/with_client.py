@@ -15,7 +15,7 @@ if not sys.argv[1:]:
     sys.exit(__doc__)
 python = subprocess.check_output([REPO / "hack/python-client"], text=True).strip()
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or each client would compile `kubernetes` again
-signal.signal(signal.SIGINT, lambda *_: None)  # or call() would kill the script while that stops its servers
+signal.signal(signal.SIGINT, lambda *_: None)  # or call() would kill the script while it stops its servers
 with tempfile.TemporaryDirectory(prefix="cocoon-client-") as directory:
     sys.exit(subprocess.call([python, pathlib.Path(sys.argv[1]).resolve(), *sys.argv[2:]], cwd=directory,
                              env=dict(os.environ, PYTHONPATH=str(REPO / "python"))))

@@ -34,7 +34,7 @@ NEED_CLANG = ("c_headers", "flags")
 
 
 class Broken(Exception):
-    """Has a line for each break."""
+    """Its message has a line for each incompatible change."""
 
 
 def check(interface: str, released: dict[str, Path], tree: Path) -> None:

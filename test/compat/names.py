@@ -14,7 +14,7 @@ def _reference(tree: Path, name: str) -> str:
 
 
 def read_targets(tree: Path) -> set[str]:
-    """Those that `hack/help --all` lists."""
+    """Returns the make targets that `hack/help --all` lists."""
     return set(re.findall(r"^([a-z0-9-]+):.*## ", (tree / "Makefile").read_text(), re.MULTILINE))
 
 

@@ -24,7 +24,7 @@ GIT = "git -c user.name=a -c user.email=a@example.com"
 
 
 def image_with(case, user):
-    """It has the account `app`, whose password is locked, as after useradd."""
+    """The image has the account `app`, whose password is locked, as after useradd."""
     def blob(descriptor):
         return base / "blobs" / descriptor["digest"].replace(":", "/")
     base = guest_image.ssh_layout()

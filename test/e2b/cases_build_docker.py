@@ -160,8 +160,8 @@ def add_special_files(folder):
 
 
 def builds_equal_dockers(case):
-    """DOCKER_ROOT is the path of a root for docker_daemon.py. DOCKERFILES may be a list of names with commas, also of
-    those for buildah."""
+    """DOCKER_ROOT is the path of a root file system for docker_daemon.py. DOCKERFILES may choose Dockerfiles by name,
+    separated by commas, also from those that are compared with buildah."""
     if not (root := os.environ.get("DOCKER_ROOT")):
         raise Skipped("the comparison with Docker's BuildKit: DOCKER_ROOT is not set", optional=True)
     builds, differences = Builds(case, {**CONTEXT, "linked/one": "1"}), []

@@ -33,7 +33,8 @@ allowed_hosts = ["{NAMES[1]}"]
 
 
 def harbor_changes_the_list_between_phases(case):
-    """HARBOR is the path of that program, with its extra e2b. The agent and the verifier each reach only their server."""
+    """HARBOR is the path of the program harbor, installed with its extra e2b. The agent and the verifier each reach
+    only their own server."""
     if not (program := os.environ.get("HARBOR")):
         raise Skipped("HARBOR is not set", optional=True)
     case.stack.enter_context(add_machine(SERVERS[NAMES[0]]).listen(443))

@@ -32,8 +32,8 @@ LISTED = [f"{API}:{PORT}"]
 
 
 class Stream:
-    """A guest sends increasing numbers to API on an open connection and as datagrams. `begun` is the latest.
-    The server sends datagrams too, so that it begins a flow whenever the host tracks none."""
+    """A guest sends increasing numbers to API, on an open connection and as datagrams. `begun` is the latest number.
+    The server sends datagrams too, so it begins a new flow whenever the host has no conntrack entry for them."""
 
     def __init__(self, lab, guest, stack):
         self.begun, self.is_over = 0, threading.Event()
@@ -114,7 +114,7 @@ def nothing_passes_after_the_call(case):
     box.set_domains([*LISTED, RELAYED])
     stream = Stream(lab, guest, case.stack)
     box.set_domains(LISTED)
-    stream.await_progress()  # of a name that stays
+    stream.await_progress()  # the name is still on the list, so the stream continues
     box.set_domains(None)
     expect("without a list", guest.reaches(lab.relayed_address, 443, timeout=0.9), True)
     case.expect_kept(guests)

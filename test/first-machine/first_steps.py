@@ -23,7 +23,7 @@ def refused(session, script, *parts):
 @contextlib.contextmanager
 def installation(rig):
     with rig.session(is_online=True) as session:
-        session.run("! command -v python3 || make down DELETE_DATA=1")  # of an earlier run
+        session.run("! command -v python3 || make down DELETE_DATA=1")  # deletes what an earlier run has left
         yield session
         session.run("make down DELETE_DATA=1")
 

@@ -14,7 +14,7 @@ ROOT, DATA = "/var/lib/cocoon-root", "/var/lib/cocoon-local"
 # What docs/reference/systems.md lists, and what sudo and git keep for themselves.
 MAY_CHANGE = re.compile(rf"({ROOT}|{DATA}|/root/\.cache|{CHECKOUT}/(build|\.git|.*/__pycache__)|/var/lib/sudo"
                         rf"|/home/{USER}/(\.(cache|config|local|kube|mamba|conda)|micromamba)|(/var)?/tmp/storage-run-{UID})(/|$)")
-# It works only outside the root, and for the user.
+# A stand-in for docker, which works only outside the Debian 13 root, and only for the user.
 DOCKER = f"""#!/bin/sh
 [ ! -e /etc/cocoon-root ] && [ "$(id -u)" = {UID} ] && [ "$DOCKER_CONTEXT" = mine ] || exit
 case "$*" in

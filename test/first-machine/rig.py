@@ -64,7 +64,7 @@ pivot_root . mnt; hash -r; umount -l /mnt
 mount --make-rshared / # as systemd does
 echo ready; read -r options || exit 0
 """
-# The rest of BOOT, after a line with the options for its cgroups. That systemd has no units but the targets of a boot and a
+# This continues BOOT, after a line with the options for its cgroups. Its systemd has only the targets for a boot and a
 # reboot, and cannot change the real machine.
 SYSTEMD = r"""cd /lib/systemd; mkdir -p /run/lib/system/service.d; : > /var/tmp/units.log; ln -s /var/tmp/units.log /dev/console
 find . -maxdepth 1 ! -type d ! -name systemd-shutdown -exec cp -at /run/lib {} +; cp /bin/true /run/lib/systemd-shutdown
@@ -151,7 +151,7 @@ class Rig:
 
     @contextlib.contextmanager
     def session(self, is_online, has_systemd=False):
-        """With systemd, its end is an orderly reboot, whose messages are in /var/tmp/units.log."""
+        """With systemd, the session ends with an orderly reboot, whose messages are in /var/tmp/units.log."""
         spaces = ["--mount", "--pid", "--uts", "--ipc", "--net"]
         script = ("" if is_online else DEAD_END) + BOOT + SYSTEMD
         with contextlib.ExitStack() as stack:

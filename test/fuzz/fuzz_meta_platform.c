@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     cc_json_strmap(json, &arena, &labels);
     for (size_t i = 0; i < labels.count; i++)
         fuzz_require(cc_name_is_label_value(labels.items[i].key + strlen(CC_TRAIT_LABEL_PREFIX)));
-    /* Each trait has its label by now, so exactly the exclusions exclude. */
+    /* The node now has a label for each trait, so the platform excludes it exactly if the platform has exclusions. */
     fuzz_require(cc_platform_excludes(refusal.platform, &labels) ==
                  (*cc_platform_exclusions(refusal.platform, &arena) != '\0'));
     fuzz_require(!*cc_platform_missing(cc_platform_essentials(refusal.platform, &arena), refusal.platform, &arena));

@@ -1,5 +1,5 @@
-/* The request for a reboot and the set's record: what is accepted gives sizes that can be read, and a record is written
- * to a text that reads the same. */
+/* Fuzzes the request for a reboot and the set's record. An accepted request has valid sizes, and a record is unchanged
+ * after it is encoded and parsed again. */
 #include <string.h>
 
 #include "api/pod_requests.h"

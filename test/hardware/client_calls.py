@@ -49,7 +49,7 @@ def seconds_of(call):
 
 
 def time_claim():
-    """The client's connection is open by then, as in bench_waits."""
+    """The client's connection is opened before the timing starts, as in bench_waits."""
     sandboxes()
     begun = time.monotonic()
     with claim("python") as box:

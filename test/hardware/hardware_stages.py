@@ -108,7 +108,7 @@ def save(here):
 
 
 def await_warm_pool(here):
-    """The pool's own status may not show the last claim yet."""
+    """Reads the sets, because the pool's own status may not show the last claim yet."""
     def is_warm():
         sets = here.get("cocoonsets")["items"]
         return [(found["metadata"].get("ownerReferences", [{}])[0].get("kind"), found.get("status", {}).get("phase"))
@@ -129,7 +129,7 @@ def times(here):
     await_warm_pool(here)
     pauses, name = here.client("time_pauses", image)
     measured |= pauses
-    # The host drops its copy with the set, so the restored set needs the registry's.
+    # The host drops its local copy when the set is deleted, so the restored set must download the snapshot.
     try:
         backup.save(here, name, OUT / "held")
         remove(here, name)

@@ -73,7 +73,7 @@ class Installation:
         return {name.removeprefix(TRAIT): value for name, value in labels.items() if name.startswith(TRAIT)}
 
     def agent_metrics(self):
-        """Only root reaches that port."""
+        """Only root can reach the agent's metrics port."""
         code = "import http.client as h, sys; c = h.HTTPConnection(sys.argv[1]); c.request('GET', '/metrics'); print(c.getresponse().read().decode())"
         text = subprocess.check_output([*AS_ROOT, sys.executable, "-Ic", code, f"127.0.0.1:{self.state()['ports']['metrics']}"], text=True)
         return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in text.splitlines() if line[:1].isalpha())}

@@ -55,7 +55,8 @@ class Report:
         self.facts, self.stages, self.times = machine_facts(), [], {}
 
     def record(self, stage, here):
-        """Runs the stage. Of a failure it keeps only the place in the stages' source, since a message may quote anything."""
+        """Runs the stage. After a failure it records only the lines in the stages' source, since a message may contain
+        private data."""
         begun, result = time.monotonic(), "passed"
         try:
             stage(here)

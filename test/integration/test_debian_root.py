@@ -18,7 +18,7 @@ from cluster import REPO  # noqa: E402
 
 HOME = "/var/lib/cocoon-root"
 UBUNTU, DEBIAN = 'ID=ubuntu\nID_LIKE=debian\nVERSION_ID="24.04"\n', 'ID=debian\nVERSION_ID="%s"\n'
-# The folder's /etc hides the mark of a root in which this suite may run itself.
+# The test's own /etc hides /etc/cocoon-root, in case this suite itself runs in the Debian 13 root.
 MACHINE = """mount -t tmpfs empty /var/lib; mount -t tmpfs empty /run
 cp -RP /etc/alternatives etc; mount --bind etc /etc
 """
@@ -150,7 +150,7 @@ class Removal(Machine):
         self.shell(self.ROOT + f"mkdir data; make down DELETE_DATA=1; test ! -e {HOME}; test ! -e data")
 
     def test_crosses_no_mount_or_link(self):
-        """That of the same file system is the one that rm --one-file-system would enter."""
+        """rm --one-file-system would enter a bind mount from the same file system, so both kinds of mount are tried."""
         for source in ("/var/lib/same", f"{self.folder}/other"):
             for place in ("system", "system/a b", "system.new/proc"):
                 output = self.shell(self.ROOT + f"""mkdir -p {source} '{HOME}/{place}'; touch {source}/kept

@@ -50,7 +50,7 @@ def expect_untold(case, *secrets):
 
 
 def clone_of_latest(case):
-    """The host still has its copy of that very snapshot. The old UID is no proof."""
+    """The host still has its local copy of that snapshot. Knowing the old namespace's UID gives no access to it."""
     node = case.add_node()
     old = case.start(KEEPING)["demo-0"]
     case.suspend()
@@ -97,7 +97,7 @@ def same_set_name(case):
 
 
 def hibernate_that_was_left(case):
-    """The backup is of a second set, which has found the snapshot of the first."""
+    """The backup is of a second set, which has taken over the snapshot of the first."""
     case.add_node()
     guests = case.start(KEEPING)
     case.suspend()
@@ -128,7 +128,7 @@ def hibernate_that_was_left(case):
 
 
 def hibernate_that_is_handed_over(case):
-    """The set has no backup and no :latest, and the namespace has been handed another one's snapshots before."""
+    """The set has no backup and no :latest. The later namespace already adopts the snapshots of another namespace."""
     case.add_node()
     guests = case.start(KEEPING)
     case.suspend()
@@ -144,7 +144,8 @@ def hibernate_that_is_handed_over(case):
 
 
 def objects_alone(case):
-    """As Velero restores them. The guest has worked on since the backup, so its :latest has another digest."""
+    """Only the objects are restored, as by Velero. The guest has kept working since the backup, so its :latest has
+    another digest."""
     case.add_node()
     guests = case.start(KEEPING)
     case.suspend()
@@ -190,7 +191,7 @@ def shared_with_the_deleted(case):
 
 
 def erased(case):
-    """The neighbour's repositories begin like the tenant's."""
+    """The names of the neighbour's repositories begin like those of the tenant's."""
     node = case.add_node(**ENCRYPT)
     with Case(case.cluster, "erased-not") as neighbour:
         neighbour.nodes, neighbour.pool = case.nodes, case.pool
@@ -212,7 +213,7 @@ def erased(case):
         expect("namespaces that have keys", {key["metadata"]["name"].split(".")[0] for key in case.api.get(f"{KEYS}/secrets")["items"]},
                {neighbour.namespace})
         expect("exit status of vk-cocoon", node.vk.stop(), 0)
-        node.vk.start()  # and with it a collection
+        node.vk.start()  # its start collects local snapshots
         wait("the host has only the neighbour's copy", PATIENCE, lambda: list(node.snapshots()) == [neighbour.vm_name()])
         neighbour.edit(suspend=False)
         neighbour.await_running()
@@ -221,7 +222,7 @@ def erased(case):
 
 
 def older_roles(case):
-    """With the operator's role of 0.6.0, snapshots go by name."""
+    """With the operator's RBAC role of 0.6.0, snapshots belong to the name of their namespace."""
     path = "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
     rules = case.api.get(path)["rules"]
     case.cluster.expected_refusals.append("^cocoon-operator list /api/v1/namespaces$")

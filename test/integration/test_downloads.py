@@ -10,7 +10,7 @@ from test_cli_releases import copy_tag  # noqa: E402
 
 
 def reads_by_nodes(case, repository, path):
-    """Returns a function that counts the node agents' later GETs of the paths that begin so."""
+    """Returns a function that counts the node agents' GETs of paths with that prefix, from now on."""
     def count():
         lines = pathlib.Path(case.cluster.registry.log).read_text(errors="replace").splitlines()
         return sum('"GET ' in line and f"/{repository}/{path}" in line and '"vk-cocoon/' in line for line in lines)

@@ -102,7 +102,8 @@ def a_failed_upgrade_lets_the_agent_start(folder):
 
 @contextlib.contextmanager
 def root_of_another_mount_namespace():
-    """That is how the installer's container sees its host."""
+    """Yields /proc/PID/root of a process in another mount namespace, which is how the installer's container sees its
+    host."""
     with subprocess.Popen(["unshare", "--mount", "sh", "-c", "echo; read -r line"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as init:
         init.stdout.readline()
         yield f"/proc/{init.pid}/root"

@@ -198,7 +198,8 @@ def attempt_as_kubelet(case, host, path, patch, method="PATCH"):
 
 
 def who_may_delete(case, name):
-    """Each has the right by RBAC. A cloud controller sends no options, and kubectl a propagationPolicy."""
+    """RBAC allows each of these users the deletion. A cloud controller sends no options, and kubectl sends a
+    propagationPolicy."""
     def may(user, **options):
         status = attempt_as(case, user, "system:masters", "DELETE", f"{NODE_PATH}/{name}", {"dryRun": ["All"], **options})
         expect(f"the status for {user} is 200 or 403", status in (200, 403), True)
@@ -209,7 +210,8 @@ def who_may_delete(case, name):
 
 
 def cloud_controllers(case):
-    """They can delete a virtual Node only after an administrator's taint, or once it has neither a host nor guests."""
+    """Cloud controllers can delete a virtual Node only after an administrator's taint, or once it has neither a host
+    nor guests."""
     def await_rights(what, controllers):
         def check():
             expect(what, who_may_delete(case, home.name), {"controllers": {controllers}, "people": {True}})

@@ -238,8 +238,8 @@ def forks_of_a_local_capture(case):
 
 
 def fork_beside_stalled_uploads(case):
-    """A named snapshot of another guest is stalled, and the source's own waits behind it. As many deletions as the node
-    has workers for pods, on up to 16 processors, are stalled or wait to upload."""
+    """The upload of another guest's named snapshot is stalled, and the source's own snapshot waits behind it. Pod
+    deletions are stalled too, or wait to upload: as many as the node has workers for pods, with up to 16 processors."""
     node = case.add_node(**V3)
     guests = case.start(cocoonset(), cocoonset("other"), cocoonset("crowd", toolboxes=[f"t{i}" for i in range(15)], snapshotPolicy="always"))
     work(case)

@@ -609,7 +609,7 @@ def reused_address(case):
 
 
 def pod_deleted_by_force(case):
-    """Its successor may run on another host at once, however long this one takes to remove the VM."""
+    """The pod's successor may run on another host at once, however long this host takes to remove the VM."""
     host = add_host(case)
     case.start(cocoonset("gone", snapshotPolicy="never"), cocoonset("other"))
     gone, other = guests(case, "gone", "other")

@@ -113,7 +113,8 @@ def throttled_shutdown(case):
 
 
 def downloads_of_three_checkpoints(case, setting):
-    """As a multiple of the snapshot. The agent is new to the base, as after its restart."""
+    """Measures the downloads as a multiple of the snapshot's size. The agent is restarted first, so it has not read the
+    base yet."""
     node, meter = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_CHECKPOINT_READ_BACK=setting), case.cluster.meter
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release"))
     with memory_of(case).open("ab") as memory:

@@ -58,7 +58,7 @@ class Browser:
         self.open("docs/concepts.html", base=base)
         self.driver.find_element("css selector", ".md-search__button").click()
         self.wait("the search box", lambda: self.evaluate("document.activeElement.shadowRoot?.activeElement?.name") == "search")
-        # Pasted, because typing would first show the results for a part of it.
+        # The query is pasted, because typing it would first show the results for a part of it.
         self.driver.execute_cdp_cmd("Input.insertText", {"text": query})
         links = self.wait(f"results for {query}", lambda: self.driver.execute_script(RESULTS))
         prefix = urllib.parse.urlsplit(base).path + "/"
@@ -121,7 +121,7 @@ def main():
     cases = choose([pages_fit_a_desktop_and_a_phone, searches_find_their_pages, diagrams_are_drawn,
                     a_moved_page_leads_to_its_section, a_link_shows_a_source_file])
     results = Results()
-    # Below a path, as on GitHub Pages.
+    # The site is served below a path, as on GitHub Pages.
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Handler, directory=SITE.parent)) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         browser = Browser(f"http://127.0.0.1:{server.server_port}/{SITE.name}")

@@ -21,7 +21,8 @@ static const json_t *status_entry(const struct sim_world *world, const struct si
     return sim_find_by(cc_json_path(sim_set(world, vm->set), "status", list, NULL), "podName", vm->pod);
 }
 
-/* Without the product's reader: a base differs from its snapshot only in the type. */
+/* This does not use the product's reader. It relies on a base's manifest differing from its snapshot's only in the
+ * type. */
 static bool is_base_of_last_snapshot(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod) {
     const char *tagged = cc_memory_registry_tag(world->store, vm->name, CC_TAG_BASE);
     const char *text = tagged ? cc_memory_registry_manifest(world->store, vm->name, tagged, NULL) : NULL;
@@ -138,7 +139,8 @@ void sim_base_check_copy(struct sim_daemon *daemon, const struct sim_vm *vm, con
     if (!is_own_work && !sim_memory_includes(world, first, memory))
         sim_violation(world, "j", "%s fails %s over to a base with memory %llu, which its lost VM never had",
                       daemon->name, vm->name, (unsigned long long)memory);
-    /* Not by the loss's vmID: a report that is read late is stored with the id of the pod's next VM. */
+    /* This matches the loss's message and not its vmID, because a report that is read late is stored with the id of the
+     * pod's next VM. */
     if (cc_text_equal(cc_json_text(loss, "cause"), CC_LOSS_VM_STOPPED) &&
         cc_text_contains(cc_json_text(loss, "message"), vm_id) &&
         (!is_copy_of_capture(manifest) || memory <= (uint64_t)cc_json_int(birth, "booted", 0)))

@@ -8,17 +8,17 @@
 
 #include "sim.h"
 
-/* The memory that the guest is owed if this pod is removed now because its host is lost; 0 = none. */
+/* Returns the memory that the guest must resume with if its pod is removed now because its host is lost; 0 = none. */
 uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
-/* deleted_node: the pod goes because that Node is gone, and the promise holds while it is; NULL = it goes for a taint.
- */
+/* Records that the guest must resume with that memory. If the pod goes because its Node was deleted, deleted_node names
+ * it, and the promise holds only while that Node is absent. It is NULL if the pod goes for a taint. */
 void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod,
                       const char *deleted_node);
-/* memory: 0 = it has booted. Before sim_named_note_birth. */
+/* Notes the memory that a VM has started with, which is 0 after a boot. Call it before sim_named_note_birth. */
 void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char *vm_id, uint64_t memory,
                          bool is_adopted);
 bool sim_is_copy_of_base(const char *manifest); /* or of a user's CocoonSnapshot, which becomes the base */
-/* That manifest has become the VM's :hibernate. */
+/* Checks a manifest that has just become the VM's :hibernate. */
 void sim_base_check_copy(struct sim_daemon *daemon, const struct sim_vm *vm, const char *manifest);
 
 /* scenarios_base_failovers.c */

@@ -16,7 +16,7 @@
 struct guest {
     char *vm;
     unsigned holds;
-    const struct cc_pod *given; /* to the running process; NULL = none yet */
+    const struct cc_pod *given; /* as given to the agent's present process; NULL = none yet */
     const struct cc_pod *installed;
     bool is_reported; /* this process has installed it */
     struct guest *next;
@@ -187,7 +187,7 @@ bool sim_domains_are_confirmed(const json_t *set) {
     return cc_text_equal(cc_json_text(confirmation_of(set), "status"), "True");
 }
 
-/* A VM whose pod is gone keeps its last rules, which the documents say. */
+/* A VM whose pod is gone is not checked, because it keeps its last rules, as documented. */
 static void check_guest(const struct sim_daemon *node, const struct guest *guest) {
     struct sim_world *world = node->world;
     const struct sim_vm *vm = sim_ledger_vm(world, guest->vm);
@@ -227,7 +227,8 @@ void sim_domains_tick(struct sim_world *world) {
     }
 }
 
-/* No list covers that pod. A suspended set keeps it even if its spec no longer has the toolbox. */
+/* No domain list applies to the pod of a static toolbox. A suspended set keeps that pod even if its spec no longer has
+ * the toolbox. */
 static bool has_static_pod(const struct sim_world *world, const char *set) {
     char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s-st", set);
 
@@ -267,7 +268,7 @@ static int64_t below(struct sim_world *world, size_t count) {
     return (int64_t)sim_random_below(&world->domains->random, count);
 }
 
-/* A claim's user has its set once the claim is ready. */
+/* A user may edit a claim's set only once the claim is ready. */
 static bool may_edit(const struct sim_world *world, const struct sim_vm *vm) {
     const json_t *set = sim_set(world, vm->set);
 
@@ -285,7 +286,8 @@ static const struct sim_vm *any_guest(struct sim_world *world) {
     return chosen;
 }
 
-/* Few lists, so that a set often gets one that it had before. A claim keeps a list, which invariant (m) expects. */
+/* There are few lists, so that a set often gets one that it had before. A claim's set always keeps some list, as
+ * invariant (m) expects. */
 void sim_domain_users_run(void *arg) {
     static const char *const names[] = {"a.example", "b.example", NULL};
     struct sim_world *world = arg;

@@ -11,7 +11,7 @@ void sim_domains_build(struct sim_world *world);
 void sim_domains_free(struct sim_world *world);
 /* Installs the lists that are pending, and checks the invariant. */
 void sim_domains_tick(struct sim_world *world);
-/* False: the buffer names a set that is not confirmed. */
+/* Returns false if a set is not confirmed, and names it in the buffer. */
 bool sim_domains_rest(struct sim_world *world, char *buffer, size_t bytes);
 
 /* For the firewall's port. The process's state begins and ends with on_change; the installed lists outlast it. */
@@ -25,7 +25,7 @@ enum vk_enforcement_state sim_domains_confirmation(const struct sim_daemon *node
 
 /* As set_domains does it, with one name; NULL removes the list. False = refused. */
 bool sim_user_set_domains(struct sim_world *world, const char *set, const char *name);
-/* As a client reads it: for the set's present generation. */
+/* Whether the list is confirmed for the set's present generation, which is how a client reads the condition. */
 bool sim_domains_are_confirmed(const json_t *set);
 CC_YIELDS void sim_domain_users_run(void *arg);
 

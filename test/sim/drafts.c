@@ -43,7 +43,7 @@ bool sim_drafts_rest(const struct sim_world *world, char *buffer, size_t bytes) 
 
 /* --- stories ------------------------------------------------------------------------------------------------------ */
 
-/* For what holds only when no call is made to fail. */
+/* For expectations that hold only in a run without an injected failure. */
 static void expect(struct sim_world *world, bool holds, const char *what) {
     if (!holds && world->options->crash_call == 0)
         sim_violation(world, "f", "expected that %s", what);
@@ -75,7 +75,7 @@ CC_YIELDS static struct move begin_move(struct sim_world *world) {
     return move;
 }
 
-/* The other node opens only after the operator's choice. */
+/* The other node is uncordoned only after the operator has chosen the target. */
 CC_YIELDS static struct move begin_drain(struct sim_world *world) {
     struct move move = create(world);
 

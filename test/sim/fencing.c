@@ -32,7 +32,7 @@ static bool has_pod_on(const struct sim_daemon *agent, const struct sim_vm *gues
 
 /* --- the cloud controller ----------------------------------------------------------------------------------------- */
 
-/* The chart's admission policy, for a Node that an administrator has not tainted. */
+/* Imitates the chart's admission policy, for a Node that an administrator has not tainted. */
 static bool is_deletion_admitted(const json_t *node) {
     const char *mark = sim_annotation(node, OP_KEY_UNUSED);
 
@@ -40,7 +40,7 @@ static bool is_deletion_admitted(const json_t *node) {
            cc_text_equal(sim_condition(node, "Ready", "lastTransitionTime"), mark);
 }
 
-/* It finds no instance for a virtual Node. */
+/* A cloud controller finds no instance for a virtual Node, so it deletes the Node whenever admission allows that. */
 static void run_cloud_controller(struct sim_daemon *agent) {
     struct sim_world *world = agent->world;
 

@@ -8,7 +8,7 @@
 
 /* Without operations, unless this run fills the daemon's host. */
 struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon);
-/* From now on the agent of that host has the port, and an empty disk. It restarts for that. */
+/* Gives the host an empty disk, and restarts its agent with the port that measures that disk. */
 struct fake_host *sim_watch_host(struct sim_world *world, size_t node);
 /* A fiber of the world. In some runs, and while faults are on, one host's disk fills up and is freed in turns. */
 CC_YIELDS void sim_full_disk_run(void *arg);

@@ -25,7 +25,7 @@
 
 struct sim_memory {
     json_t *used;                  /* bytes by VM name, so they follow a guest that moves */
-    json_t *evictable;             /* its keys: the UIDs of the pods that (r) has allowed to be evicted at some time */
+    json_t *evictable;             /* its keys: the UIDs of the pods whose eviction invariant (r) has ever allowed */
     int64_t others[SIM_NODES_MAX]; /* what other programs take */
     unsigned evictions;
 };
@@ -123,7 +123,7 @@ static bool describe(void *ctx, const struct vk_vm *record, struct vk_guest_memo
     return true;
 }
 
-/* This kernel kills nothing. The stories check that it would not have to. */
+/* The simulated kernel has no OOM killer. The stories check that none would be needed. */
 static void set_kill_order(void *ctx CC_UNUSED, const struct vk_vm *vm CC_UNUSED, int order CC_UNUSED) {}
 
 struct vk_host_memory sim_memory_port(struct sim_daemon *daemon) {

@@ -1,11 +1,12 @@
 /* Hosts with little memory, whose guests grow beyond their requests. Invariant (r): a guest is evicted for memory only
- * from a host that was short, and within its request only if no other was above its own, and never to be discarded. */
+ * from a host that was short of it. A guest within its request is evicted only if no other was above its own. No such
+ * eviction discards a guest. */
 #ifndef SIM_FULL_MEMORY_H
 #define SIM_FULL_MEMORY_H
 
 #include "sim.h"
 
-/* Without operations, unless this run has such hosts. */
+/* The port has no operations unless this run has such hosts. */
 struct vk_host_memory sim_memory_port(struct sim_daemon *daemon);
 int64_t sim_memory_share(void *ctx);
 /* The Eviction API, for a request with that body. Returns the HTTP status. */

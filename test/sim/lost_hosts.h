@@ -15,11 +15,12 @@ CC_YIELDS void sim_host_delete_live(struct sim_world *world, size_t host, int64_
 CC_YIELDS void sim_lost_hosts_run(void *arg);
 /* For each DELETE of a daemon. */
 void sim_lost_hosts_check_delete(struct sim_daemon *daemon, const char *path, const json_t *options);
-/* When a deletion that was checked earlier arrives: a VM that a wrong taint has given up loses its pod only now. */
+/* Call it when a delayed deletion, which was checked earlier, arrives. A VM on a host that was wrongly tainted loses
+ * its pod only then. */
 void sim_lost_hosts_note_late_delete(struct sim_world *world, const char *path, const json_t *options);
 /* users.c: for sim_was_forced_on. */
 void sim_note_forced(struct sim_world *world, const char *pod, const char *node_name);
-/* users.c: the ledger's account of a pod that is about to be deleted by force at an administrator's word. */
+/* users.c: tells the ledger that a pod is about to be deleted by force at an administrator's request. */
 void sim_user_give_up_pod(struct sim_world *world, const char *name);
 /* macos.c: the set "m". */
 void sim_macos_create(struct sim_world *world);

@@ -17,7 +17,8 @@
 
 #define LIKE CC_TRAIT_CLI ",cpu.like"
 #define UNLIKE CC_TRAIT_CLI ",cpu.unlike"
-#define OLD_KERNEL LIKE "," CC_TRAIT_KIND "old" /* it loads no snapshot, and no trait says so */
+/* A host of this kind loads no snapshot, although it lacks no trait. */
+#define OLD_KERNEL LIKE "," CC_TRAIT_KIND "old"
 #define CHANGE_MEAN_MS 25000
 #define RESTART_MS 30000
 #define WAIT_MS 120000

@@ -24,7 +24,8 @@ static const char *shown(const json_t *set, const char *field) {
 
 /* --- invariant (q) ------------------------------------------------------------------------------------------------ */
 
-/* Copies the id of the reboot that the set has accepted and not ended; "" = none. The status may follow later. */
+/* Copies the id of the set's active reboot to ret, or "" if it has none. It reads the record, since the status may
+ * lag. */
 static const char *accepted(const json_t *set, char ret[SIM_REBOOT_ID_BYTES]) {
     json_t *record cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT), 0, NULL);
     bool is_active = cc_text_ends_with(cc_text_or(cc_json_text(record, "stage"), ""), "ing") &&
@@ -59,7 +60,7 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
     if (!*accepted(sim_set(world, vm->set), id) && !(vm->may_lose && source->memory == vm->reboot.booted_memory))
         sim_violation(world, "q", "%s discards memory %llu of %s, and no reboot is under way", node->name,
                       (unsigned long long)source->memory, vm->name);
-    /* Random users delete snapshots, and fill their quota. */
+    /* Only scenarios are checked, because the users of random runs delete snapshots and use up their quota. */
     if (world->options->scenario && !world->has_no_undo && !is_kept(world, vm, source->memory))
         sim_violation(world, "q", "%s boots the disk of %s before a CocoonSnapshot has its memory", node->name,
                       vm->name);
@@ -85,7 +86,8 @@ void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name) {
         snprintf(vm->reboot.synced_for, sizeof vm->reboot.synced_for, "%s", id);
 }
 
-/* The write accepts the user's pending request with its memory, or ends the accepted one as failed. */
+/* Whether the write accepts the user's pending request with the memory that it asks for, or ends the accepted request
+ * as failed. */
 static bool answers_user(const json_t *set, const json_t *record, const json_t *spec) {
     json_t *request cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT_REQUEST), 0, NULL);
     const char *id = cc_text_or(cc_json_text(record, "id"), ""), *kind;
@@ -180,7 +182,7 @@ bool sim_user_reboot(struct sim_world *world, const char *name, const char *memo
         "application/merge-patch+json", patch);
 }
 
-/* Mostly one without sub-agents, since the others are refused. */
+/* Usually chooses a main agent without sub-agents, since the reboots of other sets are refused. */
 static const struct sim_vm *any_main(struct sim_world *world, struct sim_random *draw) {
     const struct sim_vm *chosen = NULL;
     bool takes_any = sim_random_below(draw, 8) == 0;

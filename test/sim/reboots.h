@@ -1,5 +1,5 @@
-/* Reboots: their users, and invariant (q). A booted guest keeps its number, which then stands for its files, so the
- * ledger permits no loss for a reboot. */
+/* The users who ask for reboots, and invariant (q). A rebooted guest keeps its memory value in the ledger, where it
+ * then stands for its files, so the ledger permits no loss for a reboot. */
 #ifndef SIM_REBOOTS_H
 #define SIM_REBOOTS_H
 
@@ -10,15 +10,15 @@
 #define SIM_BOOTS_DISKS SIM_QEMU ",boots-disks"
 #define SIM_BOOTS_ON_OTHER_CPU "qemu-tcg,cpu.unlike,boots-disks"
 
-/* Around a clone that boots, and after a sync that has succeeded. */
+/* Call the first before a clone that boots a disk, the second after it, and the third after a successful sync. */
 void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options);
 void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name);
 void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name);
-/* The operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
+/* Whether the operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
 bool sim_reboots_ask_for(const json_t *set, const json_t *patch);
 /* Compares each status.reboot with what has happened. */
 void sim_reboots_tick(struct sim_world *world);
-/* False: the buffer names a set whose reboot has not ended. */
+/* Returns false if a set's reboot has not ended, and names the set in the buffer. */
 bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes);
 
 /* As the client does it. memory: a quantity, or NULL. False = the API server refused. */

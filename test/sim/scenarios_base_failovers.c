@@ -17,7 +17,7 @@
 #define AWAY_MS 300000 /* for the Node to become Unknown, and for a request of the operator that hangs */
 #define QUIET_INTERVAL_S (720 * 3600)
 
-/* A call that is made to fail may be the write of the base. The invariant then says what the guest is owed. */
+/* An injected failure may hit the write of the base, so in such a run only the invariant judges the guest. */
 static void expect(struct sim_world *world, bool holds, const char *what) {
     if (!holds && world->options->crash_call == 0)
         sim_violation(world, "j", "expected that %s", what);
@@ -88,7 +88,8 @@ static void expect_fresh(struct sim_world *world, const char *pod, size_t host) 
     expect_loss(world, pod, host, CC_LOSS_POD_REPLACED, "boots fresh");
 }
 
-/* After a move, its new host is tainted. The Node of the next one is deleted before the guest is saved again. */
+/* After a move, the guest's new host is tainted. The Node of its next host is deleted before the guest is saved
+ * again. */
 void story_base_failover(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     story_pin_away_from(world, story_node_of(world, "a-0"));
@@ -149,8 +150,8 @@ CC_YIELDS static void leave_pre_copy(struct sim_world *world) {
     expect(world, base_of(world, "a-0") > before, "the pre-copy has replaced the base");
 }
 
-/* A pre-copy counts neither after a reboot nor after a rollback. The snapshot of the reboot does, since nothing else
- * has the guest's files. */
+/* A failover uses no pre-copy from before a reboot or a rollback. It does use the snapshot that the reboot has booted,
+ * since nothing else has the guest's files. */
 void story_base_of_outdated_pre_copy(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count; i++)
         world->hosts[i]->platform = SIM_BOOTS_DISKS;
@@ -194,7 +195,8 @@ void story_base_of_each_guest(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* No node can delete the base of these guests. The second one's Node is only silent. */
+/* Users delete the pods of guests whose hosts are down, so no node can delete their bases. The second guest's Node is
+ * not tainted, and only stops responding. */
 void story_base_given_up(struct sim_world *world) {
     begin(world);
     size_t host = lose_host_of(world, "a-0");
@@ -219,7 +221,7 @@ CC_YIELDS static void reboot(struct sim_world *world) {
     story_settle(world);
 }
 
-/* Only a hibernate that follows the cold boot counts. */
+/* After a cold boot, a failover uses the base only if the guest has been hibernated since. */
 void story_base_after_reboot(struct sim_world *world) {
     begin(world);
     reboot(world);
@@ -232,7 +234,8 @@ void story_base_after_reboot(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The base has what a rollback has replaced, and then a capture whose CocoonSnapshot is deleted. */
+/* The guest must not resume from a base with the state that a rollback has replaced, nor from that of a capture whose
+ * CocoonSnapshot was deleted. */
 void story_base_of_other_state(struct sim_world *world) {
     begin(world);
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
@@ -422,7 +425,7 @@ void story_capture_or_checkpoint(struct sim_world *world) {
     uint64_t memory = capture(world, "t");
 
     expect_capture(world, fail_over(world, lose_host_of(world, "a-0")), "t", memory);
-    /* The newest is deleted, and gives way to the next. */
+    /* The newest snapshot is deleted, so the failover uses the one before it. */
     memory = capture(world, "u");
     capture(world, "v");
     size_t host = lose_host_of(world, "a-0");

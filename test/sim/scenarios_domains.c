@@ -68,7 +68,7 @@ void story_domains_suspended(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The node installs the second list but cannot say so, and does not see the third, which equals the first. */
+/* The node installs the second list but cannot report that. It does not see the third list, which equals the first. */
 void story_domains_repeated(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.replicas = 0});
     set_domains(world, "a", "a.example");
@@ -83,7 +83,8 @@ void story_domains_repeated(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* An operator before 0.7.0 writes the pod's list, and leaves its number. The node sees nothing of that. */
+/* An operator before 0.7.0 writes the pod's list without updating the list's number. The node does not see that
+ * write. */
 void story_domains_rolled_back(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.replicas = 0});
     set_domains(world, "a", "a.example");

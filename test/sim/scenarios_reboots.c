@@ -82,7 +82,7 @@ CC_YIELDS static void suspend(struct sim_world *world, bool on) {
     story_settle(world);
 }
 
-/* The pod keeps its order, and a later hibernate of the same pod must still be resumed. */
+/* The pod keeps the annotation that ordered its boot, and must still resume the snapshot of a later hibernate. */
 void story_disk_boot(struct sim_world *world) {
     begin(world, false);
     sim_user_reboot(world, "a", "2Gi");
@@ -185,7 +185,7 @@ void story_disk_boot_fails(struct sim_world *world) {
 void story_disk_boot_interrupted(struct sim_world *world) {
     begin(world, false);
     sim_user_reboot(world, "a", "2Gi");
-    /* An earlier cordon would have the request refused. */
+    /* The node is cordoned only after the request is accepted, or the operator would refuse it. */
     for (int ms = 0; ms < ACCEPT_MS && !*sim_annotation(sim_set(world, "a"), CC_KEY_REBOOT); ms++)
         sim_sleep(world, 1);
     sim_user_cordon(world, "node-0", true);

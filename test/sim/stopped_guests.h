@@ -6,7 +6,7 @@
 #include "runtime/guard.h"
 #include "sim.h"
 
-/* Without operations, unless this run watches the disk of the daemon's host (full_disk.h). */
+/* The port has no operations unless this run watches the disk of the daemon's host (full_disk.h). */
 struct vk_guard sim_guard_port(struct sim_daemon *daemon);
 
 CC_YIELDS void story_host_stops_guests(struct sim_world *world);

@@ -11,16 +11,16 @@ from guest_dumps import WrongPages
 from runtime_oracle import MAPPED, RuntimeOracle, build_mutant
 
 MACHINE = "vk-cocoon/programs/qemu/machine"
-# The source, its text and the replacement.
+# Each mutant has a source file, the text to replace in it, and the replacement.
 MUTANTS = {"skips the memory's patch": ("drafts.c", "return draft_update(&drafts->memory, &changes);", "return changes.walk;"),
            "skips the disk's patch": ("drafts.c", "return draft_update(draft, &changes);", "return changes.walk;"),
            "keeps the marks of freed pages": ("tracker.c", "if (is_freed[unit])", "if (false)")}
 TRACKED, COMPARED, REREAD = "drafts with tracking", "drafts without tracking", "freed pages reread"
-# The guest holds these when its save begins.
+# The guest has these files when its save begins.
 PREPARE = ("truncate -s 32M /dev/shm/freed; pages write /dev/shm/freed 0 1 {0}; "
            "truncate -s 2M /trimmed; pages write /trimmed 0 1 {0}; sync")
 FREE = "rm /trimmed; sync; reread /dev/shm/freed"
-# This one writes during the copies too, and its direct reads make QEMU write to the guest's memory.
+# This writer also runs during the copies, and its direct reads make QEMU write to the guest's memory.
 START_WRITER = ("truncate -s 4M /dev/shm/busy /busy; i=0; while [ -e /busy ]; do i=$((i + 1)); pages write /dev/shm/busy $((i % 3)) 3 $i; "
                 "dd if=/dev/shm/busy of=/busy bs=64K count=8 oflag=direct conv=notrunc; "
                 "dd if=/busy of=/dev/null bs=512K count=1 iflag=direct; usleep 20000; [ ! -e /dev/shm/end ] || rm /busy /dev/shm/end; "
@@ -35,7 +35,8 @@ def build_draft_mutant(name: str, program: pathlib.Path) -> None:
 
 class DraftOracle(RuntimeOracle):
     def plan_work(self, frees: bool) -> None:
-        """One script for after each copy of the memory. A long one makes the runtime copy once more."""
+        """Plans a script to run after each copy of the memory. One that writes a lot makes the runtime copy once
+        more."""
         def change() -> str:
             large = f"; truncate -s 12M /dev/shm/more; pages write /dev/shm/more 0 1 {self.random.randrange(99)}"
             return (f"{guest_writes.writes(self.random)}; pages write /dev/shm/a 0 50 {self.random.randrange(1 << 30)}; "
@@ -51,7 +52,7 @@ class DraftOracle(RuntimeOracle):
                 f"snapshot save {'--share' * shares} --name {name} {self.name}")
 
     def save_and_compare(self, tracks: bool, shares: bool) -> None:
-        """The snapshot is `drafted`."""
+        """Saves the snapshot `drafted`, and compares it with a dump of the guest."""
         output = self.run(self.save_command("drafted", tracks, shares))
         copies = int(self.run(f"cd {self.tools}; : > work; wc -l < copies"))
         expect(f"the memory was copied {copies} times", 1 <= copies <= (4 if tracks else 1), True)
@@ -96,7 +97,8 @@ class DraftOracle(RuntimeOracle):
         raise Mismatch(f"the mutant has survived: {dict(self.done)}")
 
     def kill_at_each_draft_step(self, tracks: bool) -> None:
-        """Until the flat files are exact. The guest must not notice a kill, and its next save must be right."""
+        """Kills a save at each of its steps, until its flat files are exact. The guest must not notice a kill, and its
+        next save must be correct."""
         killed_before, may_be_stopped = set(), False
         for step in itertools.count(1):
             self.run(f"cd {self.tools}; : > copies; for i in 1 2 3 4; do "

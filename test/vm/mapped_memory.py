@@ -3,9 +3,9 @@ import collections
 import re
 
 RAM_BYTES = 512 << 20
-# It writes 64 MiB that are not zero into the guest's memory.
+# This command writes 64 MiB that are not zero into the guest's memory.
 ALLOCATE = "head -c 67108864 /dev/zero | tr '\\0' x > /dev/shm/large"
-# It leaves little data in each of those huge pages: 15 of each 16 pages are zero again.
+# This command leaves little data in each of those huge pages: it zeroes 15 of every 16 pages.
 THIN_OUT = "cd /dev/shm; (head -c 4096 large; head -c 61440 /dev/zero) > part; cat $(yes part | head -n 1024) 1<> large"
 Owned = collections.namedtuple("Owned", "mib huge_mib")
 

@@ -28,7 +28,7 @@ def size(host, vm):
 
 
 def digests(directory):
-    """Of the data in a snapshot's files, apart from the hashes that only a push reads."""
+    """Returns the digests of a snapshot's disk files, without the hashes that only a push reads."""
     found = {}
     for path in directory.glob("cow.raw*"):
         if not path.name.endswith("hashes"):
@@ -51,7 +51,7 @@ def cut_power(host, vm):
 
 
 def expect_sound_disk(host, vm):
-    """Of a stopped VM with a flat disk."""
+    """The VM must be stopped, and have a flat disk."""
     subprocess.run(["e2fsck", "-pE", "journal_only", folder(host, vm) / "cow.raw"], capture_output=True, check=False)
     done = subprocess.run(["e2fsck", "-fn", folder(host, vm) / "cow.raw"], capture_output=True, text=True, check=False)
     expect(f"the status of e2fsck ({done.stdout[-2000:]})", done.returncode, 0)

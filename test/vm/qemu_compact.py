@@ -17,7 +17,7 @@ FILES = "/dev/shm/kept /kept /dev/shm/changed /changed"
 
 
 def write(host, name):
-    """40 MiB in the memory and on the disk. An existing file is overwritten in place."""
+    """Writes 40 MiB to the guest's memory and to its disk. An existing file is overwritten in place."""
     shell(host, "main", f"""head -c {MIB} /dev/urandom > /dev/shm/part
         for file in /dev/shm/{name} /{name}; do for i in $(seq 40); do cat /dev/shm/part; done | dd of=$file bs=1M conv=notrunc,fsync; done""")
 
@@ -41,7 +41,7 @@ def base_mib(host):
 
 
 def compact(host):
-    """What each base has lost, in MiB."""
+    """Compacts the VM, and returns how many MiB each base has lost."""
     before = base_mib(host)
     host.cocoon("vm", "compact", "main")
     return [old - new for old, new in zip(before, base_mib(host), strict=True)]

@@ -30,7 +30,7 @@ class Cluster(ImageCluster):
 
 
 def write_meminfo(node, available_mib):
-    """In place and at a fixed length, since the file is mounted."""
+    """The file is overwritten in place and at a fixed length, since it is bind-mounted."""
     with open(os.open(node.meminfo, os.O_WRONLY | os.O_CREAT), "w") as file:
         file.write(f"MemTotal: {HOST_MIB << 10} kB\nMemAvailable: {max(available_mib, 0) << 10:10} kB\n")
 
@@ -46,7 +46,8 @@ def used_mib(node):
 
 @contextlib.contextmanager
 def little_memory(node, spare_mib):
-    """Other programs take all but that much above the reserve. Yields the list of what was available."""
+    """Other programs take all memory but spare_mib above the reserve. Yields the list of the available amounts over
+    time."""
     budget, figures, ended = used_mib(node) + RESERVE_MIB + spare_mib, [], threading.Event()
 
     def follow():

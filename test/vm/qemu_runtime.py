@@ -123,7 +123,7 @@ def interrupted(host, call, fault, *words, step=1):
 
 
 def kill_hibernate_before_its_guest_ends(host):
-    """Its first signal thaws QEMU, and the second would kill it."""
+    """The hibernate is killed at its second signal. The first thaws QEMU, and the second would kill QEMU."""
     done = traced(host, ["--trace=pidfd_send_signal", "--inject=pidfd_send_signal:error=EPERM:signal=KILL:when=2"],
                   "vm", "hibernate", "--name", "saved", "main")
     expect(f"the end of the hibernate ({done.stderr})", (done.returncode, "saved" in snapshots(host)), (-signal.SIGKILL, True))

@@ -231,7 +231,7 @@ def tracks_no_writes_on_an_old_kernel(one, _two):
 
 @contextlib.contextmanager
 def held_in_its_draft(host, name):
-    """A save that stands still during the block, after its first copy of the memory. It has ended after the block."""
+    """Yields a save that is stopped after its first copy of the memory. After the block, it runs to its end."""
     words = ["strace", "-y", "--trace=fdatasync", "--inject=fdatasync:signal=STOP:when=3", host.sim, "snapshot", "save", "--share", "--name", name, "main"]
     with subprocess.Popen(words, env=host.env | {"ASAN_OPTIONS": "detect_leaks=0"}, stderr=subprocess.PIPE, text=True) as save:
         says("".join(itertools.takewhile(lambda line: "stopped by SIGSTOP" not in line, save.stderr)), "/memory-ranges>")

@@ -85,7 +85,7 @@ def has_large(host, vm, name, mib, step=20):
 
 
 def allocates_what_the_guest_has(host, overlay):
-    """The guest's journal and inodes are not among what it counts as used."""
+    """The guest's file system does not count its journal and inodes as used, so the limit allows for them."""
     most = used(host) + (used(host) + overlay.stat().st_size) // 100 + 48 * MIB
     wait(f"the overlay has at most {most // MIB} MiB", PATIENCE, lambda: allocated(overlay) <= most)
     print(f"     the guest has {used(host) // MIB} MiB; its overlay has {allocated(overlay) // MIB} MiB, and is {overlay.stat().st_size // MIB} MiB long",
@@ -261,7 +261,7 @@ def is_not_frozen_for_the_disks_that_it_has_left(host):
 
 @with_a_small_disk
 def is_thawed_without_its_mark(host):
-    """A full disk may have refused to create that file."""
+    """A full disk may have prevented the creation of the file `frozen`."""
     for thaw in (stop_of, resume):
         with excess(top_in(folder(host)), 3 * SMALL):
             expect_frozen(host, True)

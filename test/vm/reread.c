@@ -31,7 +31,7 @@ static void read_at(int fd, void *into, size_t count, uint64_t offset) {
         err(1, "read");
 }
 
-/* Returns the number of pages, whose entries of the page table it keeps. */
+/* Returns the number of the file's pages, and keeps their pagemap entries in `entries`. */
 static size_t locate_and_delete(const char *path) {
     int file = open_or_exit(path);
     size_t count = MIN((size_t)lseek(file, 0, SEEK_END) / PAGE_BYTES, PAGES_MAX);

@@ -78,7 +78,7 @@ static bool is_allowed(long result) {
     return result >= 0 || (errno != EPERM && errno != ENOSYS);
 }
 
-/* Only to itself, where it has no effect while the process runs. */
+/* The process signals only itself, on which SIGCONT has no effect while it runs. */
 static bool may_send_sigcont(void) {
     siginfo_t info = {.si_code = SI_QUEUE};
     long self = getpid();

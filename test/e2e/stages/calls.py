@@ -31,7 +31,7 @@ class Calls(Listener):
             connection.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
 
     def of(self, name):
-        """The time and the host of each call of that set."""
+        """Returns the time and the host of each call that the set's guest has made."""
         by_address = {host.address: host for host in hosts()}
         return [(moment, by_address[address]) for moment, address, request in sorted(self.received)
                 if request.startswith(f"GET /{name} ".encode())]
@@ -44,7 +44,7 @@ class Calls(Listener):
         until(f"a call of {name} from {host.name}", lambda: max(self.times(name, host), default=0) > now)
 
     def expect_route(self, name, *route):
-        """Its calls came from these hosts, one after the other, and still come from the last."""
+        """Expects that the set's calls came from these hosts, one after the other, and still come from the last."""
         self.await_next(name, route[-1])
         expect(f"the hosts from which {name} called", [host for host, _ in itertools.groupby(host for _, host in self.of(name))], [*route])
         say(f"  {len(self.of(name))} calls of {name} came from {', then '.join(host.name for host in route)}, and never from two hosts")

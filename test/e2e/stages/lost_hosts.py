@@ -18,7 +18,7 @@ DISCONNECT_SECONDS = 30
 
 
 def free_host():
-    """The one without the README's guest."""
+    """Returns the host that does not have the README's guest."""
     return other_than(Guest.of_readme().host())
 
 
@@ -66,7 +66,8 @@ def keep_operator_off(host):
 
 @contextlib.contextmanager
 def partitioned(host):
-    """From the control plane only, so its guests still reach the outside. A cloud controller tries to delete its virtual Node."""
+    """Partitions the host from the control plane only, so its guests still reach the outside. A cloud controller tries
+    to delete its virtual Node."""
     rules = (("INPUT", "-s", host.address, "-j", "DROP"), ("OUTPUT", "-d", host.address, "-j", "DROP"))
     for rule in rules:
         kubeadm.CONTROL_PLANE.run("iptables", "-I", *rule)
@@ -133,7 +134,7 @@ def await_old_vm(guest):
 
 
 def end_taint(host):
-    """Until then the agent runs, and the host takes no guests."""
+    """Removes the taint. Until then, the agent must run, and the host must take no guests."""
     await_return(host)
     expect_in("the reminder", f"{host.name} {TAINT}-", await_event(host.virtual_node, "StaleOutOfServiceTaint"))
     expect("the virtual Node is cordoned", get("node", host.virtual_node)["spec"].get("unschedulable"), True)

@@ -46,7 +46,8 @@ def drain():
 
 
 def refused_guard():
-    """A policy refuses pods with spec.nodeName. That shows until the policy is gone, and the guard then holds a drain."""
+    """An admission policy refuses pods with spec.nodeName, and so the guard pod. The refusal is reported until the
+    policy is removed, and the guard pod then holds up a drain."""
     other = Guest.of_readme().host()
     host, policies = other_than(other), {"api": "admissionregistration.k8s.io/v1"}
     policy = {"matchConstraints": {"resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]},

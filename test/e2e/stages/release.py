@@ -36,7 +36,8 @@ def expect_refusal(script, text):
 
 
 def create_checkout():
-    """It has this checkout's files and build, and a history of its own for the tag. Its changes stay in memory."""
+    """Creates an overlay of this checkout and its build, with a new git history for the tag. Its changes stay in
+    memory."""
     sh(f"""mkdir {CHECKOUT} {CHECKOUT}-upper {CHECKOUT}-work
            mount -t overlay -o lowerdir={REPO},upperdir={CHECKOUT}-upper,workdir={CHECKOUT}-work overlay {CHECKOUT}""")
     in_checkout("""rm -rf .git build/dist; git init -q; git add -A
@@ -70,7 +71,7 @@ def publish():
 
 
 def without_checkout(script, **variables):
-    """In an empty folder, where both checkouts are hidden."""
+    """Runs the script in an empty folder, with both checkouts hidden."""
     hide = f'mount -t tmpfs none {REPO}; mount -t tmpfs none {CHECKOUT}; cd "$(mktemp -d)"'
     return run("unshare", "--mount", "env", *(f"{name}={value}" for name, value in variables.items()), "sh", "-ec", f"{hide}\n{script}")
 

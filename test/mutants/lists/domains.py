@@ -26,7 +26,7 @@ MUTANTS = [
         "name": "domains-confirmed-during-a-drain",
         "scenario": "domains",
         "why": "a guest that is still to be saved runs under the old list",
-        # A terminating pod also counts as missing, so both checks go.
+        # A terminating pod also counts as missing, so the mutant removes both checks.
         "edits": [(PLAN + "network.c", '{OP_CONFIRMATION_PENDING, "it is terminating"}', '{OP_CONFIRMED, ""}'),
                   (OP + "pass/egress_confirmation.c", "= lacks_pods(pass, status);", "= lacks_pods(pass, status) && false;")],
     },

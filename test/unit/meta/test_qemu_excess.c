@@ -37,7 +37,7 @@ static enum cc_qemu_excess excess(void) {
     return cc_qemu_excess_of((struct cc_qemu_guest){getpid(), directory, MEMORY, STORAGE});
 }
 
-/* Beyond the file's end, which no limit on its length prevents. */
+/* Allocates beyond the file's end, which a limit on the file's length does not prevent. */
 static void allocate(int file, int64_t bytes) {
     ck_assert_int_eq(fallocate(file, FALLOC_FL_KEEP_SIZE, 0, CC_QEMU_SLACK_BYTES + bytes), 0);
 }

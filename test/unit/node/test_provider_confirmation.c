@@ -45,7 +45,7 @@ static void change(struct provider_bench *bench, const char *annotation, bool is
     provider_bench_sleep(100);
 }
 
-/* NULL: the pod has no such condition. */
+/* A status of NULL expects that the pod has no such condition. */
 static void expect_report(struct provider_bench *bench, const char *status, const char *number) {
     const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
     const struct cc_condition *found =

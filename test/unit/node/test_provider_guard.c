@@ -125,7 +125,7 @@ static void finds_an_error_where_no_ping_is_sent(struct provider_bench *bench) {
     expect(bench, 30000, "", VK_GUEST_RUNS);
 }
 
-/* As when the file system has no inode left. */
+/* A write fails although the disk has free space, as when the file system has no inode left. */
 static void reports_a_lack_of_space_that_it_cannot_measure(struct provider_bench *bench) {
     stop_at_an_error(bench, VK_STOP_DISK_FULL);
     expect(bench, 20000, "DiskFull", VK_GUEST_LACKS_SPACE);

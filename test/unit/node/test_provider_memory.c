@@ -129,7 +129,7 @@ static void become(int64_t now_available) {
     provider_bench_sleep(POLLS_MS);
 }
 
-/* Each is a string of the first letters of guests. */
+/* Both arguments list guests by the first letters of their names. */
 static void expect(struct provider_bench *bench, const char *paused, const char *chosen) {
     char found_paused[8] = "", found_chosen[8] = "";
 

@@ -1,4 +1,5 @@
-/* Goal: a node tells the truth about a guest's sync, and no guest holds its hibernate up that way. */
+/* Goal: a node reports the true result of a guest's sync, and a guest cannot block its hibernate by not completing the
+ * sync. */
 #include <check.h>
 #include <stdlib.h>
 

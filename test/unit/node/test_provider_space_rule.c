@@ -109,7 +109,7 @@ static const struct vk_vm *vm_of(struct provider_bench *bench) {
     return vk_entry_find(bench->provider, "ns", "demo-0")->vm;
 }
 
-/* What that save lacks: "" if it is admitted. */
+/* Returns why that save is refused, or "" if it is admitted. */
 static const char *try_save(struct provider_bench *bench, enum vk_space_save kind, int64_t free_bytes, bool *ret_base) {
     static struct cc_err err;
     struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
@@ -162,7 +162,7 @@ static void saves_leave_a_shutdown_its_space(struct provider_bench *bench) {
     ck_assert_str_eq(try_save(bench, VK_SPACE_SHUTDOWN, 0, NULL), "");
 }
 
-/* Each needs what it did in 0.6.0, although the host stays short. */
+/* Each save needs only as much free space as in 0.6.0, although the host stays short of space. */
 static void saves_that_add_no_shortage_need_only_fit(struct provider_bench *bench) {
     make_two(bench);
     provider_bench_make(bench, "third-0", OTHER_POD "=third," CC_KEY_MODE "=run");
@@ -174,7 +174,8 @@ static void saves_that_add_no_shortage_need_only_fit(struct provider_bench *benc
     expect_save_needs(bench, VK_SPACE_SUSPEND, GUEST + GIB);
 }
 
-/* Its files only move to the registry, unless another guest has them too. */
+/* A deleted guest's files only move to the local registry, so their space is credited, unless another guest shares
+ * them. */
 static void deleted_guest_is_credited_with_its_own_files(struct provider_bench *bench) {
     const int64_t pushed = IN_USE + 2 * GIB + 4 * GIB;
 
@@ -355,7 +356,7 @@ static void host_with_space_keeps_everything(struct provider_bench *bench) {
     ck_assert(!fake_host_has_snapshot(bench->host, N) && compactions == 1);
 }
 
-/* As when the hibernate of an earlier process has written its snapshot, and is about to stop the VM. */
+/* The snapshot looks as if a hibernate of the agent's previous process had written it, and was about to stop the VM. */
 static void snapshot_of_the_present_run_is_kept(struct provider_bench *bench) {
     make(bench);
     char *description = vk_save_describe(VK_SAVE_FINAL, vm_of(bench)->id, vm_of(bench)->started);

@@ -50,7 +50,8 @@ static void a_lower_number_never_follows(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-/* The snapshot whose disk a guest has booted has the memory and the size that its user has given up. */
+/* The first checkpoint after a reboot must not reuse the snapshot that was booted, which has the guest's discarded
+ * memory and its old size. */
 static void the_first_after_a_reboot_is_new(void *arg CC_UNUSED) {
     for (int has_booted = 0; has_booted < 2; has_booted++) {
         struct op_test t;
@@ -190,7 +191,7 @@ static void an_old_ready_condition_does_not_keep_it(void *arg CC_UNUSED) {
     lose_vm_then_mark_pod(true);
 }
 
-/* Its tag and its snapshot id are its name. */
+/* The name is also used as the tag and the snapshot id. */
 static void put_capture(struct op_test *t, const char *name, const char *time) {
     char *text cc_cleanup(cc_free_p) = cc_xasprintf(
         "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot','metadata':{'name':'%s','namespace':'ns',"
@@ -202,7 +203,7 @@ static void put_capture(struct op_test *t, const char *name, const char *time) {
     cc_memory_registry_put_snapshot(t->store, VM_M, name, name, IMG, "node-a");
 }
 
-/* Between the check of the blobs and the write of the copy. */
+/* The registry's garbage collection removes the snapshot between the check of its blobs and the write of the copy. */
 CC_YIELDS static int collect_newest(void *store, enum cc_registry_op op, const char *repository,
                                     const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
     if (op == CC_REGISTRY_PUT_MANIFEST) {

@@ -316,7 +316,7 @@ static bool is_exported(const char *sample) {
     return cc_text_contains(text.data, sample);
 }
 
-/* In the event, the condition and the gauge alike. */
+/* Expects the same report in the event, the condition and the gauge. */
 static void expect_unprotected(const char *reason, const char *cause) {
     const json_t *conditions = cc_json_path(fake_kube_get(t.api, "nodes", "", "h"), "status", "conditions", NULL);
     const json_t *condition = json_array_get(conditions, 0);
@@ -341,7 +341,7 @@ static void a_guard_that_does_not_run_is_reported(void) {
     expect_unprotected(NULL, NULL);
     set_guard_phase("Failed");
     expect_unprotected("HostGuardNotRunning", "is Failed");
-    /* Its replacement proves nothing until it runs, also to a new leader. */
+    /* The host stays unprotected until the guard's replacement runs, also under a new leader. */
     stop();
     start();
     ck_assert_pstr_eq(fake_kube_text(t.api, "pods", "sys", GUARD, "status/phase"), "Pending");
@@ -375,7 +375,8 @@ static void a_refusal_is_reported_and_soon_retried(void) {
         set_guard_phase("Running");
     wait_ms(3600000);
     expect_unprotected(refusals[t.row].reason, "by policy");
-    /* Once for each message: a retry after a refused sensor begins with the guard. */
+    /* The status is written once for each message. A retry after a refused sensor pod begins with the guard pod
+     * again. */
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/nodes/h/status"),
                       refusals[t.row].reason ? 1 + fault.skip : 0);
     fake_kube_heal(t.api);

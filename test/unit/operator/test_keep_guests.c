@@ -308,7 +308,8 @@ START_TEST(keep__a_failed_pod_that_has_a_guest) {
 }
 END_TEST
 
-/* Goal: a first domain list that is to be confirmed replaces a pod that has no node, and keeps one that has. */
+/* Goal: when a set gets its first domain list and asks for confirmation, an unscheduled pod is replaced, and a
+ * scheduled one is kept. */
 static void first_domain_list(void *arg CC_UNUSED) {
     for (size_t is_waiting = 0; is_waiting < 2; is_waiting++) {
         struct op_test t;

@@ -115,7 +115,7 @@ static void check_request(void *arg) {
     end(&t);
 }
 
-/* The guest would be saved, and then find no host, not even with its old size. */
+/* The reboot is refused, because the guest would be saved and then find no host, not even with its old size. */
 static void host_takes_no_pods(void *node_patch) {
     struct op_test t;
 
@@ -161,7 +161,8 @@ static void node_does_not_sync(void *arg CC_UNUSED) {
     end(&t);
 }
 
-/* The spec keeps the size of the new pod, since the old one would be an edit that this node rebuilds for. */
+/* The spec keeps the new pod's size. Reverting it would be an edit, for which the guest would be rebuilt on this
+ * node. */
 static void node_resumes(void *arg) {
     bool has_booted = *(const bool *)arg;
     struct op_test t;

@@ -75,8 +75,8 @@ END_TEST
 
 static const struct failed_load {
     const char *other, *patch; /* the platform of node-b, and its fields */
-    const char *required;      /* by the pod that has failed */
-    const char *next;          /* by the next pod; NULL = there is none */
+    const char *required;      /* the platform that the failed pod requires */
+    const char *next;          /* the platform that the next pod requires; NULL = there is no next pod */
 } failed_loads[] = {
     {ON_KIND("b"), "{" READY "}", NEEDED, NEEDED ",not.kind.a"},
     {NEEDED, "{" READY "}", NEEDED, NEEDED ",not.kind.a"},

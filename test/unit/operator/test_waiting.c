@@ -227,7 +227,7 @@ static void a_clone_that_does_not_fit_is_named(void *arg) {
     end();
 }
 
-/* The pod is not Ready already when its node finds the cause. */
+/* The pod is already not Ready when its node finds the cause. */
 static void a_guest_that_its_host_has_stopped_is_explained(void *arg) {
     begin(SPEC, 1);
 

@@ -328,7 +328,7 @@ static void put_guest(const char *name, const char *role, const char *node) {
             name, role, node));
 }
 
-/* The like Nodes a and b, with 2Gi each, and the main of prod/demo on a. */
+/* Creates two identical Nodes, a and b, with 2Gi each, and the main agent of prod/demo on a. */
 static void put_fleet(void) {
     fake_kube_add_resource(the.kube, "v1", "ResourceQuota", "resourcequotas", true);
     for (int name = 'a'; name <= 'b'; name++)

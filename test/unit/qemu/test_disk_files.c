@@ -134,7 +134,7 @@ static void expect_flattened(const struct changes *changes) {
     ck_assert(file_size(flat) == BYTES && read_all_at(flat, found, BYTES, 0) && memcmp(found, wanted, BYTES) == 0);
 }
 
-/* Through the runtime's reader, and through the one that pushes use. */
+/* Reads the saved disk through the runtime's reader, and through the one that pushes use. */
 static void expect_saved(void) {
     struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(directory, DISK_FILE);
     const struct changes changes = saved_changes(&saved, DISK_FILE);
@@ -270,7 +270,7 @@ static bool is_same_file(int a, int b) {
     return fstat(a, &first) == 0 && fstat(b, &second) == 0 && first.st_ino == second.st_ino;
 }
 
-/* The replacement ends after that many of its steps. */
+/* The replacement is interrupted after _i of its steps. */
 START_TEST(overlay__is_replaced_as_a_whole) {
     struct disk next cc_cleanup(disk_close) = {overlay_new(directory, BYTES), create("snapshot")};
     ck_assert(overlay_propose(directory, next));

@@ -144,7 +144,8 @@ static void nothing_has_changed(void *arg) {
     end(&move);
 }
 
-/* Several snapshots later, with other packs, or even of another guest. Only a file of another size is refused. */
+/* The draft is several snapshots old, has other packs, or is even of another guest. Only a file of another size is
+ * refused. */
 static void stale_draft(void *arg) {
     uint64_t seed = *(uint64_t *)arg;
     struct move move;

@@ -211,7 +211,7 @@ static int open_server(struct app *app, struct cc_err *err) {
     return rc ? cc_err_wrap(err, "VK_METRICS_ADDR=\"%s\"", app->options.metrics_addr) : CC_OK;
 }
 
-/* A session has its connection, and the pipes of a process. The soft limit is often 1,024. */
+/* Raises the soft limit of open files, which is often 1,024. Each session needs a connection and a process's pipes. */
 static void allow_descriptors(int64_t sessions) {
     enum { PER_SESSION = 16 };
     struct rlimit limit;
@@ -466,7 +466,7 @@ static void open_guest_network(struct app *app) {
     vk_guest_network_open(&app->guest_network, app->loop, vk_peers_nodes(app->peers), firewall);
 }
 
-/* host: host[:port] */
+/* `host` may end with a port. */
 static bool is_loopback(const char *host) {
     return (cc_text_starts_with(host, "127.") && host[strspn(host, "0123456789.:")] == '\0') ||
            cc_text_starts_with(host, "[::1]") || cc_text_starts_with(host, "localhost:") ||

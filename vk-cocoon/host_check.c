@@ -145,7 +145,8 @@ static struct vk_node_condition with_failed_upgrade(const struct vk_host_check *
                                    is_all ? "" : ". Also, ", is_all ? "" : found.message));
 }
 
-/* The cocoon CLI and older releases do not set the weight, and systemd resets that of a slice which is also a unit. */
+/* Each check sets the slice's weight, because the cocoon CLI and older releases do not, and systemd resets the weight
+ * of a slice that is also a unit. */
 static void update_weight(struct vk_host_check *check) {
     bool has_failed = check->slice && !cc_guest_slice_update_weight(check->slice);
 

@@ -23,7 +23,7 @@ struct vk_host_check {
     struct vk_node_condition condition;
     char message[VK_NODE_PROBLEM_BYTES];
     bool has_erofs;        /* once true, the program is not run again */
-    bool has_wrong_weight; /* and that has been logged */
+    bool has_wrong_weight; /* the last update of the slice's weight failed, which was logged */
 };
 
 /* Checks once and updates the condition. */

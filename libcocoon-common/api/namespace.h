@@ -8,7 +8,8 @@
 /* Decodes to a plain cc_object. */
 extern const struct cc_kube_resource cc_namespace_resource;
 
-/* Asks the API server. Fills *ret with strings in the arena; its uid is "" if there is no such namespace. */
+/* Reads the Namespace's metadata from the API server. The strings of *ret are in the arena, and its uid is "" if there
+ * is no such namespace. */
 CC_YIELDS CC_MUST_USE int cc_namespace_read(const struct cc_kube *kube, const char *name, struct cc_arena *arena,
                                             struct cc_object_meta *ret, struct cc_err *err);
 

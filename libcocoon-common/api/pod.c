@@ -141,7 +141,7 @@ static bool is_hostname_expression(const json_t *expression) {
            cc_text_equal(cc_json_text(expression, "operator"), "In");
 }
 
-/* A term selects a Node whose name is too long for a label by that name. */
+/* Returns the term's matchFields if they name a Node whose name is too long for a label, else its matchExpressions. */
 static const json_t *expressions_of(const json_t *term) {
     const json_t *fields = cc_json_member(term, "matchFields");
     const char *name = json_string_value(json_array_get(cc_json_member(json_array_get(fields, 0), "values"), 0));

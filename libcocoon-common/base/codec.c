@@ -101,7 +101,8 @@ char *cc_base64_encode(const void *bytes, size_t count) {
 
 #define NO_SYMBOL 0xff
 
-/* A table, because branches on the symbols of random data are mispredicted. It has both alphabets. */
+/* The decoder uses a table, because branches on the symbols of random data are mispredicted. The table covers both the
+ * standard and the URL-safe alphabet. */
 static void fill_symbol_values(uint8_t values[256]) {
     memset(values, NO_SYMBOL, 256);
     for (uint8_t i = 0; i < 64; i++)
@@ -110,7 +111,7 @@ static void fill_symbol_values(uint8_t values[256]) {
     values['_'] = values['/'];
 }
 
-/* Decodes groups of four symbols up to the first group that has another byte. Returns the number of groups. */
+/* Decodes groups of four symbols, and stops at the first group with any other byte. Returns the number decoded. */
 static size_t decode_whole_groups(const uint8_t values[256], const uint8_t *text, size_t length, uint8_t *to) {
     size_t groups = 0;
     for (; groups < length / 4; groups++, text += 4) {

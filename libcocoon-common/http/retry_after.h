@@ -4,8 +4,9 @@
 
 #include <stdint.h>
 
-/* The delay that `value` asks for, at most a day; 0 if it is NULL, malformed or in the past. A date counts from `date`,
- * the same response's header Date, and never from our clock. Without that header it gives 0. Pure. */
+/* Returns the delay that `value` asks for, at most a day, or 0 if it is NULL, malformed or in the past. A date in
+ * `value` is compared with `date`, the Date header of the same response, and never with our clock. Without that header,
+ * a date gives 0. Pure. */
 int64_t cc_retry_after_ms(const char *value, const char *date);
 
 #endif

@@ -4,7 +4,8 @@
 
 #include "kube/object.h"
 
-/* A cc_kube_resource's decode. *ret is a reference. It fails as cc_object_meta_decode does. */
+/* The `decode` function of a cc_kube_resource for such objects. *ret is a new reference. The errors are those of
+ * cc_object_meta_decode. */
 CC_MUST_USE int cc_object_decode_metadata(const json_t *json, struct cc_object **ret, struct cc_err *err);
 
 #endif

@@ -8,7 +8,8 @@
 void cc_work_queue_set_workers(struct cc_work_queue *queue, size_t workers);
 /* Ends the processing; the key runs again when it was added meanwhile. */
 void cc_work_queue_done(struct cc_work_queue *queue, const char *key);
-/* As cc_work_queue_add_rate_limited, but not before a server's Retry-After, up to five minutes, and a random part. */
+/* Like cc_work_queue_add_rate_limited, but waits at least asked_ms, a server's Retry-After. That delay is capped at
+ * five minutes, and then gets up to 20 % of jitter. */
 void cc_work_queue_add_failed(struct cc_work_queue *queue, const char *key, int64_t asked_ms);
 /* Waits for a key and marks it as being processed; *ret_key is borrowed until cc_work_queue_done. CANCELED, TIMEOUT. */
 CC_YIELDS CC_MUST_USE int cc_work_queue_get(struct cc_work_queue *queue, const char **ret_key, struct cc_err *err);

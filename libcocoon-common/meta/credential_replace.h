@@ -12,8 +12,8 @@
 const char *cc_credentials_replace(json_t *egress, const struct cc_strmap *secrets);
 /* Whether a spec.egress, as JSON text, names exactly that Secret for each of the domains. */
 bool cc_credentials_are_replaced(const char *egress, const struct cc_strmap *secrets);
-/* Whether it names another Secret for one of them. A domain that it lacks, or lists without a credential, gets no key.
- */
+/* Whether a spec.egress names a different Secret for one of the domains. A domain that it lacks, or lists without a
+ * credential, is no conflict, because its requests get no key. */
 bool cc_credentials_conflict(const char *egress, const struct cc_strmap *secrets);
 
 #endif

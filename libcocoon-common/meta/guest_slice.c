@@ -28,7 +28,7 @@ static int32_t read_number(const char *slice, const char *child, const char *nam
     return cc_parse_int32(text + strlen(label), 0, CC_CGROUP_WEIGHT_MAX, &number) ? number : 0;
 }
 
-/* 0 if the slice is not ours to change. */
+/* Returns the weight that the slice should have, or 0 if it is missing or has a child of another program. */
 static int32_t wanted_weight(const char *slice) {
     DIR *children = opendir(slice);
     bool is_shared = false;

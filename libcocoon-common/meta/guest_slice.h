@@ -7,7 +7,7 @@
 
 #define CC_CGROUP_WEIGHT_DEFAULT 100
 #define CC_CGROUP_WEIGHT_MAX 10000
-/* The child for the runtime's own processes. Each guest has a child vm-ID.scope. */
+/* The slice's child cgroup for the runtime's own processes. Each guest has its own child, vm-ID.scope. */
 #define CC_SLICE_CLI_SCOPE "vk-cocoon-cli.scope"
 
 /* Gives the slice at that path the sum of the weights of its guests that have a process, but at least the default and

@@ -6,8 +6,8 @@
 #define CC_KEY_GUARDED "cocoonstack.io/guarded-by"
 /* The operator removes it before it lists the host's pods to decide whether the guard can go. */
 #define CC_KEY_SCALE_DOWN_DISABLED "cluster-autoscaler.kubernetes.io/scale-down-disabled"
-/* A condition that is True while the host's guard is not running or a write for the host is refused, and else absent.
- */
+/* This condition is True while the host's guard pod is not running or a write for the host is refused. At all other
+ * times it is absent. */
 #define CC_NODE_CONDITION_UNPROTECTED "VMHostUnprotected"
 
 #endif

@@ -33,7 +33,8 @@ struct cc_lost_vm {
     bool needs_encryption;
     bool has_set; /* of an orphan: its set still exists */
     const char *namespace_uid;
-    const char *token; /* of meta/snapshot_owner.h: for the journal, and never for the Node */
+    /* The set's owner token (meta/snapshot_owner.h). It is stored in the journal, and never published on the Node. */
+    const char *token;
 };
 
 /* A new reference. NULL strings are left out. */

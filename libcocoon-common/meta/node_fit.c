@@ -48,7 +48,7 @@ void cc_fit_add_guest(struct cc_fit *fit, const json_t *pod) {
 
 /* --- labels ------------------------------------------------------------------------------------------------------- */
 
-/* Gt and Lt, which the operator never writes, match nothing. */
+/* The operators Gt and Lt match nothing here, since cocoon-operator never writes them. */
 static bool matches_expression(const json_t *labels, const json_t *expression) {
     const char *label = cc_json_text(labels, cc_text_or(cc_json_text(expression, "key"), ""));
     const char *test = cc_json_text(expression, "operator");

@@ -76,7 +76,7 @@ static bool is_essential(const char *trait) {
     /* These differ by stepping, microcode, firmware setting or a cloud's instance type. */
     static const char *const features[] = {"avx2", "avx512f", "avx512_vnni", "avx512_bf16", "amx_tile",
                                            "la57", "pku",     "rdseed",      "rtm"};
-    /* The same, and mitigations that also depend on the version of Linux or QEMU. */
+    /* The same features in QEMU's spelling, and mitigations that also depend on the version of Linux or QEMU. */
     static const char *const cpuid[] = {"avx2",     "avx512f",   "avx512vnni", "avx512-bf16", "amx-tile", "la57",
                                         "pku",      "rdseed",    "rtm",        "auto-ibrs",   "bhi-ctrl", "bhi-no",
                                         "fb-clear", "flush-l1d", "gds-no",     "ibpb-brtype", "rfds-no",  "tsx-ctrl"};

@@ -18,7 +18,8 @@
 #define CC_RUNTIME_LABEL CC_TRAIT_LABEL_PREFIX "runtime"
 /* Of a pod: the platform that its node affinity requires. */
 #define CC_KEY_PLATFORM "vm.cocoonstack.io/platform"
-/* Of a pod, a struct cc_refusal. It counts only with CC_POD_REASON_OTHER_PLATFORM or _NOT_LOADED. */
+/* A pod annotation that holds a struct cc_refusal. It is valid only while the pod's reason is
+ * CC_POD_REASON_OTHER_PLATFORM, _NOT_LOADED or _MEMORY_PRESSURE. */
 #define CC_KEY_PLATFORM_REFUSAL "vm.cocoonstack.io/platform-refusal"
 
 /* Empty if the text exceeds a limit, or a trait is no valid name of a label. The other functions read theirs so. */
@@ -29,16 +30,16 @@ const char *cc_platform_missing(const char *needed, const char *offered, struct 
 /* Without the CPU features that are not known to differ between hosts of one CPU model. They would double a pod's size.
  */
 const char *cc_platform_essentials(const char *platform, struct cc_arena *arena);
-/* Only the traits with CC_TRAIT_NOT. */
+/* Returns only the platform's exclusions, which are the traits that begin with CC_TRAIT_NOT. */
 const char *cc_platform_exclusions(const char *platform, struct cc_arena *arena);
-/* The trait that excludes the kind of a Node with these labels; "" if they name none. */
+/* Returns the exclusion that keeps a pod off all Nodes with the CC_TRAIT_KIND of these labels; "" if they have none. */
 const char *cc_platform_other_kind(const struct cc_strmap *labels, struct cc_arena *arena);
 /* "a host with ...", for messages. */
 const char *cc_platform_describe(const char *platform, struct cc_arena *arena);
 
 void cc_platform_add_labels(const char *platform, json_t *labels);
-/* An estimate of what the snapshot of a guest needs that has booted on a Node with these labels. It lacks the machine
- * type, since the labels do not say which one new guests get. */
+/* Estimates the platform that a snapshot needs if its guest has booted on a Node with these labels. The result lacks
+ * the machine type, since the labels do not say which one new guests get. */
 const char *cc_platform_of_new_guests(const struct cc_strmap *labels, struct cc_arena *arena);
 /* Adds the node affinity and CC_KEY_PLATFORM to a new pod that has no required affinity. Nodes that state no platform
  * remain eligible, but those with the platform's runtime are preferred. */

@@ -44,7 +44,8 @@ bool cc_pod_asks_to_confirm(const struct cc_object_meta *pod, const char *egress
            cc_text_equal(cc_strmap_text(&pod->annotations, CC_KEY_EGRESS), egress);
 }
 
-/* "" = none. Other edits of the set keep the value, so that they need no new confirmation. */
+/* Returns the value of CC_KEY_EGRESS_GENERATION, or "" for none. The pod keeps its value while its domain list stays
+ * the same, so other edits of the set need no new confirmation. */
 static const char *egress_generation_of(const struct cc_cocoonset *set, const char *egress,
                                         const struct cc_object_meta *present, struct cc_arena *arena) {
     char digest[CC_SHA256_HEX_BYTES];

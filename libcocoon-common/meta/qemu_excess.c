@@ -23,7 +23,7 @@ struct file {
 };
 
 struct usage {
-    struct file *files; /* those that are counted; the first is the disk */
+    struct file *files; /* the files that were counted; the first is the guest's disk */
     size_t count;
     int64_t disk_bytes, memory_bytes;
 };

@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Added to each multiple of the guest's size. */
+/* This slack is added to each limit of enum cc_qemu_excess. */
 #define CC_QEMU_SLACK_BYTES (INT64_C(256) << 20)
-/* A QEMU with 255 vCPUs has about 600. More than this are not measured, and count as CC_QEMU_EXCESS_EXTREME. */
+/* A QEMU with 255 vCPUs has about 600 descriptors. One that exceeds this limit counts as CC_QEMU_EXCESS_EXTREME. */
 #define CC_QEMU_DESCRIPTORS_MAX 4096
 
 /* Files on the disk's file system are compared with the guest's storage, and all others with its memory. The factor

@@ -3,7 +3,7 @@
 #ifndef CC_META_QEMU_LAYOUT_H
 #define CC_META_QEMU_LAYOUT_H
 
-/* In the directory of a VM, which also holds its console. The first is the name of the disk in a snapshot too. */
+/* These files are in the directory of a VM, beside its console. A snapshot's disk is also named CC_QEMU_FLAT_DISK. */
 #define CC_QEMU_FLAT_DISK "cow.raw"
 #define CC_QEMU_OVERLAY "cow.qcow2" /* the disk, unless there is a flat one */
 #define CC_QEMU_DISK_BASE "cow.base"
@@ -11,10 +11,10 @@
 #define CC_QEMU_PAUSED "paused"           /* an empty file, from `vm pause` until `vm unpause` or a cold boot */
 #define CC_QEMU_FROZEN "frozen"           /* an empty file, while `vm check` keeps QEMU frozen */
 
-/* In the directory of a snapshot. It and the disk may be layered (oci/layered_file.h). */
+/* This file is in the directory of a snapshot. Both it and the snapshot's disk may be layered (oci/layered_file.h). */
 #define CC_QEMU_SAVED_MEMORY "memory-ranges"
 
-/* QEMU's descriptor of the file in memory that is the guest's RAM, except where a base is mapped over it. */
+/* QEMU has the in-memory file that holds the guest's RAM under this descriptor. A base may be mapped over that file. */
 #define CC_QEMU_MEMORY_FD 3
 
 /* The exit status of a clone or restore whose QEMU has not loaded the devices' state. The guest has not run. */

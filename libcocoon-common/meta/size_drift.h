@@ -1,4 +1,4 @@
-/* The part of meta/drift.h that a reboot cannot apply. Pure. */
+/* Finds the drift (meta/drift.h) that a reboot cannot resolve, which is all drift but that of the sizes. Pure. */
 #ifndef CC_META_SIZE_DRIFT_H
 #define CC_META_SIZE_DRIFT_H
 

@@ -150,7 +150,7 @@ static bool is_shared(const struct cc_snapshot_owner *owner, const struct cc_sna
     return !bound || cc_text_is_empty(user->namespace_uids);
 }
 
-/* For an owner and a user whose namespaces have the same name. */
+/* Returns the refusal, or NULL, for an owner and a user whose namespaces have the same name. */
 static const char *origin_refusal(const struct cc_snapshot_owner *owner, const struct cc_snapshot_owner *user,
                                   struct cc_arena *arena) {
     if (!is_of_other_cluster(owner, user))

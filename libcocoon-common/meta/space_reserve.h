@@ -7,23 +7,24 @@
 #include <stdint.h>
 #include <sys/param.h>
 
-/* A shutdown writes only memory, but a guest can fill all of that at any time. Half of the file system is the most that
- * is set aside, so that a host with more memory than disk can still be used. */
+/* Returns the space that is kept for a shutdown. A shutdown writes only memory, but a guest can fill all of its memory
+ * at any time. At most half of the file system is kept, so that a host with more memory than disk can still be used. */
 static inline int64_t cc_space_for_shutdown(int64_t size, int64_t memory_of_guests) {
     return MAX(0, MIN(memory_of_guests, size / 2));
 }
 
-/* What the host's servers get in addition. */
+/* Returns the space that is kept for the host's servers, in addition to that for a shutdown. */
 static inline int64_t cc_space_for_servers(int64_t size) {
     return MIN(INT64_C(1) << 30, size / 4);
 }
 
-/* The file that vk-cocoon sets aside beyond the reserve, once it has twice that to spare, and frees on a full disk. */
+/* Returns the size of the ballast, a file that vk-cocoon deletes when the disk is full. It creates the file once twice
+ * that size is free beyond the reserve. */
 static inline int64_t cc_space_ballast(int64_t size) {
     return cc_space_for_servers(size) / 4;
 }
 
-/* The reserve is the first two. A host with less free space is short. */
+/* The reserve is the space for the servers plus that for a shutdown. A host with less free space is short of space. */
 static inline int64_t cc_space_reserve(int64_t size, int64_t memory_of_guests) {
     return cc_space_for_servers(size) + cc_space_for_shutdown(size, memory_of_guests);
 }

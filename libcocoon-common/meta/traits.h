@@ -17,6 +17,6 @@
 #define CC_TRAIT_MODEL "model."
 #define CC_TRAIT_BOOT_MODEL "boot-model." /* of the host's new guests; no snapshot needs it */
 #define CC_TRAIT_KIND "kind." /* a digest that hosts with the same traits and kernel share; no snapshot needs it */
-#define CC_TRAIT_NOT "not."   /* before another trait, which the host must lack; only the operator adds these */
+#define CC_TRAIT_NOT "not."   /* prefixes a trait that the host must lack; only the operator adds these */
 
 #endif

@@ -102,14 +102,15 @@ bool cc_registry_host_is_local(const char *host);
 
 /* --- registry_throttle.c ----------------------------------------------------------------------------------------- */
 
-/* A 429, or a 503 with Retry-After. Its request had no effect. */
+/* Whether the response is a 429, or a 503 with Retry-After. Such a request had no effect. */
 bool cc_registry_is_throttling(const struct cc_http_response *response);
 int64_t cc_registry_asked_ms(const struct cc_http_response *response); /* 0 = no delay is stated */
-/* cc_throttle_next_ms, within this client's patience. throttle starts as zero. */
+/* Like cc_throttle_next_ms, but also returns 0 once an impatient client should stop retrying. The caller zeroes
+ * *throttle before the first attempt. */
 int64_t cc_registry_throttle_ms(const struct cc_http_registry *registry, struct cc_throttle *throttle,
                                 int64_t asked_ms);
-/* After a whole call, whose result is *rc and err (not NULL). True once a patient client has waited to repeat it. A
- * wait that is cancelled replaces both. */
+/* Decides whether to repeat a whole call that has ended with *rc and *err; err must not be NULL. Returns true once a
+ * patient client has waited for a throttled call. If the wait is cancelled, its error replaces *rc and *err. */
 CC_YIELDS bool cc_registry_repeats_call(const struct cc_http_registry *registry, struct cc_throttle *throttle, int *rc,
                                         struct cc_err *err);
 

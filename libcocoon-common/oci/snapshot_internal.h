@@ -50,7 +50,7 @@ struct cc_pull_file {
     bool is_compressed;
     const struct cc_pull_piece *pieces; /* their contents, one after another, are the body (or its zstd form) */
     size_t piece_count;
-    const char *content; /* the body itself, in place of pieces or pages; NULL = none */
+    const char *content; /* the body itself, which then replaces pieces or pages; NULL = none */
 };
 struct cc_pull_plan {
     struct cc_pull_file *files; /* in output order; in the arena */
@@ -66,18 +66,19 @@ CC_MUST_USE int cc_pull_plan_make(const struct cc_manifest *manifest, const stru
 
 struct cc_page_table;
 struct cc_page_pull;
-/* cc_snapshot_pull_with of a v3 manifest at hand. *ret_pages says what the archive had; the caller frees it. */
+/* Like cc_snapshot_pull_with, for a v3 manifest that the caller has already read. *ret_pages lists the pages that were
+ * pulled, and the caller frees it. */
 CC_YIELDS CC_MUST_USE int cc_draft_pull(const struct cc_registry *registry,
                                         const struct cc_snapshot_pull_options *options,
                                         const struct cc_manifest *manifest, const struct cc_writer *sink,
                                         struct cc_page_table **ret_pages, struct cc_err *err);
-/* cc_snapshot_pull_with, but the archive has only what differs from those pages. The config that options->admit gets
- * lists what the import may add to the disk. UNSUPPORTED for a snapshot that is not v3. */
+/* Like cc_snapshot_pull_with, but the archive has only what differs from `pages`. The config that options->admit gets
+ * lists the space that the import may take on the disk. UNSUPPORTED for a snapshot that is not v3. */
 CC_YIELDS CC_MUST_USE int cc_draft_pull_changes(const struct cc_registry *registry,
                                                 const struct cc_snapshot_pull_options *options,
                                                 const struct cc_page_table *pages, const struct cc_writer *sink,
                                                 struct cc_err *err);
-/* Borrowed. Its map may be replaced before the first body. */
+/* Returns the pull's page table, borrowed. The caller may replace its map until the first file's body is written. */
 struct cc_page_table *cc_page_pull_table(const struct cc_page_pull *pull);
 /* Frees the pull, and gives the caller its table. */
 CC_YIELDS struct cc_page_table *cc_page_pull_end(struct cc_page_pull *pull);

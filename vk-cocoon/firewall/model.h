@@ -82,9 +82,10 @@ struct vk_firewall_guest {
     uint64_t rendered_version, installed_version; /* of the domains */
     bool has_stale_rules, has_stale_connections, needs_resolving;
     enum vk_enforcement_state reported;
-    char egress_generation[CC_EGRESS_GENERATION_BYTES]; /* the pod's, at the end of the last update */
-    enum vk_enforcement_state confirmation;             /* of that list */
-    struct vk_ticket ticket;                            /* vk_firewall_admit sets is_admitted at any time */
+    /* The pod's CC_KEY_EGRESS_GENERATION at the end of the last update. */
+    char egress_generation[CC_EGRESS_GENERATION_BYTES];
+    enum vk_enforcement_state confirmation; /* whether the domain list of that generation is enforced */
+    struct vk_ticket ticket;                /* vk_firewall_admit sets is_admitted at any time */
 };
 
 struct vk_port {

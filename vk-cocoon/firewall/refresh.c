@@ -44,7 +44,8 @@ static void refresh_hosts(struct vk_firewall *firewall) {
     vk_model_set_hosts(&firewall->model, cc_addresses_finish(&builder));
 }
 
-/* The previous process may have ended after it installed the list, and before it deleted the connections. */
+/* Whether the pod's domain list is not yet confirmed. The previous process may then have installed that list, and ended
+ * before it deleted the connections that the list denies. */
 static bool awaits_confirmation(const struct cc_pod *pod) {
     const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
     const struct cc_condition *given =

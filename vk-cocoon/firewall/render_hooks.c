@@ -102,7 +102,8 @@ static void render_to_others(struct vk_render *render, const char *hosts) {
 
 static void write_egress(struct vk_render *render) {
     VK_RULE(render, ICMP_ERRORS);
-    /* Without a handshake, one late datagram of a removed name's server would turn the guest's packets into replies. */
+    /* Only TCP has a handshake. With other protocols, one late datagram from the server of a removed name would make
+     * conntrack treat the guest's packets as replies. */
     VK_RULE(render, "ct direction reply ip saddr @confirmed ip daddr != %s meta l4proto != tcp drop", render->private);
     VK_RULE(render, "ct direction reply ip daddr vmap @egress_replies");
     VK_RULE(render, "ct direction reply accept");
@@ -117,7 +118,8 @@ static void write_ingress(struct vk_render *render) {
     VK_RULE(render, "ct direction reply accept");
     /* A server whose name has left the list must not revive the deleted connection from its side. */
     VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
-    /* The flow of a name that stays must be tracked again from the guest's side, or write_egress() would drop it. */
+    /* Conntrack must pick up the flow of a name that stays in the list from a packet of the guest. Otherwise the
+     * guest's packets would count as replies, and write_egress() would drop them. */
     VK_RULE(render, "ct state new ip daddr @confirmed ip saddr != %s meta l4proto != tcp drop", render->private);
     VK_RULE(render, "ip daddr vmap @ingress_baseline");
     VK_RULE(render, "ip daddr vmap @ingress");

@@ -12,10 +12,12 @@ void vk_problem_set(struct vk_firewall_problem *problem, const char *reason, con
 const struct vk_firewall_problem *vk_problem_of(const struct vk_firewall *firewall,
                                                 const struct vk_firewall_guest *guest);
 struct vk_enforcement vk_report_enforcement(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest);
-/* The port's `confirmation`, as of the last update. guest: the one with the pod's VM name, or NULL. */
+/* Implements `confirmation` of network/isolation.h, as of the last update. `guest` has the pod's VM name, or is
+ * NULL. */
 enum vk_enforcement_state vk_report_confirmation(const struct vk_firewall *firewall,
                                                  const struct vk_firewall_guest *guest, const struct cc_pod *pod);
-/* Before a guest leaves the model, which confirms any list of its pod. */
+/* Call this before a guest leaves the model. It reports a change of the pod, because the domain list of a pod without a
+ * guest counts as confirmed. */
 void vk_report_removal(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest);
 /* Publishes the Node's condition, and those of pods that have changed. */
 void vk_report_changes(struct vk_firewall *firewall);

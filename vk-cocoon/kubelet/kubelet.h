@@ -11,7 +11,8 @@
 #include "kubelet/host.h"
 #include "kubelet/serving.h"
 
-/* Connections, sessions, and connections to guests' loopback each have this limit for each pod, within the bounds. */
+/* Connections, sessions, and connections to guests' loopback each have the same limit. It grows with the node's pod
+ * capacity, between the minimum and the maximum. */
 #define VK_KUBELET_SESSIONS_PER_POD 2
 #define VK_KUBELET_SESSIONS_MIN 256
 #define VK_KUBELET_SESSIONS_MAX 4096
@@ -25,7 +26,7 @@ struct vk_kubelet_options {
     struct cc_tls_server *tls; /* NULL = clear text, for tests only */
     const char *node_name;
     const char *root_directory; /* COCOON_ROOT_DIR: consoles */
-    int64_t pods;               /* that the node can have */
+    int64_t pods;               /* the node's pod capacity */
 };
 int64_t vk_kubelet_session_limit(int64_t pods);
 

@@ -74,8 +74,8 @@ bool vk_capacity_set_storage(struct vk_capacity *capacity, struct cc_arena *aren
  * nothing changed. Amounts are those of api/pod_requests.h. */
 int64_t vk_capacity_share(struct vk_capacity *capacity, const char *resource, int64_t requested,
                           struct cc_arena *arena);
-/* The bytes of real memory that guests have: what is allocatable without overcommitting the host, beside other pods
- * that request so much. capacity: before vk_capacity_share. */
+/* Returns the bytes of real memory that guests can use without overcommitting the host, if the host's own pods request
+ * `requested` bytes. `capacity` must not have been lowered by vk_capacity_share. */
 int64_t vk_capacity_guest_memory(const struct vk_capacity *capacity, int64_t requested);
 /* Such an amount as a quantity, in the arena. */
 const char *vk_amount_format(const char *resource, int64_t amount, struct cc_arena *arena);

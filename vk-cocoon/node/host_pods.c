@@ -28,7 +28,7 @@ struct vk_host_pods {
     char *selector;
     struct cc_cache *cache;
     struct amounts left; /* for guests, by the last subtraction; INT64_MAX = not lowered */
-    int64_t memory;      /* that the pods requested then */
+    int64_t memory;      /* the bytes that the host's pods requested at the last subtraction */
     bool is_report_due;
 };
 

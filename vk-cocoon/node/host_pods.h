@@ -17,7 +17,7 @@ CC_YIELDS void vk_host_pods_free(struct vk_host_pods *pods);
 
 /* Lowers the allocatable CPU, memory and huge pages as vk_capacity_share does. New strings live in the arena. */
 void vk_host_pods_subtract(struct vk_host_pods *pods, struct vk_capacity *capacity, struct cc_arena *arena);
-/* The bytes that they requested at the last subtraction. NULL gives 0. */
+/* Returns the bytes of memory that the host's pods requested at the last subtraction, or 0 if `pods` is NULL. */
 int64_t vk_host_pods_memory(const struct vk_host_pods *pods);
 /* If a subtraction has lowered a resource further since the last call, lists the pods of the virtual Node `node`, and
  * records a Warning on it if they request more than is left. After a failed list, the next call tries again. */

@@ -21,7 +21,7 @@ struct vk_node_controller {
     struct vk_lease *lease;
     char *uid; /* of the Node that we last saw as ours, "" before registration */
     struct cc_fiber *status_fiber, *lease_fiber;
-    struct cc_event has_news; /* for the status */
+    struct cc_event has_news; /* makes the status fiber write at once */
 };
 
 struct vk_node_controller *vk_node_controller_new(struct cc_loop *loop,
@@ -165,7 +165,7 @@ static int compare_once(struct vk_node_controller *controller, bool heartbeat, s
         if (was_deleted)
             cc_log_warn("the Node object was deleted: creating it again", CC_KV("node", ref.name));
         rc = create(controller, err);
-        /* Its pods may have gone with it, in a partition that was too short for the Lease to show. */
+        /* The Node's pods may have been deleted with it, during a partition too short for the Lease to detect. */
         if (rc == 0 && was_deleted && controller->options.on_return)
             controller->options.on_return(controller->options.ctx);
         /* Somebody was faster: look at what is there now. */
@@ -265,7 +265,7 @@ int vk_node_controller_check(struct vk_node_controller *controller, bool heartbe
     return rc;
 }
 
-/* False when cancelled. */
+/* Waits until `due`, or until the status has changed. Returns false if the fiber is cancelled. */
 CC_YIELDS static bool await_turn(struct vk_node_controller *controller, struct cc_mono due) {
     struct cc_scope interval cc_cleanup(cc_scope_close);
     cc_scope_open(&interval, 0, false);

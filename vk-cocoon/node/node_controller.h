@@ -34,7 +34,8 @@ struct vk_node_controller_options {
     bool (*has_only_copy)(void *ctx);
     /* The Node's name was taken by another agent after registration: the process must exit 1. Must not yield. */
     void (*fatal)(void *ctx, const struct cc_err *err);
-    /* The API server responds again after an outage, or the Node was registered again. Must not yield. May be NULL. */
+    /* Called when the API server responds again after an outage, or the Node was registered again. It must not yield,
+     * and may be NULL. */
     void (*on_return)(void *ctx);
     void *ctx;
 };
@@ -55,7 +56,8 @@ void vk_node_controller_start(struct vk_node_controller *controller);
 CC_YIELDS CC_MUST_USE int vk_node_controller_check(struct vk_node_controller *controller, bool heartbeat,
                                                    struct cc_err *err);
 bool vk_node_controller_is_registered(const struct vk_node_controller *controller);
-/* These two take a controller, and are the callbacks of struct vk_memory_node. A change is written at once. */
+/* These are the callbacks of struct vk_memory_node, and ctx is the controller. A change of the pressure is written to
+ * the Node at once. */
 CC_NO_YIELD int64_t vk_node_controller_guest_memory(void *ctx);
 CC_NO_YIELD void vk_node_controller_report_memory(void *ctx, bool has_pressure);
 /* Ends both fibers. Node and Lease stay at the server (7.3). NULL is fine. */

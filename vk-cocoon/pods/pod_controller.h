@@ -47,8 +47,9 @@ CC_YIELDS CC_MUST_USE int vk_pod_controller_sync(struct vk_pod_controller *contr
 /* Starts the workers. */
 void vk_pod_controller_start(struct vk_pod_controller *controller);
 bool vk_pod_controller_is_running(const struct vk_pod_controller *controller);
-/* Lists the pods at once. After a partition the watch may back off for a minute, while guests that were failed over run
- * twice. It works from the start until the controller is freed, also during a drain. NULL is fine. */
+/* Lists the pods again at once. After a partition the watch may back off for a minute, and guests that have failed over
+ * would run twice meanwhile. It works from the controller's start until it is freed, also during a drain. NULL is
+ * fine. */
 void vk_pod_controller_reconnect(struct vk_pod_controller *controller);
 /* False before the first list, and while the pods cannot be listed or watched (cc_cache_is_current). */
 bool vk_pod_controller_is_current(const struct vk_pod_controller *controller);

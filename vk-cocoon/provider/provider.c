@@ -382,7 +382,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
     struct vk_entry *entry = find_tracked(provider, pod);
 
     if (entry) {
-        entry->has_left = false; /* an earlier list lacked it by mistake */
+        entry->has_left = false; /* the pod exists, even if an earlier list lacked it */
         vk_entry_observe(entry, pod);
         vk_status_note_watched(entry, pod);
         vk_entry_attach_rules(entry);

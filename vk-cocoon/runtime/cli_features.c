@@ -86,7 +86,7 @@ static int read_help(struct vk_cocoon_cli *cli, const char *group, const char *v
     return 0;
 }
 
-/* *ret: the output, in the arena. */
+/* *ret is the command's output, in the arena. */
 static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_arena *arena,
                         const char **ret, struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
@@ -134,7 +134,8 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
     }
     if (rc != 0)
         return rc;
-    /* In one step, since the operator rebuilds a resized guest if its Node lacks a trait for a moment. */
+    /* All traits are updated in one step, since the operator rebuilds a resized guest if its Node lacks a trait even
+     * for a moment. */
     vk_cli_platform_update(cli, version, boots_disks);
     *ret = cli->features = features;
     cli->has_features = true;

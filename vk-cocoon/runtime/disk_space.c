@@ -46,7 +46,7 @@ static int64_t bytes_of(const char *directory, const char *name) {
     return (int64_t)status_of(directory, name).st_blocks * S_BLKSIZE;
 }
 
-/* A base changes only when it is compacted, so its time tells it from an earlier file with the same inode. */
+/* A base's mtime distinguishes it from an earlier file with the same inode. Only compacting changes that time. */
 static void add_base(struct vk_guest_disk *disk, struct stat base) {
     disk->base_bytes += (int64_t)base.st_blocks * S_BLKSIZE;
     disk->own_base_bytes += base.st_nlink == 1 ? (int64_t)base.st_blocks * S_BLKSIZE : 0;
@@ -123,7 +123,7 @@ static struct vk_clone_cost download_cost(void *ctx, const char *hypervisor, con
     return cost;
 }
 
-/* verb: a literal that begins with "vm ". */
+/* `verb` must be a string literal that begins with "vm ". */
 static void init_call(struct vk_cli_call *call, const char *verb, const char *vm_id) {
     const char *const words[] = {"vm", verb + strlen("vm "), vm_id};
 

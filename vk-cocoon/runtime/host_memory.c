@@ -26,7 +26,7 @@ static bool read_file(const char *directory, const char *name, struct cc_buf *re
     return cc_file_read(path, ret, NULL) == 0 && ret->len > 0;
 }
 
-/* Of a line such as "RssAnon:   12 kB"; 0 if it is absent. */
+/* Returns the bytes of a line such as "RssAnon:   12 kB", or 0 if there is no line with that label. */
 static int64_t field_bytes(const struct cc_buf *text, const char *label) {
     const char *line = strstr(text->data, label);
     int64_t kib = 0;
@@ -89,7 +89,8 @@ static bool mentions(const struct cc_buf *words, const char *text) {
     return !cc_text_is_empty(text) && memmem(words->data, words->len, text, strlen(text));
 }
 
-/* The record's pid may be another process's by now. Every hypervisor has the VM's id or name in its arguments. */
+/* The command line is checked first, because the record's pid may belong to another process by now. Every hypervisor
+ * has the VM's id or name in its arguments. */
 static void set_kill_order(void *ctx, const struct vk_vm *vm, int order) {
     const struct vk_proc_memory *state = ctx;
     char *process cc_cleanup(cc_free_p) = process_of(vm);

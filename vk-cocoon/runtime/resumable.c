@@ -81,7 +81,7 @@ int vk_platform_check(const struct vk_runtime *runtime, const struct vk_resume_s
     *ret_needed = essentials;
     if (!*missing) {
         missing = cc_platform_missing(needed, offered_by(runtime), arena);
-        /* What is missing comes early, because messages cut a long list. */
+        /* The missing traits come right after the essential ones, because messages truncate a long list. */
         *ret_needed = cc_platform_union(cc_platform_union(essentials, missing, arena), needed, arena);
     }
     int rc = check_runtime(runtime, source->record, source->name, err);

@@ -128,7 +128,8 @@ void vk_drafts_free(struct vk_snapshots *snapshots) {
 
 /* --- importing ---------------------------------------------------------------------------------------------------- */
 
-/* Earlier releases also collect names of this form, and no pod may name one as its VM or image. */
+/* A draft is named like a pulled snapshot, because earlier releases also collect such names, and no pod may use one as
+ * its VM or image. */
 static char *new_name(struct vk_snapshots *snapshots, const struct cc_pod *pod) {
     char *purpose cc_cleanup(cc_free_p) =
         cc_xasprintf("draft %u of %s", ++snapshots->drafts_begun, cc_text_or(pod->base.meta.uid, ""));
@@ -153,7 +154,7 @@ CC_YIELDS static int admit(void *ctx, const struct cc_manifest *manifest, const 
     return guard->begin ? guard->begin(guard->ctx, &download, &admission->ticket, err) : 0;
 }
 
-/* It takes no slot of the pull gate, where the pulls of guests that are stopped would wait for it. */
+/* The import takes no slot of the pull gate, so that it never delays the pull of a guest that is already stopped. */
 CC_YIELDS static int import_base(struct vk_snapshots *snapshots, struct vk_draft *draft, const struct cc_manifest *base,
                                  struct cc_err *err) {
     struct admission admission = {snapshots, cc_pod_annotation(draft->pod, CC_KEY_VM_NAME), NULL};

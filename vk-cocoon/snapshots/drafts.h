@@ -20,16 +20,16 @@ struct vk_draft {
     struct cc_page_table *pages;
     struct vk_snapshot_lease lease;
     struct cc_mono expires;
-    bool is_spent; /* it only awaits its removal */
+    bool is_spent; /* the draft is of no further use, and awaits its removal */
 };
 struct vk_drafts {
-    struct vk_draft *first; /* those that are neither being imported, nor patched, nor removed */
-    struct cc_event is_due; /* a review */
+    struct vk_draft *first; /* the drafts that are not being imported, patched or removed */
+    struct cc_event is_due; /* set while the list has drafts to review */
 };
 struct vk_drafts *vk_snapshots_drafts(struct vk_snapshots *snapshots);
 /* Whether this host's runtime has drafts. */
 bool vk_drafts_are_supported(const struct vk_snapshots *snapshots);
-/* Whether the pod's set owns a manifest, and its namespace the manifest's key. */
+/* Whether the pod's set owns the manifest, and the manifest's key, if it has one, belongs to the pod's namespace. */
 bool vk_manifest_belongs_to(const struct cc_manifest *manifest, const struct cc_pod *pod);
 
 /* Imports a base that belongs to the pod, in place of any earlier draft of its VM. The caller has found that the pod
@@ -44,9 +44,9 @@ void vk_draft_spend(struct vk_snapshots *snapshots, struct vk_draft *draft);
 
 /* Removes the drafts that are spent, and returns whether there was one. A failure leaves the draft to the next call. */
 CC_YIELDS bool vk_drafts_remove_spent(struct vk_snapshots *snapshots);
-/* The same after marking all drafts on the list as spent. */
+/* Marks all drafts on the list as spent, and then acts like vk_drafts_remove_spent. */
 CC_YIELDS bool vk_drafts_clear(struct vk_snapshots *snapshots);
-/* Leaves their files to the next process. */
+/* Frees the list. The drafts' files stay, and the next process removes them. */
 void vk_drafts_free(struct vk_snapshots *snapshots);
 
 #endif

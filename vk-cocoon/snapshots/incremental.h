@@ -32,7 +32,8 @@ const char *vk_base_key(const struct vk_base *base);
  * set it to true; the caller then has to read the pushed snapshot back (snapshots/repair.h). */
 CC_YIELDS struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base,
                                              const char *target, const char *vm_name, bool *has_skipped);
-/* The same for a checkpoint, whose VM stays. With SNAPSHOT_CHECKPOINT_READ_BACK=daily it skips packs for good. */
+/* Like vk_base_open, for a checkpoint. With SNAPSHOT_CHECKPOINT_READ_BACK=daily it skips the packs that were intact
+ * within a day. No read-back follows, since the VM keeps running. */
 CC_YIELDS struct cc_page_table *vk_base_open_for_checkpoint(struct vk_snapshots *snapshots, const struct vk_base *base,
                                                             const char *target, const char *vm_name);
 

@@ -159,7 +159,8 @@ struct move {
     const struct cc_pod *pod; /* the same, decoded */
 };
 
-/* Drafts and packs are a tenant's memory, and whoever edits a set can name any node as its target. */
+/* Refuses a guest that could not be scheduled to this node. Drafts and packs hold a tenant's memory, and anyone who can
+ * edit a set can name any node as its target. */
 CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, const struct move *move,
                                          const struct cc_manifest *base, struct cc_err *err) {
     const struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
@@ -180,7 +181,7 @@ CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, c
     return obstacle ? cc_err_set(err, CC_DENIED, "this Node %s", obstacle) : 0;
 }
 
-/* The target of a drain is only a guess, which is worth nothing without a draft. */
+/* The target of a drain is only a guess, so without a draft it caches no packs. The target of a move does. */
 CC_YIELDS static int take_base(struct vk_snapshots *snapshots, const struct move *move, const char *vm_name,
                                const struct cc_manifest *base, struct cc_err *err) {
     int rc = check_may_come_here(snapshots, move, base, err);

@@ -118,8 +118,8 @@ struct vk_pull {
     char *namespace, *repository, *tag, *local, *flight;
     bool skip_if_local;
     char digest[CC_DIGEST_BYTES]; /* of the manifest that is pulled; "" until it is known */
-    void *ticket;                 /* of the guard */
-    struct vk_draft *draft;       /* that it patches; NULL = it pulls everything */
+    void *ticket;                 /* set by the download guard, which gets it back at the end */
+    struct vk_draft *draft;       /* the draft that this pull patches; NULL = it pulls everything */
     struct vk_pull *next;
 };
 
@@ -209,7 +209,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     return 0;
 }
 
-/* Whatever goes wrong with a draft, it is removed first, so that the whole snapshot has its space. */
+/* If the pull onto a draft fails, the draft is removed before the whole snapshot is pulled, which needs its space. */
 static int pull_with_draft(struct vk_pull *pull, struct cc_err *err) {
     struct vk_snapshots *snapshots = pull->snapshots;
     struct cc_err failure = {0};

@@ -64,7 +64,7 @@ int cc_blob_probe(struct cc_registry_session *session, const char *digest, struc
 bool cc_blob_is_readable(struct cc_registry_session *session, const char *digest) {
     struct cc_err failure = {0};
     int rc = cc_blob_probe(session, digest, &failure);
-    /* ECR serves no blob before a manifest names it. */
+    /* ECR serves no blob before a manifest names it, so a failed probe there is expected and needs no warning. */
     if (rc && rc != CC_CANCELED && rc != CC_THROTTLED && !session->registry->is_ecr)
         cc_log_warn("uploading a blob again; flush the registry's cache after each garbage collection",
                     CC_KV("repository", session->repository), CC_KV("error", failure.msg));

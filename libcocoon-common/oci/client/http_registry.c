@@ -254,7 +254,8 @@ static CC_NO_YIELD uint32_t layer_limit(void *ctx) {
     return ((const struct cc_http_registry *)ctx)->layer_limit;
 }
 
-/* The body of an operation that makes its call again while it is throttled. It uses the parameters ctx and err. */
+/* Expands to the body of a function that repeats `call` while the registry throttles it. The function must have the
+ * parameters ctx and err. */
 #define RETURN_REPEATED(call)                                                                                          \
     struct cc_throttle throttle = {0};                                                                                 \
     struct cc_err unused;                                                                                              \

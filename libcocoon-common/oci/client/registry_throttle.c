@@ -1,6 +1,6 @@
-/* A registry that throttles. A request is repeated within the deadline of its call (registry_fetch.c). A patient client
- * then repeats the whole call. Writes of manifests are left to their callers, because
- * what allowed them may not hold any longer. */
+/* Waits for a registry that throttles. registry_fetch.c repeats a single request within the deadline of its call, and a
+ * patient client then repeats the whole call. Only the caller may repeat the write of a manifest, because the check
+ * that allowed the write may no longer hold. */
 #include "http/retry_after.h"
 #include "obs/log.h"
 #include "oci/http_registry_internal.h"

@@ -1,6 +1,6 @@
-/* Writing: blobs as POST, PATCH, PUT, and manifests (contract/05 11.2). Only a throttled request without a body
- * of the blob is repeated alone. Otherwise the whole operation begins again, with a new upload session and the whole
- * body (11.4, field case F24). */
+/* Writing: blobs as POST, PATCH, PUT, and manifests (contract/05 11.2). A single request is repeated only if it was
+ * throttled and carries none of the blob. Otherwise the whole operation begins again, with a new upload session and the
+ * whole body (11.4, field case F24). */
 #include <inttypes.h>
 #include <string.h>
 
@@ -330,7 +330,8 @@ int cc_registry_put_blob(void *ctx, const char *repository, const char *digest, 
         if (rc == 0)
             rc = upload_once(&upload, force, err);
         bool again = (cc_registry_code_is_retried(rc) || upload.temporary) && attempt < CC_REGISTRY_ATTEMPTS;
-        /* Any other request has used up the patience of an impatient client already. */
+        /* A request without the blob was already repeated while it was throttled. So an impatient client waits here
+         * only if the request with the blob was refused. */
         bool waits = rc == CC_THROTTLED && (registry->is_patient || upload.is_body_refused);
         int64_t ms = waits ? cc_registry_throttle_ms(registry, &throttle, err->retry_after_ms) : 0;
         if (rc == 0 || !(again || ms > 0) || rewind_body(&upload) != 0) {
@@ -387,7 +388,7 @@ int cc_registry_stream_blob(void *ctx, const char *repository, int64_t size, con
     }
     if (rc == 0)
         rc = stream_once(&upload, digest, err);
-    /* The caller sends the blob again as soon as this returns. */
+    /* The caller sends a throttled blob again as soon as this function returns, so a patient client waits here. */
     int slept = rc;
     if (err && !cc_registry_repeats_call(ctx, &(struct cc_throttle){0}, &slept, err))
         rc = slept;

@@ -101,8 +101,9 @@ static CC_YIELDS int mount(const struct opening *opening, const char *digest, st
     return rc || is_mounted ? rc : cc_err_set(err, CC_PROTOCOL, "the registry did not mount blob %s", digest);
 }
 
-/* ECR serves a mounted blob only once a manifest of the target names it. Its packs are then read in their source, and
- * the push checks them in the target after its manifest. */
+/* ECR serves a mounted blob only once a manifest in the target repository names it. If the target does not serve the
+ * first mounted blob, the packs are read from the source repository, and the push checks them in the target after it
+ * has written its manifest. */
 static CC_YIELDS int choose_repository(struct opening *opening, struct cc_err *err) {
     const struct cc_base_options *options = opening->options;
     const struct cc_pack *first = opening->table->packs;
@@ -120,7 +121,7 @@ static CC_YIELDS int choose_repository(struct opening *opening, struct cc_err *e
     return cc_code_is_transient(rc) ? rc : 0;
 }
 
-/* Every kind of check reads from both blobs, so their mounts need no check of their own. */
+/* Every kind of check accesses both the pack and its index, so their mounts need no check of their own. */
 static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *pack, struct cc_err *err) {
     const struct cc_page_source *target = &opening->target;
     int rc = mount(opening, pack->index_digest, err);

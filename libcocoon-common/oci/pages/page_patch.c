@@ -17,8 +17,8 @@
 struct cursor {
     const struct cc_page_table *table;
     struct cc_extent_reader extents;
-    struct cc_extent rest; /* begins with the present page, which is NO_PAGE after the last */
-    uint32_t at, count;    /* in hashes */
+    struct cc_extent rest; /* the rest of the current extent; its `page` is NO_PAGE after the last page */
+    uint32_t at, count;    /* the index of the current page in `hashes`, and the number of hashes there */
     uint8_t hashes[CC_FRAME_PAGES][CC_SHA256_BYTES];
 };
 
@@ -55,7 +55,7 @@ static int advance(struct cursor *cursor, struct cc_err *err) {
 struct changes {
     struct cursor wanted, present;
     struct cc_sha256 *file_digest, *delta_digest;
-    struct cc_layered_extents ranges; /* of the file */
+    struct cc_layered_extents ranges; /* the ranges in which the file differs from the draft */
     struct cc_buf sources;            /* the encoded extents of the delta, except for `last` */
     struct cc_extent last;
     uint32_t pages, delta_pages;
@@ -109,7 +109,8 @@ static int compare_page(struct changes *changes, struct cc_err *err) {
     return rc ? rc : advance(wanted, err);
 }
 
-/* A delta is written twice, so one with most of the pages would be slower than the whole file. */
+/* Compares a file with the draft's. The file stays whole if more than half of its pages differ, because a delta is
+ * written twice and would then be slower. */
 static int compare(struct changes *changes, const struct cc_paged_file *file, struct cc_err *err) {
     uint8_t digest[CC_SHA256_BYTES];
     int rc = 0;

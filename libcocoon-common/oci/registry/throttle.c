@@ -26,7 +26,7 @@ int64_t cc_throttle_next_ms(struct cc_throttle *throttle, int64_t asked_ms) {
     if (have_waits_ended)
         return 0;
     int64_t base_ms = throttle->base_ms, ms = MAX(asked_ms, base_ms << MIN(throttle->count, DOUBLINGS_MAX));
-    /* All hosts share one limit, and would otherwise return at the same moment. */
+    /* All hosts share the registry's rate limit, and without jitter they would retry at the same moment. */
     ms += (int64_t)cc_random_below((uint64_t)MIN(ms / 2, 10 * base_ms) + 1);
     if (throttle->count++ == 0)
         throttle->until = cc_mono_add_ms(cc_now_mono(), CC_THROTTLE_MS);

@@ -31,7 +31,7 @@ struct pull {
     struct cc_page_pull *pages;        /* of a v3 snapshot, else NULL */
     size_t window;                     /* pieces that are fetched at once; 0 = one after another */
     int64_t mtime_s;                   /* the same for all entries */
-    const struct cc_page_table *draft; /* whose pages are left out; NULL = none */
+    const struct cc_page_table *draft; /* the pull leaves out the pages that this draft has; NULL = none */
     struct cc_arena arena;             /* of the config and the plan */
 };
 
@@ -263,7 +263,7 @@ static void list_changes(struct pull *pull, struct cc_snapshot_config *config) {
     }
 }
 
-/* An admission may wait, so it must not hold the gate. */
+/* options->admit may wait for space, so this runs before the pull takes a slot of the gate. */
 static CC_YIELDS int open_and_admit(struct pull *pull, const struct cc_manifest *manifest,
                                     struct cc_snapshot_config *ret, struct cc_err *err) {
     const struct cc_snapshot_pull_options *options = pull->options;
@@ -307,7 +307,7 @@ static CC_YIELDS int pull_gated(struct pull *pull, const struct cc_manifest *man
     return rc;
 }
 
-/* A NULL manifest stands for that of the tag. ret_pages may be NULL. */
+/* If `manifest` is NULL, the manifest of options->tag is fetched. ret_pages may be NULL. */
 static CC_YIELDS int run(struct pull *pull, const struct cc_manifest *manifest, struct cc_page_table **ret_pages,
                          struct cc_err *err) {
     const struct cc_snapshot_pull_options *options = pull->options;

@@ -8,7 +8,8 @@
 
 /* Reads the note that the last process may have left. */
 void vk_copy_removal_load(struct vk_provider *provider);
-/* With its fork baseline. UNAVAILABLE while another removal is pending. After an error this one may be. */
+/* Removes a local copy and its fork baseline. UNAVAILABLE while another removal is pending. After any other error, this
+ * removal may still be pending. */
 CC_YIELDS CC_MUST_USE int vk_copy_remove(struct vk_provider *provider, const char *vm_name, const char *snapshot_id,
                                          struct cc_err *err);
 /* Returns 0 when no removal is pending for that VM name; NULL = for any. */

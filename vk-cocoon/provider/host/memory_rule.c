@@ -62,7 +62,8 @@ static void count_promises(const struct vk_provider *provider, struct vk_memory_
     }
 }
 
-/* needed: what the guest has used before. It must fit above the margin, or the guest would cause the next shortage. */
+/* `needed` is the memory that the guest has used before. It must fit above the reserve and the margin, or the guest
+ * would cause the next shortage. */
 static int admit(struct vk_entry *entry, int64_t size, int64_t needed, struct cc_err *err) {
     struct vk_provider *provider = entry->provider;
     struct vk_memory_balance balance;

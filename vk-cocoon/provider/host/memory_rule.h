@@ -8,26 +8,29 @@
 
 #include "provider/state/entry.h"
 
-#define VK_MEMORY_PROMISE_MS 60000 /* a resumed guest takes its memory only as it touches it */
-#define VK_MEMORY_EVICTED_MAX 4096 /* beyond that, the oldest is forgotten */
+/* An admitted guest's memory counts as taken for this long, because a resumed guest allocates it only on first use. */
+#define VK_MEMORY_PROMISE_MS 60000
+#define VK_MEMORY_EVICTED_MAX 4096 /* the node remembers this many evicted guests, and forgets the oldest first */
 
 struct vk_memory_balance {
     int64_t total, available;
     int64_t reserve; /* for what guests allocate before they are paused, and for their saves */
-    int64_t margin;  /* above the reserve; it ends a shortage */
-    int64_t excess;  /* of the guests' sizes over their share; positive on a host that is overfilled */
+    int64_t margin;  /* a shortage ends once this much is available above the reserve */
+    int64_t excess;  /* the guests' sizes minus their share; positive on a host that is overfilled */
     int64_t guests;
 };
-/* False without options.memory, or while the host's memory is unknown. */
+/* Measures the host's memory. Returns false without options.memory, or while that memory is unknown. */
 bool vk_memory_weigh(const struct vk_provider *provider, struct vk_memory_balance *ret);
 /* Whether the entry has a VM of this host that should have a process. */
 bool vk_memory_counts(const struct vk_entry *entry);
 
-/* The guest is leaving for lack of memory, and will not be started here again unless that much is available. */
+/* Records the memory use of a guest that is evicted for lack of memory. If it would overfill this host again, it is
+ * started here only when that much is available. */
 void vk_memory_note_evicted(const struct vk_entry *entry);
 
 /* Both return LIMIT, with the missing amount, if the new guest would overfill the host and does not fit. They do not
- * yield. size: of the guest's memory. source: NULL = unknown. directory: as for vk_space_admit_clone. */
+ * yield. `size` is that of the guest's memory, `source` is NULL if unknown, and `directory` is as for
+ * vk_space_admit_clone. */
 CC_MUST_USE int vk_memory_admit_boot(struct vk_entry *entry, int64_t size, struct cc_err *err);
 CC_MUST_USE int vk_memory_admit_clone(struct vk_entry *entry, const struct vk_snapshot_record *source,
                                       const char *directory, bool is_fork, struct cc_err *err);

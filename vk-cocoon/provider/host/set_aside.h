@@ -14,10 +14,11 @@ CC_YIELDS CC_MUST_USE int vk_set_aside_judge(struct vk_provider *provider, const
                                              struct cc_err *err);
 /* state: SAVING or DISCARDING. */
 void vk_set_aside(struct vk_provider *provider, const struct vk_vm *vm, enum cc_lost_state state);
-/* For a VM without a pod whose set may start its guest elsewhere at any time. A pod that adopts it connects it again.
- */
+/* Disconnects a VM that has no pod from the network, because its set may start the guest elsewhere at any time. A pod
+ * that adopts the VM connects it again. */
 void vk_vm_disconnect(struct vk_provider *provider, const struct vk_vm *vm);
-/* At the start, before any network rule is replaced: disconnects the VM again if it was set aside or has such a set. */
+/* Disconnects a VM that was set aside, or is an orphan whose set still exists. The startup calls this before it
+ * replaces any network rule. */
 void vk_set_aside_inherit(struct vk_provider *provider, const struct vk_vm *vm);
 
 /* Whether the pod may have the VM of its name. CONFLICT: it is set aside, or is the guest of another set. Any other

@@ -19,7 +19,7 @@
 /* --- admission ---------------------------------------------------------------------------------------------------- */
 
 struct request {
-    const char *what, *remedy; /* remedy NULL = REMEDY */
+    const char *what, *remedy; /* a NULL remedy stands for REMEDY */
     struct vk_space_demand demand;
 };
 
@@ -31,7 +31,8 @@ static bool fits_now(const struct vk_provider *provider, const struct vk_space_d
     return vk_space_weigh(provider, demand, true).missing <= 0;
 }
 
-/* One slow QEMU must not hold up the others' operations, and a shutdown needs the worker of the pod that waits here. */
+/* Asks running guests to free space until the demand fits. The deadline keeps one slow QEMU from holding up other
+ * operations. A shutdown ends the loop, because it needs the worker of the pod that waits here. */
 CC_YIELDS static void relieve_guests(struct vk_provider *provider, const struct vk_space_demand *demand) {
     bool was_shutting_down = provider->is_shutting_down;
     CC_DEADLINE_MS(VK_SPACE_WAIT_MS);
@@ -106,8 +107,9 @@ CC_YIELDS static int admit(struct vk_provider *provider, const struct request *r
 
 /* --- saves and pushes --------------------------------------------------------------------------------------------- */
 
-/* Any registry may be on this file system, so a push must fit beside the servers. But only one on loopback is taken to
- * be: elsewhere, hibernating guests is how a host that is short recovers. */
+/* Any registry may be on this file system, so a push must leave the servers' space free while it runs. But the pushed
+ * data counts as staying only if the registry is on loopback. Otherwise a host that is short of space could not recover
+ * by hibernating guests. */
 static void add_push(const struct vk_provider *provider, int64_t bytes, struct vk_space_demand *demand) {
     if (!vk_registry(provider))
         return;
@@ -130,10 +132,10 @@ static struct vk_entry *entry_of(const struct vk_provider *provider, const struc
 
 struct save {
     struct request request;
-    struct vk_space_demand with_base; /* if it writes a new base too */
+    struct vk_space_demand with_base; /* the demand if the save also writes a new base */
 };
 
-/* A save that stops the guest links its disk, and writes only its memory. used_base_bytes: INT64_MAX = unknown. */
+/* A save that stops the guest links its disk, and writes only its memory. used_base_bytes is INT64_MAX if unknown. */
 static struct save plan_save(const struct vk_provider *provider, const struct vk_vm *vm, enum vk_space_save kind,
                              int64_t used_base_bytes) {
     struct save save = {.request = {.what = "saving the guest"}};
@@ -154,7 +156,7 @@ static struct save plan_save(const struct vk_provider *provider, const struct vk
                                        .is_optional = is_for_forks};
     if (kind == VK_SPACE_SHUTDOWN)
         return save;
-    /* Its memory is not in the reserve, and its snapshot stays for as long as the registry is down. */
+    /* The reserve does not cover a lost VM's memory, and its snapshot stays for as long as the registry is down. */
     if (kind == VK_SPACE_LOST) {
         demand->push_bytes = provider->options.has_local_registry ? pushed : 0;
         demand->lasting_bytes = demand->bytes + demand->push_bytes;
@@ -177,7 +179,8 @@ static struct save plan_save(const struct vk_provider *provider, const struct vk
     return save;
 }
 
-/* Only the runtime can tell how much of its bases a guest still has, so it is asked only if their size is too much. */
+/* Only the runtime can tell how much of its bases a guest still uses. It is asked only if the save does not fit when
+ * the bases count in full. */
 CC_YIELDS static struct save prepare_save(struct vk_provider *provider, const struct vk_vm *vm,
                                           enum vk_space_save kind) {
     struct save save = plan_save(provider, vm, kind, INT64_MAX);

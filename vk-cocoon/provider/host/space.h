@@ -1,8 +1,9 @@
 /* Admits every boot, save, push, download and clone, by what it demands of the host (host/space_rule.h).
  *
- * An admission replaces what *claim has held. If the operation does not fit, caches and drafts go first, and running
- * guests give back what they can. If it fits only without the claims of others, it waits for those. LIMIT, with the
- * missing amount and the remedy, and without a claim, when it is refused; otherwise only CANCELED or TIMEOUT. */
+ * An admission replaces what *claim has held. If the operation does not fit, caches and drafts are removed first, and
+ * running guests free what they can. If it fits only without the claims of other operations, it waits for those. A
+ * refusal returns LIMIT, with the missing amount and the remedy, and leaves no claim. The only other errors are
+ * CANCELED and TIMEOUT. */
 #ifndef VK_PROVIDER_HOST_SPACE_H
 #define VK_PROVIDER_HOST_SPACE_H
 
@@ -30,7 +31,7 @@ enum vk_space_save {
 CC_YIELDS CC_MUST_USE int vk_space_admit_save(struct vk_provider *provider, const struct vk_vm *vm,
                                               enum vk_space_save kind, struct vk_space_claim *claim,
                                               struct cc_err *err);
-/* Whether it would fit if nothing else were in progress. Frees space likewise. */
+/* Whether the save would fit if nothing else were in progress. It frees space as an admission does. */
 CC_YIELDS bool vk_space_fits_save(struct vk_provider *provider, const struct vk_vm *vm, enum vk_space_save kind);
 /* The push of a local snapshot whose save did not include it. */
 CC_YIELDS CC_MUST_USE int vk_space_admit_push(struct vk_provider *provider, const struct vk_snapshot_record *snapshot,
@@ -55,7 +56,7 @@ struct vk_space_guest {
 CC_YIELDS CC_MUST_USE int vk_space_admit_clone(struct vk_provider *provider, struct vk_space_guest guest,
                                                const struct vk_snapshot_record *source, const char *directory,
                                                struct vk_space_claim *claim, struct cc_err *err);
-/* A download together with its first clone. Of the config, the hypervisor, the memory and the files' sizes count. */
+/* Admits a download together with its first clone. It uses the config's hypervisor, memory size and file sizes. */
 CC_YIELDS CC_MUST_USE int vk_space_admit_download(struct vk_provider *provider, struct vk_space_guest guest,
                                                   const struct cc_snapshot_config *config, struct vk_space_claim *claim,
                                                   struct cc_err *err);

@@ -5,7 +5,7 @@
 #include "obs/log.h"
 #include "provider/host/space_rule.h"
 
-#define DRIFT_BYTES (INT64_C(64) << 20) /* that logs and the host's servers may take meanwhile */
+#define DRIFT_BYTES (INT64_C(64) << 20) /* what logs and the host's servers may write before the resume */
 #define BALLAST_BYTES_MAX cc_space_ballast(INT64_MAX)
 
 void vk_pauses_load(struct vk_provider *provider) {

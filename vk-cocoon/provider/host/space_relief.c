@@ -7,16 +7,17 @@
 
 #define POLL_MS 1000
 #define TURN_MS 120000
-#define IDLE_FACTOR 20 /* a guest whose turn takes long waits that many times as long for its next */
+#define IDLE_FACTOR 20 /* after a turn, a guest also waits this many times the turn's duration */
 
-/* Until its pod has the VM's id, the guest counts as being in its snapshot. */
+/* Until the pod is annotated with the VM's id, the snapshot still counts as the guest's state and must stay. */
 static bool is_handed_out(const struct vk_entry *entry) {
     return entry->vm && entry->state.vm == VK_VM_UP && entry->observed &&
            cc_text_equal(cc_pod_annotation(entry->observed, CC_KEY_VM_ID), entry->vm->id);
 }
 
-/* The guest's next save would replace this snapshot. The VM is inspected after it, and it is removed by its id, so a
- * save that begins meanwhile keeps what it makes. */
+/* Removes the local snapshot from which a running guest has resumed, which its next save would replace anyway. The VM
+ * is inspected after the snapshot, and the snapshot is removed by its id, so a save that begins meanwhile keeps its
+ * result. */
 CC_YIELDS static int remove_earlier_save(struct vk_entry *entry, const struct vk_vm *known, struct cc_err *err) {
     struct vk_provider *provider = entry->provider;
     const struct vk_runtime *runtime = &provider->options.runtime;
@@ -38,7 +39,7 @@ CC_YIELDS static int remove_earlier_save(struct vk_entry *entry, const struct vk
     return vk_snapshot_remove(provider, copy->id, err);
 }
 
-/* The registry still has all that is left of bases that it had. */
+/* Compacting only frees parts of the bases, so bases that were pushed before still count as pushed. */
 CC_YIELDS static int compact(struct vk_entry *entry, const struct vk_vm *vm, int64_t *ret_used, struct cc_err *err) {
     const struct vk_disk_space *port = &entry->provider->options.disk_space;
     struct vk_guest_disk before, after;

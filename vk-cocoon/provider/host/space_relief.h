@@ -5,13 +5,13 @@
 
 #include "provider/state/entry.h"
 
-#define VK_RELIEF_INTERVAL_MS 10000 /* at least, between two turns of one guest */
+#define VK_RELIEF_INTERVAL_MS 10000 /* the shortest time before a guest's next turn is due */
 
-/* Returns how many bytes of its bases the guest still uses, or INT64_MAX when unknown. */
+/* Frees what the guest can give back. Returns how many bytes of its bases it still uses, or INT64_MAX if unknown. */
 CC_YIELDS int64_t vk_space_relieve(struct vk_entry *entry);
-/* The same for one guest whose turn is due. False if there is none. */
+/* Calls vk_space_relieve for one guest whose turn is due. Returns false if there is none. */
 CC_YIELDS bool vk_space_relieve_next(struct vk_provider *provider);
-/* Until cancelled. Guests take their turns for as long as the host is short. */
+/* Runs until cancelled, and relieves the guests in turn for as long as the host is short of space. */
 CC_YIELDS void vk_space_relief_loop(void *provider);
 
 #endif

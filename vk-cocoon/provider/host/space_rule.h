@@ -19,7 +19,9 @@ struct vk_space_demand {
     int64_t lasting_bytes; /* that stay on this disk afterwards; negative if it frees space */
     int64_t memory_bytes;  /* of a guest that it starts; negative if it stops one */
     bool is_optional;      /* it must leave the whole reserve afterwards */
-    bool undoes_pause;     /* it is exempt from the second while the host has more than pause_spare to spare */
+    /* The operation resumes a guest whose hibernate left pause_spare bytes beyond the reserve (host/space_pauses.h). It
+     * is exempt from the second condition while the host has more than that to spare. */
+    bool undoes_pause;
     int64_t pause_spare;
 };
 
@@ -27,7 +29,7 @@ struct vk_space_balance {
     int64_t needed, kept; /* the second is part of the first */
     int64_t missing;      /* negative if there is more than enough */
 };
-/* counts_claims: after the operations in progress have used all that they have claimed. */
+/* With counts_claims, the operations in progress count as having used all that they have claimed. */
 struct vk_space_balance vk_space_weigh(const struct vk_provider *provider, const struct vk_space_demand *demand,
                                        bool counts_claims);
 

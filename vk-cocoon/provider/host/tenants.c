@@ -17,7 +17,8 @@
 
 #define READ_MS 10000
 
-/* *ret is "" if there is no such namespace. A 403 must not pass for a refusal of the pod. */
+/* Reads the namespace's UIDs, or "" if there is no such namespace. A failure becomes UNAVAILABLE, so that a 403 of the
+ * API server is not mistaken for a refusal of the pod. */
 CC_YIELDS static int read_uids(const struct vk_provider *provider, const char *name, struct cc_arena *arena,
                                const char **ret, struct cc_err *err) {
     struct cc_object_meta namespace;
@@ -59,7 +60,7 @@ static bool is_unused(struct vk_provider *provider, const json_t *record) {
            !vk_name_holder(provider, name);
 }
 
-/* The index of names lacks a macOS VM that has no pod. */
+/* The runtime is asked directly, because the index of names lacks a macOS VM that has no pod. */
 CC_YIELDS static bool may_have_macos_vm(const struct vk_provider *provider, const json_t *record) {
     const struct vk_macos *macos = &provider->options.macos;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -104,7 +105,7 @@ CC_YIELDS static int check_is_dispensable(struct vk_provider *provider, const st
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
-/* The owner is forgotten last, so a crash leaves no snapshot without one. The caller holds the record. */
+/* The owner's record is deleted last, so a crash leaves no snapshot without an owner. The caller holds `record`. */
 CC_YIELDS static int remove_leftovers(struct vk_provider *provider, const json_t *record, const char *cluster,
                                       struct cc_err *err) {
     struct cc_lost_vm vm = cc_lost_vm_decode(record);
@@ -159,7 +160,7 @@ CC_YIELDS static int clear_name(struct vk_provider *provider, const struct cc_po
                           node, name);
     if (remove_leftovers(provider, record, cc_pod_annotation(pod, CC_KEY_CLUSTER), &cause) == 0)
         return 0;
-    /* The cause may name a digest, which is a proof of ownership. */
+    /* The cause is only logged, because it may name a digest, which serves as proof of ownership. */
     cc_log_warn("local snapshot of an earlier namespace kept", CC_KV("vm", name), CC_KV("error", cause.msg));
     return cc_err_set(err, cause.code == CC_CANCELED ? CC_CANCELED : CC_DENIED,
                       "node %s keeps a snapshot of an earlier namespace of this name; use another name, or ask an "
@@ -201,12 +202,12 @@ void vk_tenants_collect(struct vk_provider *provider) {
     struct cc_err err = {0};
     const char *name;
 
-    /* Before the list, so that it shows every snapshot that their pods have made. */
+    /* Unused owners are collected first, so that the list below has every snapshot that their pods have made. */
     json_object_foreach (provider->owners->by_name, name, record)
         if (*cc_lost_vm_decode(record).namespace_uid && is_unused(provider, record))
             cc_json_set_new(unused, name, json_incref(record));
     if (json_object_size(unused) == 0 || runtime->ops->snapshot_list(runtime->ctx, &list, &err) != 0)
-        return; /* the snapshot GC lists them next, and logs a failure */
+        return; /* the snapshot GC lists the snapshots next, and logs a failure */
     for (size_t i = 0; i < list.count; i++)
         cc_json_set_bool(present, vk_name_of_snapshot(list.items[i].name, &arena), true);
     json_object_foreach (unused, name, record) {

@@ -1,13 +1,14 @@
-/* Keeps a pod from what an earlier namespace of the same name has left, and removes that from the host. A namespace's
- * UID comes from the API server, since without admission policies a user can write a pod's annotations. */
+/* Keeps a pod from using the VMs and snapshots that an earlier namespace of the same name has left, and removes those
+ * snapshots from the host. A namespace's UID comes from the API server, since without admission policies a user can
+ * write a pod's annotations. */
 #ifndef VK_PROVIDER_HOST_TENANTS_H
 #define VK_PROVIDER_HOST_TENANTS_H
 
 #include "meta/snapshot_owner.h"
 #include "provider/state/entry.h"
 
-/* The pod as the user of a snapshot of that owner. Costs a request unless its token or the names decide. *ret borrows
- * from the arena and from pod, which the caller holds. */
+/* Fills *ret with the pod's identity, for a comparison with a snapshot's `owner`. It reads the Namespace from the API
+ * server unless the token or the names decide. *ret borrows from the arena and from `pod`, which the caller holds. */
 CC_YIELDS CC_MUST_USE int vk_tenant_of_pod(const struct vk_provider *provider, const struct cc_pod *pod,
                                            const struct cc_snapshot_owner *owner, struct cc_arena *arena,
                                            struct cc_snapshot_owner *ret, struct cc_err *err);

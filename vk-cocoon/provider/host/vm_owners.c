@@ -130,7 +130,8 @@ void vk_owners_forget(struct vk_provider *provider, const char *vm_name) {
         touch(provider->owners);
 }
 
-/* A pod changes its set when a new one adopts it. An owner with the UID of its namespace stays for its snapshots. */
+/* A pod changes its set when a new one adopts it. An owner that records its namespace's UID is kept after its VM has
+ * gone, because local snapshots may remain (host/tenants.h). */
 static void refresh(struct vk_provider *provider) {
     const char *name;
     json_t *record;

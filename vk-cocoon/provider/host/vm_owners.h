@@ -24,7 +24,7 @@ void vk_owners_load(struct vk_provider *provider);
 void vk_owners_free(struct vk_provider *provider);
 /* The entry's pod owns the VM of its name from now on. The journal follows in the background. */
 void vk_owners_note(const struct vk_entry *entry);
-/* The host has neither a VM nor a local snapshot of that name any more. */
+/* Forgets the owner of a name for which the host no longer has a VM or a local snapshot. */
 void vk_owners_forget(struct vk_provider *provider, const char *vm_name);
 /* Returns once the journal has every change so far. */
 CC_YIELDS CC_MUST_USE int vk_owners_store(struct vk_provider *provider, struct cc_err *err);

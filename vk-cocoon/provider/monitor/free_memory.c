@@ -13,7 +13,9 @@
 #define ALLOWANCE_BYTES (64 * MIB)
 #define ALLOWANCE_MIN_BYTES (4 * MIB)
 #define FASTEST_BYTES_PER_MS (8 * MIB)
-#define FASTEST_FILL_MS 8000 /* of a whole host, since a larger one has more CPUs */
+/* Guests are assumed to allocate at that rate, or to fill the whole host in this time if that is faster, since a larger
+ * host has more CPUs. */
+#define FASTEST_FILL_MS 8000
 
 /* --- one guest ---------------------------------------------------------------------------------------------------- */
 
@@ -23,8 +25,9 @@ static bool is_paused(const struct vk_entry *entry) {
     return vk_space_inspect(entry, &disk) && disk.is_paused;
 }
 
-/* The kernel adds a thousandth of the host for each point to what a process has mapped. So each score becomes the
- * host's size plus the guest's excess, and stays right between two polls. */
+/* Returns the guest's oom_score_adj. For each point, the kernel adds a thousandth of the host's memory to what the
+ * process has mapped. So the guest's score becomes the host's size plus its use above its request, and stays correct
+ * between two polls. */
 static int kill_order_of(const struct vk_entry *entry, struct vk_guest_memory used, int64_t total) {
     int64_t request = cc_pod_memory_request(entry->pod);
 
@@ -45,7 +48,8 @@ static void watch_guest(struct vk_entry *entry, const struct vk_memory_balance *
 
     if (is_new || order != use->kill_order)
         port->ops->set_kill_order(port->ctx, entry->vm, order);
-    /* The hypervisor's own memory must not put a guest above a request for its full size. */
+    /* The use is capped at the guest's size, so that the hypervisor's own memory cannot put a guest that requests its
+     * full size above its request. */
     use->above_request = MIN(used.bytes, entry->vm->memory_bytes) - cc_pod_memory_request(entry->pod);
     bool may_be_held = host->is_short && (use->above_request > 0 || host->is_critical);
     int64_t allowance = MAX(ALLOWANCE_MIN_BYTES, MIN(ALLOWANCE_BYTES, balance->reserve / 4 / balance->guests));
@@ -69,8 +73,8 @@ static bool has_found_paused_guest(const struct vk_provider *provider) {
     return false;
 }
 
-/* A paused guest shows that the last process may have had a shortage. The startup finds the guests one by one, so until
- * it ends, the host may be overfilled. */
+/* A guest that is found paused shows that the previous process may have had a shortage. The startup finds the guests
+ * one by one, so until it ends, such a host counts as possibly overfilled. */
 static void judge_host(struct vk_provider *provider, const struct vk_memory_balance *balance) {
     struct vk_memory_watch *host = &provider->memory;
     bool has_paused = has_found_paused_guest(provider), was_short = host->is_short;

@@ -1,6 +1,6 @@
 /* Keeps a reserve of memory on a host that its guests have overfilled (host/memory_rule.h). Below the reserve the Node
- * reports MemoryPressure, guests that keep growing are held, and some are evicted (monitor/memory_victims.h). It also
- * tells the kernel in which order to kill guests, should that be too slow. */
+ * reports MemoryPressure, guests that keep growing are paused, and some are evicted (monitor/memory_victims.h). In case
+ * that is too slow, it also sets the order in which the kernel's OOM killer chooses guests. */
 #ifndef VK_PROVIDER_MONITOR_FREE_MEMORY_H
 #define VK_PROVIDER_MONITOR_FREE_MEMORY_H
 

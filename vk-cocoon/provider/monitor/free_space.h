@@ -6,7 +6,7 @@
 
 #include "provider/state/entry.h"
 
-/* Zeroed at first, except for the provider, which must have options.disk_space. */
+/* The caller zeroes this struct and sets `provider`, which must have options.disk_space. */
 struct vk_space_watcher {
     struct vk_provider *provider;
     int64_t free, reserve, margin; /* in bytes. The margin above the reserve ends the pressure, and is the ballast. */
@@ -16,11 +16,11 @@ struct vk_space_watcher {
     bool is_exhausted; /* writes may fail */
 };
 
-/* For a guest that is paused: a lack of memory is one of the reasons, or was the last. */
+/* Whether a paused guest is held for lack of memory, or that is the reason that was last reported for its pause. */
 bool vk_is_paused_for_memory(const struct vk_entry *entry);
-/* False, with the watcher unchanged, while the space is unknown. */
+/* Measures the free space. Returns false, and keeps the watcher's state, while the space is unknown. */
 bool vk_free_space_measure(struct vk_space_watcher *watcher);
-/* Updates entry->space.is_held. is_new: the entry had another VM, or none, at the last call. */
+/* Updates entry->space.is_held. is_new says that the entry had another VM, or none, at the last call. */
 void vk_free_space_watch(const struct vk_space_watcher *watcher, struct vk_entry *entry, struct vk_guest_disk disk,
                          bool is_new);
 /* Ends a poll. Returns the milliseconds in which guests could use up what is above the reserve, or INT64_MAX. */

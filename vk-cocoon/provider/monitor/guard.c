@@ -6,10 +6,10 @@
 #include "provider/state/tasks.h"
 
 #define POLL_MS 2000
-#define CHECK_MS 5000 /* the limit of a check, and the time between the starts of two */
+#define CHECK_MS 5000 /* the timeout of a check, and the shortest interval between checks */
 #define UNSUPPORTED_MS 60000
 
-/* A restore in place starts another hypervisor for the same VM. */
+/* The hash includes the pid, because a restore in place starts another hypervisor for the same VM. */
 static uint64_t process_of(const struct vk_vm *vm) {
     return cc_text_hash(vm->id, (uint64_t)vm->pid);
 }
@@ -30,7 +30,7 @@ static void run_check(void *argument) {
         return;
     if (rc == CC_UNSUPPORTED)
         guard->next_check = cc_mono_add_ms(cc_now_mono(), UNSUPPORTED_MS);
-    /* A hypervisor that is being saved does not respond. */
+    /* A timeout is not logged, because a hypervisor does not respond while its guest is being saved. */
     if (rc != 0 && rc != CC_TIMEOUT && rc != CC_CANCELED)
         cc_log_warn("vm not checked, trying again", CC_KV("pod", entry->key), CC_KV("error", err.msg));
     if (rc != 0)
@@ -42,7 +42,7 @@ static void run_check(void *argument) {
     guard->stop = result.stop;
 }
 
-/* Without a raw socket, a ping succeeds for a stopped guest too. */
+/* Without a raw socket, a ping succeeds without reaching the guest, so only the probe of a port proves a response. */
 static bool has_just_responded(const struct vk_entry *entry) {
     return entry->probe.result == VK_PROBE_READY && entry->probe.failures == 0 &&
            (!entry->provider->options.network.skips_ping || *cc_pod_annotation(entry->pod, CC_KEY_PROBE_PORT));

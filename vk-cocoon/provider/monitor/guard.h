@@ -1,6 +1,6 @@
-/* Has the runtime check a VM (runtime/guard.h) when its hypervisor has allocated too much, when its guest is silent,
- * and once if an older release has limited its files. The result is entry->space.guard.stop. The watcher of free space
- * reports that on the pod, and retries a guest that an error has stopped (monitor/free_space.h). */
+/* Asks the runtime to check a VM (runtime/guard.h) when its hypervisor has allocated too much, when its guest does not
+ * respond, and once if an older release has limited the size of its files. The result is entry->space.guard.stop.
+ * monitor/pauses.h reports it on the pod, and unpauses a guest that a disk error has stopped. */
 #ifndef VK_PROVIDER_MONITOR_GUARD_H
 #define VK_PROVIDER_MONITOR_GUARD_H
 

@@ -21,8 +21,8 @@ static bool is_above(const struct vk_entry *entry) {
     return entry->memory.above_request > 0;
 }
 
-/* Its save has ended its process, and its VM stays until the push is done. A failed push brings it back, perhaps above
- * its request. */
+/* Whether the guest's save has ended its process, while its VM stays until the push is done. A failed push resumes the
+ * guest, perhaps above its request. */
 static bool is_being_pushed(const struct vk_entry *entry) {
     return vk_memory_counts(entry) && entry->memory.bytes == 0 && is_leaving(entry);
 }
@@ -45,7 +45,7 @@ static bool is_candidate(const struct vk_entry *entry, bool is_any_above) {
     return (is_above(entry) || !is_any_above) && cc_pod_may_be_evicted_for_memory(pod_of(entry), is_above(entry));
 }
 
-/* A choice stands although others overtake it, since the operator may have acted on it already. */
+/* A guest that was already chosen ranks before those that use more by now, since the operator may have acted on it. */
 static int compare(const void *first, const void *second) {
     const struct vk_entry *a = *(struct vk_entry *const *)first, *b = *(struct vk_entry *const *)second;
 
@@ -93,7 +93,8 @@ static void spare(struct vk_entry *entry, bool is_short) {
         entry->victim.since = (struct cc_mono){0};
 }
 
-/* A PodDisruptionBudget may refuse the eviction, or the operator may be down or too old. */
+/* A chosen guest that has not begun to leave in time is ranked last, because a PodDisruptionBudget may refuse its
+ * eviction, or the operator may be down or too old. */
 static void pass_over_if_overdue(struct vk_entry *entry) {
     if (entry->victim.since.ns == 0 || is_leaving(entry) ||
         cc_mono_diff_ms(cc_now_mono(), entry->victim.since) < VK_VICTIM_EVICTION_MS)

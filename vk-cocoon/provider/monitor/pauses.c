@@ -83,7 +83,8 @@ static void watch_guest(const struct vk_space_watcher *watcher, struct vk_entry 
     bool is_exhausted = watcher->is_exhausted, responds = entry->probe.result == VK_PROBE_READY;
 
     vk_free_space_watch(watcher, entry, disk, space->vm != vm);
-    /* QEMU stops a guest whose write has failed, perhaps between two polls. Its silence shows that, or a check. */
+    /* QEMU stops a guest whose write has failed, perhaps between two polls. So once there is space, a guest is unpaused
+     * if it does not respond or if `vm check` has found it stopped. */
     if (is_exhausted)
         space->unpause_due = (struct cc_mono){0};
     else if (space->vm != vm || (responds && space->guard.stop == VK_STOP_NONE && space->unpause_due.ns != 0))
@@ -91,7 +92,7 @@ static void watch_guest(const struct vk_space_watcher *watcher, struct vk_entry 
     space->vm = vm;
     bool may_be_blocked = !is_exhausted && !cc_mono_is_before(cc_now_mono(), space->unpause_due);
 
-    /* A frozen QEMU takes no call. */
+    /* A frozen QEMU cannot be paused or unpaused. */
     if (space->guard.stop == VK_STOP_FROZEN) {
         report(entry, VK_STOP_FROZEN);
         return;

@@ -29,7 +29,8 @@ static void interrupt_checkpoints(struct vk_provider *provider) {
     }
 }
 
-/* The slots bound the pushes, so these need not occupy the pod controller's workers, which other pods' forks need. */
+/* The push slots already limit concurrent pushes. So a pod that has or awaits a slot releases its worker of the pod
+ * controller, which the forks of other pods need. */
 static void release_pod_worker(const struct vk_entry *entry) {
     const struct vk_provider *provider = entry->provider;
 

@@ -45,7 +45,7 @@
 #include "snapshots/disks.h"
 
 #define MIB (INT64_C(1) << 20)
-#define DEFAULT_MEMORY_BYTES (1024 * MIB) /* of `vm run` */
+#define DEFAULT_MEMORY_BYTES (1024 * MIB) /* the default of `vm run` */
 
 /* One that went down meanwhile is started, as an adoption does; its name is taken, so that no second try could make
  * another. Not for a restore: it may be what a remove left over, and the snapshot is the guest. */
@@ -132,7 +132,8 @@ static enum vk_space_clone kind_of_clone(const struct vk_bring_up *work) {
     return work->path == VK_PATH_RESTORE ? VK_SPACE_RESUME : VK_SPACE_IMAGE;
 }
 
-/* A boot counts with its new memory, and a disk that grows is copied. */
+/* A clone that boots the snapshot's disk is admitted with its new memory size. If its disk grows, it is admitted as a
+ * full copy. */
 static int admit_clone(struct vk_op *op, struct vk_bring_up *work, const struct vk_snapshot_record *record,
                        const struct vk_clone_options *options, struct cc_err *err) {
     struct vk_space_guest guest = {op->spec.vm_name, options->storage_bytes > 0 ? VK_SPACE_IMAGE : kind_of_clone(work)};
@@ -290,7 +291,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = clone_source(op, work, &source, pulls, err);
     if (rc != 0 && vk_memory_is_refusal(err))
         vk_platform_report_lack_of_memory(op, &source, reference);
-    /* A cached copy may be damaged, and a download follows. */
+    /* A failed clone from the cache is not reported, because the copy may be damaged, and a download follows. */
     if (rc != 0 && !source.is_cache_hit)
         vk_platform_report_resume(op, &source, reference, err);
     if (rc == 0 && !work->is_fork && !work->is_of_capture && !work->boots && vk_push_is_incremental(op))

@@ -285,7 +285,7 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     int rc = vk_snapshot_inspect(op->provider, name, &record, err);
     struct cc_mono start = cc_now_mono();
     const char *description = cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry));
-    /* A guest that continues on the files of its pre-copy leaves its hibernate only the later changes to save. */
+    /* After a pre-copy the guest runs on the saved files, so that its hibernate has to save only the later changes. */
     bool shares = op->cached || op->fork_capture || op->entry->capture.is_pre_copying;
 
     op->saved = cc_now_wall();

@@ -23,7 +23,7 @@ const char *vk_capture_name(struct vk_op *op);
 CC_YIELDS CC_MUST_USE int vk_capture_prepare(struct vk_op *op, struct cc_err *err);
 /* Pauses the guest for a local snapshot, which the caller removes whatever the result. */
 CC_YIELDS CC_MUST_USE int vk_capture_save(struct vk_op *op, struct cc_err *err);
-/* After the save, adds what the manifest says about the guest. A pre-copy has no tag, and passes NULL. */
+/* Adds the manifest's annotations about the guest, after the save. A pre-copy has no tag, and passes NULL. */
 CC_YIELDS void vk_capture_describe(struct vk_op *op, const char *name, const char *tag, struct cc_strmap *annotations);
 CC_YIELDS void vk_capture_remove(struct vk_op *op);
 /* For VK_PAUSE_UNKNOWN. */

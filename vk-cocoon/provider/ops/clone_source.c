@@ -234,7 +234,7 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
         return err->code;
     if (*record && reads_tag && !is_open && drop_unless_tagged(op, source, record, err) != 0)
         return err->code;
-    /* The name of a local copy tells only the name of its namespace. */
+    /* A local copy's name includes the name of its namespace but not the UID, so a recorded UID is checked too. */
     if (*record && (!source->is_found || !op->spec.force_pull))
         return cc_text_is_empty(source->owner.namespace_uids) ? 0 : judge(op, &source->owner, is_open, err);
     if (!is_open && cc_text_is_empty(source->owner.namespace) &&

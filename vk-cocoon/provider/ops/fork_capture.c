@@ -94,7 +94,7 @@ bool vk_pod_starts_from_capture(const struct cc_pod *pod) {
            !*cc_pod_annotation(pod, CC_KEY_SNAPSHOT) && !*cc_pod_annotation(pod, CC_KEY_RESUME_FROM);
 }
 
-/* A capture outlasts its namespace until the next review. */
+/* A local capture outlives its namespace until the next review, so a new namespace of that name must not clone it. */
 CC_YIELDS static int check_owner(struct vk_op *op, const struct cc_strmap *annotations, struct cc_err *err) {
     struct cc_snapshot_owner owner, user;
 

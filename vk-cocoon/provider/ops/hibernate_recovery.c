@@ -236,7 +236,8 @@ static int find_missing_step(struct vk_op *op, enum from *ret, struct cc_err *er
                          : vk_launch_stopped(op->entry, guest.vm, NULL, err) != 0)
         return cc_err_wrap(err, "start vm %s", op->spec.vm_name);
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
-    /* The hibernate may fail, and the guards of memory and disk see a guest only by the record of its process. */
+    /* The VM's record is refreshed now, because the hibernate may fail, and the watchers of memory and disk find a
+     * guest only through the process in that record. */
     if (!guest.is_running) {
         vk_guest_done(&guest);
         if (vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, &(struct cc_err){0}) == 0 && guest.vm)

@@ -91,6 +91,6 @@ void vk_platform_report_lack_of_memory(struct vk_op *op, const struct vk_wake_so
 
     cc_ignore(vk_platform_check(&op->provider->options.runtime, &local, &op->arena, &needed, NULL),
               "a boot needs none");
-    op->pod_reason = CC_POD_REASON_ERROR; /* unless the refusal is written */
+    op->pod_reason = CC_POD_REASON_ERROR; /* refuse() replaces this once the refusal is written */
     refuse(op, CC_POD_REASON_MEMORY_PRESSURE, (struct cc_refusal){needed, digest_of(op, reference)});
 }

@@ -1,5 +1,6 @@
-/* Refuses a snapshot that needs another kind of host, and tells the operator which (meta/platform.h). The first two
- * functions fail with CC_UNSUPPORTED then, and set op->pod_reason once the pod has the refusal. */
+/* Refuses a snapshot that needs another kind of host, and tells the operator which kind (meta/platform.h). On a
+ * refusal, the first two functions fail with CC_UNSUPPORTED, and set op->pod_reason once the refusal is written to the
+ * pod. */
 #ifndef VK_PROVIDER_OPS_PLATFORM_H
 #define VK_PROVIDER_OPS_PLATFORM_H
 
@@ -12,13 +13,14 @@ CC_YIELDS CC_MUST_USE int vk_platform_admit_resume(struct vk_op *op, const struc
 /* For the local snapshot that the pod's image names. record may be NULL. */
 CC_YIELDS CC_MUST_USE int vk_platform_admit_image(struct vk_op *op, const struct vk_snapshot_record *record,
                                                   const char *snapshot, struct cc_err *err);
-/* After a failed clone of what those have admitted. If the hypervisor did not load the snapshot, another kind of host
- * may, so these tell the operator in the same way. They ignore other failures. */
+/* Call these after the clone of an admitted snapshot has failed. If the hypervisor did not load the snapshot, another
+ * kind of host may be able to, so they write a refusal to the pod too. They ignore other failures. */
 CC_YIELDS void vk_platform_report_resume(struct vk_op *op, const struct vk_wake_source *source, const char *reference,
                                          const struct cc_err *failure);
 CC_YIELDS void vk_platform_report_image(struct vk_op *op, const struct vk_snapshot_record *record, const char *snapshot,
                                         const struct cc_err *failure);
-/* After a refusal for lack of memory. The operator may then move the pod, if the registry has that snapshot. */
+/* Writes a refusal for lack of memory to the pod. The operator may then move the pod to another host, if the registry
+ * has the snapshot. */
 CC_YIELDS void vk_platform_report_lack_of_memory(struct vk_op *op, const struct vk_wake_source *source,
                                                  const char *reference);
 

@@ -23,7 +23,7 @@ static bool has_short_deadline(const struct vk_entry *entry, const struct cc_pod
     return grace_s != DEFAULT_GRACE_S && grace_s < 2 * entry->provider->options.pre_copy_ms / 1000;
 }
 
-/* A guest that its host has paused serves nobody meanwhile, and the host is waiting for its memory or space. */
+/* A paused guest gets no pre-copy: it serves no requests anyway, and the host is waiting for its memory or space. */
 static bool is_paused(const struct vk_entry *entry) {
     struct vk_guest_disk disk;
 
@@ -91,7 +91,8 @@ CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
     op->owns_tag = false; /* the hibernate asks again, since this may be minutes old by then */
     if (rc == 0)
         rc = vk_capture_prepare(op, err);
-    /* From the API server: an epoch that only this process knows could be given to a later hibernate. */
+    /* The pod is read from the API server, because an epoch that only this process knows could be assigned again to a
+     * later hibernate. */
     if (rc == 0)
         rc = vk_pod_read(op, &live, err);
     if (rc == 0)
@@ -100,7 +101,7 @@ CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
     return rc;
 }
 
-/* It replaces the base from which a failover would resume the guest, so it must be able to take that one's place. */
+/* The upload replaces the base from which a failover would resume the guest, so it needs all that a resume needs. */
 CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
     const char *name = vk_capture_name(op);
     struct cc_strmap annotations = {0};
@@ -118,10 +119,11 @@ CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
     const struct vk_prefetch_request request = {op->entry->namespace, op->entry->name, left_ms(op)};
     bool is_drained = cc_pod_is_drained(pod);
 
-    /* The guest can only resume on a host with this host's runtime. */
+    /* The target has the same runtime as this host, so it supports drafts only if this host does. */
     if (!target || (is_drained && !vk_drafts_are_supported(snapshots)))
         return 0;
-    /* Other guests push while the target imports. The space goes too, since they may wait for it in their slots. */
+    /* The slot is released so that other guests can push while the target imports. The claim on space is released too,
+     * since those guests may wait for space while they hold their slots. */
     vk_space_release(&op->space);
     vk_push_slot_release(op->entry);
     int rc = vk_prefetch_ask(snapshots, cc_arena_strdup(&op->arena, target), &request, err);
@@ -146,7 +148,8 @@ CC_YIELDS static int copy(struct vk_op *op, struct cc_err *err) {
     return rc != 0 ? rc : run_bounded(op, ask_target, err);
 }
 
-/* It passes the guests that are queued, because its changes grow while it waits. The pod stays Ready meanwhile. */
+/* The guest gets a slot ahead of the queued guests, because its changes grow while it waits. The pod stays Ready
+ * meanwhile. */
 CC_YIELDS static void regain_slot(struct vk_op *op) {
     if (op->entry->slot != VK_SLOT_NONE || !is_wanted(op->entry))
         return;

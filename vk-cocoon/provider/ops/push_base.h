@@ -14,8 +14,8 @@ CC_YIELDS void vk_push_base_prepare(struct vk_op *op);
 /* Pushes the local snapshot, and then makes it the VM's base. */
 CC_YIELDS CC_MUST_USE int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target,
                                               struct cc_err *err);
-/* After vk_push_base_prepare: pushes a local snapshot as the VM's base, and keeps that in op->base. The annotations
- * must name its owner. */
+/* Pushes a local snapshot as the VM's base, and keeps that base in op->base. Call it after vk_push_base_prepare. The
+ * annotations must name the snapshot's owner. */
 CC_YIELDS CC_MUST_USE int vk_push_base_renew(struct vk_op *op, const char *snapshot,
                                              const struct cc_strmap *annotations, struct cc_err *err);
 /* For a guest that ends with its pod. Best effort: the deletion of the set drops what is left. */

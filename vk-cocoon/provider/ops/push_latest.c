@@ -72,7 +72,8 @@ CC_YIELDS static int keep(struct vk_op *op, const char *reference, const char *w
     return vk_superseded_keep(op->provider, &op->pod->base.meta, op->spec.vm_name, reference, what, err);
 }
 
-/* No message names its new tag, since that has a part of the digest. */
+/* Keeps the :latest of an earlier namespace under a new tag. No message names that tag, as it has part of the
+ * digest. */
 CC_YIELDS static int keep_for_namesake(struct vk_op *op, struct cc_err *err) {
     struct cc_err cause = {0};
     const char *tag;

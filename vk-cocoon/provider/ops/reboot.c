@@ -37,7 +37,7 @@ static bool is_plain(const struct vk_op *op) {
     return vk_guest_calls_of(op->entry->vm)->has_guest_program;
 }
 
-/* -1 if the command did not run to its end. */
+/* Runs the command in the guest, and returns its exit code, or -1 if it did not run to its end. */
 CC_YIELDS static int exit_code_of(struct vk_op *op, const char *program, const char *verb) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *argv[] = {program, verb, NULL};
@@ -47,8 +47,8 @@ CC_YIELDS static int exit_code_of(struct vk_op *op, const char *program, const c
     return runtime->ops->exec(runtime->ctx, &options, NULL, &code, &(struct cc_err){0}) == 0 ? code : -1;
 }
 
-/* A sync may take minutes, so a quick command first shows whether the guest responds. One that has just been resumed
- * may refuse it. */
+/* A sync may take minutes, so a quick command first shows whether the guest responds. The command is retried, because a
+ * guest that has just been resumed may refuse it. */
 CC_YIELDS static bool responds(struct vk_op *op) {
     CC_DEADLINE_MS(VK_SYNC_RESPONSE_MS);
 
@@ -58,8 +58,8 @@ CC_YIELDS static bool responds(struct vk_op *op) {
     return true;
 }
 
-/* Returns the word for CC_KEY_SYNC_RESULT. A guest keeps the cocoon-guest that it booted with, and that lacks the verb
- * up to 0.6.0. */
+/* Returns the word for CC_KEY_SYNC_RESULT. A guest keeps the cocoon-guest that it booted with, and up to 0.6.0 that has
+ * no verb `sync`, so the image's own sync runs instead. */
 CC_YIELDS static const char *sync_files(struct vk_op *op, int64_t limit_ms) {
     CC_DEADLINE_MS(limit_ms);
 
@@ -67,14 +67,14 @@ CC_YIELDS static const char *sync_files(struct vk_op *op, int64_t limit_ms) {
         int code = is_plain(op) ? exit_code_of(op, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
         const char *done = is_plain(op) && code == VK_GUEST_EXIT_USAGE ? CC_SYNC_OLD : CC_SYNC_DONE;
 
-        /* A failed write is reported only once, so only a call that did not reach the guest is repeated. */
+        /* The guest's kernel reports a failed write only once, so only a call without an exit code is repeated. */
         code = code == VK_GUEST_EXIT_USAGE ? exit_code_of(op, "sync", NULL) : code;
         if (code >= 0 || attempt == SYNC_ATTEMPTS || cc_sleep_ms(PAUSE_MS, NULL) != 0)
             return code == 0 ? done : CC_SYNC_FAILED;
     }
 }
 
-/* The present request's id and a space, in the arena; NULL = the pod asks for no sync. */
+/* Returns the id of the pod's sync request and a space, in the arena, or NULL if the pod asks for no sync. */
 static const char *prefix_of_result(struct vk_op *op) {
     const char *id = cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SYNC_REQUEST);
 
@@ -91,7 +91,7 @@ CC_YIELDS static int report_sync(struct vk_op *op, const char *prefix, const cha
     return report(op, CC_KEY_SYNC_RESULT, cc_arena_printf(&op->arena, "%s%s", prefix, word), err);
 }
 
-/* The result stands for later attempts, each of which has its own second sync. */
+/* A result that is on the pod also holds for later attempts of the hibernate, which each call vk_reboot_sync_again. */
 int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
     const char *prefix = prefix_of_result(op);
 
@@ -100,7 +100,8 @@ int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
     return report_sync(op, prefix, responds(op) ? sync_files(op, VK_SYNC_MS) : CC_SYNC_FAILED, err);
 }
 
-/* The disk of a guest that is evicted now is booted too. Its pod may be gone, which must not prevent the save. */
+/* This also runs for an eviction, since that snapshot's disk is booted too. The evicted pod may be gone, so a failure
+ * to write the result must not prevent the save. */
 int vk_reboot_sync_again(struct vk_op *op, struct cc_err *err) {
     const char *prefix = prefix_of_result(op);
 
@@ -120,7 +121,8 @@ bool vk_reboot_is_ordered(const struct vk_op *op, const char *reference) {
     return reference && cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM), reference);
 }
 
-/* A fresh boot gets the pod's request. A guest that is overcommitted keeps its memory up to the pod's limit. */
+/* The guest gets at least the pod's request, as in a fresh boot. An overcommitted guest keeps its larger memory size,
+ * up to the pod's limit. */
 static int64_t memory_of(struct vk_op *op, const struct vk_snapshot_record *source) {
     const struct cc_container *container = cc_pod_agent_container(op->pod);
     int64_t request = cc_resource_units(vk_memory_flag_of(op->pod, &op->arena));

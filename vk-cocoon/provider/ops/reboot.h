@@ -4,15 +4,15 @@
 
 #include "provider/ops/op.h"
 
-#define VK_SYNC_RESPONSE_MS 20000 /* after which a guest that has run no command counts as hung */
+#define VK_SYNC_RESPONSE_MS 20000 /* a guest that has run no command after this time counts as hung */
 #define VK_SYNC_MS 120000
 #define VK_SYNC_AGAIN_MS 10000
 
 /* If the pod asks for it, has the guest write its files to its disk, and writes the result to the pod. The guest may be
  * hostile or hung, so only a failure of that write is an error, and the caller must not hold a push slot yet. */
 CC_YIELDS CC_MUST_USE int vk_reboot_sync(struct vk_op *op, struct cc_err *err);
-/* Right before the save, for what such a guest has written since. If that fails, the result is corrected, and
- * again only a failure of that write is an error. */
+/* Syncs again right before the save, to cover what the guest has written since vk_reboot_sync. If the sync fails, it
+ * writes CC_SYNC_FAILED to the pod. Here too, only a failure of that write is an error. */
 CC_YIELDS CC_MUST_USE int vk_reboot_sync_again(struct vk_op *op, struct cc_err *err);
 
 /* Whether the pod is to boot the manifest with this reference, which may be NULL. */

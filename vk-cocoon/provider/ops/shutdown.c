@@ -102,8 +102,8 @@ size_t vk_shutdown_save_all(struct vk_provider *provider) {
 
     provider->is_quiet = provider->is_shutting_down = true;
     save_the_rest(provider);
-    /* A checkpoint's save cannot be interrupted, and may have had the space that the others needed. It has ended by
-     * now, since its own guest had to wait for it. */
+    /* Failed saves are tried again, because a capture's save cannot be interrupted, and may have held the space that
+     * they needed. That capture has ended by now, since the shutdown of its own guest had to wait for it. */
     if (is_space_on_loan && !cc_fiber_is_canceled())
         save_the_rest(provider);
     for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)

@@ -13,7 +13,7 @@ struct vk_tag {
     bool is_present;
     bool is_of_eviction;  /* the eviction of this very pod made it */
     bool is_of_later_pod; /* a successor of this pod saved it */
-    bool is_of_namesake;  /* cc_snapshot_is_of_namesake */
+    bool is_of_namesake;  /* an earlier namespace of this name owns it (cc_snapshot_is_of_namesake) */
     const char *refusal;  /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
     struct cc_position position;
     struct cc_strmap annotations; /* in op->arena */

@@ -21,7 +21,8 @@ bool vk_confirmation_note_watched(struct vk_entry *entry, const struct cc_pod *p
     return is_news;
 }
 
-/* The rules alone stop what the list denies, but the proxy refuses an added name until it has the list too. */
+/* The firewall alone blocks what the domain list denies. But the credential proxy refuses an added name until it has
+ * the new list too, so the confirmation waits for it. */
 static bool awaits_proxy(const struct vk_entry *entry, const struct cc_pod *pod) {
     const struct vk_credentials_port *port = &entry->provider->options.credentials;
 
@@ -32,7 +33,8 @@ static bool awaits_proxy(const struct vk_entry *entry, const struct cc_pod *pod)
 static enum vk_enforcement_state judge(const struct vk_entry *entry, const struct cc_pod *pod) {
     const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
-    /* A response of the API server can be ahead of the watch, which would then bring the earlier list back. */
+    /* A version of the pod is confirmed only once the watch has delivered it. A response of the API server can be ahead
+     * of the watch, which would then bring the earlier list back. */
     if (!isolation || !is_watched(entry, pod))
         return VK_ENFORCEMENT_UNKNOWN;
     enum vk_enforcement_state state =

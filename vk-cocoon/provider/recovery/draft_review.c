@@ -15,7 +15,7 @@
 
 enum move { MOVE_UNKNOWN, MOVE_CONTINUES, MOVE_HAS_ENDED };
 
-/* The deletion of a namespace deletes its sets. */
+/* This also detects a deleted namespace, because its sets are deleted with it. */
 CC_YIELDS static bool is_set_gone_or_suspended(const struct vk_provider *provider, const struct cc_pod *pod) {
     const struct cc_owner_reference *owner = cc_object_controller(&pod->base.meta);
     const struct cc_kube_ref ref = {&cc_cocoonset_resource, pod->base.meta.namespace, cc_owner_set(&pod->base.meta),
@@ -78,7 +78,7 @@ static struct vk_draft *find(const struct vk_drafts *drafts, const char *name) {
     return draft;
 }
 
-/* A resume may take the draft during the look-ups. */
+/* The draft is looked up twice, because a resume may take it while judge() waits for the API server. */
 CC_YIELDS static void review(struct vk_provider *provider, const struct vk_drafts *drafts, const char *name) {
     struct vk_draft *draft = find(drafts, name);
 
@@ -94,7 +94,7 @@ CC_YIELDS static void review(struct vk_provider *provider, const struct vk_draft
     if (draft && (move == MOVE_HAS_ENDED || provider->cache.is_short_of_space ||
                   !cc_mono_is_before(cc_now_mono(), draft->expires))) {
         draft->is_spent = true;
-        /* The import has cached its packs, and no deletion of the guest will reach this node. */
+        /* The import has cached the draft's packs. They must go now, since this node will not see the guest deleted. */
         vk_snapshots_forget_packs(provider->options.snapshots, cc_pod_annotation(source, CC_KEY_VM_NAME));
     }
     cc_pod_unref(source);

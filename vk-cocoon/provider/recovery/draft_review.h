@@ -7,7 +7,7 @@
 
 #define VK_DRAFT_REVIEW_MS 10000
 
-/* Until cancelled. */
+/* Runs until cancelled. */
 CC_YIELDS void vk_draft_review_loop(void *provider);
 
 #endif

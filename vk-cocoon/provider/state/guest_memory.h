@@ -20,11 +20,12 @@ struct vk_memory_use {
 /* monitor/memory_victims.h owns this. */
 struct vk_memory_victim {
     const char *request;        /* static: the reason of CC_CONDITION_EVICTION_REQUESTED; NULL = none */
-    struct cc_mono since;       /* it has counted as about to leave; 0 = it does not */
+    struct cc_mono since;       /* when the guest was chosen to leave; 0 = it is not chosen */
     struct cc_mono passed_over; /* when it had last failed to leave in time; 0 = not in this shortage */
 };
 
-/* To a guest that was admitted (host/memory_rule.h). */
+/* The memory that counts as taken by a newly admitted guest until `until` (host/memory_rule.h). `bytes` is what the
+ * guest is expected to use, and `size` is its memory size. */
 struct vk_memory_promise {
     int64_t bytes, size;
     struct cc_mono until;

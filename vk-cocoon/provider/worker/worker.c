@@ -94,7 +94,8 @@ static void report_failure(const struct vk_op *op, const struct cc_err *err) {
     vk_entry_set_phase_for(entry, VK_PHASE_FAILED_OPERATION, is_refused ? op->pod_reason : CC_POD_REASON_ERROR,
                            err->msg);
     if (!op->is_final) {
-        /* A resume that was refused for capacity costs little, and follows soon after the user has freed some. */
+        /* An attempt that is refused for capacity is cheap. Retries do not back off, so that the guest resumes soon
+         * after the user has freed capacity. */
         int64_t longest_ms = lacks_capacity ? VK_RETRY_FIRST_MS : VK_RETRY_LONGEST_MS;
 
         entry->retry_delay_ms = vk_backoff_ms(entry->retry_delay_ms, VK_RETRY_FIRST_MS, longest_ms);

@@ -37,15 +37,15 @@ static bool visit_children(int parent, const char *base, int flags, const char *
     return is_ok;
 }
 
-/* A tool packs one tree, and then exits. */
+/* This state can be static, because the process packs one tree and then exits. */
 static bool is_for_build;
-static void *linked_files; /* each is "DEVICE:INODE", and after that string its first name */
+static void *linked_files; /* a tsearch tree of "DEVICE:INODE", each followed by a NUL and the file's first name */
 
 static int compare_strings(const void *one, const void *other) {
     return strcmp(one, other);
 }
 
-/* The name under which this file has been packed, or NULL. */
+/* Returns the name under which this file was already packed. Otherwise it records `name`, and returns NULL. */
 static const char *find_first_name(const struct stat *status, const char *name) {
     char *file = cg_format("%ju:%ju/%s", (uintmax_t)status->st_dev, (uintmax_t)status->st_ino, name);
 

@@ -7,8 +7,8 @@
 /* Writes a tar archive to standard output, in which `path` is called `name`. Only a link at `path` itself is followed.
  * Devices, sockets and pipes below it are left out. */
 bool cg_tree_pack(const char *path, const char *name);
-/* The same with the name ".", for a stage of a build. It keeps hard links. An entry of the type CG_TAR_OMISSION
- * stands for each file that is left out, and precedes each regular file that loses its extended attributes. */
+/* Like cg_tree_pack with the name ".", for a stage of a build. It keeps hard links. It writes an entry of the type
+ * CG_TAR_OMISSION for each file that it leaves out, and before each regular file that loses its extended attributes. */
 bool cg_tree_pack_for_build(const char *path);
 /* Extracts standard input into the working directory. The files belong to the caller, and have no set-id bits. */
 bool cg_tree_unpack(bool keeps_times);

@@ -13,7 +13,7 @@
 
 /* EXT4_IOC_RESIZE_FS, which the kernel's headers export only from Linux 6.4 on. */
 #define RESIZE_REQUEST _IOW('f', 16, uint64_t)
-/* Fields of the superblock. The count of blocks from statfs lacks those of ext4's own tables. */
+/* These fields are read from the superblock, because the block count of statfs leaves out ext4's own tables. */
 #define BLOCK_COUNT_OFFSET 0x404
 #define INCOMPATIBLE_FEATURES_OFFSET 0x460
 #define NEEDS_RECOVERY 4

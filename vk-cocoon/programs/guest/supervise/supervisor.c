@@ -77,8 +77,8 @@ static int sleep_forever(char *const *argv) {
     return 0;
 }
 
-/* `sleep infinity` is the command of a guest that is to run no program of its image, as for a build. It also works in
- * an image without sleep, and gives way to the init system that a build has chosen. */
+/* `sleep infinity` is the command of a guest that is to run no program of its image, as for a build. If the image has
+ * an init system at INIT_PATH, that runs instead. Otherwise the command works even in an image without sleep. */
 static void adapt_idle_command(struct cg_spawn *spawn) {
     static char *init[] = {INIT_PATH, NULL};
 

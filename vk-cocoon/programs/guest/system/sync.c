@@ -5,7 +5,7 @@
 
 #include "system/io.h"
 
-/* The time until which the file system stays frozen. */
+/* This file holds the time until which the file system stays frozen. */
 #define RECORD "frozen"
 #define POLL_MS 20
 
@@ -31,7 +31,7 @@ static void hold_frozen(const struct cg_guest *guest, int ready) {
     ioctl(guest->disk, FITHAW, 0);
 }
 
-/* The disk's syncfs reports a write that has failed, which sync does not. */
+/* The disk also gets a syncfs, because that reports a failed write and sync does not. */
 int cg_sync(const struct cg_guest *guest, size_t count, char **words) {
     int ready[2];
 

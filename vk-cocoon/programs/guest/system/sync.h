@@ -9,9 +9,10 @@
 
 #define CG_FROZEN_MS 30000
 
-/* Fails if a write has failed. The file system stays frozen until cg_thaw, and at most for CG_FROZEN_MS. */
+/* Syncs and freezes the file system, and fails if a write to the disk has failed. The freeze lasts until cg_thaw, and
+ * at most for CG_FROZEN_MS. */
 cg_verb cg_sync;
-/* For a guest that has been resumed instead of rebooted. The waiting writes continue a moment later. */
+/* Ends the freeze in a guest that was resumed instead of rebooted. The waiting writes continue a moment later. */
 void cg_thaw(const struct cg_guest *guest);
 
 #endif

@@ -83,8 +83,9 @@ static int mark_as_qemu_host(const struct ch_host *host, struct cc_err *err) {
     return rc != 0 ? rc : ch_rename(record, ch_path(host, CH_RUNTIME, &arena), 0, err);
 }
 
-/* The jail cannot be set up in a chroot, so this enters the host's mount namespace, as the agent does. A prepared host
- * may have guests, which only the agent can save, so it is only warned. */
+/* The jail cannot be set up in a chroot, so this enters the host's mount namespace, as the node agent does. On a host
+ * that is already prepared, a failure is only logged, because that host may have guests that only the node agent can
+ * save. */
 CC_YIELDS static int check_host(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct ch_command command = {.argv = CH_WORDS(ch_path(host, CH_TOOLS "/bin/cocoon", &arena), "host", "check"),

@@ -11,9 +11,10 @@
 
 struct ch_command {
     const char *const *argv;
-    const char *input;           /* may be NULL */
-    const char *root;            /* the program's "/"; NULL = ours */
-    const char *mount_namespace; /* optional: the file of the namespace that has `root`, to enter instead of a chroot */
+    const char *input; /* may be NULL */
+    const char *root;  /* the program's "/"; NULL = ours */
+    /* If this is not NULL, the program enters the mount namespace of this file instead of a chroot to `root`. */
+    const char *mount_namespace;
 };
 
 /* IO, with the first line of its errors, unless it exits with 0. *ret (may be NULL) is its output, in the arena. */

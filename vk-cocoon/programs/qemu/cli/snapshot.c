@@ -24,7 +24,7 @@
 #include "store/store.h"
 
 #define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"
-#define SEAL "draft_seal" /* the field that makes a record a draft's */
+#define SEAL "draft_seal" /* only the record of a draft has this field */
 
 void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));

@@ -90,7 +90,7 @@ static void close_directory(DIR **directory) {
         closedir(*directory);
 }
 
-/* Only descriptors of removed names are followed, since any other may be on a file server that hangs. */
+/* Only the descriptors of deleted files are followed, since any other file may be on a file server that hangs. */
 static bool holds_unlinked(const char *pid, const struct stat *file) {
     char path[PATH_BYTES];
     path_of(path, "/proc/%s/fd", pid);

@@ -34,8 +34,9 @@ static int write_output(const struct output *output, int out, int error, struct 
     return 0;
 }
 
-/* Output as cocoon-guest spells it bypasses the JSON parser, which would take most of a download's time. Base64 has
- * neither a quote nor a backslash, so a line that the parser would read otherwise is not decoded here. */
+/* Decodes a line of output in the exact form that cocoon-guest writes. This bypasses the JSON parser, which would take
+ * most of a download's time. Base64 has neither a quote nor a backslash, so any line that the parser would read
+ * differently is left to it. */
 static bool decode_usual_output(const char *line, size_t count, struct output *ret) {
     if (count < USUAL_HEAD_BYTES + USUAL_TAIL_BYTES || count > AGENT_LINE_BYTES_MAX || memchr(line, '\0', count) ||
         memcmp(line + count - USUAL_TAIL_BYTES, USUAL_TAIL, USUAL_TAIL_BYTES) != 0)

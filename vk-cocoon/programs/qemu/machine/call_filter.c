@@ -32,13 +32,15 @@
 #define IF_EQUAL(value) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, 0, 1)
 #define IF_NOT_EQUAL(value) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, 1, 0)
 #define IF_AT_LEAST(value) BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, value, 0, 1)
-/* FOR_CALL skips that many instructions for any other call. They must end the filter, as they load an argument. */
+/* For any other system call, FOR_CALL skips the next `instructions`. Those must end the filter, because they replace
+ * the call's number with an argument. */
 #define FOR_CALL(call, instructions) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, instructions)
 #define REFUSE_SIGCONT(call, argument) FOR_CALL(call, 4), LOAD(argument), IF_EQUAL(SIGCONT), FAIL(EPERM), ALLOW
 #define REFUSE_SIGCONT_FOR(call, option, value, argument)                                                              \
     FOR_CALL(call, 7), LOAD(option), IF_NOT_EQUAL(value), ALLOW, LOAD(argument), IF_EQUAL(SIGCONT), FAIL(EPERM), ALLOW
 
-/* The low half of an ioctl's request is its type and number. Terminals have the taps' type, with lower numbers. */
+/* The low half of an ioctl's request is its type and number. The requests of terminals have the same type as those of
+ * taps, but lower numbers. */
 #define KEEP_LOW_HALF BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xFFFF)
 #define FIRST_TAP_REQUEST (TUNSETNOCSUM & 0xFFFF)
 #define FIRST_SOCKET_REQUEST (SOCK_IOC_TYPE << 8)

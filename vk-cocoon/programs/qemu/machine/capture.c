@@ -62,7 +62,7 @@ static bool has_agent(int monitor) {
     return false;
 }
 
-/* Afterwards, the files of the guest's disk and the base of its memory stay the same until the rebase. */
+/* After this call, the guest keeps the same disk files and the same base of its memory until the rebase. */
 static void prepare(const json_t *vm, const json_t *snapshot, const char *directory, const char *files) {
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
     bool was_shared = disk_is_shared(directory);
@@ -74,7 +74,7 @@ static void prepare(const json_t *vm, const json_t *snapshot, const char *direct
     platform_save(vm, files, has_agent(monitor));
 }
 
-/* The end of the migration has also flushed the disk, so only then is an overlay complete. */
+/* Stops the guest and saves its devices. That migration also flushes the disk, so only then is an overlay complete. */
 static void stop(const json_t *vm, const char *directory, const char *files) {
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
     if (monitor >= 0)

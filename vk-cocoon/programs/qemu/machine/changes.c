@@ -16,8 +16,8 @@ struct base_cursor {
     bool has_ended;
 };
 
-/* The first data of the base within [begin, end); its length is 0 if there is none. A run is empty if it was freed
- * while the cursor found it. */
+/* Returns the base's first run of data within [begin, end), with the length 0 if there is none. The loop skips empty
+ * runs, which next_run can return if the data is freed meanwhile. */
 static struct run base_data(struct base_cursor *cursor, int64_t begin, int64_t end) {
     while (!cursor->has_ended && (cursor->run.length == 0 || cursor->run.offset + cursor->run.length <= begin))
         cursor->has_ended = !next_run(cursor->fd, &cursor->run);
@@ -40,7 +40,7 @@ static void cover(struct covering *covering, int64_t end, int64_t delta_offset) 
     covering->at = end;
 }
 
-/* A file system's blocks may be smaller than a page. */
+/* Runs of data are rounded to whole pages, because a file system's blocks may be smaller than a page. */
 static void cover_until(struct covering *covering, int64_t end) {
     const int64_t page = CC_PAGE_BYTES;
     for (struct run run; covering->at < end && (run = base_data(&covering->base, covering->at, end)).length > 0;) {
@@ -175,7 +175,7 @@ static void flush(struct writer *writer) {
     writer->used = 0;
 }
 
-/* Puts the extent's data into the file at an offset that follows the earlier data. */
+/* Writes the extent's data to the file at `offset`, which must lie after all data that was written before. */
 static void put(struct writer *writer, struct cc_layered_extent extent, int64_t offset) {
     for (int64_t at = offset, end = at + extent.length; at < end;) {
         if (at >= writer->chunk_offset + CHUNK_BYTES) {

@@ -33,14 +33,16 @@ struct tally {
     int64_t extents;
 };
 
-/* A file that has no base: its data and its holes are all extents. Borrows the file, which may be written meanwhile. */
+/* Describes a file that has no base, with an extent for each run of data and each hole. The result borrows the file,
+ * which may be written meanwhile. */
 struct changes changes_of_flat(int file, const char *name);
 
-/* The delta offset of an extent that has the base's data. */
+/* This delta offset marks an extent whose data is in the base. */
 #define CHANGES_OF_BASE INT64_C(-2)
 /* Visits the extents, and between them the base's data and holes, so that each page is visited once. */
 void changes_walk_whole(const struct changes *changes, struct visitor visitor);
-/* Reads a part of such an extent, which is not one of zeros. offset: in the file. */
+/* Reads a part of an extent from changes_walk_whole, which must not be an extent of zeros. `offset` counts from the
+ * start of the file. */
 void changes_read(const struct changes *changes, struct cc_layered_extent extent, int64_t offset, void *into,
                   size_t count);
 
@@ -50,9 +52,10 @@ struct tally changes_tally(const struct changes *changes);
 struct runs {
     struct run *items;
     size_t count;
-    int64_t bytes; /* of all */
+    int64_t bytes; /* the sum of the runs' lengths */
 };
-/* The data of the base that the extents hide, in the first RUNS_MAX runs of at least bytes_min. */
+/* Returns the runs of the base's data that the extents replace. It lists only runs of at least bytes_min, and at most
+ * the first RUNS_MAX. */
 struct runs changes_unused(const struct changes *changes, int64_t bytes_min);
 void runs_done(struct runs *runs);
 

@@ -27,7 +27,8 @@ static bool punch(int file, struct run run) {
     return fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, run.offset, run.length) == 0;
 }
 
-/* Linux keeps the private copies of pages under a hole. A file system that did not would erase a guest's memory. */
+/* Tests that a private copy of a page survives a hole that is punched into its file, as Linux normally ensures. On a
+ * file system where it did not, compacting would erase a guest's memory. */
 static bool can_punch_under_mapping(const char *directory) {
     int file cc_cleanup(cc_fd_close_p) = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (file < 0 || ftruncate(file, PAGE_BYTES))
@@ -51,7 +52,8 @@ static bool is_mapped_by_other_vm(int base, const json_t *own) {
     return false;
 }
 
-/* The VM's lock keeps the answer true, since only a save of this VM could link the base again. */
+/* Whether only this VM can read the base. The VM's lock keeps that true, since only a save of this VM could link the
+ * base again. */
 static bool is_own(int base, const json_t *vm) {
     struct stat status;
     return fstat(base, &status) == 0 && status.st_nlink == 1 && !is_mapped_by_other_vm(base, vm) &&
@@ -63,7 +65,7 @@ static bool is_worth_it(const struct changes *changes, const json_t *vm) {
     return unused.bytes >= GAIN_BYTES_MIN && is_own(changes->base, vm);
 }
 
-/* The hashes go first, because they would confirm the old content of a page. */
+/* The base's hashes are removed first, because they would vouch for the old content of the freed pages. */
 static void give_back(const struct runs *unused, const char *directory, const char *base, const char *hashes) {
     int file cc_cleanup(cc_fd_close_p) = open_file(directory, base, O_WRONLY);
     remove_file(directory, hashes);
@@ -82,8 +84,9 @@ static int64_t used_bytes(const struct changes *changes) {
     return tally.flat - tally.changed;
 }
 
-/* The kernel can report a page of the base as written while it moves that page. Only one that differs from the base is
- * certain to be the guest's own, and it stays so while the guest runs. */
+/* The kernel can report a page of the base as written while it migrates that page. So the second scan compares each
+ * written page: only one that differs from the base is certain to be the guest's private copy, which it keeps for as
+ * long as it runs. */
 static int64_t compact_memory(const json_t *vm, const char *directory, bool can_punch) {
     struct ram_changes ram cc_cleanup(ram_changes_close) = ram_changes_open(vm, directory);
     if (ram.base < 0)
@@ -94,21 +97,22 @@ static int64_t compact_memory(const json_t *vm, const char *directory, bool can_
         return used;
     changes = ram_changes_scan(&ram, INT64_MAX);
     struct runs unused cc_cleanup(runs_done) = changes_unused(&changes, HOLE_BYTES_MIN);
-    /* Another process may have had the guest's pid while its memory was read. */
+    /* If QEMU has ended, another process may have had its pid during the scan, and the result is not valid. */
     if (guest_is_alive(vm))
         give_back(&unused, directory, RAM_BASE, RAM_HASHES);
     return used;
 }
 
-/* An error that Linux has reported to QEMU is not reported to a later descriptor, although the data may be lost. */
+/* QEMU is asked for errors, because Linux does not report a failed write again to a descriptor that is opened later,
+ * although the data may be lost. */
 static bool has_sound_drive(const char *directory) {
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
     enum drive_status status;
     return monitor >= 0 && drive_query(monitor, &status) && status != DRIVE_HAS_FAILED;
 }
 
-/* A cluster that the overlay has written or zeroed never shows the base again, so its tables can be read while QEMU
- * changes them. What was read must be durable before the base loses its part. */
+/* Once the overlay has written or zeroed a cluster, the guest never reads that cluster from the base again. So the
+ * overlay's tables can be read while QEMU changes them. They must be durable before the base's data is freed. */
 static int64_t compact_disk(const json_t *vm, const char *directory, bool can_punch) {
     struct disk disk cc_cleanup(disk_close) = disk_open(directory, O_RDONLY);
     if (disk.base < 0)

@@ -16,7 +16,7 @@ json_t *cpu_identity(void);
 json_t *cpu_features(void);
 /* COCOON_QEMU_CPU_MODEL; "" = the host's CPU. Dies if it is malformed. */
 const char *cpu_boot_model(void);
-/* What a QMP command returns in a new QEMU with KVM; NULL if it fails. take_arguments: may be NULL. */
+/* Returns the result of a QMP command in a new QEMU with KVM, or NULL if it fails. take_arguments may be NULL. */
 json_t *cpu_query(const char *command, json_t *take_arguments);
 /* An object with a key for each model that KVM can provide here. Starts QEMU; NULL if that fails. */
 json_t *cpu_usable_models(void);

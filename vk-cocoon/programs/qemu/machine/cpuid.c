@@ -10,16 +10,17 @@
 #include "machine/cpu.h"
 #include "store/store.h"
 
-/* These have state or parameters that QEMU takes from the host, beyond a feature's bit: nested virtualization,
- * enclaves, tracing, performance counters, the version of AVX10, and the reporting of machine checks. Microcode removes
- * MPX. */
+/* No guest gets these features, because QEMU takes their state or parameters from the host, beyond the feature's bit:
+ * nested virtualization, enclaves, tracing, performance counters, the version of AVX10, and the reporting of machine
+ * checks. MPX is hidden because microcode updates remove it. */
 #define HIDDEN "^(vmx.*|sgx.*|intel-pt.*|arch-lbr|ds|dtes64|ibs|perfctr.*|perfmon.*|avx10.*|lmce|mpx)$"
 #define TEXT_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 ()@.+/_-"
 #define TEXT_BYTES_MAX 48
 #define NUMBER_MAX 255
 #define FIRST_EXTENDED_LEAF INT64_C(0x80000000)
 
-/* QEMU also leaves out what depends on these. KVM only imitates arch-capabilities on AMD, and QEMU 10.1 drops it. */
+/* When these features are turned off, QEMU also leaves out those that depend on them. On AMD, KVM only imitates
+ * arch-capabilities, and QEMU 10.1 drops it. */
 static json_t *hidden_with_dependents(void) {
     json_t *identity cc_cleanup(cc_json_decref_p) = cpu_identity();
     json_t *hidden = json_pack("{s:b,s:b,s:b}", "vmx", false, "svm", false, "pdcm", false);
@@ -48,7 +49,8 @@ json_t *cpuid_of_host(void) {
     return description;
 }
 
-/* QEMU visits every leaf up to the highest, and a comma in a text would add an option. */
+/* Numbers are bounded because QEMU visits every CPUID leaf up to the highest. Strings are restricted because a comma
+ * would add an option to its command line. */
 static bool is_acceptable(const char *name, const json_t *value, const json_t *own) {
     if (!own || json_typeof(value) != json_typeof(own))
         return false;
@@ -69,8 +71,8 @@ static const char *find_obstacle(json_t *saved, const json_t *own) {
     return NULL;
 }
 
-/* Asking takes a process, which each fork would wait for. So an earlier response of this boot is enough to accept a
- * snapshot. If the host has lost a feature since then, QEMU refuses to start. */
+/* Describing the host's CPU starts a QEMU, which each fork would wait for. So a description that was stored since the
+ * host booted is enough to accept a snapshot. If the host has lost a feature since then, QEMU refuses to start. */
 void cpuid_check(json_t *saved) {
     json_t *known cc_cleanup(cc_json_decref_p) = store_load("host", "cpuid");
     if (json_object_size(saved) == 0)

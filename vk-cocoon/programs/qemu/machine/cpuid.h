@@ -6,13 +6,14 @@
 
 #include <jansson.h>
 
-/* What KVM offers here, without the features that no guest gets. Starts QEMU; NULL if that fails. */
+/* Describes the CPU that KVM offers on this host, without the features that no guest gets. It starts a QEMU, and
+ * returns NULL if that fails. */
 json_t *cpuid_of_host(void);
 /* Dies with the cause unless this host offers each feature of a snapshot's description, and the rest is well-formed. */
 void cpuid_check(json_t *saved);
 /* The value of -cpu, for this host's description or a checked one. The caller frees it. */
 char *cpuid_option(json_t *description);
-/* What follows the number of vCPUs in the value of -smp, a constant. description: may be NULL. */
+/* Returns the constant string that follows the number of vCPUs in the value of -smp. `description` may be NULL. */
 const char *cpuid_topology(const json_t *description);
 
 #endif

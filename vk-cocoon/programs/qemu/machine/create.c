@@ -93,7 +93,7 @@ static void take_new_size(json_t *config, const char *key, struct arguments *arg
         cc_json_set_int(config, key, bytes);
 }
 
-/* A size without a flag is left out, so that it is inherited. */
+/* A size whose flag is absent is left out of the config, so that the clone inherits it from the snapshot. */
 static void take_new_sizes(json_t *config, struct arguments *arguments) {
     int64_t cpus = take_number(arguments, "--cpu", INT32_MIN, INT32_MAX, INT64_MIN);
     if (cpus != INT64_MIN)
@@ -114,7 +114,7 @@ static json_t *resume_copy(json_t *config, const json_t *snapshot, const char *f
     return vm;
 }
 
-/* Returns whether the disk grows. */
+/* Dies unless the snapshot's disk can be booted with this config. Returns whether the disk has to grow. */
 static bool check_boot(const json_t *config, const json_t *snapshot, const char *files) {
     const char *hypervisor = cc_text_or(cc_json_text(snapshot, "hypervisor"), "cloud-hypervisor");
     if (!platform_uses_kvm(snapshot) && !cc_text_equal(hypervisor, HYPERVISOR_TCG))

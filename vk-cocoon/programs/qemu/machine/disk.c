@@ -147,7 +147,7 @@ static bool has_spare_space(struct cc_layered_file *saved, const char *directory
     return space_can_spare(directory, flat_bytes(saved));
 }
 
-/* bytes: at least the size of the saved disk. */
+/* `bytes` is the size of the copy, and must be at least that of the saved disk. */
 static void copy_flat(struct cc_layered_file *saved, const char *directory, int64_t bytes) {
     const struct changes changes = saved_changes(saved, DISK_FILE);
     space_require(directory, flat_bytes(saved), SPACE_FLOOR_BYTES, "copy the guest's disk");
@@ -228,7 +228,7 @@ void disk_require_clone_space(const char *files, const char *directory, enum sha
                       SPACE_FLOOR_BYTES, "copy the guest's disk");
 }
 
-/* Keeps the shared top if a copy would not leave the reserve. */
+/* Gives the VM its own copy of a top file that it shares with a snapshot, unless that would cut into the reserve. */
 static void try_unshare(const char *directory) {
     struct disk disk cc_cleanup(disk_close) = disk_open(directory, O_RDONLY);
     int draft cc_cleanup(cc_fd_close_p) = try_copy(disk.top, directory, space_reserve(directory));

@@ -17,7 +17,8 @@
 #define DISK_FILE CC_QEMU_FLAT_DISK
 #define DISK_HASHES "cow.hashes" /* of an overlay's base */
 #define DISK_DRAFT DISK_FILE ".new"
-/* A delta up to this size is copied by each save and restore, rather than replaced by a new base or taken over. */
+/* A delta of up to this size is cheap to copy. So a save does not replace it with a new base, and a restore copies it
+ * instead of sharing it with the snapshot. */
 #define DELTA_BYTES_SMALL (INT64_C(64) << 20)
 
 struct disk {
@@ -29,9 +30,10 @@ struct disk {
 void disk_create(const char *directory, int64_t bytes);
 /* The first disk of a new VM. It never changes the snapshot. */
 void disk_clone(const char *files, const char *directory, enum sharing sharing);
-/* The same as a flat copy of a larger size. The guest has to extend its file system. */
+/* Like disk_clone, but makes a flat copy that is extended to `bytes`. The guest has to extend its file system. */
 void disk_clone_larger(const char *files, const char *directory, int64_t bytes);
-/* Needs no space: the top stays shared with the snapshot if it is a large overlay, or if the host is short. */
+/* Restores the disk from a snapshot, and needs no free space. The top file stays shared with the snapshot if it is a
+ * large overlay, or if the host is short of space. */
 void disk_restore(const char *files, const char *directory, enum sharing sharing);
 /* Recovers from an interrupted replacement, and gives the VM its own copy of a shared top. */
 void disk_prepare_boot(const char *directory);

@@ -15,9 +15,9 @@
 _Static_assert(CHUNK_PAGES == 64, "a word has one bit for each page of a chunk");
 
 struct draft_chunk {
-    uint64_t used;    /* all other pages are zero in the file */
-    uint64_t of_base; /* the file has the base's page */
-    uint64_t copied;  /* the file has the guest's page, and no change of that was reported since it was read */
+    uint64_t used;    /* the pages that may hold data; all others are zero in the file */
+    uint64_t of_base; /* the pages that were copied from the base */
+    uint64_t copied;  /* the pages that were copied from the guest, and not reported as changed since */
 };
 
 /* An update collects the pages of one chunk in `fresh`, and then writes that chunk. */
@@ -62,13 +62,14 @@ static int64_t next_chunk(int64_t offset) {
     return offset - offset % CHUNK_BYTES + CHUNK_BYTES;
 }
 
-/* The pages of a range that lie in the chunk of its beginning. */
+/* Returns the bit mask of the pages of [begin, end) that lie in the same chunk as `begin`. */
 static uint64_t pages_of(int64_t begin, int64_t end) {
     int64_t count = (MIN(end, next_chunk(begin)) - begin) / PAGE_BYTES;
     return (count == CHUNK_PAGES ? UINT64_MAX : (UINT64_C(1) << count) - 1) << (begin % CHUNK_BYTES / PAGE_BYTES);
 }
 
-/* Removes the first adjacent pages from the set, and returns their place in the chunk. False if the set is empty. */
+/* Removes the first run of adjacent pages from the mask, and sets *ret to its byte range in the chunk. Returns false if
+ * the mask is empty. */
 static bool take_run(uint64_t *pages, struct run *ret) {
     if (!*pages)
         return false;
@@ -81,7 +82,8 @@ static bool take_run(uint64_t *pages, struct run *ret) {
 
 void draft_forget(struct draft *draft, int64_t begin, int64_t end) {
     for (int64_t at = begin; at < end; at = next_chunk(at))
-        if (draft->chunks[at / CHUNK_BYTES].copied) /* a store would allocate the notes of a disk's empty parts */
+        /* Writing a zero again would make the kernel allocate the entries of a disk's empty parts. */
+        if (draft->chunks[at / CHUNK_BYTES].copied)
             draft->chunks[at / CHUNK_BYTES].copied &= ~pages_of(at, end);
 }
 
@@ -93,7 +95,7 @@ static bool has_space(const struct draft *draft) {
     return space_missing(draft->files, CHUNK_BYTES, SPACE_FLOOR_BYTES) == 0;
 }
 
-/* The chunk is still a hole. */
+/* Writes the collected pages into a chunk that is still a hole in the file. */
 static bool fill(const struct update *update) {
     const struct draft *draft = update->draft;
     uint64_t gaps = ~update->collected;
@@ -152,7 +154,7 @@ static void clear(struct update *update, int64_t begin, int64_t end) {
         update->has_failed = true;
 }
 
-/* The pages are in the current chunk. */
+/* Reads those of `pages` that the draft lacks into `fresh`. They must lie in the current chunk. */
 static void collect(struct update *update, struct cc_layered_extent extent, uint64_t pages) {
     struct draft_chunk *chunk = &update->draft->chunks[update->offset / CHUNK_BYTES];
     bool is_of_base = extent.delta_offset == CHANGES_OF_BASE;
@@ -194,7 +196,8 @@ bool draft_update(struct draft *draft, const struct changes *changes) {
     return keep_if(!update.has_failed, draft);
 }
 
-/* Linux reports a failed write only once, so the snapshot's own sync would not see it. */
+/* A failed sync discards the draft, because Linux reports a failed write only once, and the snapshot's own sync would
+ * not see it. */
 bool draft_sync(struct draft *draft) {
     return keep_if(fdatasync(draft->fd) == 0, draft);
 }

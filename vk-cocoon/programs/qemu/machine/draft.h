@@ -9,13 +9,13 @@
 
 #include "machine/changes.h"
 
-/* A zeroed one is no draft. */
+/* A zeroed struct means that there is no draft. */
 struct draft {
     const char *files, *name; /* borrowed */
     int fd;
     int64_t bytes;
     struct draft_chunk *chunks;
-    int64_t read_bytes; /* that the last update has read from the guest */
+    int64_t read_bytes; /* the bytes that the last update read from the guest */
 };
 
 /* Creates the file, with only zeros, in a snapshot's directory. The caller calls draft_close. */
@@ -28,9 +28,9 @@ bool draft_exists(const struct draft *draft);
  * The save then continues without it. */
 bool draft_update(struct draft *draft, const struct changes *changes);
 bool draft_sync(struct draft *draft);
-/* The guest may have changed the pages of this range since they were copied. */
+/* Marks the pages of this range as possibly changed, so that the next update reads them from the guest again. */
 void draft_forget(struct draft *draft, int64_t begin, int64_t end);
-/* Keeps the file. */
+/* Closes the draft, and keeps its file. */
 void draft_close(struct draft *draft);
 
 #endif

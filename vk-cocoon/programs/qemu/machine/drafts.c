@@ -8,16 +8,17 @@
 #include "machine/saved_file.h"
 #include "machine/space.h"
 
-#define DRAFT_BYTES_MIN (64 << 20) /* less is written during the stop */
+#define DRAFT_BYTES_MIN (64 << 20) /* a smaller amount is written while the guest is stopped */
 #define ROUNDS_MAX 3               /* after the first copy of the memory */
 #define ROUND_BYTES_SMALL (8 << 20)
 
-/* Reads no page of a mapped guest. */
+/* Describes the guest's whole memory. For a mapped guest, this compares no page with the base. */
 static struct changes whole_memory(struct ram_changes *ram) {
     return ram->base < 0 ? changes_of_flat(ram->file, MEMORY_FILE) : ram_changes_scan(ram, RAM_COMPARE_NOTHING);
 }
 
-/* Without a walk unless the guest is mapped and may get a new base. Most saves learn that without reading a page. */
+/* Predicts the changes of the guest's memory. The result has no `walk` unless the guest is mapped and may get a new
+ * base. Most saves rule that out without reading a page. */
 static struct changes foresee_memory(const json_t *vm, struct ram_changes *ram, const char *files) {
     if (ram->base < 0 || !plan_has_use_for_base(vm))
         return (struct changes){0};
@@ -31,7 +32,8 @@ static void list_extent(void *list, struct cc_layered_extent extent) {
         return;
 }
 
-/* QEMU changes the tables meanwhile, so this is a guess. It has no walk if they were not consistent. */
+/* Predicts the changes of the overlay. QEMU changes its tables meanwhile, so the result is a guess, and has no `walk`
+ * if they were inconsistent. */
 static struct changes foresee_overlay(struct disk disk, struct cc_layered_file *ret_listed) {
     struct cc_err ignored;
     int64_t bytes = file_size(disk.base);
@@ -50,10 +52,11 @@ void drafts_close(struct drafts *drafts) {
 static void draft_disk(struct draft *draft, struct changes changes, int top, const char *files) {
     *draft = draft_create(files, DISK_FILE, changes.file_bytes);
     if (draft_update(draft, &changes) && draft_sync(draft))
-        fdatasync(top); /* QEMU does that during the stop, and gets any error itself */
+        fdatasync(top); /* shortens QEMU's own sync during the stop, which reports any error */
 }
 
-/* Each round copies what was written during the one before. That ends once it no longer halves what is left. */
+/* Each round copies the pages that the guest wrote during the previous one. The rounds end when little is left, or when
+ * a round no longer halves that amount. */
 static void draft_memory(struct drafts *drafts, struct ram_changes *ram, const char *files) {
     struct draft *draft = &drafts->memory;
     *draft = draft_create(files, MEMORY_FILE, ram->ram.bytes);
@@ -67,7 +70,7 @@ static void draft_memory(struct drafts *drafts, struct ram_changes *ram, const c
     }
 }
 
-/* The memory is last, as it changes faster. */
+/* The memory is drafted after the disk, because it changes faster. */
 struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct disk own_disk, const char *directory,
                            const char *files) {
     struct drafts drafts = {0};

@@ -11,7 +11,7 @@
 #include "machine/ram_changes.h"
 #include "machine/tracker.h"
 
-/* A zeroed one has no draft. */
+/* A zeroed struct has no drafts. */
 struct drafts {
     struct draft memory, disk;
     struct tracker tracker;
@@ -22,8 +22,8 @@ struct drafts {
  */
 struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct disk own_disk, const char *directory,
                            const char *files);
-/* The guest is stopped, and its devices are saved. True if the snapshot now has the exact flat file, which is not
- * synced. Otherwise it has no such file. */
+/* Call these once the guest is stopped and its devices are saved. They return true if the snapshot now has the exact
+ * flat file, which is not yet synced. Otherwise the snapshot has no such file. */
 bool drafts_patch_memory(struct drafts *drafts, struct ram_changes *ram);
 bool drafts_patch_disk(struct drafts *drafts, struct disk *disk);
 void drafts_close(struct drafts *drafts);

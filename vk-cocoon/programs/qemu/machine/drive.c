@@ -125,7 +125,7 @@ bool drive_settle(int monitor, const char *directory) {
     return true;
 }
 
-/* `cont` resets the io-status only of a drive that has a name, so ours keeps that of its first error. */
+/* `cont` resets the io-status only of a named drive. Ours has no name, so it keeps the status of its first error. */
 bool drive_query(int monitor, enum drive_status *ret) {
     json_t *machine cc_cleanup(cc_json_decref_p) = monitor_call(monitor, "query-status", NULL, -1);
     *ret = DRIVE_OK;

@@ -23,8 +23,8 @@ void drive_flush(const char *directory, struct disk disk);
 bool drive_settle(int monitor, const char *directory);
 
 enum drive_status { DRIVE_OK, DRIVE_LACKS_SPACE, DRIVE_HAS_FAILED };
-/* Whether a failed request keeps the guest stopped. The kind is that of the first failure in this QEMU.
- * False: monitor_error(). */
+/* Sets *ret to whether a failed disk request keeps the guest stopped. The kind of failure is always that of the first
+ * one in this QEMU. False: monitor_error(). */
 bool drive_query(int monitor, enum drive_status *ret);
 
 #endif

@@ -25,7 +25,7 @@ static pid_t pid_of(const json_t *vm) {
     return (pid_t)cc_json_int(vm, "pid", 0);
 }
 
-/* False if the limit remains. */
+/* Lifts QEMU's limit on the size of its files. Returns false if the limit remains. */
 static bool lift_limit(const json_t *vm) {
     if (!guest_is_alive(vm) || !cc_qemu_is_limited(pid_of(vm)) ||
         prlimit(pid_of(vm), RLIMIT_FSIZE, &(struct rlimit){RLIM_INFINITY, RLIM_INFINITY}, NULL) == 0)
@@ -47,7 +47,7 @@ static enum cc_qemu_excess excess_of(const json_t *vm, const char *directory) {
                                                     cc_json_int(config, "storage", 0)});
 }
 
-/* A hibernate holds this lock exclusively for its life. A check shares it while it freezes. */
+/* A hibernate holds this lock exclusively until it ends. `vm check` holds it shared while it freezes or thaws QEMU. */
 static int open_lock(const char *directory) {
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0)
@@ -55,7 +55,8 @@ static int open_lock(const char *directory) {
     return lock;
 }
 
-/* The mark only lets other calls fail at once. A full disk may refuse it, so neither this nor a thaw depends on it. */
+/* The file CC_QEMU_FROZEN only lets other calls fail at once. A full disk may prevent its creation, so neither freezing
+ * nor thawing depends on it. */
 static void freeze(const json_t *vm, const char *directory) {
     char path[PATH_BYTES];
     path_of(path, "%s/" CC_QEMU_FROZEN, directory);

@@ -7,7 +7,7 @@
 #include "machine/network.h"
 #include "machine/program.h"
 
-/* The kernel's version decides nothing, since distributions backport features. */
+/* Each feature is tried rather than inferred from the kernel's version, since distributions backport features. */
 int host_check(struct arguments *arguments) {
     expect_words(arguments, 0, "host check");
     const char *failure = child_run((struct child){.words = (const char *const[]){QEMU_PROGRAM, "-version", NULL}});

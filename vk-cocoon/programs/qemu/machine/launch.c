@@ -52,7 +52,7 @@
 #define LIBRARY_FD 14
 _Static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
 
-/* Of a bzImage: the size of its setup code, in the sectors after the first, and its signature. */
+/* A bzImage has the size of its setup code, counted in sectors after the first, and its signature at these offsets. */
 #define SETUP_SECTORS_OFFSET 0x1F1
 #define SIGNATURE_OFFSET 0x202
 #define SECTOR_BYTES 512
@@ -102,9 +102,9 @@ static void add_machine(struct command *command, const json_t *vm, const struct 
     add(command, "-mon", "chardev=monitor,mode=control");
 }
 
-/* QEMU moves each descriptor into the set of that number. It opens no file by a path, so the base stays root's.
- * An error stops the guest and keeps the request, which QEMU repeats when the guest continues. That includes reads,
- * since reading an overlay may have to write a table first. */
+/* QEMU puts each descriptor into the fd set with the same number. It opens no file by its path, so the base can stay
+ * owned by root. An I/O error stops the guest and keeps the request, which QEMU repeats when the guest continues. That
+ * includes reads, since reading an overlay may have to write a table first. */
 static void add_disk(struct command *command, struct disk disk) {
     json_t *node cc_cleanup(cc_json_decref_p) = drive_node(disk, DISK_FD, BASE_FD);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(node);
@@ -179,8 +179,8 @@ static void record_process(void *ctx, pid_t pid) {
     cgroup_enter(launching, pid);
 }
 
-/* QEMU keeps a copy of the kernel in its own memory. A guest that has booted never reads that, since a reset ends QEMU,
- * so it gets only the start of the file, which QEMU parses. */
+/* QEMU keeps a copy of the kernel in its own memory. A guest that has booted never reads that copy, since a reset ends
+ * QEMU. So the QEMU of such a guest gets only the start of the file, which is the part that it parses. */
 static int open_kernel(const json_t *config, const struct hardware *hardware) {
     static uint8_t start[KERNEL_START_BYTES];
     int kernel = layer_open(config, LAYER_KERNEL);

@@ -27,7 +27,8 @@
 
 #define LAYERS "layers"
 #define DISK_NAME_PATTERN ":disk-[0-9a-f]{64}$"
-/* The name of an entry of the initramfs, which hack/boot-layer does not compress. */
+/* An initramfs has an entry of this name if its process 1 extends the disk. The name can be searched for, because
+ * hack/boot-layer does not compress the initramfs. */
 #define EXTENDS_DISK_ENTRY "init-extends-disk"
 #define TAR_END_BYTES 1024
 #define REMEDY                                                                                                         \

@@ -53,7 +53,7 @@ void pause_forget(const char *directory) {
         die("remove %s: %m", path);
 }
 
-/* QEMU serves one connection at a time, so the connection also orders the uses of CC_QEMU_PAUSED. */
+/* QEMU serves one monitor connection at a time, so the connection also serializes access to the file CC_QEMU_PAUSED. */
 static int connect_to(const json_t *vm, const char *verb, char ret_directory[PATH_BYTES]) {
     if (!vm_is_running(vm))
         die("%s: vm %s is not running", verb, vm_name(vm));
@@ -88,7 +88,8 @@ int vm_unpause(struct arguments *arguments) {
     if (!drive_query(monitor, &before) || !resume(monitor, directory))
         die("unpause vm %s: %s", vm_name(vm), monitor_error());
     pause_forget(directory);
-    /* QEMU now repeats the failed requests. While this connection lasts, no check can mistake that for a recovery. */
+    /* QEMU now repeats the failed requests. The connection stays open meanwhile, so that `vm check` cannot see the
+     * guest running and mistake that for a recovery. */
     if (before != DRIVE_OK)
         pause_ms(RETRY_MS);
     return 0;

@@ -23,7 +23,7 @@ bool plan_has_use_for_base(const json_t *vm) {
     return sharing_for(vm) == SHARE_ALL || test_asks_for("new-base");
 }
 
-/* A new base is optional, so it must leave the reserve, and the space for its own push. */
+/* A new base is optional, so it is written only if the reserve and the space for its push remain free. */
 static bool may_write_base(const json_t *vm, const char *files, int64_t base_bytes, int64_t other_bytes) {
     return plan_has_use_for_base(vm) && space_can_spare(files, 2 * base_bytes + other_bytes);
 }

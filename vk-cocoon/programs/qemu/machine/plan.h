@@ -16,20 +16,20 @@ struct part {
     struct changes changes; /* without a walk if the guest has no base */
     struct tally tally;
     bool is_layered;
-    bool is_written; /* a draft has become its flat file */
+    bool is_written; /* a draft has already written this part's flat file */
     int64_t bytes;   /* that saving it takes */
 };
 
 /* Whether the changes have outgrown their base. */
 bool plan_is_base_due(struct tally tally);
-/* A new base serves only guests that will run on the snapshot's files. */
+/* Whether any guest will run on the snapshot's files. Only such guests gain from a new base. */
 bool plan_has_use_for_base(const json_t *vm);
-/* The changes of a mapped guest's memory, as exactly as the choice needs them. */
+/* Scans a mapped guest's memory for changes. It stops comparing pages with the base once a new base is certain. */
 struct changes plan_scan_memory(const json_t *vm, struct ram_changes *ram, const char *files);
-/* Sets the tally, the form and the bytes of both parts. After it has chosen a new base, no other save of the host does
+/* Sets tally, is_layered and bytes of both parts. Once it has chosen a new base, no other save on the host chooses one
  * until this process ends. */
 void plan_forms(const json_t *vm, struct part *memory, struct part *disk, const char *files);
-/* Likewise, and dies unless the host has the space for them. */
+/* Like plan_forms, but dies unless the host has the space for both parts. */
 void plan_save(const json_t *vm, struct part *memory, struct part *disk, const char *files, bool hibernates);
 
 #endif

@@ -54,8 +54,8 @@ static const char *boot_machine(void) {
     return machine;
 }
 
-/* A pinned snapshot has CC_TRAIT_HARDWARE in the place of its machine type. 0.6.0 reports that value as a trait that
- * it lacks, so the operator moves a pod that has reached such a host. */
+/* A pinned snapshot stores CC_TRAIT_HARDWARE in place of its machine type. Release 0.6.0 reports that value as a trait
+ * that it lacks, so the operator moves a pod that was scheduled to such a host. */
 static bool is_pinned(const json_t *saved) {
     return cc_text_equal(cc_json_text(saved, MACHINE), CC_TRAIT_HARDWARE);
 }
@@ -270,7 +270,8 @@ struct hardware platform_hardware(const json_t *vm, const char *files) {
                                 .has_booted = cc_json_bool(saved, HAS_BOOTED)};
     snprintf(hardware.machine, sizeof hardware.machine, "%s", saved_machine(saved));
     snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", saved_model(saved));
-    /* The check is repeated on what is used: the directory of `clone --from-dir` may have changed since. */
+    /* The CPU is checked again here, because the directory of `clone --from-dir` may have changed since
+     * platform_check. */
     if (has_cpuid(saved, platform_uses_kvm(vm))) {
         hardware.cpuid = json_incref(json_object_get(saved, PLATFORM_CPUID));
         cpuid_check(hardware.cpuid);
@@ -278,8 +279,8 @@ struct hardware platform_hardware(const json_t *vm, const char *files) {
     return hardware;
 }
 
-/* After a rollback, 0.6.0 saves a running guest by the keys that it knows. It can resume that snapshot, since `host`
- * and a NIC with USO have all that the guest uses. */
+/* After a downgrade, release 0.6.0 saves a running guest with only the keys that it knows. It can resume that snapshot,
+ * since the CPU `host` and a NIC with USO have every feature that the guest uses. */
 void platform_record(json_t *vm, const struct hardware *hardware) {
     json_t *process = cc_json_member(vm, store_name());
     cc_json_set_text(process, MACHINE, hardware->machine);

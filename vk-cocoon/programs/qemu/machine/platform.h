@@ -19,14 +19,14 @@ struct hardware {
     char machine[sizeof "pc-q35-99.99"]; /* QEMU's machine type */
     char cpu_model[CPU_MODEL_BYTES];     /* with KVM; "" = the host's CPU */
     bool hides_virtualization;           /* with KVM, the CPU lacks VMX and SVM */
-    /* The guest has a description of its CPU or lacks USO, and would get the host's from releases up to 0.6.0. Its
-     * snapshots need CC_TRAIT_HARDWARE. */
+    /* A pinned guest has a CPUID description, or a NIC without USO. Releases up to 0.6.0 would give it the host's CPU
+     * and USO instead, so its snapshots need CC_TRAIT_HARDWARE. */
     bool is_pinned;
-    bool has_booted; /* before its snapshot, so it never loads its kernel again */
+    bool has_booted; /* the guest had booted before its snapshot, so it never loads its kernel again */
     json_t *cpuid;   /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
 };
 void hardware_done(struct hardware *hardware);
-/* What follows the other properties of virtio-net-pci, a constant. */
+/* Returns the constant string that follows the other properties of virtio-net-pci. */
 const char *hardware_nic_options(const struct hardware *hardware);
 
 /* Dies with the cause unless QEMU runs in its jail and has the machine type for new guests. Returns QEMU's version, in

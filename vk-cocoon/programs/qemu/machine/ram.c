@@ -27,7 +27,8 @@
 #include "store/store.h"
 
 #define HUGE_PAGE_BYTES (2 << 20)
-#define DENSE_BYTES (REMAP_UNIT_BYTES / 8 * 7) /* of data, for which a mapped guest gets a huge page */
+/* A mapped guest gets a huge page for a unit in which the delta has at least this much data. */
+#define DENSE_BYTES (REMAP_UNIT_BYTES / 8 * 7)
 #define NEW_BASE RAM_BASE ".new"
 /* Keys of the private part of a VM's record. The file's identity moves from the first to the second before the guest is
  * mapped. Older releases would save the empty file as its memory, and refuse to without the first key. */

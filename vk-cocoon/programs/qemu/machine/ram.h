@@ -21,8 +21,9 @@ int ram_create(const json_t *vm, const char *files);
 void ram_record(json_t *vm, int memory);
 /* Likewise where the started QEMU maps it, and whether it has loaded the library (-1: none). */
 void ram_record_mappings(json_t *vm, int memory, int library);
-/* Whether the snapshot's memory may stay on the disk for as long as a guest runs on it: the host has its whole reserve,
- * or that file stays anyway. Otherwise the memory is copied, so that removing the snapshot frees its space. */
+/* Whether a guest may keep the snapshot's memory file as its base. It may if the host has its whole reserve, or if
+ * another link keeps that file anyway. Otherwise the memory is copied, so that removing the snapshot frees its
+ * space. */
 bool ram_can_keep_base(const char *directory, const char *files);
 /* Maps the snapshot's memory into a QEMU whose guest has not run, and verifies that a save will see its writes. Does
  * not save the record. False with errno: that QEMU must be ended. */

@@ -78,7 +78,7 @@ static int64_t compare(const struct changes *changes, int64_t first, int64_t cou
 struct changes ram_changes_scan(struct ram_changes *ram, int64_t limit_bytes) {
     const struct changes changes = {MEMORY_FILE, ram->base, ram->ram.bytes, walk, read_pages, ram};
     free(ram->states);
-    /* The list of mappings can have a gap where a running guest frees memory at that moment. */
+    /* The scan is retried, because QEMU's list of mappings can have a gap while a running guest frees memory. */
     for (int attempt = 1; !(ram->states = ram_scan(ram->ram, ram->base, ram->file)); attempt++)
         if (attempt == SCAN_ATTEMPTS)
             die("save: find the pages that the guest has written: %m");

@@ -34,7 +34,7 @@ bool ram_may_map(pid_t pid, int file);
 /* An enum page_state for each page; the caller frees them. memory: the file that was the RAM at first. NULL with errno
  * if the kernel does not tell, or a part of the range is unmapped. */
 uint8_t *ram_scan(struct ram ram, int base, int memory);
-/* The caller closes it. -1 with errno. */
+/* Opens the process's pagemap, which the caller closes. Returns -1 with errno. */
 int ram_open_pagemap(pid_t pid);
 /* Whether the kernel reports the first page as present. */
 bool ram_is_reported(struct ram ram);

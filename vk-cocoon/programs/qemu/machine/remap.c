@@ -29,8 +29,8 @@ bool remap(const char *directory, struct ram ram, const char *units, int base, i
     return errno == 0;
 }
 
-/* The response is only peeked at. Its descriptor then stays open in the connection, and this process never has one
- * that QEMU has chosen. */
+/* The response is only peeked at, so its userfaultfd stays open inside the connection. This process thus never receives
+ * a descriptor that QEMU has chosen. */
 int remap_track(const char *directory, struct ram ram, int64_t *ret_freed_address) {
     int connection = socket_connect(directory, REMAP_SOCKET);
     struct remap_request request = {(uint64_t)ram.address, (uint64_t)ram.bytes};

@@ -15,7 +15,7 @@ int remap_open_library(void);
 /* Sends the request to the QEMU of that directory, and waits for the response. False with errno. The connection stays
  * open until this process ends, so QEMU frees the guest's old memory only then. */
 bool remap(const char *directory, struct ram ram, const char *units, int base, int lock);
-/* Starts tracking, which lasts until the caller closes the returned descriptor. -1 if QEMU cannot track. */
+/* Has QEMU's library track the guest's writes until the caller closes the returned descriptor. -1 if it cannot. */
 int remap_track(const char *directory, struct ram ram, int64_t *ret_freed_address);
 
 #endif

@@ -16,7 +16,7 @@ enum sharing {
 
 /* Reads --share and --restore-mode, which defaults to `mode`. Until this is called, nothing is shared. */
 void sharing_take_flags(struct arguments *arguments, const char *mode);
-/* vm: NULL for one that is not yet reserved, whose memory is then not considered. */
+/* `vm` is NULL for a VM that is not yet reserved. The result then does not depend on its memory. */
 enum sharing sharing_for(const json_t *vm);
 /* Whether any call could map this VM's memory. */
 bool sharing_can_map(const json_t *vm);

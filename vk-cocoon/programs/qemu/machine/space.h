@@ -13,10 +13,10 @@
 int64_t space_missing(const char *directory, int64_t bytes, int64_t floor_bytes);
 /* Dies with the operation and that amount, unless it is 0. */
 void space_require(const char *directory, int64_t bytes, int64_t floor_bytes, const char *operation);
-/* The reserve of meta/space_reserve.h, which a file that can be done without must leave. It covers stopped VMs too,
- * since those of a shutdown are restored one after another. */
+/* Returns the reserve (meta/space_reserve.h), which optional files must leave free. It covers stopped VMs too, since
+ * the VMs that a shutdown has saved are restored one after another. */
 int64_t space_reserve(const char *directory);
-/* Whether that much can be written beside the reserve. */
+/* Whether `bytes` can be written without cutting into the reserve. */
 bool space_can_spare(const char *directory, int64_t bytes);
 
 #endif

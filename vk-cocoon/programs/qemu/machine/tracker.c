@@ -12,7 +12,7 @@
 #include "machine/remap.h"
 #include "machine/sharing.h"
 
-/* The request PAGEMAP_SCAN to /proc/PID/pagemap, which the headers of Debian 12 lack. */
+/* These declare the ioctl PAGEMAP_SCAN of /proc/PID/pagemap, which the headers of Debian 12 lack. */
 struct region {
     uint64_t begin, end, categories;
 };
@@ -25,8 +25,8 @@ struct scan_request {
 enum { IS_TRACKED = 1, IS_WRITTEN = 2, IS_OF_FILE = 4, IS_PRESENT = 8 };
 #define REGIONS_MAX 512 /* of one request */
 
-/* Linux 6.7 and 6.8 have the requests, but keep a page's mark after the userfaultfd is closed. The page then becomes
- * writable with that mark, and the next save would take it as unchanged whatever the guest writes. */
+/* Linux 6.7 and 6.8 have the ioctls, but keep a page's write-protect mark after the userfaultfd is closed. The page
+ * then becomes writable with that mark, and the next save would take it as unchanged whatever the guest writes. */
 static bool has_sound_kernel(void) {
     struct utsname system;
     return uname(&system) == 0 && strverscmp(system.release, "6.9") >= 0;
@@ -53,9 +53,9 @@ void tracker_end(struct tracker *tracker) {
     tracker->is_on = false;
 }
 
-/* Finds the present, tracked pages that are written, or those that are not, and makes the draft forget the written ones
- * or all others. Written pages are protected in the same request, so no write can fall between the two. The pages of a
- * base are left alone, since a write replaces them. False after an error. */
+/* With finds_written, makes the draft forget the written pages. The same request protects them again, so no write is
+ * missed in between. Otherwise, makes the draft forget every page except those that are present, tracked and unwritten.
+ * Pages that are mapped from a base never match, since a write replaces them. Returns false after an error. */
 static bool scan(const struct tracker *tracker, struct draft *draft, bool finds_written) {
     static struct region found[REGIONS_MAX];
     const uint64_t begin = (uint64_t)tracker->ram.address, end = begin + (uint64_t)tracker->ram.bytes;

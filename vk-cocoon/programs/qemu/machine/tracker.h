@@ -1,6 +1,6 @@
 /* Learns from the kernel which pages of its RAM a guest writes during a save. That needs Linux 6.9, and a QEMU whose
- * library can start it (remap/protocol.h). Tracking ends with this process. A QEMU that lies about it can spoil only
- * its own guest's snapshot. */
+ * preloaded library can start the tracking (remap/protocol.h). Tracking ends with this process. A QEMU that lies about
+ * it can spoil only its own guest's snapshot. */
 #ifndef CQ_MACHINE_TRACKER_H
 #define CQ_MACHINE_TRACKER_H
 
@@ -10,7 +10,7 @@
 #include "machine/draft.h"
 #include "machine/ram_scan.h"
 
-/* A zeroed one tracks nothing. */
+/* A zeroed tracker tracks nothing. */
 struct tracker {
     bool is_on;
     bool is_mapped;
@@ -19,11 +19,11 @@ struct tracker {
     int64_t freed_address;
 };
 
-/* If writes cannot be tracked, the result is off. The caller calls tracker_end. */
+/* If writes cannot be tracked, the result's is_on is false. The caller calls tracker_end. */
 struct tracker tracker_start(const json_t *vm, const char *directory);
 /* Protects the pages that were written since the last call, and makes the draft forget them. An error ends tracking. */
 void tracker_protect(struct tracker *tracker, struct draft *draft);
-/* The guest is stopped. Makes the draft forget each page that is not certain to be unchanged, and ends tracking. */
+/* Call this once the guest is stopped. It makes the draft forget each page that may have changed, and ends tracking. */
 void tracker_finish(struct tracker *tracker, struct draft *draft);
 void tracker_end(struct tracker *tracker);
 

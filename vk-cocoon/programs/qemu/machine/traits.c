@@ -27,7 +27,7 @@ static void add(char **list, const char *prefix, const char *name) {
     *list = cc_xasprintf("%s,%s", before, trait);
 }
 
-/* Those whose value is true. */
+/* Adds a trait for each key of the object whose value is true. */
 static void add_keys(char **list, const char *prefix, json_t *object) {
     void *at = json_object_iter(object);
     for (int i = 0; at && i < KEYS_MAX; i++, at = json_object_iter_next(object, at))
@@ -47,8 +47,8 @@ static void add_host_cpu(char **list, const json_t *identity, json_t *features, 
     add_keys(list, CC_TRAIT_CPUID, cpuid);
 }
 
-/* Whether QEMU loads a snapshot of 0.6.0 also depends on the kernel, and on Hyper-Threading, which halves the
- * performance counters of older processors. */
+/* The kind is a digest of the traits, the kernel's release and the state of Hyper-Threading. Whether QEMU loads a
+ * snapshot of 0.6.0 depends on all three, since Hyper-Threading halves the performance counters of older processors. */
 static void add_kind(char **list) {
     struct utsname system = {0};
     char threads[32] = "", digest[CC_SHA256_HEX_BYTES];

@@ -21,10 +21,10 @@
 
 enum { BASE, LOCK, PASSED };
 
-/* Empty until the first request to remap. */
+/* These are zero until the first request to remap. */
 static char *_Atomic ram;
 static _Atomic size_t ram_bytes;
-/* Empty until the first request to track. */
+/* These are zero until the first request to track. */
 static _Atomic uintptr_t tracked_begin, tracked_end;
 static _Atomic char is_freed[REMAP_UNITS_MAX];
 
@@ -46,7 +46,7 @@ static int replace(size_t offset, size_t bytes, enum remap_unit unit, int base) 
     return cause;
 }
 
-/* QEMU gives this advice after each hole that it punches into the memory file. */
+/* Marks the units of this range as freed. QEMU calls madvise after each hole that it punches into the memory file. */
 static void note_freed(uintptr_t begin, uintptr_t end) {
     uintptr_t first = tracked_begin;
     for (uintptr_t at = MAX(begin, first); at < MIN(end, tracked_end);) {
@@ -109,9 +109,9 @@ static void serve_tracking(int connection, struct remap_request request) {
         close(tracker);
 }
 
-/* Moves the page tables of the memory file's mapping, so that they can be emptied later. The RAM keeps its content,
- * since it still maps the file. A private mapping would not, and QEMU reads the queues of even a stopped guest, so the
- * pages of such a mapping are never moved. MAP_FAILED only makes the remapping slower. */
+/* Moves the page tables of the memory file's mapping to another address, so that they can be freed later. The RAM keeps
+ * its content, since it still maps the file. A private mapping would lose its content, and QEMU reads the queues of
+ * even a stopped guest, so such a mapping is never moved. A result of MAP_FAILED only makes the remapping slower. */
 static void *move_aside(void) {
     return mremap(ram, ram_bytes, ram_bytes, MREMAP_MAYMOVE | MREMAP_DONTUNMAP, NULL);
 }

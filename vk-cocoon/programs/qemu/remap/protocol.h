@@ -34,7 +34,7 @@ struct remap_request {
 };
 
 struct remap_tracking {
-    /* Of one byte for each unit, in QEMU. It is set when QEMU frees any part of that unit. */
+    /* The address, in QEMU, of an array with a byte for each unit, which is set when QEMU frees part of that unit. */
     uint64_t freed_address;
 };
 

@@ -20,7 +20,7 @@ void archive_export(int out, json_t *envelope, const char *directory);
  * flat files, with empty hashes (oci/layered_file.h), and syncs them. *ret_config: a new reference to the envelope's
  * config. Errors: PROTOCOL, LIMIT, and those of the file system; files may be left. */
 CC_MUST_USE int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err);
-/* The same, but NAME.delta and NAME.extents are created too, and not synced. They are for store/draft_import.h. */
+/* Like archive_import, but also accepts NAME.delta and NAME.extents, for store/draft_import.h. Those are not synced. */
 CC_MUST_USE int archive_import_changes(int take_input, const char *directory, json_t **ret_config, struct cc_err *err);
 
 #endif

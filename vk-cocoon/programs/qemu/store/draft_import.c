@@ -14,7 +14,7 @@
 #include "host/files.h"
 #include "oci/layered_file.h"
 
-/* NULL unless it is a regular file with one link. */
+/* Returns the file's inode, size and times, or NULL unless it is a regular file with one link. */
 static json_t *identity_of(const char *path) {
     struct stat status;
     if (lstat(path, &status) || !S_ISREG(status.st_mode) || status.st_nlink != 1)

@@ -7,8 +7,8 @@
 #include "base/attributes.h"
 #include "base/error.h"
 
-/* A new object with the inode, size, link count and times of each file. Any write, truncation, link or replacement
- * changes them, and no process can set the time of the last change back. */
+/* Returns the draft's seal, a new object with the inode, size and times of each file that has one link. Any write,
+ * truncation, link or replacement changes a file's ctime, which no process can set back. */
 json_t *draft_seal(const char *directory);
 /* For each NAME.extents in `directory`, moves NAME there from the draft, applies NAME.delta to it, syncs it and removes
  * both parts. The caller syncs the directory, and removes both directories after an error.

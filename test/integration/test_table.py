@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""test/suites.py leaves no test out, and test/run --changed chooses well."""
+"""test/suites.py leaves no test out, and the checks of what has changed choose well."""
 import collections
 import os
 import pathlib
@@ -11,7 +11,7 @@ import unittest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / name) for name in ("hack", "test", "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
-from checks import changes, plan  # noqa: E402
+from checks import changes, comment_edits, plan  # noqa: E402
 from checks.suite import Check  # noqa: E402
 from suites import SUITES, TOOLS  # noqa: E402
 
@@ -88,6 +88,24 @@ class Changes(unittest.TestCase):
         self.assertLessEqual({"e2b", "e2b-all"}, set(chosen_for("test/e2b/cases_keys.py")))
         self.assertIn("client", chosen_for("test/integration/client_hostile.py"))
         self.assertNotIn("network", chosen_for("test/e2b/cases_keys.py"))
+
+
+class CommentEdits(unittest.TestCase):
+    def test_only_comments_and_their_spacing_are_ignored(self):
+        for is_same, before, after in [
+                (True, b"int a; /* it's old */\nint b;", b"/* New\n * text. */\nint a;\n\nint  b; // more"),
+                (True, b"""char q = '"'; /* a */ char *s = "x";""", b"""char q = '"'; /* b */ char *s = "x";"""),
+                (False, b"/* a */ int a; /* b */", b"/* a */ int b; /* b */"),
+                (False, b'f("/* a */");', b'f("/* b */");'),
+                (False, b'f("\\" // a");', b'f("\\" // b");'),
+                (False, b'f("a b");', b'f("a  b");'),
+                (False, b"#define A \\\n\nint a;", b"#define A \\\nint a;"),
+                (False, b"f(); /* NOLINT */", b"f();")]:
+            self.assertEqual(comment_edits.code_of(before) == comment_edits.code_of(after), is_same, (before, after))
+
+    def test_a_file_that_cannot_be_compared_has_changed(self):
+        for file, commit in [("README.md", "HEAD"), ("absent.c", "HEAD"), ("libcocoon-common/base/text.c", "0" * 40)]:
+            self.assertFalse(comment_edits.has_same_code(file, commit), file)
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@
 #include "meta/node_fit.h"
 #include "meta/platform.h"
 
-#define CANDIDATES_MAX 3 /* that are read from the API server */
-#define READ_MS 3000     /* for all of them, since the eviction waits */
+#define CANDIDATES_MAX 3 /* Nodes that are read from the API server for one choice */
+#define READ_MS 3000     /* the time for all those reads, which delay the eviction */
 
 struct choice {
     struct op_pass *pass;
@@ -20,13 +20,14 @@ struct choice {
     json_t *memory, *cpu; /* by node: what is left after its pods, and after those that are on their way to it */
 };
 
+/* The cache has decoded pods, which cc_pod_request cannot read. A fork's size is in the request of the whole pod. */
 static int64_t request_of(const struct cc_pod *pod, const char *resource) {
-    int64_t sum = 0;
+    int64_t whole = cc_amount_of(resource, cc_resource_get(&pod->resources.requests, resource)), sum = 0;
 
     for (size_t i = 0; i < pod->container_count; i++)
         sum = cc_amount_add(sum,
                             cc_amount_of(resource, cc_resource_get(&pod->containers[i].resources.requests, resource)));
-    return sum;
+    return whole > sum ? whole : sum;
 }
 
 static void take(json_t *left, const char *node_name, int64_t amount) {
@@ -43,7 +44,8 @@ static void take_pod(struct choice *choice, const char *node_name, const struct 
     take(choice->cpu, node_name, request_of(pod, "cpu"));
 }
 
-/* From the caches, which have neither taints nor affinities. The drained pod counts on every candidate. */
+/* Finds the candidates and what they have left, from the caches, which have neither taints nor affinities. The drained
+ * pod counts on every candidate. */
 static void survey(struct choice *choice) {
     const struct op_cocoonset_options *options = &choice->pass->controller->options;
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0}, pods cc_cleanup(cc_object_list_done) = {0};
@@ -70,7 +72,7 @@ static void survey(struct choice *choice) {
     }
 }
 
-/* As the scheduler does, it prefers the emptiest Node. Each is returned once. */
+/* Takes the candidate with the most free memory off the list, since the scheduler also prefers the emptiest Node. */
 static const char *next_candidate(struct choice *choice) {
     const char *best = NULL, *name;
     json_t *left;

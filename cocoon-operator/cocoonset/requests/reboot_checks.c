@@ -7,7 +7,9 @@
 #include "base/text.h"
 #include "cocoonset/act/pod_size.h"
 #include "cocoonset/memory/memory.h"
+#include "meta/host_loss.h"
 #include "meta/memory_pressure.h"
+#include "meta/node_fit.h"
 #include "meta/pod_factory.h"
 #include "meta/traits.h"
 #include "pods/live.h"
@@ -25,11 +27,6 @@ static const char *main_name(struct op_pass *pass) {
 
 /* --- support ------------------------------------------------------------------------------------------------------ */
 
-static bool has_condition(const struct cc_node *node, const char *type) {
-    const struct cc_condition *found = cc_condition_find(node->conditions, node->condition_count, type);
-    return found && cc_text_equal(found->status, "True");
-}
-
 /* The cache may not show an upgrade of the node yet, and an agent that is starting may not know its traits. */
 CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct op_reboot_obstacle *ret,
                                 struct cc_err *err) {
@@ -39,7 +36,7 @@ CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct o
 
     bool lacks_trait = node && !cc_strmap_has(&node->meta.labels, CC_KEY_BOOTS_DISKS);
 
-    if (lacks_trait && !has_condition(cc_node_of(node), "Ready"))
+    if (lacks_trait && !cc_node_is_ready(cc_node_of(node)))
         rc = cc_err_set(err, CC_UNAVAILABLE, "node %s is not Ready", name);
     else if (lacks_trait)
         refuse(ret, OP_REBOOT_UNSUPPORTED,
@@ -103,37 +100,34 @@ static bool is_within_runtime(const struct op_demand demands[OP_DEMANDS]) {
 }
 
 /* Guests that are there may leave, so the Node counts as empty. */
-static bool could_host(const struct op_pass *pass, const struct cc_node *node, const json_t *pod,
+static bool could_host(const struct op_pass *pass, const struct cc_node *node, const struct cc_strmap *selector,
                        const struct op_demand demands[OP_DEMANDS]) {
     const char *allocatable[OP_DEMANDS] = {node->allocatable_cpu, node->allocatable_memory, node->allocatable_storage};
     const struct cc_strmap *labels = &node->base.meta.labels;
-    const char *key;
-    json_t *value;
 
-    json_object_foreach (cc_json_path(pod, "spec", "nodeSelector", NULL), key, value)
-        if (!cc_text_equal(cc_strmap_get(labels, key), json_string_value(value)))
-            return false;
     for (size_t i = 0; i < OP_DEMANDS; i++)
         if (*allocatable[i] && demands[i].request > cc_amount_of(demands[i].resource, allocatable[i]))
             return false;
-    return cc_strmap_has(labels, CC_KEY_BOOTS_DISKS) &&
+    return cc_node_selector_matches(selector, labels) && cc_strmap_has(labels, CC_KEY_BOOTS_DISKS) &&
            cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
 }
 
 /* Why the pod would find no host; NULL = it may find one. */
-static const char *find_lack_of_host(const struct op_pass *pass, const json_t *pod,
+static const char *find_lack_of_host(struct op_pass *pass, const json_t *pod,
                                      const struct op_demand demands[OP_DEMANDS]) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
     const char *lack =
         "no host that the set may use is large enough and can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
+    struct cc_strmap selector = {0};
 
+    cc_json_strmap(cc_json_path(pod, "spec", "nodeSelector", NULL), &pass->arena, &selector);
     cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
     for (size_t i = 0; i < nodes.count; i++) {
         const struct cc_node *node = cc_node_of(nodes.items[i]);
 
-        if (!could_host(pass, node, pod, demands))
+        if (!could_host(pass, node, &selector, demands))
             continue;
-        if (!node->unschedulable && !has_condition(node, CC_NODE_CONDITION_MEMORY_PRESSURE))
+        if (!node->unschedulable && !cc_node_has_memory_pressure(node))
             return NULL;
         lack = "the guest needs a new pod, and each host that could take it is cordoned or short of memory";
     }

@@ -198,6 +198,25 @@ void story_draft_restart(struct sim_world *world) {
     end(world, move.target, 0);
 }
 
+/* The runtime lists no partial snapshot, and this host has no later save or import that would remove it. */
+void story_draft_cut_short(struct sim_world *world) {
+    struct move move = create(world);
+    struct fake_host *target = world->hosts[move.target];
+
+    fake_host_set_latency(target, "snapshot import", HELD_MS);
+    request_move(world, move);
+    expect(world, fake_host_calls(target, "snapshot import") == 1 && !draft_on(target), "the target is importing");
+    sim_user_patch_set(world, "a", "{'spec':{'nodeName':null}}");
+    sim_daemon_kill(&world->nodes[move.target], "during an import");
+    fake_host_set_latency(target, "snapshot import", 0);
+    sim_sleep(world, SOON_MS);
+    size_t collections = fake_host_calls(target, "gc");
+
+    sim_sleep(world, HELD_MS);
+    expect(world, fake_host_calls(target, "gc") == collections + 1, "the runtime removes the partial draft");
+    end(world, move.source, 0);
+}
+
 void story_draft_cancelled(struct sim_world *world) {
     struct move move = begin_move(world);
 

@@ -18,6 +18,7 @@ CC_YIELDS void story_draft_sub_agent_first(struct sim_world *world);
 CC_YIELDS void story_draft_wrong_guess(struct sim_world *world);
 CC_YIELDS void story_draft_damaged(struct sim_world *world);
 CC_YIELDS void story_draft_restart(struct sim_world *world);
+CC_YIELDS void story_draft_cut_short(struct sim_world *world);
 CC_YIELDS void story_draft_cancelled(struct sim_world *world);
 CC_YIELDS void story_draft_set_deleted(struct sim_world *world);
 CC_YIELDS void story_draft_key_deleted(struct sim_world *world);

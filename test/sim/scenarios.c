@@ -547,6 +547,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-draft-wrong-guess", "the node with the draft is cordoned before the resume", 3, story_draft_wrong_guess},
     {"v3-draft-damaged", "the draft changes on its disk", 2, story_draft_damaged},
     {"v3-draft-restart", "the target restarts with its draft", 2, story_draft_restart},
+    {"v3-draft-cut-short", "the target restarts during its import, and the guest stays away", 2, story_draft_cut_short},
     {"v3-draft-cancelled", "the move is cancelled after the import of its draft", 2, story_draft_cancelled},
     {"v3-draft-set-deleted", "the set is deleted after the import of its draft", 3, story_draft_set_deleted},
     {"v3-encrypted-draft-key", "the draft's key is deleted", 2, story_draft_key_deleted},

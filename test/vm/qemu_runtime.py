@@ -105,15 +105,15 @@ def session(host, script, **streams):
             process.kill()
 
 
-def traced(host, options, *words):
+def traced(host, options, *words, stdin=None):
     return subprocess.run(["strace", "-y", *options, host.sim, *words], env=host.env | {"ASAN_OPTIONS": "detect_leaks=0"},
-                          capture_output=True, text=True, timeout=host.call_seconds, check=False)
+                          stdin=stdin, capture_output=True, text=True, timeout=host.call_seconds, check=False)
 
 
-def interrupted(host, call, fault, *words, step=1):
+def interrupted(host, call, fault, *words, step=1, stdin=None):
     """Runs the verb with the fault at the first such call, then at a later one, and so on until it succeeds. Yields after each run."""
     for number in itertools.count(1, step):
-        done = traced(host, ["-o", os.devnull, f"--trace={call}", f"--inject={call}:{fault}:when={number}"], *words)
+        done = traced(host, ["-o", os.devnull, f"--trace={call}", f"--inject={call}:{fault}:when={number}"], *words, stdin=stdin)
         if done.returncode and fault == "signal=KILL":
             expect(f"the end at {call} {number} ({done.stderr})", done.returncode, -signal.SIGKILL)
         expect(f"{call} is reached, and the verb succeeds in the end", (number > 1 or done.returncode != 0) and number < 100 * step, True)

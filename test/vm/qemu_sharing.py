@@ -4,6 +4,7 @@
 strace kills a verb at each step, and release 0.5.0 is then run on what is left."""
 import contextlib
 import fcntl
+import io
 import itertools
 import json
 import os
@@ -11,6 +12,8 @@ import pathlib
 import signal
 import subprocess
 import sys
+import tarfile
+import tempfile
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import mapped_memory
@@ -265,6 +268,50 @@ def leaves_no_draft_of_a_guest_that_reboots_meanwhile(one, _two):
     expect("the save's status, and its files", (save.returncode, list((one.root / "snapshot/localfile").iterdir())), (1, []))
     one.cocoon("vm", "start", "main")
     expect("the last change", shell(one, "main", "head -n1 /data").strip(), stamp)
+
+
+def write_changes(host, snapshot, archive):
+    """What a node sends to patch a draft that equals the bases of this layered snapshot."""
+    with tarfile.open(fileobj=archive, mode="w", format=tarfile.USTAR_FORMAT) as changes, tempfile.TemporaryFile() as whole:
+        host.run("snapshot", "export", snapshot, stdout=whole)
+        whole.seek(0)
+        with tarfile.open(fileobj=whole) as exported:
+            envelope = exported.next()
+            content = json.dumps({"version": 1, "config": json.load(exported.extractfile(envelope))["config"]}).encode()
+        envelope.size = len(content)
+        changes.addfile(envelope, io.BytesIO(content))
+        for path in sorted(snapshots(host)[snapshot].iterdir()):
+            if path.suffix != ".base":
+                changes.add(path, path.name)
+
+
+@case
+def keeps_nothing_wrong_or_hidden_of_a_killed_import_onto_a_draft(one, _two):
+    one.cocoon("snapshot", "save", "--share", "--name", "base", "main")
+    stamp, onto, outcomes = change(one), ("snapshot", "import", "--name", "patched", "--onto", "draft"), set()
+    one.cocoon("snapshot", "save", "--name", "later", "main")
+    with tempfile.TemporaryFile(buffering=0) as base, tempfile.TemporaryFile(buffering=0) as changes:
+        def import_draft():
+            remove_snapshots(one)
+            base.seek(0)
+            changes.seek(0)
+            expect("the draft's import", one.run("snapshot", "import", "--name", "draft", "--draft", stdin=base).stderr, b"")
+        one.run("snapshot", "export", "base", stdout=base)
+        write_changes(one, "later", changes)
+        import_draft()
+        says(one.refusal("vm", "clone", "--name", "check", "draft"), "is a draft")
+        for _ in interrupted(one, "fsync", "signal=KILL", *onto, stdin=changes):
+            one.cocoon("gc")
+            expect("the snapshots on the disk", set((one.root / "snapshot/localfile").iterdir()), set(snapshots(one).values()))
+            changes.seek(0)
+            refusal = b"" if "patched" in snapshots(one) else one.run(*onto, stdin=changes).stderr
+            if refusal:
+                says(refusal, b"of the draft is missing or has changed")
+            else:
+                check_snapshot(one, "patched", stamp)
+            outcomes.add(bool(refusal))
+            import_draft()
+    expect("some kills left a usable draft or a snapshot, and others neither", outcomes, {False, True})
 
 
 def kernel_bytes(host, vm):

@@ -43,6 +43,12 @@ MUTANTS = [
         "edits": [(REVIEW, " || provider->cache.is_short_of_space", "")],
     },
     {
+        "name": "partial-draft-stays",
+        "scenario": "v3-draft-cut-short",
+        "why": "a host that crashed during an import keeps part of a guest's memory, and loses that space",
+        "edits": [(VK + "recovery/image_gc.c", "has_garbage = vk_drafts_are_supported(snapshots);", "has_garbage = false;")],
+    },
+    {
         "name": "draft-outlives-its-move",
         "scenario": "v3-draft-wrong-guess",
         "why": "a guest's memory stays on a host that it never ran on",

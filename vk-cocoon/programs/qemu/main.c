@@ -131,6 +131,11 @@ static void enter(const struct verb *verb, int argc, char **argv) {
     }
 }
 
+static int collect(void) {
+    remove_abandoned_snapshots();
+    return layers_collect();
+}
+
 /* Fails if the bundle's QEMU could not boot a guest. */
 static int print_version(void) {
     const char *qemu = bundle_is_installed() && geteuid() == 0 ? platform_test_qemu() : NULL;
@@ -154,7 +159,7 @@ int main(int argc, char **argv) {
                                    .verb_count = CC_ARRAY_LENGTH(verbs),
                                    .lacks = lacks,
                                    .enter = enter,
-                                   .collect = layers_collect};
+                                   .collect = collect};
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     signal(SIGCHLD, SIG_DFL);

@@ -2,6 +2,7 @@
 
 #include "obs/log.h"
 #include "provider/guest/guest.h"
+#include "snapshots/drafts.h"
 #include "snapshots/images.h"
 
 #define COLLECT_MS 60000 /* new VMs wait for it */
@@ -26,8 +27,10 @@ CC_YIELDS static int free_files(const struct vk_provider *provider, bool *has_ga
 }
 
 void vk_image_gc_loop(void *provider) {
-    const struct vk_image_preparer *images = vk_snapshots_preparer(((struct vk_provider *)provider)->options.snapshots);
-    bool has_garbage = false;
+    const struct vk_snapshots *snapshots = ((struct vk_provider *)provider)->options.snapshots;
+    const struct vk_image_preparer *images = vk_snapshots_preparer(snapshots);
+    /* The previous process may have died while it imported a draft, and the runtime lists no partial snapshot. */
+    bool has_garbage = vk_drafts_are_supported(snapshots);
 
     while (images && cc_sleep_ms(VK_IMAGE_GC_PASS_MS, NULL) == 0) {
         struct cc_err err = {0};

@@ -464,6 +464,20 @@ def kills_a_trim_before_any_program(guest):
 
 
 @check
+def reports_a_sync_only_if_writes_wait(guest):
+    guest.sh("mount -t tmpfs none /proc")  # the process that would freeze the disk can no longer escape an OOM kill
+    try:
+        guest.call("sync", code=1)
+    finally:
+        guest.sh("umount /proc")
+    guest.call("sync")
+    guest.call("sync")
+    guest.sh("(echo late >/late; touch /dev/shm/written) >/dev/null 2>&1 & sleep 1; [ ! -e /dev/shm/written ]")
+    guest.setup("origin=boot")
+    guest.until("[ -e /dev/shm/written ]")
+
+
+@check
 def survives_a_fork_bomb(guest):
     cgroup = "/sys/fs/cgroup" + guest.sh("cut -d : -f 3 /proc/self/cgroup; bomb >/dev/null 2>&1 &")
     try:

@@ -9,8 +9,8 @@
 
 #define CG_FROZEN_MS 30000
 
-/* Syncs and freezes the file system, and fails if a write to the disk has failed. The freeze lasts until cg_thaw, and
- * at most for CG_FROZEN_MS. */
+/* Syncs and freezes the file system, and fails if the freeze or a write to the disk has failed. The freeze lasts until
+ * cg_thaw, and at most for CG_FROZEN_MS. */
 cg_verb cg_sync;
 /* Ends the freeze in a guest that was resumed instead of rebooted. The waiting writes continue a moment later. */
 void cg_thaw(const struct cg_guest *guest);

@@ -62,7 +62,7 @@ static int64_t ttl_s(const struct handover *work) {
                : 0;
 }
 
-/* The source is the set only while that exists: forks take their spec from it. */
+/* Names the set as `spec.source` only if it still exists, because forks take their spec from it. */
 CC_YIELDS static int create(struct handover *work, struct cc_err *err) {
     const struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, work->vm.namespace, work->name, NULL};
     struct cc_snapshot_member member = cc_snapshot_member_empty();

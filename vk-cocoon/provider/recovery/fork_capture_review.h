@@ -5,8 +5,10 @@
 
 #include "provider/state/context.h"
 
-#define VK_FORK_CAPTURE_DURABLE_MS 60000     /* for which it stays after its upload, for the pods that name it */
-#define VK_FORK_CAPTURE_UNRECORDED_MS 600000 /* after which one goes that its snapshot has not recorded */
+/* A capture stays this long after its upload, for the pods that name it. */
+#define VK_FORK_CAPTURE_DURABLE_MS 60000
+/* A capture is removed after this time if its CocoonSnapshot does not list it. */
+#define VK_FORK_CAPTURE_UNRECORDED_MS 600000
 
 /* Runs until cancelled. */
 CC_YIELDS void vk_fork_capture_review_loop(void *provider);

@@ -99,39 +99,53 @@ static bool is_within_runtime(const struct op_demand demands[OP_DEMANDS]) {
            demands[2].limit <= MIB << 20;
 }
 
-/* Guests that are there may leave, so the Node counts as empty. */
-static bool could_host(const struct op_pass *pass, const struct cc_node *node, const struct cc_strmap *selector,
-                       const struct op_demand demands[OP_DEMANDS]) {
-    const char *allocatable[OP_DEMANDS] = {node->allocatable_cpu, node->allocatable_memory, node->allocatable_storage};
+static bool may_use(const struct op_pass *pass, const struct cc_node *node, const struct cc_strmap *selector) {
     const struct cc_strmap *labels = &node->base.meta.labels;
+
+    return cc_node_selector_matches(selector, labels) && cc_strmap_has(labels, CC_KEY_BOOTS_DISKS) &&
+           cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
+}
+
+/* Returns a resource of which the Node has too little, or NULL. Its guests may leave, so it counts as empty. */
+static const char *find_shortage(const struct cc_node *node, const struct op_demand demands[OP_DEMANDS]) {
+    const char *allocatable[OP_DEMANDS] = {node->allocatable_cpu, node->allocatable_memory, node->allocatable_storage};
 
     for (size_t i = 0; i < OP_DEMANDS; i++)
         if (*allocatable[i] && demands[i].request > cc_amount_of(demands[i].resource, allocatable[i]))
-            return false;
-    return cc_node_selector_matches(selector, labels) && cc_strmap_has(labels, CC_KEY_BOOTS_DISKS) &&
-           cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
+            return demands[i].resource;
+    return NULL;
 }
 
 /* Why the pod would find no host; NULL = it may find one. */
 static const char *find_lack_of_host(struct op_pass *pass, const json_t *pod,
                                      const struct op_demand demands[OP_DEMANDS]) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
-    const char *lack =
-        "no host that the set may use is large enough and can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
     struct cc_strmap selector = {0};
+    const char *shortage = NULL;
+    bool is_any_large_enough = false;
 
     cc_json_strmap(cc_json_path(pod, "spec", "nodeSelector", NULL), &pass->arena, &selector);
     cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
     for (size_t i = 0; i < nodes.count; i++) {
         const struct cc_node *node = cc_node_of(nodes.items[i]);
 
-        if (!could_host(pass, node, &selector, demands))
+        if (!may_use(pass, node, &selector))
+            continue;
+        shortage = find_shortage(node, demands);
+        if (shortage)
             continue;
         if (!node->unschedulable && !cc_node_has_memory_pressure(node))
             return NULL;
-        lack = "the guest needs a new pod, and each host that could take it is cordoned or short of memory";
+        is_any_large_enough = true;
     }
-    return lack;
+    if (is_any_large_enough)
+        return "the guest needs a new pod, and each host that could take it is cordoned or short of memory";
+    if (shortage)
+        return cc_arena_printf(&pass->arena,
+                               "no host that the set may use is large enough: the pod would request more %s than a "
+                               "Node has allocatable; ask for less, or add a larger host",
+                               shortage);
+    return "no host that the set may use can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
 }
 
 /* A quota counts the present pod against the dry run, so its refusal says nothing while there is one. */

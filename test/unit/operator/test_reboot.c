@@ -134,6 +134,26 @@ START_TEST(request__is_refused_while_no_host_takes_pods) {
 }
 END_TEST
 
+static void host_is_too_small(void *resource) {
+    char patch[80], cause[80];
+    struct op_test t;
+
+    snprintf(patch, sizeof(patch), "{'status':{'allocatable':{'%s':'100m'}}}", (char *)resource);
+    snprintf(cause, sizeof(cause), "would request more %s than", (char *)resource);
+    begin(&t, SPEC, true);
+    ck_assert(fake_kube_touch(t.api, "nodes", "", "node-a", patch));
+    request(&t, REQUEST(",'cpu':'8','memory':'2Gi'"));
+    expect_status(&t, "Refused", "NoHost");
+    ck_assert_ptr_nonnull(strstr(op_set_text(&t, "status/reboot/message"), cause));
+    end(&t);
+}
+
+START_TEST(request__names_the_resource_that_the_host_lacks) {
+    cc_test_run_virtual(host_is_too_small, (char[]){"cpu"});
+    cc_test_run_virtual(host_is_too_small, (char[]){"memory"});
+}
+END_TEST
+
 START_TEST(request__is_refused_before_the_guest_is_touched) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(checks); i++) {
         struct check row = checks[i];
@@ -447,4 +467,4 @@ OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__t
               request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
               edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,
               edit__that_leaves_the_size_keeps_the_memory, edit__that_is_refused_leaves_the_variables_as_they_are,
-              edit__that_was_refused_never_rebuilds_later)
+              edit__that_was_refused_never_rebuilds_later, request__names_the_resource_that_the_host_lacks)

@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """make soak [MINUTES=30]: three nodes on real servers under constant churn, with faults.
 
 One set lives throughout, and is suspended, resumed and migrated again and again. Beside it the stories of

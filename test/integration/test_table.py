@@ -51,6 +51,8 @@ class Table(unittest.TestCase):
     def test_programs_can_be_started(self):
         started = {name for suite in SUITES for name in re.findall(r"(?:^|^(?:\w+=\S* )+)(test/\S+)", suite.command)}
         self.assertEqual(sorted(name for name in started if not os.access(name, os.X_OK)), [], "run chmod +x")
+        self.assertEqual(sorted(name for name in started if not pathlib.Path(name).read_bytes().startswith(b"#!")), [],
+                         "the first line must name the interpreter")
 
     def test_the_release_check_runs_each_suite_once(self):
         steps = [step for name in ("static", "quick", "release") for step in plan.named_part(name, SUITES).steps]

@@ -44,7 +44,7 @@ DIAGNOSIS = """set +e; busybox free; busybox ps -o pid,stat,args | busybox grep 
 for task in /proc/[0-9]*/task/*; do
     [ ! -e $task/exe ] || echo $task $(cat $task/comm; cut -d ' ' -f 2 $task/stack | head -n 6)
 done
-tail -v -n 20 $COCOON_ROOT_DIR/run/qemu/*/console.log; busybox dmesg | tail -n 20"""
+tail -v -n 40 $COCOON_ROOT_DIR/run/qemu/*/console.log; busybox dmesg | tail -n 20"""
 
 
 class KvmHost:

@@ -226,7 +226,7 @@ def drafts_and_rebases_a_guest_of_0_6_0(one, _two):
 def tracks_no_writes_on_an_old_kernel(one, _two):
     stamp = change(one)
     done = subprocess.run(["setarch", "--uname-2.6", "strace", "-y", "--trace=ioctl,fdatasync", one.sim, "snapshot", "save", "--name", "saved", "main"],
-                          env=one.env | {"ASAN_OPTIONS": "detect_leaks=0", "COCOON_QEMU_TEST": "tracking"},
+                          env=one.env | {"ASAN_OPTIONS": "detect_leaks=0"},
                           capture_output=True, text=True, timeout=one.call_seconds, check=True)
     expect("a draft, and a scan for written pages", ("/memory-ranges>" in done.stderr, "/pagemap>" in done.stderr), (True, False))
     check_snapshot(one, "saved", stamp)

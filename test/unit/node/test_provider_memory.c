@@ -19,6 +19,7 @@
 #define ENOUGH (RESERVE + RESERVE / 2)
 #define SIZE (4 * GIB)
 #define POLLS_MS 5000
+#define SOON_MS 200 /* a few polls near the reserve */
 
 static struct guest {
     const char *name, *request;
@@ -145,6 +146,12 @@ static void expect(struct provider_bench *bench, const char *paused, const char 
 
 static enum vk_stop stop_of(struct provider_bench *bench, const struct guest *guest) {
     return vk_entry_find(bench->provider, "ns", guest->name)->space.stop;
+}
+
+static void hibernate(struct provider_bench *bench, const char *pod) {
+    ck_assert_int_eq(provider_bench_change(bench, pod, CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(POLLS_MS);
+    ck_assert_str_eq(provider_bench_state(bench, pod), "hibernated");
 }
 
 /* --- stories ------------------------------------------------------------------------------------------------------ */
@@ -289,6 +296,27 @@ static void holds_guests_that_grow(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_condition(bench, "a", "Ready"), "True");
 }
 
+static void grow_at_once(struct provider_bench *bench, struct guest *guest, const char *paused) {
+    provider_bench_sleep(SOON_MS);
+    guest->memory.bytes = 3 * GIB;
+    available = RESERVE - MIB;
+    provider_bench_sleep(SOON_MS);
+    expect(bench, paused, "");
+}
+
+/* Polls are rare while the known guests do not overfill the host. */
+static void new_and_adopted_guests_are_watched_at_once(struct provider_bench *bench) {
+    share = 2 * SIZE;
+    make_all(bench, "");
+    hibernate(bench, "whole");
+    provider_bench_restart(bench);
+    available = ENOUGH;
+    ck_assert_int_eq(provider_bench_change(bench, "whole", CC_KEY_HIBERNATE, NULL), 0);
+    grow_at_once(bench, a, "a");
+    provider_bench_restart(bench);
+    grow_at_once(bench, b, "ab");
+}
+
 static void each_reason_keeps_only_its_own_guests_paused(struct provider_bench *bench) {
     make_all(bench, "");
     free_space = 2 * GIB;
@@ -335,12 +363,6 @@ static int admit(struct provider_bench *bench, const char *pod, bool is_fork) {
 
     ck_assert(rc == 0 || vk_memory_is_refusal(&err));
     return rc;
-}
-
-static void hibernate(struct provider_bench *bench, const char *pod) {
-    ck_assert_int_eq(provider_bench_change(bench, pod, CC_KEY_HIBERNATE "=true", NULL), 0);
-    provider_bench_sleep(POLLS_MS);
-    ck_assert_str_eq(provider_bench_state(bench, pod), "hibernated");
 }
 
 static void resumes_together_must_fit(struct provider_bench *bench) {
@@ -399,6 +421,7 @@ static void (*const STORIES[])(struct provider_bench *) = {host_that_is_not_over
                                                            guest_that_is_starting_comes_first,
                                                            guest_started_for_a_failing_hibernate_is_watched,
                                                            holds_guests_that_grow,
+                                                           new_and_adopted_guests_are_watched_at_once,
                                                            each_reason_keeps_only_its_own_guests_paused,
                                                            guest_of_the_cocoon_cli_is_evicted_without_a_pause,
                                                            kernel_kills_in_the_order_of_the_excess,

@@ -127,15 +127,27 @@ static bool watch_guests(const struct vk_space_watcher *watcher) {
     return is_pausing;
 }
 
+/* The interval holds only for the guests that the last poll saw, so a new one ends it. Returns false once cancelled. */
+CC_YIELDS static bool await_next_poll(struct vk_provider *provider, int64_t interval_ms) {
+    if (cc_sleep_ms(POLL_SHORTEST_MS, NULL) == 0 && interval_ms > POLL_SHORTEST_MS) {
+        CC_DEADLINE_MS(MIN(interval_ms, POLL_LONGEST_MS) - POLL_SHORTEST_MS);
+
+        cc_ignore(cc_event_wait(&provider->has_new_vm, NULL), "a timeout means that a poll is due");
+    }
+    cc_event_clear(&provider->has_new_vm);
+    return !cc_fiber_is_canceled();
+}
+
 void vk_pauses_loop(void *provider) {
     struct vk_space_watcher watcher = {.provider = provider};
     int64_t interval_ms;
 
     do {
-        int64_t memory_ms = vk_free_memory_poll(provider), space_ms = INT64_MAX;
+        interval_ms = vk_free_memory_poll(provider);
+        if (vk_free_space_measure(&watcher)) {
+            int64_t space_ms = vk_free_space_conclude(&watcher, watch_guests(&watcher));
 
-        if (vk_free_space_measure(&watcher))
-            space_ms = vk_free_space_conclude(&watcher, watch_guests(&watcher));
-        interval_ms = MAX(POLL_SHORTEST_MS, MIN(MIN(memory_ms, space_ms), POLL_LONGEST_MS));
-    } while (cc_sleep_ms(interval_ms, NULL) == 0);
+            interval_ms = MIN(interval_ms, space_ms);
+        }
+    } while (await_next_poll(provider, interval_ms));
 }

@@ -87,6 +87,7 @@ struct vk_provider {
     struct vk_space_claim *space_claims; /* host/space_rule.c */
     json_t *pauses;                      /* host/space_pauses.c */
     struct cc_mutex pause_journal_lock;  /* likewise */
+    struct cc_event has_new_vm; /* an entry has got a VM, or a new record of it, since monitor/pauses.c polled */
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

@@ -166,6 +166,7 @@ void vk_entry_bind(struct vk_entry *entry, const struct vk_vm *vm, enum vk_setup
     vk_named_put(entry->provider, vm);
     vk_entry_attach_rules(entry);
     count_vms(entry);
+    cc_event_set(&entry->provider->has_new_vm);
 }
 
 void vk_entry_update_vm(struct vk_entry *entry, const struct vk_vm *vm) {
@@ -178,6 +179,7 @@ void vk_entry_update_vm(struct vk_entry *entry, const struct vk_vm *vm) {
     vk_named_put(entry->provider, vm);
     vk_entry_attach_rules(entry);
     vk_vm_unref(old);
+    cc_event_set(&entry->provider->has_new_vm);
 }
 
 void vk_entry_unbind(struct vk_entry *entry) {

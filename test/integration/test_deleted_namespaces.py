@@ -191,24 +191,26 @@ def shared_with_the_deleted(case):
 
 
 def erased(case):
-    """The names of the neighbour's repositories begin like those of the tenant's."""
+    """The names of the neighbour's repositories begin like those of the tenant's. The set `running` has no repository
+    until the script deletes its namespace."""
     node = case.add_node(**ENCRYPT)
     with Case(case.cluster, "erased-not") as neighbour:
         neighbour.nodes, neighbour.pool = case.nodes, case.pool
         guests = neighbour.start(KEEPING)
         neighbour.suspend()
         kept = tags(neighbour)
-        case.start(KEEPING, cocoonset("left", hibernatePolicy="release"))
+        case.start(KEEPING, cocoonset("left", hibernatePolicy="release"), cocoonset("running", snapshotPolicy="always"))
         for name in ("demo", "left"):
             case.suspend(name)
         case.delete("--cascade=orphan", name="left")
-        listing = case.cluster.dir / "repositories"
-        listing.write_text("\n".join(tags(case)))
+        expect("the running guest has a repository", case.vm_name("running-0") in tags(case), False)
+        catalog = f"curl -fsS '{case.cluster.registry_url}/v2/_catalog?n=1000' | jq -r '.repositories[]'"
         case.stack.close()
-        administrator(case, "Erase a tenant", REPOSITORIES=str(listing), CLUSTER_ID="another")
+        administrator(case, "Erase a tenant", CATALOG=catalog, CLUSTER_ID="another")
         expect("tags that another cluster's administrator has left", [bool(case.snapshot_digest(*tag)) for tag in
-                                                                      (("demo-0", "latest"), ("left-0", "hibernate"))], [True, True])
-        administrator(case, "Erase a tenant", REPOSITORIES=str(listing))
+                                                                      (("demo-0", "latest"), ("left-0", "hibernate"),
+                                                                       ("running-0", "latest"))], [True, True, True])
+        administrator(case, "Erase a tenant", CATALOG=catalog)
         expect("tags", {vm: found for vm, found in tags(case).items() if found}, kept)
         expect("namespaces that have keys", {key["metadata"]["name"].split(".")[0] for key in case.api.get(f"{KEYS}/secrets")["items"]},
                {neighbour.namespace})

@@ -9,6 +9,7 @@
 #include "meta/guest_size.h"
 
 #define DISK_DEFAULT_BYTES (INT64_C(10) << 30)
+#define MILLICORES 1000
 
 static const char *const STAGES[] = {
     "", "Syncing", "Stopping", "Booting", CC_REBOOT_COMPLETED, CC_REBOOT_REFUSED, CC_REBOOT_FAILED};
@@ -84,13 +85,20 @@ static struct cc_compute resize(struct cc_compute present, const char *quantity)
     return (struct cc_compute){*present.limit || !*present.request ? quantity : "", *present.request ? quantity : ""};
 }
 
+/* Without a limit, a guest's vCPUs are its request, rounded up. */
+static bool shares_cores(struct cc_compute cpu) {
+    int64_t requested = cc_amount_of("cpu", cpu.request);
+
+    return *cpu.limit ? requested < cc_amount_of("cpu", cpu.limit) : requested % MILLICORES != 0;
+}
+
 struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request) {
     struct op_sizes next = {resize(present.cpu, request->cpu), resize(present.memory, request->memory),
                             cc_text_or(request->storage, present.storage)};
     int64_t requested = cc_amount_of("cpu", present.cpu.request);
 
-    if (requested < cc_amount_of("cpu", present.cpu.limit) && requested < cc_amount_of("cpu", next.cpu.limit))
-        next.cpu.request = present.cpu.request;
+    if (shares_cores(present.cpu) && requested < cc_amount_of("cpu", request->cpu))
+        next.cpu = (struct cc_compute){.limit = request->cpu, .request = present.cpu.request};
     return next;
 }
 

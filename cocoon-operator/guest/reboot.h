@@ -34,7 +34,8 @@ struct op_reboot_request {
 /* INVALID, with the remedy, for a malformed request. ret->id is then "" unless that field is valid. */
 CC_MUST_USE int op_reboot_request_parse(const char *text, struct cc_arena *arena, struct op_reboot_request *ret,
                                         struct cc_err *err);
-/* Memory replaces both the request and the limit. A CPU request that was below its limit stays, as far as it fits. */
+/* A size replaces both the request and the limit. But a guest that requests less CPU than it may use keeps that request
+ * if it fits, and gets the size as its limit. */
 struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request);
 
 enum op_reboot_stage {

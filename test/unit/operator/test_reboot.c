@@ -3,6 +3,7 @@
 #include "op_restart.h"
 
 #include "api/node.h"
+#include "guest/reboot.h"
 #include "meta/guest_size.h"
 #include "meta/reboot.h"
 
@@ -159,6 +160,28 @@ START_TEST(request__is_refused_before_the_guest_is_touched) {
         struct check row = checks[i];
 
         cc_test_run_virtual(check_request, &row);
+    }
+}
+END_TEST
+
+static const struct cpu_change {
+    struct cc_compute present; /* the limit, then the request */
+    const char *size;
+    struct cc_compute next;
+} cpu_changes[] = {
+    {{"", "100m"}, "2", {"2", "100m"}}, {{"", "1500m"}, "4", {"4", "1500m"}}, {{"", "1500m"}, "1", {"", "1"}},
+    {{"", "100m"}, "", {"", "100m"}},   {{"", "2"}, "4", {"", "4"}},          {{"2", "500m"}, "4", {"4", "500m"}},
+    {{"4", "2"}, "1", {"1", "1"}},      {{"500m", "500m"}, "2", {"2", "2"}},  {{"2", ""}, "4", {"4", ""}},
+    {{"", ""}, "2", {"2", ""}},         {{"2", "500m"}, "", {"2", "500m"}},
+};
+
+START_TEST(request__keeps_the_cpu_request_of_a_guest_that_shares_cores) {
+    for (const struct cpu_change *row = cpu_changes; row < cpu_changes + CC_ARRAY_LENGTH(cpu_changes); row++) {
+        const struct op_reboot_request wanted = {.cpu = row->size, .memory = "", .storage = ""};
+        struct op_sizes next = op_sizes_requested((struct op_sizes){row->present, {"", ""}, ""}, &wanted);
+
+        ck_assert_str_eq(next.cpu.limit, row->next.limit);
+        ck_assert_str_eq(next.cpu.request, row->next.request);
     }
 }
 END_TEST
@@ -467,4 +490,5 @@ OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__t
               request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
               edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,
               edit__that_leaves_the_size_keeps_the_memory, edit__that_is_refused_leaves_the_variables_as_they_are,
-              edit__that_was_refused_never_rebuilds_later, request__names_the_resource_that_the_host_lacks)
+              edit__that_was_refused_never_rebuilds_later, request__names_the_resource_that_the_host_lacks,
+              request__keeps_the_cpu_request_of_a_guest_that_shares_cores)

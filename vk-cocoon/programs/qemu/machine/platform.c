@@ -203,6 +203,12 @@ bool platform_uses_kvm(const json_t *record) {
     return cc_text_equal(cc_json_text(record, "hypervisor"), HYPERVISOR_KVM);
 }
 
+bool platform_may_nest(const json_t *vm) {
+    const json_t *process = cc_json_member(vm, store_name());
+    return platform_uses_kvm(vm) && !cc_json_bool(process, HIDES_VIRTUALIZATION) &&
+           !*cc_text_or(cc_json_text(process, CPU_MODEL), "");
+}
+
 /* Emulated vCPUs that run in parallel crash QEMU or the guest. While one moves a PCI device, as in every boot, the
  * others use the old memory map. While one patches the kernel's code, the others may run a translation of the old code.
  * With one thread, no other vCPU runs meanwhile. */

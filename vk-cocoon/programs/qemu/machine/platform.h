@@ -40,6 +40,8 @@ const char *platform_hypervisor(void);
 const char *platform_kvm_obstacle(void);
 /* record: of a VM or a snapshot. */
 bool platform_uses_kvm(const json_t *record);
+/* Whether the running guest may have VMX or SVM, as one that release 0.4.0 or earlier booted with KVM. */
+bool platform_may_nest(const json_t *vm);
 /* files: the checked snapshot that the guest resumes, or NULL for a boot. */
 struct hardware platform_hardware(const json_t *vm, const char *files);
 /* Adds it to the record of the VM's process, for platform_save. */

@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "machine/platform.h"
 #include "machine/ram.h"
 #include "machine/remap.h"
 #include "machine/sharing.h"
@@ -33,7 +34,8 @@ static bool has_sound_kernel(void) {
 
 struct tracker tracker_start(const json_t *vm, const char *directory) {
     struct tracker tracker = {.is_on = true, .is_mapped = ram_is_mapped(vm), .ram = ram_of(vm)};
-    if (test_asks_for("no-tracking") || !has_sound_kernel() || !ram_can_rebase(vm))
+    /* While a guest runs a VM of its own, the processor writes that VM's APIC page without a page fault. */
+    if (test_asks_for("no-tracking") || platform_may_nest(vm) || !has_sound_kernel() || !ram_can_rebase(vm))
         return (struct tracker){0};
     tracker.pagemap = ram_open_pagemap(tracker.ram.pid);
     tracker.connection = remap_track(directory, tracker.ram, &tracker.freed_address);

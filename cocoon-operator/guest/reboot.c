@@ -85,11 +85,11 @@ static struct cc_compute resize(struct cc_compute present, const char *quantity)
     return (struct cc_compute){*present.limit || !*present.request ? quantity : "", *present.request ? quantity : ""};
 }
 
-/* Without a limit, a guest's vCPUs are its request, rounded up. */
+/* Without a limit, a guest's vCPUs are its request, rounded up to at least one. */
 static bool shares_cores(struct cc_compute cpu) {
     int64_t requested = cc_amount_of("cpu", cpu.request);
 
-    return *cpu.limit ? requested < cc_amount_of("cpu", cpu.limit) : requested % MILLICORES != 0;
+    return *cpu.limit ? requested < cc_amount_of("cpu", cpu.limit) : requested == 0 || requested % MILLICORES != 0;
 }
 
 struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request) {

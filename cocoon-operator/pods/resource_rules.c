@@ -73,14 +73,25 @@ static void exceed(const struct replacement *check, const char *kind, const json
                                               cc_json_text(cc_json_member(object, "metadata"), "name"), key, most);
 }
 
+/* A ratio is a quantity, and is read in thousandths as a CPU's is. */
+static bool exceeds_ratio(const struct op_demand *demand, const char *ratio) {
+    return demand->request > 0 &&
+           (double)demand->limit * 1000 > (double)demand->request * (double)cc_amount_of("cpu", ratio);
+}
+
 static int check_range(void *ctx, const json_t *range, struct cc_err *err CC_UNUSED) {
     const struct replacement *check = ctx;
     const json_t *items = cc_json_path(range, "spec", "limits", NULL);
 
     for (size_t i = 0; i < json_array_size(items); i++) {
         for (const struct op_demand *it = check->demands; it < check->demands + OP_DEMANDS; it++) {
-            const char *most = cc_json_text(cc_json_member(json_array_get(items, i), "max"), it->resource);
+            const json_t *item = json_array_get(items, i);
+            const char *most = cc_json_text(cc_json_member(item, "max"), it->resource);
+            const char *ratio = cc_json_text(cc_json_member(item, "maxLimitRequestRatio"), it->resource);
 
+            if (ratio && exceeds_ratio(it, ratio))
+                exceed(check, limit_ranges.kind, range,
+                       cc_arena_printf(check->arena, "the ratio of the %s limit to its request", it->resource), ratio);
             if (most && MAX(it->limit, it->request) > cc_amount_of(it->resource, most))
                 exceed(check, limit_ranges.kind, range, it->resource, most);
         }

@@ -15,6 +15,8 @@
 #define OBJECT(kind, more) "{'apiVersion':'v1','kind':'" kind "','metadata':{'name':'q','namespace':'ns'}," more "}"
 #define QUOTA(key, used, hard)                                                                                         \
     OBJECT("ResourceQuota", "'status':{'used':{'" key "':'" used "'},'hard':{'" key "':'" hard "'}}")
+#define CPU_RATIO(most)                                                                                                \
+    OBJECT("LimitRange", "'spec':{'limits':[{'type':'Container','maxLimitRequestRatio':{'cpu':'" most "'}}]}")
 
 static void put_node(struct op_test *t, bool boots_disks) {
     json_t *node = api_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-a','labels':{'" CC_KEY_POOL
@@ -92,6 +94,8 @@ static const struct check {
     {.request = REQUEST(",'cpu':'5'"),
      .reason = "Forbidden",
      .object = OBJECT("LimitRange", "'spec':{'limits':[{'type':'Container','max':{'cpu':'4'}}]}")},
+    {.request = REQUEST(",'cpu':'5'"), .object = CPU_RATIO("10")},
+    {.request = REQUEST(",'cpu':'5001m'"), .reason = "Forbidden", .object = CPU_RATIO("10")},
 };
 
 static void check_request(void *arg) {
@@ -172,7 +176,7 @@ static const struct cpu_change {
     {{"", "100m"}, "2", {"2", "100m"}}, {{"", "1500m"}, "4", {"4", "1500m"}}, {{"", "1500m"}, "1", {"", "1"}},
     {{"", "100m"}, "", {"", "100m"}},   {{"", "2"}, "4", {"", "4"}},          {{"2", "500m"}, "4", {"4", "500m"}},
     {{"4", "2"}, "1", {"1", "1"}},      {{"500m", "500m"}, "2", {"2", "2"}},  {{"2", ""}, "4", {"4", ""}},
-    {{"", ""}, "2", {"2", ""}},         {{"2", "500m"}, "", {"2", "500m"}},
+    {{"", "0"}, "2", {"2", "0"}},       {{"", ""}, "2", {"2", ""}},           {{"2", "500m"}, "", {"2", "500m"}},
 };
 
 START_TEST(request__keeps_the_cpu_request_of_a_guest_that_shares_cores) {

@@ -386,6 +386,13 @@ static void copy_of_an_earlier_guest_is_not_pushed(struct provider_bench *bench)
     provider_bench_sleep(20000);
     ck_assert_ptr_nonnull(strstr(loss(bench), "\"cause\":\"" CC_LOSS_VM_GONE "\""));
     ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
+    /* The wake fails too, and takes the lost VM's id off the pod. */
+    cc_ignore(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), "the pod tells");
+    provider_bench_sleep(20000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), "");
+    cc_ignore(provider_bench_change(bench, "demo-0", HIBERNATE, NULL), "the pod tells");
+    provider_bench_sleep(20000);
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
 }
 
 /* Its disk is newer than that snapshot. */

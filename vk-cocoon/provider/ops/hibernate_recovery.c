@@ -22,8 +22,17 @@
 
 enum durable { DURABLE_NO, DURABLE_TAG_ONLY, DURABLE_LOCAL_ONLY, DURABLE_BOTH, DURABLE_DIFFERENT };
 
+/* A wake that fails takes the id of a vanished VM off its pod, and leaves only the report. */
+static bool has_or_lost_vm(struct vk_op *op) {
+    struct cc_state_loss loss;
+
+    return vk_pod_has_id(op->pod) ||
+           (cc_state_loss_parse(vk_entry_annotation(op->entry, CC_KEY_STATE_LOSS), &op->arena, &loss) &&
+            cc_text_equal(loss.cause, CC_LOSS_VM_GONE));
+}
+
 /* A pod that booted a new guest may find the copy of an earlier guest of its name, which nothing has removed yet. */
-static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot_record *local, enum vk_save save) {
+static bool is_of_earlier_guest(struct vk_op *op, const struct vk_snapshot_record *local, enum vk_save save) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
     /* The start time is by the same clock as the copy's. */
     struct cc_wall began = cc_wall_is_set(op->pod->start_time) ? op->pod->start_time : meta->creation;
@@ -32,7 +41,7 @@ static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot
     bool was_never_saved = cc_pod_number(op->pod) > 1 && !*cc_pod_annotation(op->pod, CC_KEY_RESUME_FROM) &&
                            !*memory.digest && memory.epoch.save <= 1;
 
-    return save == VK_SAVE_NONE && vk_pod_has_id(op->pod) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
+    return save == VK_SAVE_NONE && has_or_lost_vm(op) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
            (was_never_saved || (local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S));
 }
 

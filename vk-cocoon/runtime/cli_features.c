@@ -179,6 +179,10 @@ int vk_cli_require(void *ctx, enum vk_feature feature, struct cc_err *err) {
 
     if (!(cli->features.missing & feature))
         return 0;
+    if (feature == VK_FEATURE_CPU_LIMITS && *cli->features.hypervisor)
+        return cc_err_set(
+            err, CC_UNSUPPORTED,
+            "cocoon-qemu cannot enforce CPU limits here; boot the host with cgroup v2 and its CPU controller");
     return cc_err_set(err, CC_UNSUPPORTED, "the host's cocoon lacks %s; " VK_CLI_INSTALL,
                       vk_cli_describe_missing(&cli->features, feature, &arena));
 }

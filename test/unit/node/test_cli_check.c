@@ -158,6 +158,28 @@ START_TEST(check__node_says_why_cocoon_qemu_does_not_run) {
 }
 END_TEST
 
+static void names_the_remedy_for_cpu_limits(void *arg CC_UNUSED) {
+    struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
+    const struct vk_runtime runtime = vk_cocoon_cli_port(cli);
+    struct cc_err of_cli = {0}, of_qemu = {0};
+
+    publish(&check, "--cpu-weight");
+    ck_assert_int_eq(vk_runtime_require(&runtime, VK_FEATURE_CPU_LIMITS, &of_cli), CC_UNSUPPORTED);
+    ck_assert(cc_text_contains(of_cli.msg, "install cocoon"));
+    char *script cc_cleanup(cc_free_p) =
+        cc_xasprintf("#!/bin/sh\n[ $1 = version ] && echo 'Hypervisor: qemu-tcg'\n%s", cocoon_script_read("cocoon"));
+
+    ck_assert_int_eq(cc_file_replace(cocoon_script_path("cocoon"), script, strlen(script), 0755, NULL), 0);
+    vk_cli_check_run(&check);
+    ck_assert_int_eq(vk_runtime_require(&runtime, VK_FEATURE_CPU_LIMITS, &of_qemu), CC_UNSUPPORTED);
+    ck_assert_msg(cc_text_contains(of_qemu.msg, "cgroup v2"), "%s", of_qemu.msg);
+}
+
+START_TEST(check__each_runtime_has_its_remedy_for_cpu_limits) {
+    cc_test_run(names_the_remedy_for_cpu_limits, NULL);
+}
+END_TEST
+
 #define RUN "vm run --output json --name a "
 #define NO_NETWORKS "[ $6 = a -a $7 = --network ] && { echo \"Error: conflist \\\"$8\\\" not found\" >&2; exit 1; }; "
 
@@ -310,6 +332,7 @@ int main(void) {
     tcase_add_test(cases, check__reads_the_help_format);
     tcase_add_test(cases, check__node_says_what_cocoon_lacks);
     tcase_add_test(cases, check__node_says_why_cocoon_qemu_does_not_run);
+    tcase_add_test(cases, check__each_runtime_has_its_remedy_for_cpu_limits);
     tcase_add_test(cases, check__default_network);
     tcase_add_test(cases, check__console_path);
     tcase_add_test(cases, check__hypervisor_names_only_a_pty);

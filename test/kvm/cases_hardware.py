@@ -72,7 +72,7 @@ def only_a_running_new_guest_moves_to_0_6_0(host: KvmHost) -> None:
     expect_in("its refusal", "the snapshot is kept", host.run(f"! {PREVIOUS} vm clone --name refused pinned"))
     host.run(f"{PREVIOUS} vm hibernate --name back pinned; {PREVIOUS} vm restore pinned back")
     expect("USO after a rollback", uso_after_resume(host, "pinned"), "000")
-    host.run(f"{NEW} vm hibernate --name last pinned")
+    host.run(f"{NEW} vm hibernate --name pinned-last pinned")
 
 
 def a_guest_of_0_6_0_keeps_its_hardware(host: KvmHost) -> None:
@@ -110,8 +110,8 @@ def a_guest_gains_no_feature_of_its_next_host(host: KvmHost) -> None:
     host.run(f"{NEW} vm restore pinned pinned")
     expect("USO", uso_after_resume(host, "pinned"), "000")
     expect("its CPU has it", f"{GAINED}=on" in option(host, "pinned", "base,"), False)
-    host.run(f"{NEW} vm hibernate --name moved pinned; {NEW} vm rm --force pinned")
-    expect("the traits of its next snapshot", needed(host, NEW, "moved"), needed(host, NEW, "pinned"))
+    host.run(f"{NEW} vm hibernate --name pinned-moved pinned; {NEW} vm rm --force pinned")
+    expect("the traits of its next snapshot", needed(host, NEW, "pinned-moved"), needed(host, NEW, "pinned"))
 
 
 BOOTS = [

@@ -1,9 +1,11 @@
 """A proxy that breaks one request in five: python3 fault_proxy.py '<JSON>' with
 
-    {"name": "api", "port": 1234, "host": "127.0.0.1", "upstream": 6443, "ca": path or null,
+    {"name": "api", "port": 1234, "host": "127.0.0.1", "upstream": 6443, "ca": path or null, "key": path or null,
      "seed": 7, "rate": 0.2, "report": path}
 
-Plain HTTP/1.1 in, HTTP or HTTPS out. Which request is broken, and how, follows from the seed, the verb and the number of
+HTTP/1.1 in and out. With "ca", which is the upstream's own certificate, it uses HTTPS out, and with that certificate's
+"key" also in, since the daemons send their tokens only over HTTPS.
+Which request is broken, and how, follows from the seed, the verb and the number of
 the request among those of its verb; the second of each verb is always broken, so that none gets off, and never three
 of a verb one after the other, which no retry outlasts. A request is
 refused by a reset, answered with 500, 429 or 504 without effect, or takes effect and its answer is lost. Ended with
@@ -207,7 +209,11 @@ class Proxy:
 async def main():
     options = json.loads(sys.argv[1])
     proxy = Proxy(options)
-    server = await asyncio.start_server(proxy.serve, "127.0.0.1", options["port"], limit=1 << 20)
+    context = None
+    if options.get("key"):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(options["ca"], options["key"])
+    server = await asyncio.start_server(proxy.serve, "127.0.0.1", options["port"], limit=1 << 20, ssl=context)
     over = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, over.set)
     await over.wait()

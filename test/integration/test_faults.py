@@ -298,7 +298,8 @@ class World(Cluster):
         api_port, registry_port = free_ports(2)
         secure = int((self.dir / "kube/apiserver.port").read_text())
         common = {"host": "127.0.0.1", "seed": seed, "rate": rate}
-        kinds = {"api": {"port": api_port, "upstream": secure, "ca": str(self.dir / "kube/certs/apiserver.crt")},
+        kinds = {"api": {"port": api_port, "upstream": secure, "ca": str(self.dir / "kube/certs/apiserver.crt"),
+                         "key": str(self.dir / "kube/certs/apiserver.key")},
                  "registry": {"port": registry_port, "upstream": int(self.registry_url.rsplit(":", 1)[1])}}
         self.proxies = {}
         for name, options in kinds.items():
@@ -307,14 +308,8 @@ class World(Cluster):
                                         self.env, self.dir / f"proxy-{name}.log").start()
         for daemon in self.daemons():
             broken = self.dir / f"{daemon.name}.broken.kubeconfig"
-            token = pathlib.Path(daemon.env["KUBECONFIG"]).read_text().split('token: "')[1].split('"')[0]
-            broken.write_text(f"""apiVersion: v1
-kind: Config
-clusters: [{{name: t, cluster: {{server: "http://127.0.0.1:{api_port}"}}}}]
-users: [{{name: t, user: {{token: "{token}"}}}}]
-contexts: [{{name: t, context: {{cluster: t, user: t}}}}]
-current-context: t
-""")
+            direct = pathlib.Path(daemon.env["KUBECONFIG"]).read_text()
+            broken.write_text(direct.replace(f':{secure}"', f':{api_port}"'))
             daemon.env = dict(daemon.env, KUBECONFIG=str(broken), OCI_REGISTRY=f"127.0.0.1:{registry_port}/cocoon")
         time.sleep(0.5)
         for daemon in self.daemons():

@@ -135,7 +135,7 @@ def many_layers(case):
     """A guest has written more than fits into 500 layers of the smallest packs, and the registry takes no more."""
     written, mib = hashlib.sha256(), 4300
     with gateway(case, layers_max=500) as address:
-        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", SNAPSHOT_FORMAT="v3")
+        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", SNAPSHOT_FORMAT="v3", SNAPSHOT_CHUNK_SIZE_MIB="16")
         guests = case.start(cocoonset())
         with free_memory(case) as memory:
             for data in map(os.urandom, [1 << 20] * mib):

@@ -31,6 +31,7 @@ VM = "vm.cocoonstack.io/"
 # Behind the proxies about every other push fails, and the sixth try comes after 465 s: this is time for ten.
 PATIENCE = int(os.environ.get("PATIENCE", "420" if "--plain" in sys.argv else "1800"))
 RATE = 0.2
+STATIC_IP = "192.0.2.7"  # of the static toolbox
 # What the daemons use. A verb that never came, or was never broken, fails the test.
 VERBS = {"api": ("GET", "LIST", "WATCH", "POST", "PUT", "PATCH", "DELETE"),
          "registry": ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")}
@@ -243,7 +244,7 @@ def delete_asleep(story):
 
 def toolboxes(story):
     run, static = {"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}, \
-        {"name": "st", "mode": "static", "staticIP": "192.0.2.7", "staticVMID": "s-1"}
+        {"name": "st", "mode": "static", "staticIP": STATIC_IP, "staticVMID": "s-1"}
     story.create(toolboxes=[run, static])
     old = story.vm_names()[f"{story.name}-tb"]
     story.spec(toolboxes=[static, {**run, "name": "tc"}])
@@ -409,5 +410,5 @@ def main():
 
 if __name__ == "__main__":
     enter_namespace()
-    start_machine("192.0.2.7")
+    start_machine(STATIC_IP)
     main()

@@ -23,8 +23,9 @@ import time
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api
 from cluster import Mismatch, enter_namespace
+from outside_machine import start_machine
 
-from test_faults import STORIES, Story, Supervisor, World  # noqa: E402
+from test_faults import STATIC_IP, STORIES, Story, Supervisor, World  # noqa: E402
 
 STORY_LANES = 2
 REQUEST_FAULT_RATE = 0.02  # a push is some twenty requests, and most pushes are to succeed
@@ -162,4 +163,5 @@ def main():
 
 if __name__ == "__main__":
     enter_namespace()
+    start_machine(STATIC_IP)
     main()

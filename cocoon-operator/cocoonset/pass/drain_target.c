@@ -113,8 +113,25 @@ CC_YIELDS static const char *confirm_candidate(struct choice *choice) {
     return NULL;
 }
 
+/* Drained pods are terminating, so they are not among the pass's own pods. */
+static const char *target_of_drained_agents(struct op_pass *pass) {
+    struct cc_object_list listed cc_cleanup(cc_object_list_done) = {0};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_pods pods = {0};
+    const char *target = NULL;
+
+    cc_cache_list(pass->controller->options.pods, &listed);
+    op_classify(pass->set, listed.items, listed.count, true, &arena, &pods);
+    for (size_t i = 0; i < pods.count && !target; i++)
+        if (pods.items[i].kind != OP_POD_TOOLBOX)
+            target = cc_pod_drain_target(pods.items[i].pod);
+    target = target ? cc_arena_strdup(&pass->arena, target) : NULL;
+    op_pods_done(&pods);
+    return target;
+}
+
 /* Sub-agents follow their main agent, so all agents of a set get one target. */
-static const char *node_of_agents(const struct op_pass *pass, const struct op_owned_pod *owned) {
+static const char *node_of_agents(struct op_pass *pass, const struct op_owned_pod *owned) {
     const struct op_owned_pod *main = pass->pods.main;
 
     if (owned->kind == OP_POD_TOOLBOX)
@@ -123,10 +140,7 @@ static const char *node_of_agents(const struct op_pass *pass, const struct op_ow
         return pass->set->node_name;
     if (main && !cc_text_equal(main->pod->node_name, owned->pod->node_name) && !cc_pod_is_drained(main->pod))
         return main->pod->node_name;
-    for (size_t i = 0; i < pass->pods.count; i++)
-        if (pass->pods.items[i].kind != OP_POD_TOOLBOX && cc_pod_drain_target(pass->pods.items[i].pod))
-            return cc_pod_drain_target(pass->pods.items[i].pod);
-    return NULL;
+    return target_of_drained_agents(pass);
 }
 
 static const char *platform_of(struct op_pass *pass, const struct cc_pod *pod) {

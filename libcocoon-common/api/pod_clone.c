@@ -98,15 +98,22 @@ static void copy_status(struct cc_pod *pod, const struct cc_pod *from, struct cc
     }
 }
 
-struct cc_pod *cc_pod_clone(const struct cc_pod *pod) {
-    struct cc_pod *clone = CC_NEW(struct cc_pod);
-
+static void copy_pod(struct cc_pod *clone, const struct cc_pod *pod, const struct cc_arena *model) {
     *clone = *pod;
-    cc_arena_init(&clone->base.arena);
+    cc_arena_init_like(&clone->base.arena, model);
     clone->base.references = 1;
     clone->base.destroy = NULL;
     copy_meta(&clone->base.meta, &pod->base.meta, &clone->base.arena);
     copy_spec(clone, pod, &clone->base.arena);
     copy_status(clone, pod, &clone->base.arena);
+}
+
+/* The first copy only measures. An arena that grows by doubling would leave up to half of each cached pod unused. */
+struct cc_pod *cc_pod_clone(const struct cc_pod *pod) {
+    struct cc_pod measured, *clone = CC_NEW(struct cc_pod);
+
+    copy_pod(&measured, pod, &(struct cc_arena){0});
+    copy_pod(clone, pod, &measured.base.arena);
+    cc_arena_done(&measured.base.arena);
     return clone;
 }

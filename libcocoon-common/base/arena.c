@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 
@@ -41,6 +42,13 @@ static struct cc_arena_chunk *chunk_new(size_t capacity) {
     chunk->used = 0;
     chunk->capacity = capacity;
     return chunk;
+}
+
+void cc_arena_init_like(struct cc_arena *arena, const struct cc_arena *model) {
+    size_t capacity = 0;
+    for (const struct cc_arena_chunk *chunk = model->chunks; chunk; chunk = chunk->next)
+        capacity += roundup(chunk->used, alignof(max_align_t));
+    *arena = (struct cc_arena){.chunks = capacity > 0 ? chunk_new(capacity) : NULL};
 }
 
 static void *alloc_aligned(struct cc_arena *arena, size_t bytes, size_t alignment) {

@@ -16,6 +16,9 @@ struct cc_arena {
 void cc_arena_init(struct cc_arena *arena);
 /* Frees everything that came from the arena; the arena is empty and usable afterwards. NULL is fine. */
 void cc_arena_done(struct cc_arena *arena);
+/* For an arena that lives long: *arena becomes an empty one, in which the allocations that were made from model fit
+ * into one block with almost no spare room, if they are repeated in the same order. */
+void cc_arena_init_like(struct cc_arena *arena, const struct cc_arena *model);
 /* Zeroed, aligned for any type; never NULL. */
 void *cc_arena_alloc(struct cc_arena *arena, size_t bytes) __attribute__((returns_nonnull));
 /* Copies of text; NULL stays NULL. */

@@ -30,6 +30,32 @@ START_TEST(arena__gives_zeroed_aligned_memory) {
 }
 END_TEST
 
+/* Returns the distance from the first allocation to the end of the last. */
+static size_t allocate_mixed(struct cc_arena *arena, size_t count) {
+    const char *first = cc_arena_alloc(arena, 1), *last = first;
+    for (size_t i = 0; i < count; i++) {
+        cc_arena_alloc(arena, i * 7 % 600);
+        last = cc_arena_strndup(arena, "abcdefghijklmnopq", i % 18);
+    }
+    return (uintptr_t)last + strlen(last) + 1 - (uintptr_t)first;
+}
+
+START_TEST(arena__like_another_takes_its_allocations_in_one_block) {
+    for (size_t count = 0; count < 200; count++) {
+        struct cc_arena model = {0}, arena;
+        allocate_mixed(&model, count);
+        cc_arena_init_like(&arena, &model);
+        const struct cc_arena_chunk *block = arena.chunks;
+        ck_assert_uint_le(allocate_mixed(&arena, count), model.bytes + count * _Alignof(max_align_t));
+        ck_assert_ptr_eq(arena.chunks, block);
+        cc_arena_alloc(&arena, 1024);
+        ck_assert_ptr_ne(arena.chunks, block);
+        cc_arena_done(&arena);
+        cc_arena_done(&model);
+    }
+}
+END_TEST
+
 START_TEST(buf__holds_its_bound) {
     struct cc_buf buf;
     cc_buf_init(&buf, 8);
@@ -141,6 +167,7 @@ int main(void) {
     Suite *suite = suite_create("storage");
     TCase *tests = tcase_create("storage");
     tcase_add_test(tests, arena__gives_zeroed_aligned_memory);
+    tcase_add_test(tests, arena__like_another_takes_its_allocations_in_one_block);
     tcase_add_test(tests, buf__holds_its_bound);
     tcase_add_test(tests, buf__reserve_and_commit_grow_it);
     tcase_add_test(tests, strmap__is_sorted_and_replaces);

@@ -195,7 +195,9 @@ static void cache_with_the_earlier_namespace_holds_a_new_set(void *arg CC_UNUSED
         ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
     ck_assert(!op_has_pod(&t, "demo-0"));
     put_namespace(&stale, "new");
+    fake_kube_forget_requests(t.api);
     op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", "metadata.name"), 1);
     ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_NAMESPACE_UIDS), "new");
     ck_assert_uint_eq(strlen(op_annotation(&t, "pods", "demo-0", CC_KEY_OWNER_TOKENS)), 36);
     cc_cache_free(cache);

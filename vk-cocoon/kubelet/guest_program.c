@@ -1,8 +1,11 @@
 #include "kubelet/guest_program.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <libgen.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 
 #include "aio/io.h"
 #include "base/alloc.h"
@@ -27,26 +30,34 @@ static const char LOADER[] = "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
                              "|| { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
                              "shift 2; exec $p hosted \"$@\"";
 
+static int map_file(const char *path, struct vk_guest_program *program, struct cc_err *err) {
+    int fd cc_cleanup(cc_fd_close_p) = open(path, O_RDONLY | O_CLOEXEC);
+    struct stat status;
+
+    if (fd < 0 || fstat(fd, &status) != 0)
+        return cc_err_errno(err, errno, "open %s", path);
+    program->count = (size_t)status.st_size;
+    if (program->count == 0 || program->count > VK_GUEST_PROGRAM_BYTES_MAX)
+        return cc_err_set(err, CC_LIMIT, "%s is empty or larger than %zu bytes", path, VK_GUEST_PROGRAM_BYTES_MAX);
+    program->bytes = mmap(NULL, program->count, PROT_READ, MAP_PRIVATE, fd, 0);
+    return program->bytes == MAP_FAILED ? cc_err_errno(err, errno, "map %s", path) : 0;
+}
+
 int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program **ret, struct cc_err *err) {
     char *self cc_cleanup(cc_free_p) = realpath("/proc/self/exe", NULL);
     char digest[CC_SHA256_HEX_BYTES];
 
     if (!self)
         return cc_err_errno(err, errno, "resolve /proc/self/exe");
-    struct cc_buf file cc_cleanup(cc_buf_done);
-
-    cc_buf_init(&file, VK_GUEST_PROGRAM_BYTES_MAX);
-    int rc = cc_file_read(cc_arena_printf(arena, "%s/cocoon-guest", dirname(self)), &file, err);
+    struct vk_guest_program *program = CC_ARENA_NEW(arena, struct vk_guest_program);
+    int rc = map_file(cc_arena_printf(arena, "%s/cocoon-guest", dirname(self)), program, err);
 
     if (rc != 0)
         return rc;
-    struct vk_guest_program *program = CC_ARENA_NEW(arena, struct vk_guest_program);
-
-    cc_sha256_hex_of(file.data, file.len, digest);
-    *program =
-        (struct vk_guest_program){.bytes = memcpy(CC_ARENA_ARRAY(arena, char, file.len + 1), file.data, file.len),
-                                  .count = file.len,
-                                  .digest = cc_arena_strndup(arena, digest, DIGEST_DIGITS)};
+    cc_sha256_hex_of(program->bytes, program->count, digest);
+    program->digest = cc_arena_strndup(arena, digest, DIGEST_DIGITS);
+    /* Most nodes never send a copy, so the pages need not stay in memory. */
+    (void)madvise((void *)program->bytes, program->count, MADV_DONTNEED);
     *ret = program;
     return 0;
 }

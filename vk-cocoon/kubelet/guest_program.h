@@ -17,7 +17,8 @@ struct vk_guest_program {
     size_t count;
     const char *digest; /* names the copy */
 };
-/* Reads `cocoon-guest` from the directory of this program into the arena. Blocks. NOT_FOUND, LIMIT, IO. */
+/* Maps `cocoon-guest` from the directory of this program until the process ends; *ret is in the arena. Blocks.
+ * NOT_FOUND, LIMIT, IO. */
 CC_MUST_USE int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program **ret, struct cc_err *err);
 
 /* The caller frees *ret, which is NULL after an error.

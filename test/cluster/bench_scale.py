@@ -9,6 +9,7 @@ import math
 import os
 import pathlib
 import queue
+import re
 import shutil
 import signal
 import subprocess
@@ -27,8 +28,12 @@ SUSPENDS = min(300, SETS)
 SET_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 # From create to Running. POST: each pod; one in a few hundred twice, when the next pass begins before the watch has shown
 # the pod, and the server says that it exists. PATCH: the finalizer, the first status, and one status for each pod that
-# became ready, at most. Nothing is read, replaced or deleted (this operator holds no lease).
-WRITES_OF_A_SET = {"POST": PODS_OF_A_SET * 1.01, "PATCH": 2 + PODS_OF_A_SET, "GET": 0.05, "PUT": 0, "DELETE": 0}
+# became ready, at most. Nothing is replaced or deleted (this operator holds no lease).
+WRITES_OF_A_SET = {"POST": PODS_OF_A_SET * 1.01, "PATCH": 2 + PODS_OF_A_SET, "PUT": 0, "DELETE": 0}
+# The Namespace is read once, so that a set never gets the snapshots of an earlier namespace of that name. The LimitRanges
+# are read for each toolbox, because it states no memory. Nothing else is read.
+READS_OF_A_SET = {"namespaces": 1.01, "limitranges": 2 * 1.01}
+OTHER_READS_OF_A_SET = 0.05
 VM = "vm.cocoonstack.io/"
 rows, missed = [], []
 
@@ -147,10 +152,18 @@ def start(cluster):
     cluster.ready_url = f"http://127.0.0.1:{health_port}/readyz"
 
 
+def lists_of(cluster, plural):
+    """How many lists of that resource the API server has answered."""
+    counts = re.findall(rf'^apiserver_request_total{{.*resource="{plural}".*verb="LIST".*}} (\d+)',
+                        cluster.kubectl("get", "--raw", "/metrics"), re.M)
+    return sum(map(int, counts))
+
+
 def create(cluster, api):
     nodes = FakeNodes(cluster)
     begin, cpu = time.monotonic(), cpu_seconds(cluster.operator.pid)
     before = requests_by_verb(cluster.metrics_port)
+    lists_before = {plural: lists_of(cluster, plural) for plural in READS_OF_A_SET}
     for number in range(SETS):
         api.must("POST", SET_PATH, manifest(number))
 
@@ -164,7 +177,13 @@ def create(cluster, api):
     row("  cocoon-operator: CPU", cpu_seconds(cluster.operator.pid) - cpu, "s")
     row("  cocoon-operator: peak memory", memory(cluster.operator.pid, "VmHWM"), "MiB")
     after = requests_by_verb(cluster.metrics_port)
-    for verb in sorted({*after, *WRITES_OF_A_SET}):
+    other_reads = after["GET"] - before["GET"]
+    for plural, bar in READS_OF_A_SET.items():
+        lists = lists_of(cluster, plural) - lists_before[plural]
+        other_reads -= lists
+        row(f"  cocoon-operator: lists of {plural} for each set", lists / SETS, "", bar)
+    row("  cocoon-operator: other reads for each set", other_reads / SETS, "", OTHER_READS_OF_A_SET)
+    for verb in sorted({*after, *WRITES_OF_A_SET} - {"GET"}):
         row(f"  cocoon-operator: {verb} requests for each set", (after.get(verb, 0) - before.get(verb, 0)) / SETS, "",
             WRITES_OF_A_SET.get(verb, 0))
 
@@ -207,8 +226,8 @@ def percentile(values, part):
 
 
 def latency(cluster, api):
-    """Suspends one set after the other. The first thing that is written is the generation, onto each pod. Both ends are
-    taken in the process (latency_probe.c), against the real API server with TLS."""
+    """Suspends one set after the other. The operator records a suspend in the set before it touches a pod, so the time ends
+    with that patch. Both ends are taken in the process (latency_probe.c), against the real API server with TLS."""
     subprocess.run(["renice", "-n", "-15", "-p", str(cluster.operator.pid)], check=False, stdout=subprocess.DEVNULL,
                    stderr=subprocess.DEVNULL)  # what else runs on this machine shall not count
     for number in range(SUSPENDS):
@@ -220,13 +239,12 @@ def latency(cluster, api):
     lines = [line.split() for line in (cluster.dir / "latency").read_text().splitlines()]
     if os.environ.get("BENCH_LATENCIES"):
         shutil.copy(cluster.dir / "latency", os.environ["BENCH_LATENCIES"])
-    # A pass that was under way and first wrote to the set waited for that answer.
-    seen = [list(map(int, line[1:6])) for line in lines if line[6] == "0"]
+    seen = [list(map(int, line[1:6])) for line in lines]
     if len(seen) < SUSPENDS * 0.9:
         raise Mismatch(f"only {len(seen)} of {SUSPENDS} suspends were seen whole by the probe")
     whole = [(arrived + sent) / 1000 for arrived, sent, _, _, _ in seen]
     running = [max(arrived + sent - waited, cpu) / 1000 for arrived, sent, cpu, waited, _ in seen]
-    row("event to pod patch: load average meanwhile", load, "")
+    row("event to first patch: load average meanwhile", load, "")
     row("  event in the socket to patch sent: median", percentile(whole, 0.5), "ms")
     row("  the same: p99", percentile(whole, 0.99), "ms", 10)
     row("  without waiting for a core: p99", percentile(running, 0.99), "ms")

@@ -1,12 +1,12 @@
 /* Preloaded into cocoon-operator by bench_scale.py: for each set, the time from the watch event that says suspend to
- * the first patch of one of its pods, taken inside the process at both ends of its TLS.
+ * the first patch of the set or of one of its pods, taken inside the process at both ends of its TLS.
  *
  * A line for each set, into $LATENCY_PROBE_REPORT: its name, then in microseconds
  *   arrived   from the kernel's stamp on the bytes of the event until SSL_read hands them out
  *   sent      from there until SSL_write has taken the patch
  *   cpu       processor time of the process during `sent`
  *   waited    time that the thread was ready to run and had no core, since it last went to sleep
- * then the TLS handshakes that were begun meanwhile, and how often the set itself was written before. */
+ * then the TLS handshakes that were begun meanwhile. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <openssl/ssl.h>
@@ -28,7 +28,7 @@
 struct set {
     char name[NAME_BYTES];
     int64_t arrived_ns, read_ns, cpu_ns, waited_ns;
-    unsigned handshakes, own_writes;
+    unsigned handshakes;
     bool done;
 };
 
@@ -146,10 +146,10 @@ static void tell(const struct set *set) {
     int64_t now = clock_ns(CLOCK_REALTIME), cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
     if (probe.report < 0)
         probe.report = open(getenv("LATENCY_PROBE_REPORT"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    dprintf(probe.report, "%s %lld %lld %lld %lld %u %u\n", set->name,
+    dprintf(probe.report, "%s %lld %lld %lld %lld %u\n", set->name,
             (long long)(set->read_ns - set->arrived_ns) / 1000, (long long)(now - set->read_ns) / 1000,
             (long long)(cpu - set->cpu_ns) / 1000, (long long)(waited_ns() - set->waited_ns) / 1000,
-            probe.handshakes - set->handshakes, set->own_writes);
+            probe.handshakes - set->handshakes);
 }
 
 static void see_request(const char *text, size_t bytes) {
@@ -164,10 +164,6 @@ static void see_request(const char *text, size_t bytes) {
     struct set *set = find(name, name_length(name));
     if (!set || set->done)
         return;
-    if (!pod) {
-        set->own_writes++;
-        return;
-    }
     set->done = true;
     tell(set);
 }

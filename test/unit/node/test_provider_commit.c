@@ -10,6 +10,7 @@
 #include "meta/keys.h"
 #include "oci/media_types.h"
 #include "support/node/provider_bench.h"
+#include "support/fiber_test.h"
 
 static const char *tagged(struct provider_bench *bench) {
     return cc_memory_registry_tag(bench->store, N, "hibernate");
@@ -362,6 +363,28 @@ static void earlier_guests_copy_with_a_later_time_is_not_pushed(struct provider_
     ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "VMGone"));
 }
 
+/* The report of the first VM's loss stays on the pod, and the clock makes the copy look older than the pod. */
+static void own_copy_is_pushed_again_after_an_earlier_loss(struct provider_bench *bench) {
+    make(bench);
+    fake_host_lose_vm(bench->host, N, false);
+    provider_bench_restart(bench);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+    provider_bench_sleep(5000);
+    ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "VMGone"));
+    fake_host_set_vm_memory(bench->host, N, 22);
+    cc_test_sleep_host(-3600000);
+    request(bench, true);
+    cc_memory_registry_drop_tag(bench->store, N, "hibernate");
+    cc_ignore(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), "the pod tells");
+    provider_bench_sleep(20000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    cc_ignore(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), "the pod tells");
+    provider_bench_sleep(20000);
+    ck_assert_ptr_nonnull(tagged(bench));
+    request(bench, false);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 22);
+}
+
 /* Whichever write fails, the process may end as soon as the pod shows the new VM. */
 static void next_vm_is_not_published_without_the_loss(struct provider_bench *bench) {
     make(bench);
@@ -400,6 +423,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     every_push_has_its_position,
     late_patches_are_repaired,
     earlier_guests_copy_with_a_later_time_is_not_pushed,
+    own_copy_is_pushed_again_after_an_earlier_loss,
     old_copy_under_a_late_write_is_not_pushed,
     next_vm_is_not_published_without_the_loss,
 };

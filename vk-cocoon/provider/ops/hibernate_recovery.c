@@ -22,12 +22,16 @@
 
 enum durable { DURABLE_NO, DURABLE_TAG_ONLY, DURABLE_LOCAL_ONLY, DURABLE_BOTH, DURABLE_DIFFERENT };
 
-/* A wake that fails takes the id of a vanished VM off its pod, and leaves only the report. */
+/* A wake that fails takes the id of a vanished VM off its pod, and leaves only the report. That report outlasts the
+ * pod's next VM, so it says nothing about the local copy of a pod that has saved a guest. */
 static bool has_or_lost_vm(struct vk_op *op) {
+    struct cc_memory_id saved = cc_memory_id_parse(vk_entry_annotation(op->entry, CC_KEY_SNAPSHOT));
+    bool may_have_saved = *saved.digest || saved.epoch.save > 1;
     struct cc_state_loss loss;
 
     return vk_pod_has_id(op->pod) ||
-           (cc_state_loss_parse(vk_entry_annotation(op->entry, CC_KEY_STATE_LOSS), &op->arena, &loss) &&
+           (!may_have_saved &&
+            cc_state_loss_parse(vk_entry_annotation(op->entry, CC_KEY_STATE_LOSS), &op->arena, &loss) &&
             cc_text_equal(loss.cause, CC_LOSS_VM_GONE));
 }
 

@@ -115,13 +115,10 @@ CC_YIELDS static const char *confirm_candidate(struct choice *choice) {
 
 /* Drained pods are terminating, so they are not among the pass's own pods. */
 static const char *target_of_drained_agents(struct op_pass *pass) {
-    struct cc_object_list listed cc_cleanup(cc_object_list_done) = {0};
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct op_pods pods = {0};
     const char *target = NULL;
 
-    cc_cache_list(pass->controller->options.pods, &listed);
-    op_classify(pass->set, listed.items, listed.count, true, &arena, &pods);
+    op_pass_all_pods(pass, &pods);
     for (size_t i = 0; i < pods.count && !target; i++)
         if (pods.items[i].kind != OP_POD_TOOLBOX)
             target = cc_pod_drain_target(pods.items[i].pod);

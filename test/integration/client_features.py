@@ -8,6 +8,7 @@ import io
 import os
 import pickle
 import re
+import shutil
 import socket
 import sys
 
@@ -212,6 +213,23 @@ def sessions(case):
     expect("after the delete", raised(ApiError, "deleted", wait_for_error, box).status, 404)
 
 
+def replaced_program(case):
+    """An administrator copies another cocoon-guest over the one that the running node agent has read."""
+    user, node = start(case), case.nodes[0]
+    directory = node.dir / "bin"
+    directory.mkdir()
+    for name in ("vk-cocoon", "cocoon-guest"):
+        shutil.copy(case.cluster.build / name, directory)
+    node.vk.stop()
+    node.vk.argv[0] = str(directory / "vk-cocoon")
+    node.vk.start()
+    with user.claim(sessions=False) as box:
+        wait("the node serves commands", PATIENCE, lambda: user.run("kubectl", "exec", box.pod_name, "--", "true")[0] == 0, 0.2)
+        (directory / "cocoon-guest").write_bytes(b"shorter")
+        expect("a command without the program", attach(box.name, **user.access).run(["echo", "x"], timeout=PATIENCE).text, "x\n")
+        expect_in("the node's log", "restart vk-cocoon", node.vk.log.read_text())
+
+
 def wait_for_error(box):
     while True:
         box.run(["sleep", "1"], timeout=PATIENCE)
@@ -254,4 +272,4 @@ def forks_and_images(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES, sessions,
-                        credentials, forks_and_images], client_reboots.ALONE, prepare=prepare, cluster_class=TenantCluster))
+                        replaced_program, credentials, forks_and_images], client_reboots.ALONE, prepare=prepare, cluster_class=TenantCluster))

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
+#include "obs/log.h"
 
 #define DIGEST_DIGITS 16
 #define EXIT_UNKNOWN_VERB 2
@@ -40,7 +41,20 @@ static int map_file(const char *path, struct vk_guest_program *program, struct c
     if (program->count == 0 || program->count > VK_GUEST_PROGRAM_BYTES_MAX)
         return cc_err_set(err, CC_LIMIT, "%s is empty or larger than %zu bytes", path, VK_GUEST_PROGRAM_BYTES_MAX);
     program->bytes = mmap(NULL, program->count, PROT_READ, MAP_PRIVATE, fd, 0);
-    return program->bytes == MAP_FAILED ? cc_err_errno(err, errno, "map %s", path) : 0;
+    if (program->bytes == MAP_FAILED)
+        return cc_err_errno(err, errno, "map %s", path);
+    program->modified = status.st_mtim;
+    program->fd = fd;
+    fd = -1;
+    return 0;
+}
+
+/* A write to the file shows through the mapping, and the guest would keep those bytes under the old digest. */
+static bool is_overwritten(const struct vk_guest_program *program) {
+    struct stat status;
+
+    return fstat(program->fd, &status) != 0 || (size_t)status.st_size != program->count ||
+           status.st_mtim.tv_sec != program->modified.tv_sec || status.st_mtim.tv_nsec != program->modified.tv_nsec;
 }
 
 int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program **ret, struct cc_err *err) {
@@ -117,6 +131,10 @@ static int await_ready(struct cc_process *process, const struct vk_guest_program
     int rc = cc_io_read(cc_process_out(process), &reply, 1, &count, err);
 
     if (rc == 0 && reply == WANTS_COPY && copy) {
+        if (is_overwritten(copy)) {
+            cc_log_warn("cocoon-guest was overwritten, so no guest gets a copy; restart vk-cocoon");
+            return cc_err_set(err, CC_UNSUPPORTED, "the node's cocoon-guest was overwritten");
+        }
         cc_ignore(cc_io_write_all(cc_process_in(process), copy->bytes, copy->count, NULL), "the reply says why");
         rc = cc_io_read(cc_process_out(process), &reply, 1, &count, err);
     }

@@ -6,6 +6,8 @@
 #ifndef VK_KUBELET_GUEST_PROGRAM_H
 #define VK_KUBELET_GUEST_PROGRAM_H
 
+#include <time.h>
+
 #include "kubelet/exec.h"
 #include "runtime/guest_calls.h"
 
@@ -16,6 +18,8 @@ struct vk_guest_program {
     const char *bytes;
     size_t count;
     const char *digest; /* names the copy */
+    int fd;             /* of the mapped file */
+    struct timespec modified;
 };
 /* Maps `cocoon-guest` from the directory of this program until the process ends; *ret is in the arena. Blocks.
  * NOT_FOUND, LIMIT, IO. */

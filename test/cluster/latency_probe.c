@@ -146,10 +146,9 @@ static void tell(const struct set *set) {
     int64_t now = clock_ns(CLOCK_REALTIME), cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
     if (probe.report < 0)
         probe.report = open(getenv("LATENCY_PROBE_REPORT"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    dprintf(probe.report, "%s %lld %lld %lld %lld %u\n", set->name,
-            (long long)(set->read_ns - set->arrived_ns) / 1000, (long long)(now - set->read_ns) / 1000,
-            (long long)(cpu - set->cpu_ns) / 1000, (long long)(waited_ns() - set->waited_ns) / 1000,
-            probe.handshakes - set->handshakes);
+    dprintf(probe.report, "%s %lld %lld %lld %lld %u\n", set->name, (long long)(set->read_ns - set->arrived_ns) / 1000,
+            (long long)(now - set->read_ns) / 1000, (long long)(cpu - set->cpu_ns) / 1000,
+            (long long)(waited_ns() - set->waited_ns) / 1000, probe.handshakes - set->handshakes);
 }
 
 static void see_request(const char *text, size_t bytes) {

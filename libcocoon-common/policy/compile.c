@@ -91,6 +91,7 @@ void cc_policy_compiler_done(struct cc_policy_compiler *compiler) {
         forget_policy(compiler, compiler->policies->policy);
     while (compiler->baselines)
         forget_baseline(compiler, compiler->baselines->namespace);
+    cc_applicable_cache_done(&compiler->applicable);
 }
 
 /* --- one pod ------------------------------------------------------------------------------------------------------ */
@@ -98,6 +99,7 @@ void cc_policy_compiler_done(struct cc_policy_compiler *compiler) {
 struct compilation {
     struct cc_policy_compiler *compiler;
     const struct cc_peer *pod;
+    struct cc_applicable policies;
     const struct cc_addresses *activators;
     struct cc_address_builder holding_ports; /* that its egress rules open */
     struct cc_pod_rules *rules;
@@ -136,14 +138,12 @@ static bool add_policies(struct compilation *job, enum cc_direction direction) {
     struct cc_direction_rules *side = &job->rules->directions[direction];
     size_t terms = 0, rules = 0, ranges = 0;
 
-    for (const struct cc_inventory_entry *at = first_beside(job->compiler, CC_INVENTORY_POLICY, &job->pod->base); at;
-         at = at->hh.next) {
-        const struct cc_network_policy *policy = cc_network_policy_of(at->object);
+    for (size_t i = 0; i < job->policies.count; i++) {
+        const struct cc_network_policy *policy = job->policies.items[i];
         if (!policy->directions[direction].isolates)
             continue;
-        bool is_selected = cc_selector_matches(&policy->pods, job->pod->labels);
-        side->is_isolated |= is_selected || !job->pod->labels;
-        if (!is_selected)
+        side->is_isolated = true;
+        if (!cc_selector_matches(&policy->pods, job->pod->labels))
             continue;
         report(job->rules, policy->problem);
         terms += policy->directions[direction].term_count;
@@ -270,6 +270,8 @@ void cc_policy_compile(struct cc_policy_compiler *compiler, const struct cc_peer
     struct compilation job = {.compiler = compiler, .pod = pod, .activators = find_activators(compiler), .rules = ret};
 
     *ret = (struct cc_pod_rules){0};
+    cc_applicable_find(&compiler->applicable, compiler->inventory, pod, &job.policies);
+    cc_applicable_remember(&compiler->applicable, compiler->inventory, pod, &job.policies);
     compile_direction(&job, CC_INGRESS);
     compile_direction(&job, CC_EGRESS);
     if (compiler->isolates_namespaces) {
@@ -277,6 +279,7 @@ void cc_policy_compile(struct cc_policy_compiler *compiler, const struct cc_peer
         close_other_holding_ports(&job);
     }
     cc_addresses_unref(job.activators);
+    cc_applicable_done(&job.policies);
 }
 
 unsigned cc_policy_inputs(const struct cc_policy_compiler *compiler, const struct cc_peer *pod) {
@@ -287,9 +290,11 @@ unsigned cc_policy_inputs(const struct cc_policy_compiler *compiler, const struc
         inputs |= 1U << CC_INVENTORY_POD | for_activator;
     if (!pod)
         return inputs;
-    for (const struct cc_inventory_entry *at = first_beside(compiler, CC_INVENTORY_POLICY, &pod->base); at;
-         at = at->hh.next) {
-        const struct cc_network_policy *policy = cc_network_policy_of(at->object);
+    struct cc_applicable policies cc_cleanup(cc_applicable_done) = {0};
+
+    cc_applicable_find(&compiler->applicable, compiler->inventory, pod, &policies);
+    for (size_t k = 0; k < policies.count; k++) {
+        const struct cc_network_policy *policy = policies.items[k];
         if (!cc_selector_matches(&policy->pods, pod->labels))
             continue;
         for (size_t i = 0; i < CC_DIRECTIONS; i++) {
@@ -361,6 +366,7 @@ static void forget_unused(struct cc_policy_compiler *compiler, const struct cc_p
 
 void cc_policy_compiler_invalidate(struct cc_policy_compiler *compiler, enum cc_inventory_kind kind,
                                    const struct cc_object *object) {
+    cc_applicable_invalidate(&compiler->applicable, compiler->inventory, kind, object);
     if (kind == CC_INVENTORY_POLICY) {
         invalidate_policy(compiler, cc_network_policy_of(object));
         return;

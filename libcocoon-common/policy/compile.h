@@ -3,6 +3,7 @@
 #ifndef CC_POLICY_COMPILE_H
 #define CC_POLICY_COMPILE_H
 
+#include "policy/applicable.h"
 #include "policy/resolve.h"
 
 /* The owner sets the public fields, which are borrowed, and zeroes the others. */
@@ -16,6 +17,7 @@ struct cc_policy_compiler {
     /* private */
     struct cc_cached_policy *policies;
     struct cc_cached_baseline *baselines;
+    struct cc_applicable_cache applicable;
 };
 
 /* The caller calls cc_pod_rules_done. A pod whose labels are unknown is isolated by every policy of its namespace, and

@@ -280,6 +280,60 @@ START_TEST(compile__no_policy_relaxes_the_baseline) {
 }
 END_TEST
 
+static void on_stale(void *ctx CC_UNUSED, const char *name CC_UNUSED) {}
+
+static void on_change(void *compiler, enum cc_inventory_kind kind, const struct cc_object *object) {
+    cc_policy_compiler_invalidate(compiler, kind, object);
+}
+
+static const struct cc_object *put_local(const char *namespace, const char *app) {
+    return put(CC_INVENTORY_LOCAL,
+               "{'metadata':{'namespace':'%s','name':'guest','labels':{'app':'%s'}},"
+               "'status':{'podIP':'10.1.0.1'}}",
+               namespace, app);
+}
+
+static bool admits(struct cc_policy_compiler *compiler, const struct cc_object *pod, uint16_t port) {
+    cc_pod_rules_done(&rules);
+    cc_policy_compile(compiler, cc_peer_of(pod), &rules);
+    return allows(CC_INGRESS, OUTSIDER, port);
+}
+
+/* _i more policies select the guest, so that it is just within and just beyond what the compiler remembers. */
+START_TEST(compile__follows_changes_of_labels_and_policies) {
+    struct cc_policy_compiler compiler = {.inventory = &inventory, .on_stale = on_stale};
+
+    inventory.on_change = on_change;
+    inventory.ctx = &compiler;
+    for (int i = 0; i < _i; i++)
+        put(CC_INVENTORY_POLICY, "{'metadata':{'namespace':'a','name':'deny-%d'},'spec':{}}", i);
+    put_policy("a", "w", "'podSelector':{'matchLabels':{'app':'w'}}," PORT("{'port':3}"));
+    put_policy("a", "x", "'podSelector':{'matchLabels':{'app':'x'}}," PORT("{'port':1}"));
+    const struct cc_object *guest = put_local("a", "x");
+
+    ck_assert(admits(&compiler, guest, 1) && !admits(&compiler, guest, 2));
+    const struct cc_object *namesake =
+        put(CC_INVENTORY_POD, "{'metadata':{'namespace':'a','name':'guest','labels':{'app':'w'}},"
+                              "'status':{'podIP':'10.1.0.2'}}");
+
+    ck_assert(admits(&compiler, namesake, 3));
+    ck_assert(admits(&compiler, put_local("a", "w"), 3));
+    ck_assert(admits(&compiler, put_local("b", "x"), 2));
+    guest = put_local("a", "y");
+    ck_assert(!admits(&compiler, guest, 1));
+    put_policy("a", "y", "'podSelector':{'matchLabels':{'app':'y'}}," PORT("{'port':2}"));
+    ck_assert(admits(&compiler, guest, 2));
+    put_policy("a", "y", "'podSelector':{'matchLabels':{'app':'z'}}," PORT("{'port':2}"));
+    ck_assert(!admits(&compiler, guest, 2));
+    guest = put_local("a", "x");
+    ck_assert(admits(&compiler, guest, 1));
+    cc_inventory_remove_all(&inventory, CC_INVENTORY_POLICY);
+    ck_assert(admits(&compiler, guest, 2));
+    inventory.on_change = NULL;
+    cc_policy_compiler_done(&compiler);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("policy compile");
     TCase *tests = tcase_create("all");
@@ -296,6 +350,8 @@ int main(void) {
     tcase_add_loop_test(tests, compile__egress_to_a_set_opens_its_holding_ports, 0, CC_ARRAY_LENGTH(holding));
     tcase_add_test(tests, compile__the_activator_reaches_only_target_ports);
     tcase_add_test(tests, compile__no_policy_relaxes_the_baseline);
+    tcase_add_loop_test(tests, compile__follows_changes_of_labels_and_policies, CC_APPLICABLE_REMEMBERED_MAX - 1,
+                        CC_APPLICABLE_REMEMBERED_MAX + 1);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -1,5 +1,5 @@
-/* Finds the policies that apply to a pod, and remembers them for local guests. Each guest that starts makes the rules
- * of all guests of its namespace stale, and each of those would otherwise test every policy again. Pure. */
+/* Finds the policies that apply to a pod, and remembers them for local guests. Where namespaces are isolated, a
+ * guest that starts makes the rules of all its neighbours stale, and each would otherwise test every policy. Pure. */
 #ifndef CC_POLICY_APPLICABLE_H
 #define CC_POLICY_APPLICABLE_H
 

@@ -133,6 +133,11 @@ static void add_resolved(struct compilation *job, const struct cc_resolved_polic
                            "numbers in the NetworkPolicy");
 }
 
+/* For a policy that applies to the pod. All apply to a pod with unknown labels, but not all select it. */
+static bool selects(const struct cc_network_policy *policy, const struct cc_peer *pod) {
+    return pod->labels || cc_selector_matches(&policy->pods, NULL);
+}
+
 /* False beyond a limit. */
 static bool add_policies(struct compilation *job, enum cc_direction direction) {
     struct cc_direction_rules *side = &job->rules->directions[direction];
@@ -143,7 +148,7 @@ static bool add_policies(struct compilation *job, enum cc_direction direction) {
         if (!policy->directions[direction].isolates)
             continue;
         side->is_isolated = true;
-        if (!cc_selector_matches(&policy->pods, job->pod->labels))
+        if (!selects(policy, job->pod))
             continue;
         report(job->rules, policy->problem);
         terms += policy->directions[direction].term_count;
@@ -295,7 +300,7 @@ unsigned cc_policy_inputs(const struct cc_policy_compiler *compiler, const struc
     cc_applicable_find(&compiler->applicable, compiler->inventory, pod, &policies);
     for (size_t k = 0; k < policies.count; k++) {
         const struct cc_network_policy *policy = policies.items[k];
-        if (!cc_selector_matches(&policy->pods, pod->labels))
+        if (!selects(policy, pod))
             continue;
         for (size_t i = 0; i < CC_DIRECTIONS; i++) {
             inputs |= policy->directions[i].rule_count > 0 ? for_activator : 0;

@@ -309,16 +309,18 @@ START_TEST(compile__follows_changes_of_labels_and_policies) {
         put(CC_INVENTORY_POLICY, "{'metadata':{'namespace':'a','name':'deny-%d'},'spec':{}}", i);
     put_policy("a", "w", "'podSelector':{'matchLabels':{'app':'w'}}," PORT("{'port':3}"));
     put_policy("a", "x", "'podSelector':{'matchLabels':{'app':'x'}}," PORT("{'port':1}"));
-    const struct cc_object *guest = put_local("a", "x");
-
-    ck_assert(admits(&compiler, guest, 1) && !admits(&compiler, guest, 2));
+    const struct cc_object *stranger = put_local("b", "x"), *guest = put_local("a", "x");
     const struct cc_object *namesake =
         put(CC_INVENTORY_POD, "{'metadata':{'namespace':'a','name':'guest','labels':{'app':'w'}},"
                               "'status':{'podIP':'10.1.0.2'}}");
 
-    ck_assert(admits(&compiler, namesake, 3));
+    /* The second round finds what the first has left in the cache. */
+    for (int round = 0; round < 2; round++) {
+        ck_assert(admits(&compiler, namesake, 3));
+        ck_assert(admits(&compiler, guest, 1) && !admits(&compiler, guest, 3));
+        ck_assert(admits(&compiler, stranger, 3));
+    }
     ck_assert(admits(&compiler, put_local("a", "w"), 3));
-    ck_assert(admits(&compiler, put_local("b", "x"), 2));
     guest = put_local("a", "y");
     ck_assert(!admits(&compiler, guest, 1));
     put_policy("a", "y", "'podSelector':{'matchLabels':{'app':'y'}}," PORT("{'port':2}"));

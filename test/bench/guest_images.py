@@ -27,6 +27,7 @@ import signal
 import socket
 import stat
 import subprocess
+import sys
 import time
 import types
 from collections.abc import Iterator
@@ -57,6 +58,7 @@ exec /usr/bin/{python} /workload.py
 
 def load_qemu_guest() -> Any:
     """hack/qemu-guest as a module; `import` does not find a file with such a name."""
+    sys.path.append(str(QEMU_GUEST.parent))  # it imports its neighbours
     module = types.ModuleType("qemu_guest")
     module.__file__ = str(QEMU_GUEST)
     exec(compile(QEMU_GUEST.read_bytes(), QEMU_GUEST, "exec"), module.__dict__)
@@ -148,8 +150,7 @@ def build_system(scratch: pathlib.Path) -> None:
     (tree / "init").chmod(0o755)
     shutil.copyfile(WORKLOAD, tree / "workload.py")
     (tree / "drivers").mkdir()
-    qemu_guest.WANTED = ["virtio_pci", "virtio_balloon"]
-    for place, (name, content) in enumerate(qemu_guest.drivers(kernel)):
+    for place, (name, content) in enumerate(qemu_guest.modules(kernel, ["virtio_pci", "virtio_balloon"])):
         (tree / f"drivers/{place:02}-{name}").write_bytes(content)
     entries = [("dev", stat.S_IFDIR | 0o755, b"", None), ("dev/console", stat.S_IFCHR | 0o600, b"", (5, 1))]
     for path in sorted(tree.rglob("*")):

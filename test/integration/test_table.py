@@ -64,6 +64,15 @@ class Table(unittest.TestCase):
     def test_make_bench_runs_the_benchmarks(self):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])
 
+    def test_the_benchmarks_can_be_imported(self):
+        """No check runs them. Those that need the client's environment are left out."""
+        files = [found[1] for suite in SUITES if (found := re.match(r"python3 (test/\S+/bench\w*\.py)", suite.command))]
+        self.assertGreater(len(files), 15)
+        for file in map(pathlib.Path, files):
+            done = subprocess.run([sys.executable, "-B", "-c", f"import {file.stem}"], cwd=file.parent, check=False,
+                                  capture_output=True, text=True)
+            self.assertEqual(done.returncode, 0, done.stderr)
+
     def test_make_targets_name_suites(self):
         names = re.findall(r"\btest/run '?([a-z][\w.,*-]*)", pathlib.Path("Makefile").read_text())
         self.assertGreater(len(names), 20)

@@ -65,10 +65,11 @@ class Table(unittest.TestCase):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])
 
     def test_the_benchmarks_can_be_imported(self):
-        """No check runs them. Those that need the client's environment are left out."""
+        """No check runs them. Those that need the client's environment, or that start when imported, are left out."""
         files = [found[1] for suite in SUITES if (found := re.match(r"python3 (test/\S+/bench\w*\.py)", suite.command))]
-        self.assertGreater(len(files), 15)
-        for file in map(pathlib.Path, files):
+        guarded = [file for file in map(pathlib.Path, files) if "\nif __name__ ==" in file.read_text()]
+        self.assertGreater(len(guarded), 15)
+        for file in guarded:
             done = subprocess.run([sys.executable, "-B", "-c", f"import {file.stem}"], cwd=file.parent, check=False,
                                   capture_output=True, text=True)
             self.assertEqual(done.returncode, 0, done.stderr)

@@ -11,6 +11,7 @@
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/new_sets.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/reconcile.h"
 #include "cocoonset/requests/deletion.h"
@@ -166,6 +167,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
     controller->marked_hibernations = cc_cache_add_index(options->hibernations, op_index_marked_by_namespace);
     op_ownership_add_indexes(controller);
+    op_new_sets_add_index(controller);
     op_snapshots_watch(controller);
     op_lost_pods_watch(controller);
     op_notes_watch(&controller->notes, options->sets, options->pods);

@@ -19,6 +19,7 @@
 #include "cocoonset/memory/tenancy.h"
 #include "cocoonset/pass/encryption_warning.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/new_sets.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
@@ -34,7 +35,6 @@
 #include "plan/status.h"
 #include "pods/failures.h"
 #include "pods/live.h"
-#include "store/namespaces.h"
 
 /* A pod that names a later generation was changed by the leader before, under a spec that this cache does not show.
  * Under the old spec it may look outdated, and a guest would be deleted for it. */
@@ -187,21 +187,6 @@ CC_YIELDS static int reload_after_unknown_write(struct op_cocoonset *controller,
     return rc == 0 ? 0 : cc_err_wrap(err, "read the set past the cache");
 }
 
-/* A set cannot outlive its namespace, so one confirmation holds for good. If the set has a status, its namespace was
- * confirmed before that was written. */
-CC_YIELDS static int confirm_namespace(struct op_cocoonset *controller, const struct cc_cocoonset *set,
-                                       struct cc_err *err) {
-    const struct op_cocoonset_options *options = &controller->options;
-    struct op_set_notes *notes = op_notes_find(&controller->notes, set);
-    bool is_new = cc_text_is_empty(set->status.phase) && !(notes && notes->is_namespace_confirmed);
-    int rc = op_namespace_confirm(options->kube, options->namespaces, set->base.meta.namespace, is_new, err);
-
-    notes = rc == 0 && is_new && options->namespaces ? op_notes_put(&controller->notes, set) : NULL;
-    if (notes)
-        notes->is_namespace_confirmed = true;
-    return rc;
-}
-
 int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, struct cc_reconcile_result *ret,
                            struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -219,7 +204,7 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
         op_failures_clear(controller->failures, key);
         return 0;
     }
-    if (confirm_namespace(controller, cc_cocoonset_of(set), err) != 0) {
+    if (op_new_sets_confirm_namespace(controller, cc_cocoonset_of(set), err) != 0) {
         cc_object_unref(set);
         return err->code;
     }

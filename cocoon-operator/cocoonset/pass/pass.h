@@ -51,6 +51,7 @@ struct op_cocoonset {
     size_t pods_by_set; /* index of the pod cache: "namespace/set" of the name label */
     size_t hibernations_by_namespace;
     size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
+    size_t new_sets_by_namespace;              /* the index of new_sets.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
     unsigned dropped_status_members;           /* enum op_status_member: the CRD of the server lacks them (F28) */
     struct op_slots copies, conversions;

@@ -205,6 +205,41 @@ static void cache_with_the_earlier_namespace_holds_a_new_set(void *arg CC_UNUSED
     op_test_end(&t);
 }
 
+static void put_twin(struct op_test *t, const char *name) {
+    json_t *set = op_copy(t, "cocoonsets", "demo"), *meta = json_object_get(set, "metadata");
+    cc_json_set_text(meta, "name", name);
+    cc_json_set_text(meta, "uid", name);
+    op_put(t, set);
+}
+
+CC_YIELDS static void create_during_the_read(void *t, const char *method CC_UNUSED, const char *path) {
+    if (strstr(path, "metadata.name") && !fake_kube_get(((struct op_test *)t)->api, "cocoonsets", "ns", "later")) {
+        put_twin(t, "later");
+        op_settle();
+    }
+}
+
+static void one_read_confirms_only_the_sets_that_came_before_it(void *arg CC_UNUSED) {
+    struct op_test t, stale;
+    begin(&t, SPEC);
+    op_test_begin(&stale, false);
+    put_namespace(&t, "old");
+    put_namespace(&stale, "old");
+    struct cc_cache *cache = watch_namespaces(&t, &stale);
+    put_twin(&t, "earlier");
+    fake_kube_on_request(t.api, create_during_the_read, &t);
+    ck_assert_int_eq(op_pass(&t), 0);
+    fake_kube_forget_requests(t.api);
+    ck_assert_int_eq(op_cocoonset_reconcile(t.controller, "ns/earlier", &t.result, &t.err), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", "metadata.name"), 0);
+    put_namespace(&t, "new");
+    ck_assert_int_eq(op_cocoonset_reconcile(t.controller, "ns/later", &t.result, &t.err), CC_UNAVAILABLE);
+    ck_assert(!op_has_pod(&t, "later-0"));
+    cc_cache_free(cache);
+    op_test_end(&stale);
+    op_test_end(&t);
+}
+
 /* The first or the second write of a manifest fails. */
 static void earlier_latest_is_kept_before_it_is_replaced(void *arg CC_UNUSED) {
     for (int failing = 1; failing <= 2; failing++) {
@@ -244,6 +279,7 @@ static void (*const CASES[])(void *) = {
     orphan_is_adopted_only_for_the_same_vm,
     marker_tells_an_orphaned_set_without_pods,
     cache_with_the_earlier_namespace_holds_a_new_set,
+    one_read_confirms_only_the_sets_that_came_before_it,
     earlier_latest_is_kept_before_it_is_replaced,
 };
 

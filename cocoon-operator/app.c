@@ -447,8 +447,6 @@ CC_YIELDS static int wait_for_cache(struct cc_cache *cache, const char *kind, st
 CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     cc_cache_start(app->hibernations);
     cc_cache_start(app->sets);
-    if (app->namespaces)
-        cc_cache_start(app->namespaces);
     if (app->snapshots)
         cc_cache_start(app->snapshots);
     if (app->pool) {
@@ -463,8 +461,6 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     }
     if (rc == 0)
         rc = wait_for_cache(app->sets, "CocoonSet", err);
-    if (rc == 0 && app->namespaces)
-        rc = wait_for_cache(app->namespaces, "Namespace", err);
     if (rc == 0 && app->snapshots)
         rc = wait_for_cache(app->snapshots, "CocoonSnapshot", err);
     if (rc == 0 && app->pool)
@@ -561,6 +557,17 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     return cc_group_wait(&group, err);
 }
 
+/* Only the leader lists Namespaces. It trusts what earlier leaders have confirmed (store/namespaces.h), so its cache
+ * must be at least as new as theirs, and a standby's watch could have stalled. */
+CC_YIELDS static int sync_namespaces(struct app *app, struct cc_err *err) {
+    CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
+
+    if (!app->namespaces)
+        return 0;
+    cc_cache_start(app->namespaces);
+    return wait_for_cache(app->namespaces, "Namespace", err);
+}
+
 /* Caches, then the election, then the controllers. */
 CC_YIELDS static void work(void *arg) {
     struct app *app = (struct app *)arg;
@@ -580,7 +587,9 @@ CC_YIELDS static void work(void *arg) {
         cc_event_set(&app->elected);
     if (cc_event_wait(&app->elected, &err) != 0)
         return;
-    rc = run_controllers(app, &err);
+    rc = sync_namespaces(app, &err);
+    if (rc == 0)
+        rc = run_controllers(app, &err);
     if (rc != 0 && rc != CC_CANCELED)
         fail(app, "controller ended", &err);
 }

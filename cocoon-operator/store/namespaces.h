@@ -9,7 +9,7 @@
 const char *op_namespace_uids(const struct cc_cache *namespaces, const char *name, struct cc_arena *arena);
 /* Checks that the cache does not hold an earlier namespace of that name. Call it before the first step for a new object
  * (is_new). It makes a request in that case, and whenever the cache lacks the name. It returns UNAVAILABLE while the
- * cache differs from the API server. */
+ * cache differs from the API server. A success covers every object that was seen before the request. */
 CC_YIELDS CC_MUST_USE int op_namespace_confirm(const struct cc_kube *kube, const struct cc_cache *namespaces,
                                                const char *name, bool is_new, struct cc_err *err);
 

@@ -4,13 +4,14 @@ servers, as users with the role `edit`. Words on the command line choose cases."
 import contextlib
 import json
 import pathlib
+import re
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Case, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
 from cluster import as_documents, enter_namespace, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
-from tenants import User, account_with_rules, attempt, refusal
+from tenants import SYSTEM, User, account_with_rules, attempt, refusal
 from test_manual import bash, block
 from test_named_snapshots import await_snapshot, steps, tags, take, work
 from test_ownership import back_up
@@ -246,9 +247,36 @@ def older_roles(case):
     case.expect_kept(guests)
 
 
+def takeover(case):
+    """A standby's watch could stall while a namespace is replaced, so it must not bring a cache of Namespaces into its term."""
+    def watches():
+        metrics = case.cluster.kubectl("get", "--raw", "/metrics")
+        return sum(map(int, re.findall(r'^apiserver_longrunning_requests{.*resource="namespaces".*verb="WATCH".*} (\d+)', metrics, re.M)))
+    operator, with_leader = case.cluster.operator, watches()
+    leases, name = f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases", "cocoon-operator.cocoonset.cocoonstack.io"
+    usual = operator.argv
+    case.add_node()
+    case.api.must("POST", leases, {"metadata": {"name": name}, "spec": {"holderIdentity": "another", "leaseDurationSeconds": 3600}})
+    try:
+        with case.cluster.operator_stopped():
+            wait("the leader's watch ends", PATIENCE, lambda: watches() == with_leader - 1)
+            operator.argv = [f"--lease-namespace={SYSTEM}" if word == case.cluster.election_flag else word for word in usual]
+            starts = operator.log.read_text().count("caches synced")
+        wait("the standby's caches", PATIENCE, lambda: operator.log.read_text().count("caches synced") > starts)
+        expect("watches of Namespaces beside a standby", watches(), with_leader - 1)
+        case.api.merge(f"{leases}/{name}", {"spec": {"holderIdentity": ""}})
+        case.start(KEEPING)
+        case.suspend()
+        expect_in("the snapshot's owner", case.api.get(case.core)["metadata"]["uid"],
+                  json.dumps(case.cluster.manifest(case.vm_name(), "hibernate")[0]))
+    finally:
+        with case.cluster.operator_stopped():
+            operator.argv = usual
+
+
 SUITE = Suite([clone_of_latest, same_set_name, hibernate_that_was_left, hibernate_that_is_handed_over, objects_alone,
                shared_with_the_deleted, erased],
-              alone=[older_roles], cluster_class=ClusterWithKeys)
+              alone=[older_roles, takeover], cluster_class=ClusterWithKeys)
 
 if __name__ == "__main__":
     enter_namespace()

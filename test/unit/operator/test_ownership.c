@@ -184,6 +184,13 @@ static void put_snapshot_of(struct op_test *t, const char *tag, const char *uid,
     ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, tag, ret, &t->err), 0);
 }
 
+static void put_twin(struct op_test *t, const char *name) {
+    json_t *set = op_copy(t, "cocoonsets", "demo"), *meta = json_object_get(set, "metadata");
+    cc_json_set_text(meta, "name", name);
+    cc_json_set_text(meta, "uid", name);
+    op_put(t, set);
+}
+
 static void cache_with_the_earlier_namespace_holds_a_new_set(void *arg CC_UNUSED) {
     struct op_test t, stale;
     begin(&t, SPEC);
@@ -191,8 +198,10 @@ static void cache_with_the_earlier_namespace_holds_a_new_set(void *arg CC_UNUSED
     put_namespace(&t, "new");
     put_namespace(&stale, "old");
     struct cc_cache *cache = watch_namespaces(&t, &stale);
+    put_twin(&t, "twin");
     for (int i = 0; i < 3; i++)
         ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
+    ck_assert_int_eq(op_cocoonset_reconcile(t.controller, "ns/twin", &t.result, &t.err), CC_UNAVAILABLE);
     ck_assert(!op_has_pod(&t, "demo-0"));
     put_namespace(&stale, "new");
     fake_kube_forget_requests(t.api);
@@ -203,13 +212,6 @@ static void cache_with_the_earlier_namespace_holds_a_new_set(void *arg CC_UNUSED
     cc_cache_free(cache);
     op_test_end(&stale);
     op_test_end(&t);
-}
-
-static void put_twin(struct op_test *t, const char *name) {
-    json_t *set = op_copy(t, "cocoonsets", "demo"), *meta = json_object_get(set, "metadata");
-    cc_json_set_text(meta, "name", name);
-    cc_json_set_text(meta, "uid", name);
-    op_put(t, set);
 }
 
 CC_YIELDS static void create_during_the_read(void *t, const char *method CC_UNUSED, const char *path) {

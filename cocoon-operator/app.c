@@ -59,7 +59,7 @@ struct app {
     int exit_code;
     struct cc_event stop;    /* a signal came, or something failed */
     struct cc_event elected; /* this replica may work */
-    bool synced;             /* all caches have their first list */
+    bool synced;             /* a standby's caches have their first list */
 
     struct cc_kube_config *config;
     struct cc_kube_http_transport *transport;
@@ -173,6 +173,8 @@ static void set_identity(struct app *app) {
 /* Decision 39: a standby is ready too, as soon as it could take over. */
 static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = (const struct app *)ctx;
+    const struct cc_cache *namespaces = app->elected.set ? app->namespaces : NULL;
+
     *ret_reason = !app->synced                                             ? "caches are not synced"
                   : !cc_cache_is_current(app->sets)                        ? "the CocoonSet cache cannot sync"
                   : !cc_cache_is_current(app->pods)                        ? "the Pod cache cannot sync"
@@ -180,6 +182,7 @@ static bool is_ready(void *ctx, const char **ret_reason) {
                   : app->snapshots && !cc_cache_is_current(app->snapshots) ? "the CocoonSnapshot cache cannot sync"
                   : app->pools && !cc_cache_is_current(app->pools)         ? "the CocoonPool cache cannot sync"
                   : app->claims && !cc_cache_is_current(app->claims)       ? "the CocoonClaim cache cannot sync"
+                  : namespaces && !cc_cache_is_current(namespaces)         ? "the Namespace cache cannot sync"
                                                                            : NULL;
     return !*ret_reason;
 }
@@ -565,10 +568,10 @@ CC_YIELDS static int sync_namespaces(struct app *app, struct cc_err *err) {
     if (!app->namespaces)
         return 0;
     cc_cache_start(app->namespaces);
-    return wait_for_cache(app->namespaces, "Namespace", err);
+    return cc_cache_wait_synced(app->namespaces, err) == 0 ? 0 : cc_err_wrap(err, "list Namespaces as the leader");
 }
 
-/* Caches, then the election, then the controllers. */
+/* Caches, then the election, then the cache of Namespaces, then the controllers. */
 CC_YIELDS static void work(void *arg) {
     struct app *app = (struct app *)arg;
     struct cc_err err = {0};
@@ -588,10 +591,12 @@ CC_YIELDS static void work(void *arg) {
     if (cc_event_wait(&app->elected, &err) != 0)
         return;
     rc = sync_namespaces(app, &err);
+    const char *failure = rc == 0 ? "controller ended" : "start failed";
+
     if (rc == 0)
         rc = run_controllers(app, &err);
     if (rc != 0 && rc != CC_CANCELED)
-        fail(app, "controller ended", &err);
+        fail(app, failure, &err);
 }
 
 CC_YIELDS static void await_signals(void *arg) {

@@ -6,10 +6,11 @@ import json
 import pathlib
 import re
 import sys
+import urllib.error
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Case, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
-from cluster import as_documents, enter_namespace, wait
+from cluster import as_documents, enter_namespace, http_get, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
 from tenants import SYSTEM, User, account_with_rules, attempt, refusal
 from test_manual import bash, block
@@ -252,10 +253,20 @@ def takeover(case):
     def watches():
         metrics = case.cluster.kubectl("get", "--raw", "/metrics")
         return sum(map(int, re.findall(r'^apiserver_longrunning_requests{.*resource="namespaces".*verb="WATCH".*} (\d+)', metrics, re.M)))
+
+    def is_unready():
+        try:
+            return not http_get(f"http://127.0.0.1:{case.cluster.health_port}/readyz")
+        except urllib.error.HTTPError as error:
+            return b"Namespace" in error.read()
+    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
+    rules = case.api.get(role)["rules"]
+    case.cluster.expected_refusals.append("^cocoon-operator list /api/v1/namespaces")
+    case.add_node()
+    case.start(KEEPING)  # so the leader's watch is open
     operator, with_leader = case.cluster.operator, watches()
     leases, name = f"/apis/coordination.k8s.io/v1/namespaces/{SYSTEM}/leases", "cocoon-operator.cocoonset.cocoonstack.io"
     usual = operator.argv
-    case.add_node()
     case.api.must("POST", leases, {"metadata": {"name": name}, "spec": {"holderIdentity": "another", "leaseDurationSeconds": 3600}})
     try:
         with case.cluster.operator_stopped():
@@ -264,12 +275,17 @@ def takeover(case):
             starts = operator.log.read_text().count("caches synced")
         wait("the standby's caches", PATIENCE, lambda: operator.log.read_text().count("caches synced") > starts)
         expect("watches of Namespaces beside a standby", watches(), with_leader - 1)
+        case.api.merge(role, {"rules": [rule for rule in rules if rule["resources"] != ["namespaces"] or "list" not in rule["verbs"]]})
+        wait("the right is gone", PATIENCE, lambda: case.cluster.as_operator.api.call("GET", "/api/v1/namespaces")[0] == 403)
         case.api.merge(f"{leases}/{name}", {"spec": {"holderIdentity": ""}})
-        case.start(KEEPING)
+        wait("a leader that cannot list Namespaces is not ready", PATIENCE, is_unready)
+        case.api.merge(role, {"rules": rules})
         case.suspend()
+        expect("watches of Namespaces after the takeover", watches(), with_leader)
         expect_in("the snapshot's owner", case.api.get(case.core)["metadata"]["uid"],
                   json.dumps(case.cluster.manifest(case.vm_name(), "hibernate")[0]))
     finally:
+        case.api.merge(role, {"rules": rules})
         with case.cluster.operator_stopped():
             operator.argv = usual
 

@@ -20,13 +20,17 @@ static struct cc_applicable_entry *find_entry(const struct cc_applicable_cache *
     return entry;
 }
 
+static void entry_free(struct cc_applicable_entry *entry) {
+    cc_applicable_done(&entry->applicable);
+    free(entry->key);
+    free(entry);
+}
+
 static void forget(struct cc_applicable_cache *cache, struct cc_applicable_entry *entry) {
     if (!entry)
         return;
     HASH_DEL(cache->guests, entry);
-    cc_applicable_done(&entry->applicable);
-    free(entry->key);
-    free(entry);
+    entry_free(entry);
 }
 
 /* An ordinary pod may have the name of a local guest, so the object itself is compared. */
@@ -99,6 +103,11 @@ void cc_applicable_invalidate(struct cc_applicable_cache *cache, const struct cc
 }
 
 void cc_applicable_cache_done(struct cc_applicable_cache *cache) {
-    while (cache->guests)
-        forget(cache, cache->guests);
+    struct cc_applicable_entry *entry = cache->guests, *next;
+
+    HASH_CLEAR(hh, cache->guests);
+    for (; entry; entry = next) {
+        next = entry->hh.next;
+        entry_free(entry);
+    }
 }

@@ -32,20 +32,18 @@ static const char LOADER[] = "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
                              "shift 2; exec $p hosted \"$@\"";
 
 static int map_file(const char *path, struct vk_guest_program *program, struct cc_err *err) {
-    int fd cc_cleanup(cc_fd_close_p) = open(path, O_RDONLY | O_CLOEXEC);
     struct stat status;
 
-    if (fd < 0 || fstat(fd, &status) != 0)
+    program->fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (program->fd < 0 || fstat(program->fd, &status) != 0)
         return cc_err_errno(err, errno, "open %s", path);
     program->count = (size_t)status.st_size;
     if (program->count == 0 || program->count > VK_GUEST_PROGRAM_BYTES_MAX)
         return cc_err_set(err, CC_LIMIT, "%s is empty or larger than %zu bytes", path, VK_GUEST_PROGRAM_BYTES_MAX);
-    program->bytes = mmap(NULL, program->count, PROT_READ, MAP_PRIVATE, fd, 0);
+    program->bytes = mmap(NULL, program->count, PROT_READ, MAP_PRIVATE, program->fd, 0);
     if (program->bytes == MAP_FAILED)
         return cc_err_errno(err, errno, "map %s", path);
     program->modified = status.st_mtim;
-    program->fd = fd;
-    fd = -1;
     return 0;
 }
 
@@ -66,8 +64,10 @@ int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program 
     struct vk_guest_program *program = CC_ARENA_NEW(arena, struct vk_guest_program);
     int rc = map_file(cc_arena_printf(arena, "%s/cocoon-guest", dirname(self)), program, err);
 
-    if (rc != 0)
+    if (rc != 0) {
+        cc_fd_close_p(&program->fd);
         return rc;
+    }
     cc_sha256_hex_of(program->bytes, program->count, digest);
     program->digest = cc_arena_strndup(arena, digest, DIGEST_DIGITS);
     /* Most nodes never send a copy, so the pages need not stay in memory. */

@@ -158,6 +158,7 @@ $(BUILD)/obj/vk-cocoon/provider/guest/linux.o: vk-cocoon/provider/guest/setup.sh
 $(BUILD)/obj/vk-cocoon/runtime/command_calls.o: vk-cocoon/runtime/command.sh
 $(BUILD)/obj/vk-cocoon/runtime/trust_file.o: vk-cocoon/runtime/trust.sh
 $(BUILD)/obj/vk-cocoon/credentials/proxy_process.o: vk-cocoon/credentials/haproxy.cfg
+$(BUILD)/obj/cocoon-operator/requirements/crds.o: $(wildcard charts/cocoon/crds/*.yaml)
 
 # Only this object knows the version: it is built anew when the commit changes, the others are not.
 $(BUILD)/obj/libcocoon-common/base/version.o: EXTRA_CFLAGS = -Wconversion -DCC_VERSION='"$(VERSION)"' \
@@ -216,7 +217,7 @@ $(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
 	$(say) TAR $@
 	$(QUIET)hack/boot-layer $< $@
 
-# Snapshots to a registry and back, for bench-snapshots.
+# Snapshots to a registry and back, for the suite bench-snapshots.
 $(SNAPSHOT_BENCH): $(call objects,test/bench/snapshot_transfer.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -309,7 +310,7 @@ endif
 $(HEADER_LISTS:.d=.o) $(LLHTTP_OBJECTS): $(shell find $(BUILD)/root.stamp 2>/dev/null)
 
 # --- the main job ------------------------------------------------------------------------------------------------------
-.PHONY: deps demo demo-env demo-stop demo-saboteurs kill-test check lint valgrind install clean
+.PHONY: deps demo demo-env demo-stop check lint valgrind install clean
 deps:
 	@hack/deps
 .PHONY: up down env up-test
@@ -324,69 +325,21 @@ env: ## prints the variables for kubectl, the Python client and E2B's SDKs: eval
 	@PYTHONPATH=packaging python3 -B -m local env
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@test/run up $(ONLY)
-.PHONY: endurance
-endurance: ## real guests fill and rewrite their disks and memory on a small host, as root; MINUTES (10), or SHORT=1; ENDURANCE_SEEDS
-	@ENDURANCE_SEEDS="$(or $(ENDURANCE_SEEDS),$$(shuf -i 1-999999 -n 1))" test/run endurance$(if $(SHORT),-short)
 .PHONY: first-machine
 first-machine: ## make up, check and images as a user of a bare Debian 13 and of two other systems; needs root; ONLY=stages, RIG=folder keeps it
 	@test/run first-machine $(ONLY)
 demo: ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
 	@test/run demo
-.PHONY: qemu-check
-qemu-check: ## real guests under QEMU on two hosts: boot, save, fork, move, die; then commands, a pool and plain images
-	@test/run 'qemu-*'
-.PHONY: workloads-check
-workloads-check: ## Docker, systemd, PostgreSQL, rclone and more in real guests; ONLY=case limits it
-	@test/run workloads $(ONLY)
 .PHONY: credentials-check
 credentials-check: ## keys that hosts add to HTTPS requests, and the manual's recipes; needs root; ONLY=case limits it
 	@test/run credentials $(ONLY)
-.PHONY: snapshot-oracle
-snapshot-oracle: ## snapshots of a real guest against full dumps, pulled by 0.5.0; ORACLE_ROUNDS, ORACLE_SEED, ORACLE_READER
-	@VARIANT=release test/run oracle $(ONLY)
 .PHONY: kvm-check
 kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade, tracking or oracle
 	@VARIANT=release test/run kvm $(ONLY)
-.PHONY: frameworks-check
-frameworks-check: ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
-	@test/run frameworks $(ONLY)
-.PHONY: e2b-check
-e2b-check: ## E2B's SDKs, OpenAI Agents and Chromium against our server, on simulated and real guests; needs root
-	@test/run e2b-all,e2b-real
-.PHONY: cells-check
-cells-check: ## run_code with Jupyter's kernels, on simulated guests and through a drain of a real one; needs root
-	@test/run cells,cells-real
-.PHONY: real-host
-real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/internals/real-host.md)
-	@test/real-host/real_host.py check
-	@test/run $(if $(CHART),real-host-chart,real-host $(ONLY))
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"
 	@python3 test/cluster/demo.py env
 demo-stop: ## ends what `make demo KEEP=1` left
 	@python3 test/cluster/demo.py stop
-demo-saboteurs: ## builds three spoiled variants; the demo must fail on each
-	@test/run demo-saboteurs
-kill-test: ## kill -9 of either daemon (NODE=1: the node agent), KILLS times over the demo's stages
-	@KILLS=$(or $(KILLS),$(if $(NODE),200,40)) test/run kill-test$(if $(NODE),-node)
-
-soak: ## three nodes under churn and faults for MINUTES (30); memory, descriptors and fibers must stay flat
-	@test/run soak
-.PHONY: soak
-
-upgrade-test: ## sets of each earlier release, built from git history, survive an upgrade and a drain; FROM_RELEASE
-	@test/run upgrade
-	@$(if $(FROM_RELEASE),:,if [ "$$(id -u)" = 0 ]; then test/run 'up-from-*'; else echo "skipped: the data of make up: it needs root"; fi)
-rolling-drain: ## drains three nodes in turn under GUESTS guests (60); each moves twice, and none may be lost
-	@test/run rolling-drain
-.PHONY: upgrade-test rolling-drain
-
-faults: ## every state machine with one request in five broken, on real servers; FAULT_SEED=n
-	@test/run faults-broken
-.PHONY: faults
-
-policy-conformance: ## NetworkPolicy verdicts and real packets against cyclonus; needs CYCLONUS_CASES (docs/internals/testing.md)
-	@test/run policy-conformance $(ONLY)
-.PHONY: policy-conformance
 
 # --- tests -------------------------------------------------------------------------------------------------------------
 .PHONY: quick
@@ -399,13 +352,11 @@ check: ## unit tests, tree rules, 60 simulator seeds, the demo, a real VM and a 
 check-long: deps ## the other integration tests; more seeds and sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
 	@hack/check long
-check-newest: ## CRDs, admission, conformance and the demo on the newest API server, which is built from source
-	@test/run newest
 toolchains: deps ## mbedTLS 3.6 and gcc 14 from conda-forge; ONLY=minimums, mbedtls or gcc
 	@hack/check-toolchains $(ONLY)
 check-release: ## all of CI, and the slow suites that it leaves out
 	@.ci/run release
-.PHONY: check-release check-long check-newest toolchains sim-check-sanitizers
+.PHONY: check-release check-long toolchains sim-check-sanitizers
 lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, mypy, shellcheck, yields
 	@hack/deps lint
 	@hack/lint
@@ -416,15 +367,6 @@ valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$
 .PHONY: valgrind-build
 bench: ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@VARIANT=release test/run '$(or $(BENCHES),bench*)'
-.PHONY: bench-claims
-bench-claims: ## from a claim to Ready, beside the same API writes; BENCH_CLAIM_ROUNDS, BENCH_WARM_SETS
-	@VARIANT=release test/run bench-claims
-.PHONY: bench-kubelet
-bench-kubelet: ## exec, port-forward and idle sessions of the kubelet API; BENCH_EXECS, BENCH_FORWARD_MIB
-	@VARIANT=release test/run bench-kubelet
-.PHONY: bench-snapshots
-bench-snapshots: ## v3 on images of a real guest; v1 and v2 beside raw copies; BENCH_SNAPSHOT_MIB, BENCH_RUNS
-	@VARIANT=release test/run bench-incremental,bench-snapshots
 .PHONY: bench-cost plot-cost
 bench-cost: ## CPU, API requests and memory beside the baseline, and by namespace size; BENCH_COST_PARTS
 	@VARIANT=release test/run bench-cost
@@ -472,8 +414,6 @@ fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=names limits it
 fuzz-build: $(if $(ONLY),$(ONLY:%=$(BUILD)/fuzz/%),$(FUZZERS))
 .PHONY: fuzz fuzz-build
 
-e2e: ## the chart on real kubelets, if the machine can run them; ONLY=e2e, prepared, by_hand, fleet, e2b_chart or rig_cleanup
-	@test/run '$(patsubst e2e-e2e,e2e,$(addprefix e2e-,$(or $(ONLY),e2e prepared by_hand)))'
 images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
@@ -493,7 +433,7 @@ release: ## the four images, the chart, the kubectl plugin, the client's wheel a
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/release
-.PHONY: e2e images host-image e2b-image interpreter-image release
+.PHONY: images host-image e2b-image interpreter-image release
 
 # --- installation ------------------------------------------------------------------------------------------------------
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import clang_ast
 from clang_ast import Node, children, find
+from mentions import word
 
 # Files that parse the flags of a subcommand, which is named after the file or its directory.
 SUBCOMMANDS = {"activator": "activator", "apply_crds": "apply-crds"}
@@ -71,7 +72,7 @@ def _of_c_programs(tree: Path) -> Iterator[str]:
             command = f"{program} {SUBCOMMANDS.get(parts[0], '')}".strip()
             for file, node in clang_ast.declarations(tree, source, f"-I{directory}", *guest):
                 if file == "<stdin>":
-                    yield from (f"{command} {word}" for word in _accepted_words(node))
+                    yield from (f"{command} {text}" for text in _accepted_words(node))
 
 
 def _of_argparse(module: ast.Module) -> Iterator[str]:
@@ -99,9 +100,17 @@ def _of_python_programs(tree: Path) -> Iterator[str]:
         yield from (f"pip install {fields['name']}[{extra}]" for extra in fields.get("optional-dependencies", ()))
         for program, entry in fields.get("scripts", {}).items():
             path = project.parent / (entry.partition(":")[0].replace(".", "/") + ".py")
-            yield from (f"{program} {word}" for word in _of_argparse(ast.parse(path.read_text())))
+            yield from (f"{program} {text}" for text in _of_argparse(ast.parse(path.read_text())))
 
 
 def read(tree: Path) -> set[str]:
     """Such as "cocoon-qemu vm run --cpu". An optional flag of a Python program is also listed in brackets."""
     return {*_of_c_programs(tree), *_of_python_programs(tree)}
+
+
+def patterns(name: str) -> list[str]:
+    """The program and the last word. Users call kubectl-cocoon as `kubectl cocoon`."""
+    program, *_, last = name.split()
+    if program == "pip":
+        return [rf"\[(?:\w+,)*{last.rstrip(']').partition('[')[2]}[],]"]
+    return [word(program).replace(r"kubectl\-", "kubectl[- ]"), word(last.strip("[]"))]

@@ -3,19 +3,19 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from mentions import Break, word
+
 C_FOLDERS = ("libcocoon-common", "cocoon-operator", "vk-cocoon", "kubectl-cocoon")
 VARIABLE = r"([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+|KUBECONFIG|IMAGE|E2B)"
-
-
-def _reference(tree: Path, name: str) -> str:
-    """The pages were directly in docs/ before 0.4.0."""
-    page = tree / "docs/reference" / name
-    return (page if page.exists() else tree / "docs" / name).read_text()
 
 
 def read_targets(tree: Path) -> set[str]:
     """Returns the make targets that `hack/help --all` lists."""
     return set(re.findall(r"^([a-z0-9-]+):.*## ", (tree / "Makefile").read_text(), re.MULTILINE))
+
+
+def target_patterns(name: str) -> list[str]:
+    return [r"\bmake(?: [\w=-]+)* " + word(name)]
 
 
 class Variables(set[str]):
@@ -28,8 +28,12 @@ class Variables(set[str]):
                           for name in names | (by_folder["libcocoon-common"] if folder in C_FOLDERS else set())}
 
 
-def variable_breaks(old: Variables, new: Variables) -> Iterator[str]:
+def variable_breaks(old: Variables, new: Variables) -> Iterator[Break]:
     return breaks(old, new.in_source)
+
+
+def variable_patterns(name: str) -> list[str]:
+    return [word(name.split()[0])]
 
 
 def read_variables(tree: Path) -> Variables:
@@ -44,7 +48,7 @@ def read_variables(tree: Path) -> Variables:
 def read_observability(tree: Path) -> set[str]:
     """From the reference, which hack/check-observability compares with the source."""
     found, section = set[str](), ""
-    for line in _reference(tree, "observability.md").splitlines():
+    for line in (tree / "docs/reference/observability.md").read_text().splitlines():
         if line.startswith("## "):
             section = line.split()[1]
         elif line.startswith("| `"):
@@ -58,5 +62,10 @@ def read_observability(tree: Path) -> set[str]:
     return found
 
 
-def breaks(old: set[str], new: set[str]) -> Iterator[str]:
-    return (f"{name}: removed" for name in old - new)
+def observability_patterns(name: str) -> list[str]:
+    """The name is "event REASON", "TYPE METRIC" or "label LABEL of METRIC"."""
+    return [word(part) for part in name.split()[1::2]]
+
+
+def breaks(old: set[str], new: set[str]) -> Iterator[Break]:
+    return (Break(name, "removed") for name in old - new)

@@ -3,8 +3,11 @@ need their frameworks."""
 import ast
 import dataclasses
 import functools
+import re
 from collections.abc import Iterator
 from pathlib import Path
+
+from mentions import Break, word
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 REQUIRED, COMPUTED = "required", "computed"  # in place of a default's literal value
@@ -70,8 +73,6 @@ def _function(module: Path, function: Function) -> Member:
 
 
 def _member(module: Path, definition: ast.stmt) -> Member:
-    if isinstance(definition, ast.Assign) and isinstance(definition.value, ast.Call):
-        return Member(COMPUTED)  # such as the blocking calls of 0.4.0, whose signatures are those of `aio`
     return _function(module, definition) if isinstance(definition, Function) else Member()
 
 
@@ -132,25 +133,30 @@ def read(tree: Path) -> dict[str, Member]:
     return found
 
 
-def _changes(old: Member, new: Member) -> Iterator[str]:
-    if old.kind == COMPUTED:
-        return
+def _changes(old: Member, new: Member) -> Iterator[tuple[str, str]]:
+    """Each change, with the argument that it concerns."""
     if old.kind != new.kind:
-        yield f"changed from {old.kind} to {new.kind}"
+        yield f"changed from {old.kind} to {new.kind}", ""
     for name, default in old.defaults.items():
         if name not in new.defaults:
-            yield f"argument {name} removed"
+            yield f"argument {name} removed", name
         elif name in old.positional and (old.positional.index(name), name) not in enumerate(new.positional):
-            yield f"argument {name} lost its position"
+            yield f"argument {name} lost its position", name
         elif name in old.keywords and name not in new.keywords:
-            yield f"argument {name} is now positional-only"
+            yield f"argument {name} is now positional-only", name
         elif default != new.defaults[name] and not {default, new.defaults[name]} & {REQUIRED, COMPUTED}:
-            yield f"default of {name} changed from {default} to {new.defaults[name]}"
+            yield f"default of {name} changed from {default} to {new.defaults[name]}", name
     for name, default in new.defaults.items():
         if default == REQUIRED and old.defaults.get(name) != REQUIRED:
-            yield f"argument {name} is now required"
+            yield f"argument {name} is now required", ""
 
 
-def breaks(old: dict[str, Member], new: dict[str, Member]) -> Iterator[str]:
+def breaks(old: dict[str, Member], new: dict[str, Member]) -> Iterator[Break]:
     for name, member in old.items():
-        yield from (f"{name}: {change}" for change in (_changes(member, new[name]) if name in new else ["removed"]))
+        for change, argument in _changes(member, new[name]) if name in new else [("removed", "")]:
+            yield Break(name, change, argument.strip("*"))
+
+
+def patterns(name: str) -> list[str]:
+    """The last part of the name. A special method or a base class goes by the name of its class."""
+    return [word(re.sub(r"\.(__\w+__|<base .*>)$", "", name).rpartition(".")[2])]

@@ -9,9 +9,10 @@ class NotInHistory(Exception):
     """The checkout is shallow, or an exported tree."""
 
 
-def versions() -> list[str]:
+def versions(since: str = "0.1.0") -> list[str]:
     """Oldest first."""
-    return subprocess.check_output([REPO / "hack/previous-release", "--list"], text=True).split()
+    known = subprocess.check_output([REPO / "hack/previous-release", "--list"], text=True).split()
+    return known[known.index(since):]
 
 
 def export(version: str, directory: Path, *pathspecs: str) -> Path:

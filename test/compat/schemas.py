@@ -4,11 +4,13 @@ import functools
 import json
 import math
 import operator
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import yaml
+from mentions import Break, word
 
 Schema = dict[str, Any]
 CHART = "charts/cocoon"
@@ -84,12 +86,22 @@ def _changes(old: Schema, new: Schema) -> Iterator[str]:
         yield "removed from values.yaml"
 
 
-def breaks(old: dict[str, Schema], new: dict[str, Schema]) -> Iterator[str]:
+def breaks(old: dict[str, Schema], new: dict[str, Schema]) -> Iterator[Break]:
     for path, before in old.items():
         if path not in new:
-            yield f"{path}: removed"
+            yield Break(path, "removed")
             continue
-        yield from (f"{path}: {change}" for change in _changes(before, new[path]))
+        yield from (Break(path, change) for change in _changes(before, new[path]))
         for name in set(new[path].get("required", [])) - set(before.get("required", [])):
             if not {"default", "inValuesYaml"} & new.get(f"{path}.{name}", {}).keys():
-                yield f"{path}.{name}: is now required"
+                yield Break(path, f"now requires {name}")
+
+
+def chart_patterns(path: str) -> list[str]:
+    """The path as --set takes it, up to the first list or map. Every page of values shows the top level."""
+    return [word(re.split(r"\[]|\.\*", path)[0].removeprefix("values").lstrip(".") or "values")]
+
+
+def crd_patterns(path: str) -> list[str]:
+    """The last field, since manifests and the API reference show fields without their paths."""
+    return [word(re.findall(r"\w+", path)[-1])]

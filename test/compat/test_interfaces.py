@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Edits a copy of 0.5.0, and checks that interfaces.py reports exactly the breaks. A release never changes, so these
+"""Edits a copy of 0.7.0, and checks that interfaces.py reports exactly the breaks. A release never changes, so these
 edits cannot become stale."""
 import pathlib
 import sys
@@ -11,26 +11,25 @@ import interfaces
 import releases
 from case_runner import Results, Skipped, choose, skip_suite
 
-LIB, CLIENT, CRD = "libcocoon-common/", "python/cocoon_sandbox/", "charts/cocoon/crds/cocoonsnapshots.yaml"
+VERSION = "0.7.0"
+CLIENT, CRD = "python/cocoon_sandbox/", "charts/cocoon/crds/cocoonsnapshots.yaml"
 SCHEMA, PLUGIN, SPEC = "charts/cocoon/values.schema.json", "kubectl-cocoon/args/arguments.c", "CocoonSnapshot/v1.spec"
+# Only code in the sections after the release announces a change.
+CHANGELOG = f"""# Changelog
 
-# File, text, its replacement, and the start of each report. An edit without a report is compatible.
+## Unreleased
+
+- `make demo`, `node.orphanPolicy`, `node.cloudImagePassword.more`, `VK_NFT_BIN`, `kubectl cocoon doctor --back-to-go`, the event
+  `GaveWay` and `build(keep_processes=)` are removed. This sentence does not remove LATE_WRITE_WAIT, nor `write()` its arguments.
+
+## {VERSION}
+
+- `make up`
+"""
+
+# File, text, its replacement, and the start of each report. An edit without a report is compatible, or concerns
+# a name that the user docs do not show or that the changelog names.
 EDITS: dict[str, list[tuple[str, ...]]] = {
-    "c_headers": [
-        (LIB + "oci/page_scan.h", "const char *name, ", "", "cc_page_scan_begin_file(): too many arguments"),
-        (LIB + "oci/page_scan.h", "void *ctx);", "void *ctx, int more);", "cc_page_scan_new(): too few arguments"),
-        (LIB + "oci/page_scan.h", "size_t count", "uint32_t count", "cc_page_scan_write(): implicit conversion"),
-        (LIB + "oci/page_scan.h", "int cc_page_scan_finish", "bool cc_page_scan_finish", "cc_page_scan_finish(): static"),
-        (LIB + "oci/page_scan.h", "end_file(struct", "end_file(const struct"),
-        (LIB + "oci/page_scan.h", "(void *ctx, const", "(const", "cc_page_batch_fn: static"),
-        (LIB + "oci/page_job.h", "size_t cc_page_job_lanes(void);", "", "cc_page_job_lanes(): moved to oci/page_scan.h"),
-        (LIB + "oci/page_scan.h", "#endif", "size_t cc_page_job_lanes(void);\nvoid cc_added(void);\n#endif"),
-        (LIB + "oci/page_hasher.h", "bool is_last;", "bool added;", "struct cc_page_batch.is_last: removed"),
-        (LIB + "oci/page_hasher.h", "uint32_t hashed;", "char hashed;", "struct cc_page_batch.hashed: static"),
-        (LIB + "oci/pages.h", "    CC_BASE_CHECK_SIZE,", "CC_ADDED,", "CC_BASE_CHECK_SIZE: removed"),
-        (LIB + "meta/keys.h", '"-capture"', '"-other"', 'CC_CAPTURE_SUFFIX: changed from "-capture" to "-other"'),
-        (LIB + "public-headers.txt", "oci/late_write.h\n", "", "oci/late_write.h: removed", "CC_LATE_WRITE_MS: removed"),
-        (LIB + "aio/aio_internal.h", "#define", "#error internal headers are not read\n#define")],
     "python": [
         (CLIENT + "_files.py", " in_place: bool = False,", "", "cocoon_sandbox.aio.Sandbox.write: argument in_place removed"),
         (CLIENT + "_sandbox.py", "columns: int, *,", "*, columns: int,",
@@ -41,42 +40,51 @@ EDITS: dict[str, list[tuple[str, ...]]] = {
         (CLIENT + "aio.py", "async def delete", "def delete", "cocoon_sandbox.aio.Sandbox.delete: changed from coroutine"),
         (CLIENT + "_errors.py", "(CommandError, OSError)", "(CommandError)", "cocoon_sandbox.FileError.<base OSError>: removed"),
         (CLIENT + "_errors.py", "self.reason = reason", "pass", "cocoon_sandbox.ConditionError.reason: removed"),
+        (CLIENT + "aio.py", "keep_processes: bool", "added: bool"),
         (CLIENT + "__init__.py", "claim, create", "create", "cocoon_sandbox.claim: removed")],
     "flags": [
         ("cocoon-operator/options.c", '{"kubeconfig",', '{"added",', "cocoon-operator --kubeconfig: removed"),
         ("cocoon-operator/activator/options.c", '{"--hold-timeout"', '{"--added"', "cocoon-operator activator --hold-timeout:"),
         ("cocoon-operator/apply_crds.c", '"--check"', '"--added"', "cocoon-operator apply-crds --check:"),
         ("cocoon-operator/start.c", '"guard"', '"added"', "cocoon-operator guard:"),
-        ("vk-cocoon/main.c", '"-version"', '"--added"', "vk-cocoon -version:"),
+        ("vk-cocoon/main.c", '"--version"', '"--added"', "vk-cocoon --version:"),
         (PLUGIN, """{"selector", 'l',""", '{"added",', "kubectl-cocoon --selector:", "kubectl-cocoon -l:"),
         (PLUGIN, '"unused" :', '"added" :', "kubectl-cocoon image unused:"),
         ("python/pyproject.toml", "\nmcp =", "\nadded =", "pip install cocoon-sandbox[mcp]:"),
+        (PLUGIN, '{"back-to-go",', '{"added",'),
         (PLUGIN, '{"ls",', '{"added",', "kubectl-cocoon ls:"),
         ("vk-cocoon/programs/qemu/cli/commands.c", 'SWITCH("--force"', 'SWITCH("--added"', "cocoon-qemu vm rm --force:"),
-        ("vk-cocoon/programs/qemu/main.c", '"--cpu",', '"--added",', "cocoon-qemu vm run --cpu:"),
-        ("vk-cocoon/programs/host/main.c", '"mtu",', '"added",', "cocoon-host --mtu:"),
-        ("vk-cocoon/programs/guest/main.c", '{"trim",', '{"added",', "cocoon-guest trim:"),
-        ("vk-cocoon/programs/image/main.c", '"merge"', '"added"', "cocoon-image merge:"),
-        (CLIENT + "integrations/e2b/cli.py", '"--listen",', '"--added",', "cocoon-sandbox-e2b serve --listen:"),
+        ("vk-cocoon/programs/qemu/main.c", '"--cpu",', '"--added",', "cocoon-qemu vm clone --cpu:"),
+        ("vk-cocoon/programs/host/main.c", '"mtu",', '"added",'),
+        ("vk-cocoon/programs/guest/main.c", '{"trim",', '{"added",'),
+        ("vk-cocoon/programs/image/main.c", '"merge"', '"added"'),
+        (CLIENT + "integrations/e2b/cli.py", '"--listen",', '"--added",'),
+        (CLIENT + "integrations/e2b/cli.py", '("revoke-key",', '("added",',
+         *(f"cocoon-sandbox-e2b revoke-key{rest}:" for rest in ("", " name", " -n", " [-n]"))),
         (CLIENT + "integrations/mcp.py", '"--cpu",', '"--cpu", required=True,', "cocoon-sandbox-mcp [--cpu]:")],
     "chart_values": [
         (SCHEMA, '"caConfigMap"', '"added"', "values.registry.caConfigMap: removed"),
         ("charts/cocoon/values.yaml", "\nimagePullSecrets:", "\nadded:", "values.imagePullSecrets: removed from values.yaml"),
+        (SCHEMA, '"orphanPolicy"', '"added"'),
+        (SCHEMA, '"cloudImagePassword"', '"added2"', "values.node.cloudImagePassword: removed"),
         (SCHEMA, '"minLength": 1', '"minLength": 2', "values.registry.url: minLength narrowed from 1 to 2"),
         (SCHEMA, '"global": {', '"global": {"additionalProperties": false,', "values.global: no longer accepts other keys"),
-        (SCHEMA, '"required": [', '"required": ["crds", "more",', "values.more: is now required")],
+        (SCHEMA, '"required": [', '"required": ["crds", "more",', "values: now requires more")],
     "crd_fields": [
         (CRD, "ttlSecondsAfterFinished:", "added:", SPEC + ".ttlSecondsAfterFinished: removed"),
-        (CRD, "- source\n", "- source\n            - added\n", SPEC + ".added: is now required"),
+        (CRD, "- source\n", "- source\n            - added\n", SPEC + ": now requires added"),
         (CRD, "- Pod\n", "- Added\n", SPEC + ".source.kind: no longer accepts Pod"),
         (CRD, "string\n                    minLength", "integer\n                    minLength",
          SPEC + ".source.name: no longer accepts the type string"),
         (CRD, "maxLength: 253", "maxLength: 300"),
         (CRD, "- csnap", "- added", "CocoonSnapshot/v1 name csnap: removed")],
-    "make_targets": [("Makefile", "\nup:", "\nadded:", "up: removed")],
+    "make_targets": [("Makefile", "\nup:", "\nadded:", "up: removed"), ("Makefile", "\ndemo:", "\nadded:"),
+                     ("Makefile", "\nsoak:", "\nadded:")],
     "variables": [("cocoon-operator/options.c", '"LATE_WRITE_WAIT"', "NULL", "LATE_WRITE_WAIT in cocoon-operator: removed"),
+                  ("vk-cocoon/network/guest_options.c", '"VK_NFT_BIN"', "NULL"),
                   ("vk-cocoon/options.c", '"VK_NODE_IP"', "NULL", "VK_NODE_IP in vk-cocoon: removed")],  # make up still sets it
     "metrics_and_events": [
+        ("docs/reference/observability.md", "| `GaveWay`", "| `Added`"),
         ("docs/reference/observability.md", "| `SuspendTimedOut`", "| `Added`", "event SuspendTimedOut: removed"),
         ("docs/reference/observability.md", "lifecycle_total` | counter | `op`,", "lifecycle_total` | gauge |",
          "counter cocoon_vk_pod_lifecycle_total: removed", "label op of cocoon_vk_pod_lifecycle_total: removed")],
@@ -94,7 +102,7 @@ def reports_its_breaks(interface: str, release: Path, copy: Path) -> None:
         wanted += reports
     lines = []
     try:
-        interfaces.check(interface, {"0.5.0": release}, copy)
+        interfaces.check(interface, {VERSION: release}, copy)
     except interfaces.Broken as broken:
         lines = str(broken).strip().splitlines()
     finally:
@@ -108,11 +116,10 @@ def main() -> int:
     chosen, results = choose(interfaces.INTERFACES), Results()
     with tempfile.TemporaryDirectory(prefix="cocoon-interfaces-") as directory:
         try:
-            release, copy = (releases.export("0.5.0", Path(directory, name), ":!test") for name in ("release", "copy"))
+            release, copy = (releases.export(VERSION, Path(directory, name), ":!test") for name in ("release", "copy"))
         except releases.NotInHistory as error:
             return skip_suite("the tests of interfaces.py", Skipped(error))
-        headers = [path.relative_to(copy / LIB) for path in (copy / LIB).rglob("*.h") if "_internal" not in path.name]
-        (copy / LIB / "public-headers.txt").write_text("".join(f"{header}\n" for header in sorted(headers)))
+        (copy / "CHANGELOG.md").write_text(CHANGELOG)
         for interface in chosen:
             results.run(reports_its_breaks, interface, release, copy, name=interface)
     return results.finish()

@@ -22,8 +22,6 @@ CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_drain(struct kc_doctor *doctor);
 /* Creates a CocoonSet and deletes it. Each step may take --timeout. */
 CC_YIELDS void kc_doctor_check_sandbox(struct kc_doctor *doctor);
-/* One failure for each CocoonSet, of any namespace, whose guests the Go operator may not find. */
-CC_YIELDS void kc_doctor_check_back_to_go(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_keys(struct kc_doctor *doctor, const struct cc_registry *registry);
 
 extern const struct cc_kube_resource kc_deployment_resource;

@@ -36,15 +36,13 @@ CC_YIELDS static void check_cluster_once(struct kc_doctor *doctor) {
         kc_doctor_check_refusals(doctor);
     if (!skip[KC_CHECK_NODES] && !skip[KC_CHECK_NETWORK])
         kc_doctor_check_network(doctor);
-    if (doctor->app->arguments.back_to_go)
-        kc_doctor_check_back_to_go(doctor);
 }
 
 /* --wait serves `helm test` right after an installation, when the daemons are still starting. */
 CC_YIELDS static int check_cluster(struct kc_doctor *doctor, struct cc_err *err) {
     const struct kc_arguments *arguments = &doctor->app->arguments;
     struct cc_mono start = cc_now_mono();
-    bool is_wanted = arguments->back_to_go;
+    bool is_wanted = false;
 
     for (int check = 0; check < KC_CHECK_REGISTRY; check++)
         is_wanted = is_wanted || !arguments->skip[check];

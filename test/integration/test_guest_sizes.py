@@ -9,7 +9,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 
-from cases import PATIENCE, SET, all_roles, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, all_roles, cocoonset, cocoonsnapshot, run_suite  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
 from scenario import expect  # noqa: E402
 from tenants import TenantCluster  # noqa: E402
@@ -127,15 +127,8 @@ def limit_range(case):
     expect("sizes", (sizes(case), sizes(case, "fork-0")), ((None, "512Mi", 512), (None, "2Gi", 2048)))
     case.apply(cocoonset("over", fromSnapshot="large"))
     case.await_condition("maximum memory usage per Container is 2Gi", name="over")
-
-    def doctor():
-        return subprocess.run([case.cluster.build / "kubectl-cocoon", "doctor", "--back-to-go"], env=case.cluster.env,
-                              capture_output=True, text=True).stdout
-    finding = f"pod {case.namespace}/fork-0 would be rebuilt"
-    expect_in("doctor", finding, doctor())
     case.edit("fork", agent=memory("2Gi"))
     case.await_running("fork")
-    expect("doctor after its remedy", finding in doctor(), False)
     case.expect_kept(guests)
 
 

@@ -340,19 +340,6 @@ class Suite:
         contains("without the set", done.stdout + done.stderr, "cocoonsnapshot.cocoonset.cocoonstack.io/before\n", "warning: ")
         contains("without the set or its snapshots", cocoon("snapshots", "other", code=1).stderr, "Error from server (NotFound)")
 
-    def test_doctor_before_going_back_to_go(self):
-        c, flag = self.cluster, "--back-to-go"
-        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "released"},
-                 "spec": {"snapshotPolicy": "never", "hibernatePolicy": "release", "agent": {"mode": "run", "image": IMAGE}}})
-        self.plugin("wake", "released", "--wait", "--timeout=2m")
-        self.plugin("suspend", "released", "--wait", "--timeout=2m")
-        self.diagnosis("back-to-go", "failed", "CocoonSet default/released may lose", "wake released -n default --wait", flag)
-        self.plugin("wake", "released", "-n", "default", "--wait")
-        self.diagnosis("back-to-go", "failed", "CocoonSet default/released would lose", "retain", flag)
-        c.kubectl("patch", "cocoonset", "released", "--type=merge", "-p", '{"spec":{"hibernatePolicy":"retain"}}')
-        self.diagnosis("back-to-go", "ok", "every guest has a pod", "", flag)
-        self.diagnosis("back-to-go", "failed", "not checked", "may list pods", flag, "--as=jane")
-
     def test_doctor_with_a_role_that_lists_only_the_older_crds(self):
         names = [f"--resource-name=cocoon{kind}.cocoonset.cocoonstack.io" for kind in ("sets", "hibernations", "snapshots")]
         self.cluster.kubectl("create", "clusterrole", "older-crds", "--verb=get", "--resource=customresourcedefinitions", *names)

@@ -454,43 +454,6 @@ START_TEST(doctor__says_once_that_no_guest_can_move) {
 }
 END_TEST
 
-/* --- back to Go --------------------------------------------------------------------------------------------------- */
-
-static void check_back_to_go(void *arg) {
-    (void)arg;
-    kc_doctor_check_back_to_go(&the.doctor);
-}
-
-#define HASHED "vk-prod-demo-0-1a2b3c"
-#define RELEASE "'spec':{'hibernatePolicy':'release'}"
-static const struct {
-    const char *set, *vm_name; /* of the pod demo-0; NULL = no pod */
-    const char *message, *remedy;
-} ways_back[] = {
-    {"'spec':{}", NULL, "every guest", NULL},
-    {"'spec':{'suspend':true},'status':{'guests':[{'podName':'demo-0'}]}", HASHED, "every guest", NULL},
-    {"'spec':{'suspend':true}", NULL, "prod/demo may lose a guest", "wake demo -n prod"},
-    {"'spec':{},'status':{'guests':[{'podName':'demo-0'},{'podName':'demo-1'}]}", HASHED, "pod demo-1", "wake"},
-    {RELEASE, HASHED, "prod/demo would lose its guest", "retain"},
-    {RELEASE, "vk-prod-demo-0", "every guest", NULL},
-    {"'spec':{'suspend':'yes'}", NULL, "prod/demo is not checked", "correct"},
-};
-
-START_TEST(doctor__names_the_sets_that_the_go_operator_would_boot_fresh) {
-    fake_kube_put_text(the.kube, cc_arena_printf(&the.app.arena,
-                                                 "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
-                                                 "'metadata':{'name':'demo','namespace':'prod'},%s}",
-                                                 ways_back[_i].set));
-    if (ways_back[_i].vm_name)
-        fake_kube_put_text(the.kube, cc_arena_printf(&the.app.arena,
-                                                     "{'apiVersion':'v1','kind':'Pod',"
-                                                     "'metadata':{'name':'demo-0','namespace':'prod',"
-                                                     "'labels':{'%s':'demo'},'annotations':{'%s':'%s'}}}",
-                                                     CC_KEY_SET_NAME, CC_KEY_VM_NAME, ways_back[_i].vm_name));
-    expect(check_back_to_go, ways_back[_i].remedy ? "failed" : "ok", ways_back[_i].message, ways_back[_i].remedy);
-}
-END_TEST
-
 int main(void) {
     Suite *suite = suite_create("doctor");
     TCase *tests = tcase_create("doctor");
@@ -507,8 +470,6 @@ int main(void) {
     tcase_add_loop_test(tests, doctor__each_failure_of_the_kubelet_port_has_its_remedy, 0,
                         CC_ARRAY_LENGTH(proxy_failures));
     tcase_add_loop_test(tests, doctor__wait_repeats_the_checks_until_they_pass, 0, 2);
-    tcase_add_loop_test(tests, doctor__names_the_sets_that_the_go_operator_would_boot_fresh, 0,
-                        CC_ARRAY_LENGTH(ways_back));
     tcase_add_loop_test(tests, doctor__names_what_enforcement_needs, 0, CC_ARRAY_LENGTH(firewalls));
     tcase_add_loop_test(tests, doctor__a_refusal_fails_unless_it_is_a_tenants, 0, CC_ARRAY_LENGTH(refusals));
     tcase_add_loop_test(tests, doctor__names_why_a_guest_could_not_move, 0, CC_ARRAY_LENGTH(drains));

@@ -4,5 +4,5 @@ description: MicroVMs as Kubernetes Pods that hibernate into an OCI registry and
 type: application
 version: 0.8.0
 appVersion: "0.8.0"
-kubeVersion: ">=1.25.0-0"
+kubeVersion: ">=1.30.0-0"
 keywords: [microvm, virtual-kubelet, hibernate, snapshot, operator]

@@ -19,7 +19,7 @@ clusterId: ""
 
 # Encrypts snapshots; see docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
 encryption:
-  # Encrypt: with a key for each namespace, and in format v3. DecryptOnly: new snapshots are plain. "Off": no access to keys.
+  # Encrypt: with a key for each namespace. DecryptOnly: new snapshots are plain. "Off": no access to keys.
   mode: "Off"
   keyNamespace: cocoon-keys   # a namespace that is created for the keys alone, and never deleted
 
@@ -30,11 +30,11 @@ priorityClassQuota: false
 
 # Prepares the VM hosts; see docs/reference/hosts.md.
 hosts:
-  # Install the runtime and the guests' network on each VM host, and a tunnel on every node. Each host gets a /22
-  # of the first of node.guestNetwork.cidrs. It replaces node.cocoonBinary, and is not for hosts that were prepared by hand.
-  prepare: false
-  # qemu for cocoon-qemu, or cli for the cocoon CLI with Cloud Hypervisor. Empty: the one that the hosts have, or cli in a new
-  # installation. hack/push-images sets it for an image with only one. An upgrade that would change it is refused.
+  # Install the runtime and the guests' network on each VM host, and a tunnel on every node. Set it to false for hosts that
+  # you prepared by hand. It has no effect without node.enabled.
+  prepare: true
+  # qemu for cocoon-qemu, or cli for the cocoon CLI with Cloud Hypervisor. Empty: the one that the hosts have, or qemu in a new
+  # installation. hack/push-images sets it to that of the image. An upgrade that would change it is refused.
   runtime: ""
   image:                      # the image from `make host-image`
     repository: localhost/cocoon/cocoon-host
@@ -44,8 +44,8 @@ hosts:
   # A directory on every node, which VM hosts must not mount noexec. A removal empties it, so its name must contain `cocoon`.
   directory: /var/lib/cocoon-host
   mtu: 1400                   # the guests' MTU, at least 50 below that of the nodes. A change waits until no guest exists
-  # The IPv4 ranges of all nodes, and of all ordinary pods. The tunnel ignores other addresses that a kubelet reports, and
-  # node.approveCertificates follows nodeCIDRs too. Empty: any address.
+  # The IPv4 ranges of all nodes. The tunnel ignores other addresses that a kubelet reports; empty: any address.
+  # node.approveCertificates needs it. Leave out the address of a load balancer in front of the API server.
   nodeCIDRs: []
   podCIDRs: []                # the IPv4 ranges of all ordinary pods; see nodeCIDRs
   # The nodes whose pods reach guests. It must include the VM hosts and the activator's nodes.
@@ -62,7 +62,8 @@ autoscaling:
 
 test:
   # A container image with `sh`. `helm test` then boots it, runs a command, hibernates and resumes, in a namespace cocoon-test.
-  image: ""
+  # Empty: it boots no guest.
+  image: busybox:1.37
 
 crds:
   # Bring the CRDs up to date before each upgrade, by a hook Job. Helm itself only installs them the first time. They are
@@ -95,12 +96,9 @@ operator:
   podLabels: {}               # further labels of its pods
   nodeSelector: {kubernetes.io/os: linux}  # the nodes on which its pods run
   tolerations: []             # the tolerations of its pods
-  affinity: {}                # default: replicas prefer different machines
+  affinity: {}                # merged with a preference for nodes that are not VM hosts
   priorityClassName: system-cluster-critical  # the PriorityClass of its pods
   extraEnv: []                # further variables, as in a container
-  # A volume source for /tmp, where v3 snapshots are converted, such as {emptyDir: {sizeLimit: 2Gi}}. Without one,
-  # node.snapshotFormat=v3 makes the container's root file system writable; its user may write only to /tmp.
-  tmpVolume: {}
   podDisruptionBudget: true   # a PodDisruptionBudget, if there are 2 replicas or more
   service: true               # a Service for the metrics
   networkPolicy:
@@ -111,7 +109,7 @@ operator:
 
 # Holds connections to the Service of an idle CocoonSet, and wakes the set. It has the operator's image and log settings.
 activator:
-  enabled: false              # install the activator
+  enabled: true               # install the activator
   replicas: 2                 # the number of its pods
   maxConnections: 2048        # the most connections that one replica holds or relays
   maxConnectionsPerSet: 256   # the same limit for one set
@@ -185,21 +183,14 @@ node:
   kubeletPort: 10350          # the port of the kubelet API on the host's address; 10250 is the real kubelet's
   metricsPort: 9091           # the port of the metrics on the host's address
   peerPort: 12501             # the port at which other cocoon nodes fetch snapshots. It must be the same on all of them
-  # Exchange snapshots with Go nodes and nodes before 0.3.0 over plain HTTP. Their guests can then read those snapshots.
-  peerAllowPlaintext: false
   logLevel: info              # the lowest level that is logged: debug, info, warn or error
   logFormat: json             # the format of the log: json or text
   reservePercent: 20          # the share of CPU, memory and storage that is not allocatable
-  orphanPolicy: alert         # what happens to a VM without a pod: alert, keep or destroy
-  restoreMode: mmap           # how memory is restored: mmap, copy or ondemand. auto is mmap if hosts.runtime is qemu, otherwise copy
+  restoreMode: auto           # how memory is restored: mmap or copy. auto is mmap with cocoon-qemu, otherwise copy
   # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
-  # Root's password in a cloud image. random: a new one for each VM, which is not shown. default: cocoon's public one.
-  cloudImagePassword: random
-  # v3: a hibernate uploads only the pages that changed. auto: whole files, as 0.1.0 and the Go implementation write them.
-  snapshotFormat: auto
-  # When v3 reads back the packs that it reuses. content: before each push. deferred: after a pause or fork. size: never.
-  snapshotBaseCheck: content
+  # When an incremental snapshot reads back the packs that it reuses. deferred: after a pause or fork. content: before each push.
+  snapshotBaseCheck: deferred
   # daily: checkpoints read each of those packs at most once a day. That saves most of their downloads, but those of one day may
   # all depend on a pack that the registry has damaged. Hibernates are not affected (docs/reference/registries.md).
   checkpointReadBack: always
@@ -226,30 +217,28 @@ node:
   # The operator and the activator follow these too, so also set them for agents under systemd.
   guestNetwork:
     # Enforce: NetworkPolicies and the baseline apply. Audit: what they would deny is only counted. "Off": no rules at all.
-    mode: Audit
-    # This and protectHost are the baseline, which no NetworkPolicy relaxes.
-    isolateNamespaces: false  # guests do not reach those of other namespaces; needs cidrs
-    protectHost: false        # guests do not reach the VM hosts, except for DHCP and DNS
-    cidrs: []                 # the guests' subnets on all hosts; no ordinary pod may have an address in them
+    mode: Enforce
+    # The guests' subnets on all hosts, which no node, pod or Service may use. With hosts.prepare, each host gets a /22 of the
+    # first, and empty means 10.92.0.0/14, for 256 hosts. Hosts that you prepared by hand need their own subnets here.
+    cidrs: []
     metadataCIDRs: [169.254.0.0/16]  # the ranges that are closed to guests, in Audit too
-    allow: []                 # exceptions to metadataCIDRs and protectHost: ADDRESS[/PREFIX][:PORT]
+    allow: []                 # exceptions to metadataCIDRs and to the protection of hosts: ADDRESS[/PREFIX][:PORT]
     clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
     clusterDomain: cluster.local  # the cluster's DNS domain
     dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
-    nxdomain: false           # a denied name gets NXDOMAIN, not REFUSED, for which musl waits until its timeout
     dnsPort: 12553            # the port of the host at which the agent receives the guests' queries
     credentialHeaders: []     # the headers that a credential may set; default: Authorization, X-Api-Key, Api-Key, X-Goog-Api-Key
-  cocoonBinary: /usr/local/bin/cocoon  # the path of the cocoon CLI or of cocoon-qemu on the host
+  cocoonBinary: /usr/local/bin/cocoon  # the path of the cocoon CLI or of cocoon-qemu on a host that you prepared by hand
   # The runtime's data on the host. It must be the same path on all hosts. If its name contains `cocoon`, keep no other data in it.
   rootDirectory: /var/lib/cocoon
   networkRunDirectory: /run/cocoon-net  # the directory of the host in which cocoon-net has its control socket
   cgroupParent: cocoon.slice  # slice of the VMs, below /sys/fs/cgroup of the host
-  # A Secret of type kubernetes.io/tls in node.namespace for the kubelet API. If it is empty, the certificate is self-signed or requested.
+  # A Secret of type kubernetes.io/tls in node.namespace for the kubelet API. If it is empty, the certificate is requested.
   tlsSecret: ""
-  # Request that certificate from the cluster (signer kubernetes.io/kubelet-serving). The requests need approval.
-  servingCertificateRequest: false
-  # Request it, and let the operator approve each agent's request for its own host. Needs Kubernetes 1.30. The operator's
-  # account can then approve the serving certificate of any kubelet.
+  # Request that certificate from the cluster (signer kubernetes.io/kubelet-serving). It is self-signed until the request is approved.
+  servingCertificateRequest: true
+  # Let the operator approve each agent's request for its own host. Needs hosts.nodeCIDRs. The operator's account can then
+  # approve the serving certificate of any kubelet.
   approveCertificates: false
   # Or use the certificate and key of the host's kubelet, from this file of the host, as EKS needs.
   hostKubeletCertificate: ""
@@ -266,9 +255,6 @@ node:
   service: true               # a headless Service for the metrics
 
 admission:
-  # ValidatingAdmissionPolicies (Kubernetes 1.30). auto: where the API server has them, and with a warning if it does not.
-  # A plain `helm template` goes by the Kubernetes version. on: always; off.
-  policies: auto
   # Users that may create cocoon pods besides the operator of this release.
   podCreators: []
   # An agent whose token names a host may write only the virtual Node <namePrefix><host><nameSuffix> and its pods. Turn this

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml  # type: ignore[import-untyped]
 
-from .markdown import ROOT, fenced, item, page, prose
+from .markdown import ROOT, item, page, prose
 
 CHART = ROOT / "charts/cocoon"
 KEY = re.compile(r'( *)(\w+):(?:"[^"]*"|[^"#])*(?:#(.*))?')
@@ -59,8 +59,7 @@ def facts(value: Value, schema: dict[str, Any]) -> list[str]:
 def generate() -> str:
     values, schema = list(read_values()), json.loads((CHART / "values.schema.json").read_text())
     blocks = ["This page lists every value of the Helm chart with its default. An invalid value fails before anything is applied. "
-              "[Install](../install.md) shows how to use the chart, and [these values](../../charts/cocoon/profiles/recommended.yaml) "
-              "are recommended for a new installation:", fenced("yaml", (CHART / "profiles/recommended.yaml").read_text())]
+              "[Install](../install.md) shows how to use the chart."]
     whole: list[str] = []
     for value in values:
         name = ".".join(value.path)

@@ -8,7 +8,7 @@ from .data import Data
 CHART = REPO / "charts/cocoon"
 NAMESPACE = "apiVersion: v1\nkind: Namespace\nmetadata: {name: cocoon-system}"
 WORKLOADS = re.compile(r"^kind: (Deployment|PodDisruptionBudget|NetworkPolicy|Service)$", re.M)
-VALUES = "node.enabled=false,node.followHost=false,admission.policies=on,node.environmentNamespaces={default}"
+VALUES = "node.enabled=false,node.followHost=false,activator.enabled=false,test.image=,node.environmentNamespaces={default}"
 
 
 def render(data: Data, *flags: str) -> str:

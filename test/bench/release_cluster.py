@@ -29,7 +29,7 @@ class ReleaseCluster(ApiCluster):
         """They recognise the accounts of daemon_kubeconfig(). Returns when they are enforced."""
         helm = subprocess.check_output([REPO / "hack/kube", "helm"], text=True).strip()
         rendered = subprocess.check_output([helm, "template", "cocoon", self.chart, "-n", rights.NAMESPACE,
-                                            "--set", f"{rights.VALUES},admission.policies=on"], text=True)
+                                            "--set", rights.VALUES], text=True)
         policies = [text for text in re.split(r"^---$", rendered, flags=re.M) if "\nkind: ValidatingAdmissionPolicy" in text]
         self.kubectl("create", "--validate=false", "-f", "-", input="\n---\n".join(policies))
         pod = {"metadata": {"name": "no-set", "annotations": {"vm.cocoonstack.io/name": "no-set"}},

@@ -98,7 +98,7 @@ class ActivatorCluster(SharedCluster):
     def install(self):
         helm = subprocess.run([REPO / "hack/kube", "helm"], check=True, capture_output=True, text=True).stdout.strip()
         text = subprocess.run([helm, "template", "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--set",
-                               "registry.url=none,activator.enabled=true,admission.policies=on",
+                               "registry.url=none,activator.enabled=true",
                                *(f"--set={value}" for value in self.chart_values),
                                *(f"--show-only=templates/{name}.yaml" for name in TEMPLATES)],
                               check=True, capture_output=True, text=True).stdout

@@ -44,7 +44,7 @@ class BuildCluster(ActivatorCluster):
     def install(self) -> None:
         super().install()
         rendered = subprocess.check_output([helm_program(), "template", "cocoon", self.source / "charts/cocoon", "-n", SYSTEM,
-                                            "--set", f"{rights.VALUES},activator.enabled=true,admission.policies=on"], text=True)
+                                            "--set", f"{rights.VALUES},activator.enabled=true"], text=True)
         self.apply("\n---\n".join(text for text in re.split(r"^---$", rendered, flags=re.M) if "\nkind: ValidatingAdmissionPolicy" in text))
         pod = {"metadata": {"name": "no-set", "annotations": {"vm.cocoonstack.io/name": "no-set"}},
                "spec": {"containers": [{"name": "agent", "image": "image"}]}}

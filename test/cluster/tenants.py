@@ -38,7 +38,7 @@ def install_roles(cluster):
 
 def install_policies(cluster, *settings):
     """Returns when they are in force. The server loads policies in order, so one that is created last shows that."""
-    cluster.apply(render(["admission-*"], "admission.policies=on", *settings))
+    cluster.apply(render(["admission-*"], *settings))
     base, metadata = "/apis/admissionregistration.k8s.io/v1", {"name": "last"}
     cluster.api.must("POST", f"{base}/validatingadmissionpolicies", {"metadata": metadata, "spec": {
         "matchConstraints": {"resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"],
@@ -117,7 +117,7 @@ def refusal(response):
 
 
 class TenantCluster(SharedCluster):
-    """The daemons use the chart's accounts. With has_policies = False it is as with admission.policies=off."""
+    """The daemons use the chart's accounts. With has_policies = False the admission policies are not installed."""
     has_policies = True
     settings = ()
 

@@ -153,7 +153,7 @@ class LabNode:
 
 
 class TunnelCluster(LabCluster):
-    chart_values = ()
+    chart_values = ("hosts.runtime=cli", "hosts.nodeCIDRs={10.64.0.0/12}")
     source = REPO  # of the chart and the host image
 
     def __init__(self, directory):

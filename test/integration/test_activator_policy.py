@@ -20,7 +20,7 @@ TRUSTED, WEB = {"trusted": "yes"}, {"app": "web"}
 
 
 class EnforcingCluster(LabCluster, ActivatorCluster):
-    chart_values = ("node.guestNetwork.mode=Enforce", "node.guestNetwork.isolateNamespaces=true", f"node.guestNetwork.cidrs={{{GUESTS}}}")
+    chart_values = ("node.guestNetwork.mode=Enforce", f"node.guestNetwork.cidrs={{{GUESTS}}}")
 
     def add_node(self, **environment):
         host = super().add_node(VK_ACTIVATOR_NAMESPACE=SYSTEM, VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_CIDRS=GUESTS, **environment)

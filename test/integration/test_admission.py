@@ -571,7 +571,7 @@ def install(api, kubectl):
     helm = subprocess.run([str(ROOT / 'hack/kube'), 'helm'], check=True, capture_output=True, text=True).stdout.strip()
     policies = subprocess.run(
         [helm, 'template', 'cocoon', str(ROOT / 'charts/cocoon'), '--namespace', 'cocoon-system', '--set', 'registry.url=none',
-         '--set', 'admission.policies=on', '--set', 'admission.podCreators={friend}', '--show-only', 'templates/admission-*.yaml'],
+         '--set', 'admission.podCreators={friend}', '--show-only', 'templates/admission-*.yaml'],
         check=True, capture_output=True, text=True).stdout
     subprocess.run([kubectl, 'apply', '-f', '-'], input=policies, text=True, check=True, env=api.environment,
                    stdout=subprocess.DEVNULL)

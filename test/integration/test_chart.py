@@ -80,6 +80,12 @@ def helm(*words, check=True, env=None):
     return done
 
 
+def manifests(*words):
+    """The rendered objects, by kind and name."""
+    text = helm("template", "c", CHART, "--set=registry.url=none", *words).stdout
+    return {(found["kind"], found["metadata"]["name"]): found for found in yaml.load_all(text, yaml.CSafeLoader) if found}
+
+
 class ChartCluster(ApiCluster):
     """The daemons run as who the chart says they are."""
 
@@ -156,10 +162,11 @@ class Suite:
                                ("registry.url=index.docker.io", "registry.url=docker.io/ACCOUNT"),
                                ("hosts.podCIDRs={10.0.0.0}", "/hosts/podCIDRs"),
                                ("operator.replicas=0", "minimum: got 0, want 1"), ("operator.logLevel=loud", "/operator/logLevel"),
-                               ("node.orphanPolicy=kill", "'alert', 'keep', 'destroy'"), ("node.kubeletPort=70000", "/node/kubeletPort"),
+                               ("node.restoreMode=lazy", "'auto', 'mmap', 'copy'"), ("node.kubeletPort=70000", "/node/kubeletPort"),
                                ("node.nameSuffix=", "/node"), ("node.pool=a b", "/node/pool"), ("node.rootDirectory=x", "/node/rootDirectory"),
-                               ("admission.policies=maybe", "/admission/policies"), ("operator.replica=2", "additional properties 'replica'"),
-                               ("node.guestNetwork.isolateNamespaces=true", "/node/guestNetwork/cidrs"),
+                               ("operator.replica=2", "additional properties 'replica'"),
+                               ("hosts.prepare=false", "need node.guestNetwork.cidrs"), ("node.enabled=false", "need node.guestNetwork.cidrs"),
+                               ("node.approveCertificates=true", "needs hosts.nodeCIDRs"),
                                ("node.guestNetwork.allow={10.0.0.256}", "/node/guestNetwork/allow"),
                                ("operator.image.digest=sha256:1", "/operator/image/digest")):
             error = self.rejected(setting, *ok, "--set", setting)
@@ -168,41 +175,77 @@ class Suite:
         for good in ("localhost:5000/a", "10.0.0.5:5000", "registry.example/a/b-c", "[fd00::1]:5000/x", "docker.io/a/"):
             helm("template", "c", CHART, "--set", f"registry.url={good}")
         text = helm("template", "c", CHART, "--set", "registry.url=oci://x.example/y/").stdout
-        expect("both daemons and the test pod get the plain form", text.count('{name: OCI_REGISTRY, value: "x.example/y"}'), 3)
+        expect("every container gets the plain form", set(re.findall(r'name: OCI_REGISTRY, value: "(.*)"', text)), {"x.example/y"})
+
+    def test_a_plain_installation_is_prepared_and_enforces(self):
+        found = manifests()
+        agent = found["DaemonSet", "vk-cocoon"]["spec"]["template"]["spec"]
+        variables = {each["name"]: each.get("value") for each in agent["containers"][0]["env"]}
+        expect("the agent's variables", [variables[name] for name in ("VK_GUEST_NETWORK", "VK_GUEST_CIDRS", "VK_SERVING_CSR")],
+               ["Enforce", "10.92.0.0/14", "1"])
+        expect("the installer's runtime, and the recorded one", (agent["initContainers"][0]["args"][-1],
+               found["Secret", "cocoon-host-network"]["metadata"]["annotations"]["cocoonstack.io/runtime"]), ("--runtime=qemu", "qemu"))
+        expect("the activator, the test's namespace, the right to approve", [key in found for key in (
+            ("Deployment", "cocoon-activator"), ("Namespace", "cocoon-test"), ("ClusterRole", "cocoon-operator-certificates"))], [True, True, False])
+        expect("the operator's root is read-only", found["Deployment", "cocoon-operator"]["spec"]["template"]["spec"]["containers"][0][
+            "securityContext"]["readOnlyRootFilesystem"], True)
+
+    def test_the_clusters_components_prefer_other_nodes(self):
+        required = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "Exists"}]}]}
+        found = manifests("--set=e2b.enabled=true,e2b.domain=a.example", "--set-json=operator.affinity=" + json.dumps(
+            {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}))
+        affinity = {name: found["Deployment", f"cocoon-{name}"]["spec"]["template"]["spec"]["affinity"]["nodeAffinity"]
+                    for name in ("operator", "activator", "e2b")}
+        for name, terms in affinity.items():
+            expect(name, terms["preferredDuringSchedulingIgnoredDuringExecution"][0]["preference"]["matchExpressions"],
+                   [{"key": "cocoonstack.io/vm-host", "operator": "NotIn", "values": ["true"]}])
+        expect("the user's own term", affinity["operator"]["requiredDuringSchedulingIgnoredDuringExecution"], required)
+
+    def test_removed_values_are_refused_with_a_remedy_that_works(self):
+        removed = ("admission.policies=on", "operator.tmpVolume.emptyDir.sizeLimit=1Gi", "node.snapshotFormat=v3", "node.peerAllowPlaintext=false",
+                   "node.orphanPolicy=alert", "node.cloudImagePassword=random", "node.guestNetwork.isolateNamespaces=true",
+                   "node.guestNetwork.protectHost=false", "node.guestNetwork.nxdomain=true", "node.restoreMode=ondemand", "node.snapshotBaseCheck=size")
+        old = "--set=" + ",".join(removed)
+        error = self.rejected("removed values", "--set=registry.url=none", old)
+        expect("the values that it names", sorted(re.findall(r"([\w.]+)\S* was removed", error)),
+               sorted(re.split(r"=|\.emptyDir", setting)[0] for setting in removed))
+        expect("with its remedy, the result is that of the defaults", manifests(old, *re.search(r"--set \S+$", error, re.M)[0].split()) == manifests(), True)
+        for component, name, value in (("node", "VK_ORPHAN_POLICY", "keep"), ("node", "VK_RESTORE_MODE", "ondemand"), ("operator", "COCOON_K8S_QPS", "5")):
+            error = self.rejected(name, "--set=registry.url=none", f"--set-json={component}.extraEnv=" + json.dumps([{"name": name, "value": value}]))
+            expect(f"the refusal of {name}", bool(re.search(rf"{name}\S* was removed: take it out of {component}.extraEnv", error)), True)
+        manifests("--set=node.extraEnv[0].name=VK_RESTORE_MODE,node.extraEnv[0].value=copy")
 
     def test_profiles(self):
-        def rendered(*words, check=True):
-            return helm("template", "c", CHART, "--set=registry.url=none", *words, check=check)
-        recommended, default = f"-f{CHART}/profiles/recommended.yaml", rendered().stdout
-        expect("what the default values have of them", re.findall("cocoon-host-network|initContainers|/approval|ResourceQuota|--sandbox", default), [])
+        recommended = f"-f{CHART}/profiles/recommended.yaml", "--set=registry.url=none,hosts.nodeCIDRs={10.0.0.0/24}"
         for overlay, part in {"k3s": "10.43.0.10", "kind": "10.96.0.10", "gke": "kind: ResourceQuota", "eks": "/var/lib/kubelet/pki"}.items():
-            text = rendered(recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
-            expect(f"{overlay} has {part}, and the right to approve", (part in text, "/approval" in text), (True, overlay in ("k3s", "gke")))
-        for setting, part in {"node.guestNetwork.cidrs={10.92.0.0/24}": "from /8 to /22", "node.enabled=false": "by hand",
+            text = helm("template", "c", CHART, *recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
+            approves = overlay in ("k3s", "gke")
+            expect(f"{overlay} has {part}, requests and the right to approve", (part in text, "name: VK_SERVING_CSR" in text, "/approval" in text),
+                   (True, approves, approves))
+        for setting, part in {"node.guestNetwork.cidrs={10.92.0.0/24}": "from /8 to /22",
                               "node.extraEnv[0].name=COCOON_CNI_CONF_DIR": "remove it from node.extraEnv",
                               "hosts.directory=/opt": "directory", "hosts.directory=/var/lib/cocoon": "must differ"}.items():
-            expect(f"the refusal of {setting} says {part}", part in rendered(recommended, f"--set={setting}", check=False).stderr, True)
+            expect(f"the refusal of {setting} says {part}", part in self.rejected(setting, *recommended, f"--set={setting}"), True)
 
-    def test_only_cocoon_qemu_maps_with_the_recommended_values(self):
-        for settings, mode in {"hosts.runtime=qemu": "mmap", "hosts.runtime=cli": "copy", "hosts.runtime=qemu,node.restoreMode=copy": "copy"}.items():
-            text = helm("template", "c", CHART, f"-f{CHART}/profiles/recommended.yaml", f"--set=registry.url=none,{settings}").stdout
-            expect(f"the restore mode with {settings}", re.findall(r'VK_RESTORE_MODE, value: "(\w+)"', text), [mode])
+    def test_hosts_that_were_prepared_by_hand_are_left_alone(self):
+        for setting in ("hosts.prepare=false", "node.enabled=false"):
+            text = helm("template", "c", CHART, "--no-hooks", f"--set=registry.url=none,{setting},node.guestNetwork.cidrs={{10.90.0.0/16}}").stdout
+            expect(setting, re.findall("name: cocoon-host-network|name: cocoon-network|initContainers", text), [])
 
     def test_values_turn_the_handling_of_hosts_off(self):
         def present(*settings):
-            text = helm("template", "c", CHART, "--set", ",".join(("registry.url=none", *settings))).stdout
-            return [word for word in ("PodTemplate", "GUARD_NAMESPACE", "VK_HOST_NODE_NAME", "VK_HIBERNATE_ON_SHUTDOWN",
+            text = helm("template", "c", CHART, "--no-hooks", "--set", ",".join(("registry.url=none", *settings))).stdout
+            return [word for word in ("PodTemplate", "GUARD_NAMESPACE", "VK_HOST_NODE_NAME", 'VK_HIBERNATE_ON_SHUTDOWN, value: "false"',
                                       "VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID") if word in text]
-        defaults = ["PodTemplate", "GUARD_NAMESPACE", "VK_HOST_NODE_NAME", "VK_HIBERNATE_ON_SHUTDOWN"]
+        defaults = ["PodTemplate", "GUARD_NAMESPACE", "VK_HOST_NODE_NAME"]
         names = ("followHost", "hibernateOnShutdown", "snapshotOwnerCheck")
         expect("by default", present(), defaults)
-        expect("with the values of an earlier release", present(*(f"node.{name}=null" for name in names)), defaults)
         expect("changed", present("clusterId=a", *(f"node.{name}=false" for name in names)),
-               ["VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
+               ['VK_HIBERNATE_ON_SHUTDOWN, value: "false"', "VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
 
     def test_only_controllers_are_kept_from_deleting_nodes_whose_hosts_are_not_followed(self):
         for follows in ("true", "false"):
-            text = helm("template", "c", CHART, f"--set=registry.url=none,admission.policies=on,node.followHost={follows}",
+            text = helm("template", "c", CHART, f"--set=registry.url=none,node.followHost={follows}",
                         "--show-only=templates/admission-nodes.yaml").stdout
             expect(f"the rules with followHost={follows}", ("kept-for-host" in text, "unused-in-outage" in text), (follows == "true", True))
 
@@ -216,8 +259,8 @@ class Suite:
 
     def test_one_value_turns_autoscaling_on(self):
         base, pools = "--set=registry.url=x.example", "--set-json=autoscaling.nodePools="
-        text = helm("template", "c", CHART, base, "--set=autoscaling=null").stdout
-        expect("with the values of an earlier release", re.findall("AUTOSCALING|cocoon-placeholder", text), [])
+        text = helm("template", "c", CHART, base).stdout
+        expect("by default", re.findall("AUTOSCALING|cocoon-placeholder", text), [])
         text = helm("template", "c", CHART, base, pools + '[{"name":"default"},{"name":"B_2","nodeSelector":{"size":"b"}}]').stdout
         expect("pools and their hosts", re.findall(r'placeholder-for: "(\w+)".*?nodeSelector:\s+(.*?)\s+#', text, re.S),
                [("default", 'cocoonstack.io/vm-host: "true"'), ("B_2", "size: b")])
@@ -231,11 +274,11 @@ class Suite:
         def rendered(setting):
             text = helm("template", "c", CHART, "--set=registry.url=x.example", f"--set=encryption{setting}").stdout
             return dict(re.findall(r'name: (\w+_ENCRYPTION), value: "?(\w+)', text)), "cocoon-keys" in text
-        for off in ("=null", ".mode=Off", ".mode=false"):
+        for off in (".mode=Off", ".mode=false"):
             expect(off, rendered(off), ({}, False))
         expect("Encrypt", rendered(".mode=Encrypt"), ({"SNAPSHOT_ENCRYPTION": "Encrypt", "REQUIRE_ENCRYPTION": "true"}, True))
         expect("DecryptOnly", rendered(".mode=DecryptOnly"), ({"SNAPSHOT_ENCRYPTION": "DecryptOnly"}, True))
-        for bad in ("registry.url=none", "node.peerAllowPlaintext=true", "encryption.keyNamespace=cocoon-node", "encryption.mode=on"):
+        for bad in ("registry.url=none", "encryption.keyNamespace=cocoon-node", "encryption.mode=on"):
             done = helm("template", "c", CHART, "--set=registry.url=x.example,encryption.mode=Encrypt", f"--set={bad}", check=False)
             expect(f"{bad} is refused", done.returncode != 0 and "encryption" in done.stderr, True)
 
@@ -244,34 +287,25 @@ class Suite:
             text = helm("template", "c", CHART, "--set=registry.url=none", *settings).stdout
             return {re.search(r"^kind: (.*)", part, re.M)[1]: part for part in text.split("\n---") if "cocoon-e2b" in part}
         on = "--set=e2b.enabled=true,e2b.domain=sandboxes.example"
-        expect("by default, and with the values of an earlier release", (rendered(), rendered("--set=e2b=null")), ({}, {}))
+        expect("by default", rendered(), {})
         plain = rendered(on)
         own = rendered(on, "--set=e2b.existingSecret=own")
         expect("its objects, of which none grants it a right", sorted(own),
                ["ClusterRole", "Deployment", "PodDisruptionBudget", "Service", "ServiceAccount"])
         expect("those for the chart's Secret", sorted(plain.keys() - own.keys()), ["Job", "Role", "RoleBinding", "Secret"])
-        reused = rendered(on, *(f"--set=e2b.{name}=null" for name in ("image", "replicas", "service", "resources")))
-        expect("what differs after --reuse-values", [kind for kind in plain if plain[kind] != reused[kind]], [])
         secure = [rendered(on, f"--set=e2b.tlsSecret=tls,e2b.domain={domain}") for domain in ("a.example", "a.example:8443")]
         expect("ports", [re.search(r" port: (.*)", found["Service"])[1] for found in (plain, *secure)], ["80", "443", "8443"])
         for domain in ("", "https://a.example", "*.a.example"):
             error = self.rejected(domain, "--set=registry.url=none", on, f"--set=e2b.domain={domain}")
             expect(f"the refusal of {domain!r} names the value", bool(re.search("e2b.domain", error)), True)
 
-    def test_a_render_without_a_cluster_keeps_the_policies(self):
-        def policies_and_warning(*words):
-            text = helm("template", "c", CHART, "--set=registry.url=none", *words).stdout
-            return text.count("\nkind: ValidatingAdmissionPolicy\n"), "WARNING: the admission policies are left out" in text
-        every, _ = policies_and_warning("--set=admission.policies=on")
-        served = "--api-versions=v1/Pod,admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy"
-        for words, wanted in (((), (every, False)), ((served,), (every, False)), (("--kube-version=v1.30.0-eks-1",), (every, False)),
-                              (("--api-versions=monitoring.coreos.com/v1",), (every, False)),
-                              (("--kube-version=1.29.0",), (0, True)), (("--api-versions=v1/Pod",), (0, True)),
-                              (("--set=admission.policies=off",), (0, False))):
-            expect(f"policies and the warning with {words}", policies_and_warning(*words), wanted)
+    def test_no_render_lacks_the_policies(self):
+        for words in ((), ("--api-versions=v1/Pod",), ("--kube-version=v1.30.0-eks-1",)):
+            expect(f"policies with {words}", sum(kind == "ValidatingAdmissionPolicy" for kind, _ in manifests(*words)), 28)
+        expect("the refusal of Kubernetes 1.29", ">=1.30.0" in self.rejected("1.29", "--set=registry.url=none", "--kube-version=1.29.0"), True)
 
     def test_a_render_without_a_cluster_suits_argo_cd(self):
-        words = ("template", "c", CHART, "--include-crds", f"-f{CHART}/profiles/recommended.yaml", f"-f{CHART}/examples/e2b.yaml",
+        words = ("template", "c", CHART, "--include-crds", f"-f{CHART}/examples/e2b.yaml",
                  "--set=registry.url=x.example,encryption.mode=Encrypt,node.environmentNamespaces={a},registry.existingSecret=",
                  "--set=registry.dockerConfigJson=login,imagePullSecrets[0].name=cocoon-registry",
                  '--set-json=operator.resources={"limits":{"cpu":0.5}}')
@@ -290,19 +324,17 @@ class Suite:
 
     def test_the_guest_network_values_reach_all_three_programs(self):
         def rendered(*settings):
-            text = helm("template", "c", CHART, "--set=registry.url=none,activator.enabled=true",
+            text = helm("template", "c", CHART, "--no-hooks", "--set=registry.url=none",
                         *(f"--set-json=node.guestNetwork{setting}" for setting in settings)).stdout
             return (dict(re.findall(r'name: (\w*GUEST_\w+), value: "(.*)"', text)),
-                    re.findall(r"- (--(?:enforce|isolate|guest)\S+)", text))
-        expect("with the values of an earlier release", rendered("=null"), ({"VK_GUEST_NETWORK": "Audit"}, []))
+                    re.findall(r"- (--(?:enforce|guest-cidrs)\S+)", text))
         expect("an unquoted Off", rendered(".mode=false")[0]["VK_GUEST_NETWORK"], "Off")
-        baseline = (".isolateNamespaces=true", ".protectHost=true", '.cidrs=["10.1.0.0/16","10.2.0.0/16"]')
-        expect("the activator's flags in Audit", rendered(*baseline)[1], [])
-        expect("Enforce", rendered('.mode="Enforce"', *baseline, ".metadataCIDRs=[]", '.clusterDNS="10.96.0.10"'), (
-            {"REQUIRE_GUEST_FIREWALL": "true", "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_ISOLATE_NAMESPACES": "true",
-             "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.1.0.0/16,10.2.0.0/16", "VK_GUEST_METADATA_CIDRS": "none",
-             "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local", "VK_GUEST_DNS_PORT": "12553"},
-            ["--enforce-network-policy", "--isolate-namespaces", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
+        variables, flags = rendered('.mode="Audit"')
+        expect("Audit", (variables["REQUIRE_GUEST_FIREWALL"], flags), ("false", []))
+        expect("Enforce", rendered('.cidrs=["10.1.0.0/16","10.2.0.0/16"]', ".metadataCIDRs=[]", '.clusterDNS="10.96.0.10"'), (
+            {"REQUIRE_GUEST_FIREWALL": "true", "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_CIDRS": "10.1.0.0/16,10.2.0.0/16",
+             "VK_GUEST_METADATA_CIDRS": "none", "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local",
+             "VK_GUEST_DNS_PORT": "12553"}, ["--enforce-network-policy", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
 
     def test_credentials_follow_the_environment_namespaces(self):
         def rendered(*settings):
@@ -311,8 +343,8 @@ class Suite:
                     re.findall(r'name: VK_(?:EGRESS_CA_SECRET|CREDENTIAL_HEADERS), value: "(.*)"', text))
         on, objects = "node.environmentNamespaces={a,b}", ["Secret", "Role", "RoleBinding"]
         expect("by default", rendered(), ([], []))
-        expect("with the values of an earlier release", rendered(on, "node.guestNetwork=null"), (objects, ["cocoon-node/cocoon-egress-ca"]))
-        expect("for agents under systemd", rendered(on, "node.enabled=false"), (objects, []))
+        expect("with namespaces", rendered(on), (objects, ["cocoon-node/cocoon-egress-ca"]))
+        expect("for agents under systemd", rendered(on, "node.enabled=false", "activator.enabled=false"), (objects, []))
         expect("changed", rendered(on, "node.guestNetwork.credentialHeaders={A,B-c}", "node.namespace=")[1], ["A,B-c", "own/cocoon-egress-ca"])
         self.rejected("a header with a space", "--set=registry.url=none,node.guestNetwork.credentialHeaders={a b}")
 
@@ -338,11 +370,11 @@ class Suite:
 
     def test_agents_are_bound_to_the_name_that_they_use(self):
         def bound_to(setting):
-            text = helm("template", "c", CHART, "--set", f"registry.url=none,admission.policies=on,{setting}",
+            text = helm("template", "c", CHART, "--set", f"registry.url=none,{setting}",
                         "--show-only=templates/admission-node-agent.yaml").stdout
             return re.search(r'"(\S*)"\.replace', text).group(1) if "kubernetes.io/node-name" in text else None
         renamed = "node.extraEnv[0].name=VK_NODE_NAME,node.extraEnv[0].value="
-        for setting, name in (("admission.bindAgentsToHosts=null", "$(HOST_NODE_NAME)-cocoon"), ("admission.bindAgentsToHosts=false", None),
+        for setting, name in (("admission.bindAgentsToHosts=true", "$(HOST_NODE_NAME)-cocoon"), ("admission.bindAgentsToHosts=false", None),
                               ("node.namePrefix=vm-,node.nameSuffix=", "vm-$(HOST_NODE_NAME)"),
                               (renamed + "$(HOST_NODE_NAME).vm", "$(HOST_NODE_NAME).vm"), (renamed + "$(VK_NODE_IP)", None)):
             expect(setting, bound_to(setting), name)
@@ -374,8 +406,7 @@ class Suite:
             monitoring = "monitoring.coreos.com" in example.read_text() or "serviceMonitor" in example.read_text()
             settings = ["--set", "monitoring.serviceMonitor.enabled=false,monitoring.podMonitor.enabled=false,"
                                  "monitoring.rules.enabled=false"] if monitoring else []
-            text = helm("template", "cocoon", CHART, "-f", example, "-n", "cocoon-system", "--no-hooks",
-                        "--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy", *settings).stdout
+            text = helm("template", "cocoon", CHART, "-f", example, "-n", "cocoon-system", "--no-hooks", *settings).stdout
             out = self.cluster.kubectl("apply", "--dry-run=server", "--validate=strict", "-f", "-", input=text)
             if "unchanged" not in out and "created" not in out and "configured" not in out:
                 raise Mismatch(out)
@@ -418,7 +449,7 @@ class Suite:
     def test_pods_are_made_where_restricted_is_enforced(self):
         """The operator's in the release namespace, the agent's in its own."""
         c = self.cluster
-        found = wait("two operator pods", 30, lambda: len(p := c.get("pods", "-n", "cocoon-system")["items"]) == 2 and p)
+        found = wait("two pods each of the operator and the activator", 30, lambda: len(p := c.get("pods", "-n", "cocoon-system")["items"]) == 4 and p)
         for pod in found:
             expect("run as", pod["spec"]["securityContext"]["runAsNonRoot"], True)
         c.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "host-1", "labels": {"cocoonstack.io/vm-host": "true"}}})
@@ -427,7 +458,7 @@ class Suite:
         expect("node name", env["VK_NODE_NAME"], "$(HOST_NODE_NAME)-cocoon")
         c.kubectl("delete", "node", "host-1")
         policies = [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]]
-        expect("policies", len([p for p in policies if "cocoonstack" in p]), 28)
+        expect("policies", len([p for p in policies if "cocoonstack" in p]), 29)
         expect("warnings of the type checker", [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]
                                                if p.get("status", {}).get("typeChecking", {}).get("expressionWarnings")], [])
 
@@ -702,14 +733,7 @@ class Suite:
 
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
-OFFLINE = ("test_one_value_turns_autoscaling_on", "test_the_agent_always_tolerates_autoscalers_and_a_failover",
-           "test_a_render_without_a_cluster_keeps_the_policies", "test_a_render_without_a_cluster_suits_argo_cd",
-           "test_one_value_turns_encryption_on", "test_only_controllers_are_kept_from_deleting_nodes_whose_hosts_are_not_followed",
-           "test_one_value_turns_the_e2b_server_on", "test_credentials_follow_the_environment_namespaces",
-           "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
-           "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
-           "test_values_turn_the_handling_of_hosts_off", "test_the_guest_network_values_reach_all_three_programs",
-           "test_alerts_and_dashboard_use_what_the_daemons_export", "test_wrong_values_fail_with_the_schemas_words")
+OFFLINE = TESTS[:TESTS.index("test_all_objects_are_accepted_by_the_server")]
 
 
 def audit_flags(directory, users=(OPERATOR, AGENT)):

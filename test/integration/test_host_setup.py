@@ -28,7 +28,7 @@ IN_USE = 3  # the exit status of a removal that a guest's state prevents
 
 
 class SixteenSubnets(TunnelCluster):
-    chart_values = ("node.guestNetwork.cidrs={10.92.0.0/18}", "hosts.nodeCIDRs={10.64.0.0/12}",
+    chart_values = (*TunnelCluster.chart_values, "node.guestNetwork.cidrs={10.92.0.0/18}",
                     "hosts.podCIDRs={10.243.0.0/16,10.244.0.0/16}")
 
 

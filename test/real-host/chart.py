@@ -48,10 +48,10 @@ class Story:
     def helm(self, verb, hypervisor, cli):
         """With a new image of these programs."""
         images, env = self.dir / "images", dict(os.environ, PATH=f"{self.dir}:{os.environ['PATH']}")
-        output_of(REPO / "hack/image", images, "cocoon-host", env=dict(env, CLOUD_HYPERVISOR=hypervisor, COCOON=cli))
+        output_of(REPO / "hack/image", images, "cocoon-host", env=dict(env, HOST_RUNTIME="cli", CLOUD_HYPERVISOR=hypervisor, COCOON=cli))
         output_of(REPO / "hack/push-images", self.cluster.oci_registry, images, env=env)
         output_of(output_of(REPO / "hack/kube", "helm"), verb, "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--create-namespace", "--skip-crds",
-                  "--no-hooks", "-f", REPO / "charts/cocoon/profiles/recommended.yaml", "-f", images / "values.yaml", "-f", "-",
+                  "--no-hooks", "-f", images / "values.yaml", "-f", "-",
                   env=self.cluster.env, input=json.dumps({
                       "registry": {"url": self.cluster.oci_registry}, "operator": {"nodeSelector": {"outside": "yes"}},
                       "node": {"extraEnv": [{"name": name, "value": value} for name, value in (

@@ -3,5 +3,4 @@
 # The node agent tolerates this taint by default. The operator does not, and needs another machine.
 registry: {url: registry.example/acme/snapshots}
 node:
-  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}
   reservePercent: 10

@@ -5,5 +5,3 @@ registry:
   googleKeySecret: cocoon-ar-writer-key
 operator:
   serviceAccount: {annotations: {iam.gke.io/gcp-service-account: cocoon@acme.iam.gserviceaccount.com}}
-node:
-  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}

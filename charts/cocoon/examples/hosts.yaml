@@ -4,4 +4,4 @@ registry:
   dockerConfigJson: '{"auths":{"registry.example":{"username":"cocoon","password":"change-me"}}}'
 node:
   enabled: false
-  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}
+  guestNetwork: {cidrs: [10.90.0.0/16]}

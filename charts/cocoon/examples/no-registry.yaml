@@ -5,7 +5,3 @@ operator:
   # A drain of the only machine evicts the operator. With this toleration it starts again there and completes the drain.
   tolerations:
   - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
-crds: {upgrade: false}
-admission: {policies: "off"}
-node:
-  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}

@@ -7,10 +7,7 @@ operator:
   networkPolicy:
     metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
-activator:
-  enabled: true
 node:
-  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}
   pool: gpu
   snapshotCpuClass: n2-cascade-lake-v1
   extraEnv:

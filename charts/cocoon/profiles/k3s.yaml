@@ -1,4 +1,4 @@
-# After recommended.yaml, for k3s and RKE2. Written from their sources, and not run on them.
+# For k3s and RKE2. Written from their sources, and not run on them.
 # First put `egress-selector-mode: disabled` into each server's config.yaml: their tunnel knows no virtual Node.
 operator:
   # On a single machine, a drain ends only if the operator can start there again.

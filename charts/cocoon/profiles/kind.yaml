@@ -1,4 +1,4 @@
-# After recommended.yaml, for kind on Linux with /dev/kvm. Not run on it.
+# For kind on Linux with /dev/kvm. Not run on it.
 # registry.url must be reachable from pods, so use the registry's address in the Docker network `kind`, not localhost.
 operator:
   replicas: 1
@@ -7,5 +7,6 @@ operator:
 activator:
   replicas: 1
 node:
-  approveCertificates: false  # its API server does not verify kubelets
+  servingCertificateRequest: false  # its API server does not verify kubelets
+  approveCertificates: false
   guestNetwork: {clusterDNS: 10.96.0.10}

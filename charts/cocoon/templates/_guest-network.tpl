@@ -1,19 +1,30 @@
-{{/* node.guestNetwork is absent after `helm upgrade --reuse-values`, and YAML reads an unquoted Off as false. */}}
+{{/* YAML reads an unquoted Off as false. */}}
 {{- define "cocoon.guestNetwork.mode" -}}
-{{- $mode := (.Values.node.guestNetwork | default dict).mode -}}
-{{- if eq (toString $mode) "false" }}Off{{ else }}{{ $mode | default "Audit" }}{{ end -}}
+{{- if eq (toString .Values.node.guestNetwork.mode) "false" }}Off{{ else }}{{ .Values.node.guestNetwork.mode | default "Enforce" }}{{ end -}}
+{{- end }}
+
+{{/* The guests' subnets, with commas. The default fits only hosts whose network the chart creates. */}}
+{{- define "cocoon.guestNetwork.cidrs" -}}
+{{- if .Values.node.guestNetwork.cidrs }}{{ join "," .Values.node.guestNetwork.cidrs }}
+{{- else if include "cocoon.hosts.enabled" . }}10.92.0.0/14
+{{- else if and (eq (include "cocoon.guestNetwork.mode" .) "Enforce") (or .Values.node.enabled .Values.activator.enabled) }}
+{{- fail "hosts that were prepared by hand need node.guestNetwork.cidrs, by which guests of different namespaces are kept apart. Set it to the guests' subnets on all hosts, as in --set 'node.guestNetwork.cidrs={10.90.0.0/16}'" }}
+{{- end }}
 {{- end }}
 
 {{/* Variables of vk-cocoon. */}}
 {{- define "cocoon.guestNetwork.env" -}}
-{{- $g := .Values.node.guestNetwork | default dict -}}
+{{- $g := .Values.node.guestNetwork -}}
 - {name: VK_GUEST_NETWORK, value: {{ include "cocoon.guestNetwork.mode" . | quote }}}
-{{- range $key, $name := dict "isolateNamespaces" "VK_GUEST_ISOLATE_NAMESPACES" "protectHost" "VK_GUEST_PROTECT_HOST" "clusterDNS" "VK_GUEST_CLUSTER_DNS" "clusterDomain" "VK_GUEST_CLUSTER_DOMAIN" "nxdomain" "VK_GUEST_DNS_NXDOMAIN" "dnsPort" "VK_GUEST_DNS_PORT" }}
+{{- with include "cocoon.guestNetwork.cidrs" . }}
+- {name: VK_GUEST_CIDRS, value: {{ quote . }}}
+{{- end }}
+{{- range $key, $name := dict "clusterDNS" "VK_GUEST_CLUSTER_DNS" "clusterDomain" "VK_GUEST_CLUSTER_DOMAIN" "dnsPort" "VK_GUEST_DNS_PORT" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ . | quote }}}
 {{- end }}
 {{- end }}
-{{- range $key, $name := dict "cidrs" "VK_GUEST_CIDRS" "allow" "VK_GUEST_ALLOW" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" "credentialHeaders" "VK_CREDENTIAL_HEADERS" }}
+{{- range $key, $name := dict "allow" "VK_GUEST_ALLOW" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" "credentialHeaders" "VK_CREDENTIAL_HEADERS" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ join "," . | quote }}}
 {{- end }}

@@ -19,7 +19,7 @@ app.kubernetes.io/component: activator
 {{- end }}
 
 {{- define "cocoon.activator.enabled" -}}
-{{- if (.Values.activator | default dict).enabled }}yes{{ end -}}
+{{- if .Values.activator.enabled }}yes{{ end -}}
 {{- end }}
 
 {{- define "cocoon.e2b.labels" -}}
@@ -29,11 +29,11 @@ app.kubernetes.io/component: e2b-server
 {{- end }}
 
 {{- define "cocoon.e2b.enabled" -}}
-{{- if (.Values.e2b | default dict).enabled }}yes{{ end -}}
+{{- if .Values.e2b.enabled }}yes{{ end -}}
 {{- end }}
 
 {{- define "cocoon.e2b.image" -}}
-{{ include "cocoon.image" (list (merge (dict) (.Values.e2b.image | default dict) (dict "repository" "localhost/cocoon/cocoon-e2b")) .) }}
+{{ include "cocoon.image" (list .Values.e2b.image .) }}
 {{- end }}
 
 {{- define "cocoon.node.labels" -}}
@@ -46,12 +46,10 @@ app.kubernetes.io/component: node-agent
 {{ .Values.node.namespace | default .Release.Namespace }}
 {{- end }}
 
-{{/* After `helm upgrade --reuse-values` a new value is absent, which means its default. */}}
 {{- define "cocoon.followsHosts" -}}
-{{- if ne (toString .Values.node.followHost) "false" }}yes{{ end -}}
+{{- if .Values.node.followHost }}yes{{ end -}}
 {{- end }}
 
-{{/* The daemons of earlier releases accept neither a scheme nor a trailing slash. */}}
 {{- define "cocoon.registry.url" -}}
 {{- $url := .Values.registry.url | trimPrefix "oci://" | trimSuffix "/" }}
 {{- if regexMatch "(?i)^((index|registry-1)[.])?docker[.]io($|/.*/)" $url }}
@@ -151,18 +149,21 @@ argocd.argoproj.io/sync-options: Prune=false,Delete=false
 kustomize.toolkit.fluxcd.io/prune: disabled
 {{- end }}
 
-{{/* Helm lists kinds such as v1/Pod only if it was told the cluster's. Otherwise the version decides. */}}
-{{- define "cocoon.admission.enabled" -}}
-{{- $apis := .Capabilities.APIVersions -}}
-{{- $has := or ($apis.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy")
-               (and (not ($apis.Has "v1/Pod")) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version)) -}}
-{{- if or (eq .Values.admission.policies "on") (and (eq .Values.admission.policies "auto") $has) }}yes{{ end -}}
-{{- end }}
-
-{{- define "cocoon.admission.warning" -}}
-{{- if and (eq .Values.admission.policies "auto") (not (include "cocoon.admission.enabled" .)) -}}
-WARNING: the admission policies are left out, because this Kubernetes {{ .Capabilities.KubeVersion.Version }} does not serve ValidatingAdmissionPolicy. If yours does, set admission.policies=on.
-{{- end }}
+{{/* Root on a VM host can take the tokens of the pods there, so the cluster's own components prefer other nodes. The
+     maxSkew makes the scheduler weigh that above the spreading of replicas. Arguments: the root, the pods' name, and an
+     affinity to merge. */}}
+{{- define "cocoon.placement" -}}
+{{- $terms := list }}
+{{- range $key, $value := (index . 0).Values.node.nodeSelector }}
+{{- $terms = append $terms (dict "weight" 100 "preference" (dict "matchExpressions" (list (dict "key" $key "operator" "NotIn" "values" (list $value))))) }}
+{{- end -}}
+affinity: {{ merge (deepCopy (index . 2 | default dict)) (dict "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms)) | toJson }}
+topologySpreadConstraints:
+- maxSkew: 3
+  topologyKey: kubernetes.io/hostname
+  whenUnsatisfiable: ScheduleAnyway
+  labelSelector: {matchLabels: {app.kubernetes.io/name: {{ index . 1 }}}}
+  matchLabelKeys: [pod-template-hash]
 {{- end }}
 
 {{/* The rules for pods and workloads leave these namespaces alone. */}}

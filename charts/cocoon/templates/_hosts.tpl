@@ -1,17 +1,13 @@
-{{/* `hosts` is absent after `helm upgrade --reuse-values`. */}}
+{{/* Hosts whose agents run outside the chart are always prepared by hand. */}}
 {{- define "cocoon.hosts.enabled" -}}
-{{- if (.Values.hosts | default dict).prepare }}yes{{ end -}}
+{{- if and .Values.hosts.prepare .Values.node.enabled }}yes{{ end -}}
 {{- end }}
 
 {{- define "cocoon.hosts.range" -}}
-{{- if not .Values.hosts.directory }}
-{{- fail "hosts.prepare needs the chart's default values: upgrade with --reset-then-reuse-values, not --reuse-values" }}
-{{- else if eq .Values.hosts.directory (clean .Values.node.rootDirectory) }}
+{{- if eq .Values.hosts.directory (clean .Values.node.rootDirectory) }}
 {{- fail "hosts.directory must differ from node.rootDirectory" }}
-{{- else if not .Values.node.enabled }}
-{{- fail "hosts.prepare needs node.enabled: hosts without the DaemonSet are prepared by hand" }}
 {{- end }}
-{{- $range := first (.Values.node.guestNetwork.cidrs | default list) | default "" }}
+{{- $range := include "cocoon.guestNetwork.cidrs" . | splitList "," | first }}
 {{- if not (regexMatch "^[1-9][0-9]{0,2}([.][0-9]{1,3}){3}/([89]|1[0-9]|2[0-2])$" $range) }}
 {{- fail "hosts.prepare gives each host a /22 of the first entry of node.guestNetwork.cidrs: set that to an unused IPv4 range from /8 to /22, such as 10.92.0.0/14" }}
 {{- end }}
@@ -19,17 +15,17 @@
 {{- end }}
 
 {{/* "cli" or "qemu". The Secret of the hosts' network records the fleet's runtime, because it outlasts an uninstall, as
-     the hosts' programs do. Without the annotation, the fleet has the CLI. */}}
+     the hosts' programs do. A Secret without the annotation belongs to a fleet with the CLI. */}}
 {{- define "cocoon.hosts.runtime" -}}
 {{- $namespace := include "cocoon.node.namespace" . }}
 {{- $secret := lookup "v1" "Secret" $namespace "cocoon-host-network" }}
-{{- $recorded := dig "metadata" "annotations" "cocoonstack.io/runtime" "cli" $secret }}
+{{- $recorded := dig "metadata" "annotations" "cocoonstack.io/runtime" (empty $secret | ternary "qemu" "cli") $secret }}
 {{- $wanted := .Values.hosts.runtime | default $recorded }}
 {{- if not (has $recorded (list "cli" "qemu")) }}
 {{- fail (printf "Secret %s/cocoon-host-network: the annotation cocoonstack.io/runtime is %q, but must be cli or qemu" $namespace $recorded) }}
 {{- else if and $secret (ne $wanted $recorded) }}
 {{- fail (printf `hosts.runtime is %[1]s, but the hosts have the runtime %[2]s, and no guest or snapshot can move to another runtime.
-To keep it, run "make host-image HOST_RUNTIME=%[2]s" and push again, or set hosts.runtime=%[2]s if the image has both.
+To keep it, run "make host-image HOST_RUNTIME=%[2]s" and push again, which also sets hosts.runtime=%[2]s.
 To change it, delete all guests and clean the hosts as "Changing the runtime" in docs/reference/hosts.md describes.
 After that, or if no host has been prepared yet, run this and repeat the command:
   kubectl annotate secret -n %[3]s cocoon-host-network --overwrite cocoonstack.io/runtime=%[1]s` $wanted $recorded $namespace) }}

@@ -1,9 +1,8 @@
 {{- if include "cocoon.activator.enabled" . }}
 {{- $o := .Values.operator -}}
 {{- $a := .Values.activator -}}
-{{- /* After `helm upgrade --reuse-values` every value but `enabled` may be absent. */}}
-{{- $replicas := $a.replicas | default 2 | int }}
-{{- $hold := $a.holdTimeoutSeconds | default 120 | int }}
+{{- $replicas := $a.replicas | int }}
+{{- $hold := $a.holdTimeoutSeconds | int }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -40,22 +39,16 @@ spec:
       {{- with $a.tolerations | default $o.tolerations }}
       tolerations: {{- toYaml . | nindent 6 }}
       {{- end }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {app.kubernetes.io/name: cocoon-activator}}
+      {{- include "cocoon.placement" (list . "cocoon-activator" dict) | nindent 6 }}
       containers:
       - name: activator
         image: {{ include "cocoon.image" (list $o.image .) | quote }}
         imagePullPolicy: {{ $o.image.pullPolicy }}
         args:
         - activator
-        - --max-connections={{ $a.maxConnections | default 2048 | int }}
-        - --max-connections-per-set={{ $a.maxConnectionsPerSet | default 256 | int }}
-        - --buffer-bytes={{ $a.bufferBytes | default 65536 | int }}
+        - --max-connections={{ $a.maxConnections | int }}
+        - --max-connections-per-set={{ $a.maxConnectionsPerSet | int }}
+        - --buffer-bytes={{ $a.bufferBytes | int }}
         - --hold-timeout={{ $hold }}s
         - --drain-timeout={{ $hold }}s
         {{- with $o.namespaceCacheMiB }}
@@ -63,12 +56,7 @@ spec:
         {{- end }}
         {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
         - --enforce-network-policy
-        {{- if .Values.node.guestNetwork.isolateNamespaces }}
-        - --isolate-namespaces
-        {{- end }}
-        {{- with .Values.node.guestNetwork.cidrs }}
-        - --guest-cidrs={{ join "," . }}
-        {{- end }}
+        - --guest-cidrs={{ include "cocoon.guestNetwork.cidrs" . }}
         {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
@@ -84,7 +72,7 @@ spec:
         readinessProbe:
           httpGet: {path: /readyz, port: probe}
           periodSeconds: 2
-        resources: {{- toYaml ($a.resources | default $o.resources) | nindent 10 }}
+        resources: {{- toYaml $a.resources | nindent 10 }}
         securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
 {{- if gt $replicas 1 }}
 ---

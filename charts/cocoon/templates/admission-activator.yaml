@@ -1,4 +1,4 @@
-{{- if and (include "cocoon.activator.enabled" .) (include "cocoon.admission.enabled" .) }}
+{{- if .Values.activator.enabled }}
 # The activator takes connections from anywhere, so its right to patch CocoonSets is narrowed to one annotation.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- $isOurs := include "cocoon.writers" . | fromJson | include "cocoon.cel.isOurs" }}
 {{- $operators := uniq (prepend .Values.admission.podCreators (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) }}
 # Only its owner reference makes a set part of a pool or a claim. Without one, the same labels and annotations give it nothing that
@@ -126,4 +125,3 @@ spec:
   - expression: "variables.left{{ $limit }}.all(s, s[0] == 'secrets' ? variables.secretsReadable : variables.configmapsReadable)"
     message: a claim may name at most {{ $limit }} Secrets and ConfigMaps, unless you may get all of the namespace
     reason: Forbidden
-{{- end }}

@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 # One CocoonHibernation for a pod, named after it: contract/01 9.7.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -75,4 +74,3 @@ spec:
   validationActions: [Deny]
   # All of the request's namespace.
   paramRef: {selector: {}, parameterNotFoundAction: Allow}
-{{- end }}

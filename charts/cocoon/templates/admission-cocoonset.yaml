@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- range $kind, $spec := dict "CocoonSet" "?spec" "CocoonPool" "?spec.?template.?spec" }}
 {{- $isPool := eq $kind "CocoonPool" }}
 ---
@@ -118,5 +117,4 @@ spec:
   - expression: size(variables.violations) == 0
     messageExpression: "'{{ if $isPool }}invalid CocoonPool template{{ else }}cocoon-webhook: invalid CocoonSet spec{{ end }}: ' + variables.violations.join('; ')"
     reason: Forbidden
-{{- end }}
 {{- end }}

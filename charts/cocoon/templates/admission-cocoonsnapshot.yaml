@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- $operator := printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace }}
 # The annotation "members" makes a CocoonSnapshot one of the operator's own: a checkpoint, which a lost guest resumes from,
 # or the copy that lets a rollback or a discard go ahead. Users may remove it.
@@ -48,4 +47,3 @@ metadata:
 spec:
   policyName: cocoonsnapshots.validate.cocoonstack.io
   validationActions: [Deny]
-{{- end }}

@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 # Refuses the eviction of a pod whose guest cannot be hibernated. An Eviction does not contain its pod, so the labelled
 # pods of the request's namespace are the policy's parameters. In a namespace without any, every eviction is allowed.
 apiVersion: admissionregistration.k8s.io/v1
@@ -35,4 +34,3 @@ spec:
     selector:
       matchLabels: {cocoonset.cocoonstack.io/refuses-eviction: "true"}
     parameterNotFoundAction: Allow
-{{- end }}

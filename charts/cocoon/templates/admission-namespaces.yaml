@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 # Where users create their own namespaces, the right to write one must not give them the snapshots of a deleted one.
 {{ include "cocoon.policy" (list . "namespaces.writers.cocoonstack.io") }}
 spec:
@@ -19,4 +18,3 @@ spec:
   - expression: authorizer.group('cocoonset.cocoonstack.io').resource('cocoonsets').subresource('status').check('update').allowed()
     message: "annotation owner.cocoonstack.io/adopt-namespaces: only a cluster administrator may write it"
     reason: Forbidden
-{{- end }}

@@ -9,7 +9,7 @@
 {{- range $root.Values.node.extraEnv }}{{ if eq .name "VK_NODE_NAME" }}{{ $name = .value | default "" }}{{ end }}{{ end }}
 {{- $isNameKnown := and $name (not (contains "$(" (replace "$(HOST_NODE_NAME)" "" $name))) }}
 {{- $host := "''" }}
-{{- if and $isNameKnown (ne (toString $root.Values.admission.bindAgentsToHosts) "false") }}
+{{- if and $isNameKnown $root.Values.admission.bindAgentsToHosts }}
 {{- $host = "request.userInfo.?extra[?'authentication.kubernetes.io/node-name'].orValue([''])[0]" }}
 {{- end -}}
 spec:
@@ -41,7 +41,6 @@ spec:
     expression: "variables.node == '' ? 'a virtual Node of cocoon' : 'its own virtual Node, ' + variables.node"
 {{- end }}
 
-{{- if include "cocoon.admission.enabled" . }}
 {{- $table := include "cocoon.writers" . | fromJson }}
 {{- $isOurs := include "cocoon.cel.isOurs" $table }}
 {{ include "cocoon.policy" (list . "pods.node-agent.cocoonstack.io") }}
@@ -176,4 +175,3 @@ spec:
     messageExpression: >-
       variables.closed.join(', ') + ': reserved, because the daemons act on it; only they or a cluster administrator may write it'
     reason: Forbidden
-{{- end }}

@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- $operators := uniq (prepend .Values.admission.podCreators (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) }}
 # A cloud controller deletes a Node that is not Ready and has no instance, and a virtual Node has none. Kubernetes would then
 # delete its pods, and their guests would start elsewhere although they may still run.
@@ -64,4 +63,3 @@ metadata:
 spec:
   policyName: nodes.keep.cocoonstack.io
   validationActions: [Deny]
-{{- end }}

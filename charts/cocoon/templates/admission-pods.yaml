@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- $creators := uniq (concat (list (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) .Values.admission.podCreators) -}}
 # Only the operator creates pods for cocoon nodes, and only for a CocoonSet (contract/01 9.4). admission-writers.yaml
 # checks the updates of such a pod.
@@ -40,4 +39,3 @@ metadata:
 spec:
   policyName: pods.validate.cocoonstack.io
   validationActions: [Deny]
-{{- end }}

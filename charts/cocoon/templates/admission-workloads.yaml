@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 # Scaling down a workload on cocoon nodes would destroy guests that should sleep: contract/01 9.5. The old template decides,
 # so that dropping the toleration in the same change does not help.
 apiVersion: admissionregistration.k8s.io/v1
@@ -81,6 +80,5 @@ spec:
   policyName: {{ $plural }}.scale.cocoonstack.io
   validationActions: [Deny]
   paramRef: {selector: {}, parameterNotFoundAction: Allow}
-{{- end }}
 {{- end }}
 {{- end }}

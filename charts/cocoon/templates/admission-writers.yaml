@@ -1,4 +1,3 @@
-{{- if include "cocoon.admission.enabled" . }}
 {{- $table := include "cocoon.writers" . | fromJson }}
 {{- $isOurs := include "cocoon.cel.isOurs" $table }}
 {{- $operators := uniq (prepend .Values.admission.podCreators (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) }}
@@ -102,5 +101,4 @@ spec:
       request.?subResource.orValue('') != 'status' || !variables.checksFields || variables.mayPatchStatus || variables.mayUpdateStatus
     message: "status: {{ $why }}"
     reason: Forbidden
-{{- end }}
 {{- end }}

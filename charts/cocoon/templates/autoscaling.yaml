@@ -1,4 +1,4 @@
-{{- $pools := (.Values.autoscaling | default dict).nodePools }}
+{{- $pools := .Values.autoscaling.nodePools }}
 {{- if $pools }}
 {{- if not (include "cocoon.followsHosts" .) }}
 {{- fail "autoscaling.nodePools needs node.followHost: without it, an autoscaler would remove hosts that have guests" }}

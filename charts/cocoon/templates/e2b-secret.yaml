@@ -57,7 +57,7 @@ securityContext: {{- include "cocoon.restricted.pod" . | nindent 2 }}
 containers:
 - name: generate
   image: {{ include "cocoon.e2b.image" . | quote }}
-  imagePullPolicy: {{ (.Values.e2b.image).pullPolicy | default "IfNotPresent" }}
+  imagePullPolicy: {{ .Values.e2b.image.pullPolicy }}
   resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
   securityContext: {{- include "cocoon.restricted.container" . | nindent 4 }}
   workingDir: /var/run/secrets/kubernetes.io/serviceaccount

@@ -2,10 +2,8 @@
 {{- $operator := .Values.operator }}
 {{- $e2b := .Values.e2b }}
 {{- $domain := required "e2b.enabled needs e2b.domain, such as sandboxes.example: the clients' E2B_DOMAIN" $e2b.domain }}
-{{- /* After `helm upgrade --reuse-values` every other value may be absent. */}}
-{{- $replicas := $e2b.replicas | default 2 | int }}
-{{- $resources := $e2b.resources | default (fromYaml "{requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 1Gi}}") }}
-{{- $service := $e2b.service | default dict }}
+{{- $replicas := $e2b.replicas | int }}
+{{- $service := $e2b.service }}
 {{- $scheme := empty $e2b.tlsSecret | ternary "http" "https" }}
 apiVersion: apps/v1
 kind: Deployment
@@ -39,17 +37,11 @@ spec:
       {{- with $e2b.tolerations | default $operator.tolerations }}
       tolerations: {{- toYaml . | nindent 6 }}
       {{- end }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {app.kubernetes.io/name: cocoon-e2b}}
+      {{- include "cocoon.placement" (list . "cocoon-e2b" dict) | nindent 6 }}
       containers:
       - name: server
         image: {{ include "cocoon.e2b.image" . | quote }}
-        imagePullPolicy: {{ ($e2b.image).pullPolicy | default "IfNotPresent" }}
+        imagePullPolicy: {{ $e2b.image.pullPolicy }}
         args:
         - serve
         - --listen=0.0.0.0:8080
@@ -76,7 +68,7 @@ spec:
           preStop:
             # Accepts connections until the Service has stopped sending them.
             exec: {command: [/usr/bin/python3, -I, -S, -c, "import time; time.sleep(5)"]}
-        resources: {{- toYaml $resources | nindent 10 }}
+        resources: {{- toYaml $e2b.resources | nindent 10 }}
         securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
         volumeMounts:
         - {name: secret, mountPath: /etc/cocoon/e2b, readOnly: true}

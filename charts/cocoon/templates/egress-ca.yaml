@@ -33,7 +33,6 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: vk-cocoon-egress-ca}
 subjects:
 - {kind: ServiceAccount, name: vk-cocoon, namespace: {{ include "cocoon.node.namespace" . }}}
-{{- if include "cocoon.admission.enabled" . }}
 ---
 {{ include "cocoon.policy" (list . "secrets.node-agent.cocoonstack.io") }}
 {{ include "cocoon.agent.spec" (list . "" "UPDATE" "secrets") }}
@@ -47,5 +46,4 @@ subjects:
       size(dyn(oldObject).?data[?'tls.key'].orValue('')) == 0
     message: "a node agent may only write the first CA into this Secret; a cluster administrator can rotate it"
     reason: Forbidden
-{{- end }}
 {{- end }}

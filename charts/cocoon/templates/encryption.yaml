@@ -6,9 +6,6 @@
 {{- if eq $.Values.registry.url "none" }}
 {{- fail "encryption.mode needs a registry: snapshots on the hosts are not encrypted" }}
 {{- end }}
-{{- if and (eq $mode "Encrypt") $.Values.node.peerAllowPlaintext }}
-{{- fail "encryption.mode=Encrypt excludes node.peerAllowPlaintext, which serves snapshots in plain text" }}
-{{- end }}
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -10,9 +10,7 @@ metadata:
   labels: {{- $labels | nindent 4 }}
   annotations:
     {{- include "cocoon.keep" . | nindent 4 }}
-    {{- if eq (include "cocoon.hosts.runtime" .) "qemu" }}
-    cocoonstack.io/runtime: qemu
-    {{- end }}
+    cocoonstack.io/runtime: {{ include "cocoon.hosts.runtime" . }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -70,6 +68,9 @@ subjects:
 {{- end }}
 {{- end }}
 {{- if .Values.node.approveCertificates }}
+{{- if not .Values.hosts.nodeCIDRs }}
+{{- fail "node.approveCertificates needs hosts.nodeCIDRs, or a VM host could get a certificate for any address. Set it to the IPv4 ranges of your nodes, without a load balancer of the API server, as in --set 'hosts.nodeCIDRs={10.0.0.0/24}'. Or set node.approveCertificates=false, and approve the agents' requests with `kubectl certificate approve`" }}
+{{- end }}
 ---
 # Kubernetes cannot limit this to virtual Nodes: whoever has the operator's token can approve any kubelet's certificate.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -51,13 +51,13 @@ spec:
       hostPID: true
       enableServiceLinks: false
       # The time for hibernating the VMs when the host shuts down. A restart of the agent takes about 30 s at most.
-      terminationGracePeriodSeconds: {{ $n.terminationGracePeriodSeconds | default 600 }}
+      terminationGracePeriodSeconds: {{ $n.terminationGracePeriodSeconds }}
       {{- with $prepared | empty | ternary $selector (omit $selector "cocoonstack.io/vm-host") }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
       tolerations:
       # Only the agent can move the guests off a host that an autoscaler drains, or disconnect the old VMs of a host that was
-      # failed over while it ran. These are not values, so neither node.tolerations nor --reuse-values can drop them.
+      # failed over while it ran. These are not values, so node.tolerations cannot drop them.
       - {key: karpenter.sh/disrupted, operator: Exists}
       - {key: karpenter.sh/disruption, operator: Exists}
       - {key: ToBeDeletedByClusterAutoscaler, operator: Exists}
@@ -93,64 +93,53 @@ spec:
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         # A Node of its own beside that of the host's kubelet (decision 69).
         - {name: VK_NODE_NAME, value: "{{ $n.namePrefix }}$(HOST_NODE_NAME){{ $n.nameSuffix }}"}
-        {{- if (.Values.autoscaling | default dict).nodePools }}
+        {{- if .Values.autoscaling.nodePools }}
         - {name: VK_AUTOSCALING, value: "true"}
         {{- end }}
         {{- if include "cocoon.followsHosts" . }}
         - {name: VK_HOST_NODE_NAME, value: "$(HOST_NODE_NAME)"}
         {{- end }}
-        {{- if ne (toString $n.hibernateOnShutdown) "false" }}
-        - {name: VK_HIBERNATE_ON_SHUTDOWN, value: "true"}
+        {{- if not $n.hibernateOnShutdown }}
+        - {name: VK_HIBERNATE_ON_SHUTDOWN, value: "false"}
         {{- end }}
         - name: VK_NODE_IP
           valueFrom: {fieldRef: {fieldPath: status.hostIP}}
         - {name: VK_HOST_NAMESPACES, value: "1"}
         - {name: VK_NODE_POOL, value: {{ $n.pool | quote }}}
         - {name: VK_SNAPSHOT_CPU_CLASS, value: {{ $n.snapshotCpuClass | quote }}}
-        {{- if ne ($n.cpuModel | default "host") "host" }}
+        {{- if ne $n.cpuModel "host" }}
         - {name: COCOON_QEMU_CPU_MODEL, value: {{ $n.cpuModel | quote }}}
         {{- end }}
         - {name: VK_KUBELET_PORT, value: {{ $n.kubeletPort | quote }}}
         - {name: VK_METRICS_ADDR, value: ":{{ $n.metricsPort }}"}
         - {name: VK_PEER_ADDR, value: ":{{ $n.peerPort }}"}
-        {{- if $n.peerAllowPlaintext }}
-        - {name: VK_PEER_ALLOW_PLAINTEXT, value: "true"}
-        {{- end }}
         {{- if or $n.servingCertificateRequest $n.approveCertificates }}
         - {name: VK_SERVING_CSR, value: "1"}
         {{- end }}
         - {name: VK_LOG_LEVEL, value: {{ $n.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $n.logFormat | quote }}}
         - {name: VK_RESERVE_PERCENT, value: {{ $n.reservePercent | quote }}}
-        - {name: VK_ORPHAN_POLICY, value: {{ $n.orphanPolicy | quote }}}
-        - {name: VK_RESTORE_MODE, value: {{ eq $n.restoreMode "auto" | ternary ($isQemu | ternary "mmap" "copy") $n.restoreMode | quote }}}
-        {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
-        - {name: SNAPSHOT_FORMAT, value: v3}
+        {{- if ne $n.restoreMode "auto" }}
+        - {name: VK_RESTORE_MODE, value: {{ $n.restoreMode }}}
         {{- end }}
-        {{- $baseCheck := $n.snapshotBaseCheck | default "content" }}
-        {{- range $n.extraEnv }}{{ if eq .name "SNAPSHOT_BASE_CHECK" }}{{ $baseCheck = "content" }}{{ end }}{{ end }}
-        {{- if ne $baseCheck "content" }}
-        - {name: SNAPSHOT_BASE_CHECK, value: {{ $baseCheck }}}
+        {{- if ne $n.snapshotBaseCheck "deferred" }}
+        - {name: SNAPSHOT_BASE_CHECK, value: {{ $n.snapshotBaseCheck }}}
         {{- end }}
-        {{- if eq (toString $n.checkpointReadBack) "daily" }}
+        {{- if eq $n.checkpointReadBack "daily" }}
         - {name: SNAPSHOT_CHECKPOINT_READ_BACK, value: daily}
         {{- end }}
         {{- with include "cocoon.encryption.mode" . }}
         - {name: SNAPSHOT_ENCRYPTION, value: {{ . }}}
         - {name: SNAPSHOT_KEY_NAMESPACE, value: {{ include "cocoon.encryption.namespace" $ | quote }}}
         {{- end }}
-        {{- with $n.cloudImagePassword }}
-        - {name: VK_CLOUD_IMAGE_PASSWORD, value: {{ . | quote }}}
-        {{- end }}
         {{- with $n.hibernateMethod }}
         - {name: VK_HIBERNATE_METHOD, value: {{ . | quote }}}
         {{- end }}
-        {{- /* Absent after `helm upgrade --reuse-values`, which means true. */}}
-        {{- if eq (toString $n.snapshotOwnerCheck) "false" }}
+        {{- if not $n.snapshotOwnerCheck }}
         - {name: VK_SNAPSHOT_OWNER_CHECK, value: "false"}
         {{- end }}
         {{- range $list, $name := dict "vmNames" "VK_ALLOWED_VM_NAMES" "directories" "VK_ALLOWED_DIRECTORIES" "imageURLs" "VK_ALLOWED_IMAGE_URLS" "imageRegistries" "VK_ALLOWED_IMAGE_REGISTRIES" "networks" "VK_ALLOWED_NETWORKS" "staticIPs" "VK_ALLOWED_STATIC_IPS" }}
-        {{- with get ($n.allowed | default dict) $list }}
+        {{- with get $n.allowed $list }}
         - {name: {{ $name }}, value: {{ join "," . | quote }}}
         {{- end }}
         {{- end }}

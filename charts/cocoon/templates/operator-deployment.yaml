@@ -1,8 +1,4 @@
 {{- $o := .Values.operator -}}
-{{- /* `helm template` prints no NOTES.txt. */ -}}
-{{- with include "cocoon.admission.warning" . -}}
-# {{ . }}
-{{ end -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -41,15 +37,7 @@ spec:
       {{- with $o.tolerations }}
       tolerations: {{- toYaml . | nindent 6 }}
       {{- end }}
-      affinity:
-        {{- with $o.affinity }}{{ toYaml . | nindent 8 }}{{ else }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector: {matchLabels: {app.kubernetes.io/name: cocoon-operator}}
-        {{- end }}
+      {{- include "cocoon.placement" (list . "cocoon-operator" $o.affinity) | nindent 6 }}
       containers:
       - name: manager
         image: {{ include "cocoon.image" (list $o.image .) | quote }}
@@ -66,7 +54,7 @@ spec:
         {{- /* doctor reads it too, to find the DaemonSets. */}}
         - --node-namespace={{ include "cocoon.node.namespace" . }}
         {{- if or (include "cocoon.hosts.enabled" .) .Values.node.approveCertificates }}
-        {{- with (.Values.hosts | default dict).nodeCIDRs }}
+        {{- with .Values.hosts.nodeCIDRs }}
         - --node-cidrs={{ join "," . }}
         {{- end }}
         {{- end }}
@@ -81,7 +69,7 @@ spec:
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}
-        {{- if (.Values.autoscaling | default dict).nodePools }}
+        {{- if .Values.autoscaling.nodePools }}
         - {name: AUTOSCALING, value: "true"}
         {{- end }}
         {{- if include "cocoon.followsHosts" . }}
@@ -90,9 +78,7 @@ spec:
         {{- if include "cocoon.activator.enabled" . }}
         - {name: ACTIVATOR_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
-        {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
-        - {name: REQUIRE_GUEST_FIREWALL, value: "true"}
-        {{- end }}
+        - {name: REQUIRE_GUEST_FIREWALL, value: {{ eq (include "cocoon.guestNetwork.mode" .) "Enforce" | quote }}}
         {{- if eq (include "cocoon.encryption.mode" .) "Encrypt" }}
         - {name: REQUIRE_ENCRYPTION, value: "true"}
         {{- end }}
@@ -128,19 +114,9 @@ spec:
           initialDelaySeconds: 1
           periodSeconds: 5
         resources: {{- toYaml $o.resources | nindent 10 }}
-        {{- $security := include "cocoon.restricted.container" . | fromYaml }}
-        {{- $mounts := include "cocoon.registry.mounts" . | fromYamlArray }}
-        {{- $volumes := include "cocoon.registry.volumes" . | fromYamlArray }}
-        {{- /* The conversion of a v3 snapshot to :latest needs /tmp. With an emptyDir, a drain would need an extra flag. */}}
-        {{- if $o.tmpVolume }}
-        {{- $mounts = append $mounts (dict "name" "tmp" "mountPath" "/tmp") }}
-        {{- $volumes = append $volumes (merge (dict "name" "tmp") $o.tmpVolume) }}
-        {{- else if eq (.Values.node.snapshotFormat | default "auto") "v3" }}
-        {{- $_ := set $security "readOnlyRootFilesystem" false }}
-        {{- end }}
-        securityContext: {{- toYaml $security | nindent 10 }}
-        volumeMounts: {{ toJson $mounts }}
-      volumes: {{ toJson $volumes }}
+        securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
+        volumeMounts: {{ include "cocoon.registry.mounts" . | fromYamlArray | toJson }}
+      volumes: {{ include "cocoon.registry.volumes" . | fromYamlArray | toJson }}
 ---
 {{- if and $o.podDisruptionBudget (gt (int $o.replicas) 1) }}
 apiVersion: policy/v1

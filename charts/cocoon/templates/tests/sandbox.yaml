@@ -1,4 +1,4 @@
-{{- if (.Values.test | default dict).image }}
+{{- if .Values.test.image }}
 {{- $labels := include "cocoon.labels" . -}}
 # For the guest of `helm test`, so that the test has no right in a namespace of users.
 apiVersion: v1

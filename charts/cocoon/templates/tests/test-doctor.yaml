@@ -32,8 +32,7 @@ spec:
     imagePullPolicy: {{ $o.image.pullPolicy }}
     command: [/usr/local/bin/kubectl-cocoon]
     # Right after an installation, the leader and the virtual Nodes may need a few more seconds.
-    # The values may pin the image of an earlier release, which would refuse --skip=drain.
-    {{- with (.Values.test | default dict).image }}
+    {{- with .Values.test.image }}
     args: [doctor, "--namespace={{ $.Release.Namespace }}", --direct-kubelet, --wait, --timeout=3m,
            {{ printf "--sandbox=%s" . | quote }}, {{ printf "--node-pool=%s" $.Values.node.pool | quote }}]
     {{- else }}

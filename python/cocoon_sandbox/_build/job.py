@@ -30,7 +30,8 @@ class Job:
     """Reads the Dockerfile, and raises BuildError for what it does not support. Nothing starts before run()."""
 
     def __init__(self, directory: pathlib.Path, dockerfile: pathlib.Path, arguments: Mapping[str, str], *,
-                 target: str | None, keeps_processes: bool, has_systemd: bool, command: str | None, ready: str | None) -> None:
+                 target: str | None, has_systemd: bool, command: str | None, ready: str | None, keeps_processes: bool = False,
+                 deadline: Deadline | None = None) -> None:
         try:
             from .context import Context
             from .dockerfile import Recipe

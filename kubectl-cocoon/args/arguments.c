@@ -11,8 +11,8 @@
 #define SIZE_BYTES_MIN (INT64_C(1) << 20) /* a smaller size means that its unit is missing */
 
 const char *kc_check_name(enum kc_check check) {
-    static const char *const names[KC_CHECK_COUNT] = {
-        "crds", "operator", "nodes", "cli", "kubelet", "registry", "network", "drain", "back-to-go", "keys", "sandbox"};
+    static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",   "cli",  "kubelet", "registry",
+                                                      "network", "drain",    "upgrade", "keys", "sandbox"};
 
     return names[check];
 }
@@ -171,7 +171,7 @@ static int add_skips(struct kc_arguments *arguments, const char *value, struct c
         enum kc_check check = KC_CHECK_CRDS;
         while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
             check++;
-        if (check >= KC_CHECK_BACK_TO_GO)
+        if (check >= KC_CHECK_UPGRADE)
             return cc_err_set(err, CC_INVALID,
                               "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry,network,drain",
                               value);
@@ -237,7 +237,7 @@ static const struct flag flags[] = {
     {"keys", .offset = AT(keys)},
     {"sandbox", .offset = AT(sandbox)},
     {"node-pool", .offset = AT(node_pool)},
-    {"back-to-go", .is_switch = true, .offset = AT(back_to_go)},
+    {"upgrade", .offset = AT(upgrade)},
     {"client", .is_switch = true, .offset = AT(client)},
     {"kubeconfig", .offset = AT(connection.kubeconfig)},
     {"context", .offset = AT(connection.context)},
@@ -614,8 +614,8 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "--keys belongs to doctor, takes a namespace and needs the check registry");
     if (arguments->sandbox ? command != KC_DOCTOR : arguments->node_pool != NULL)
         return cc_err_set(err, CC_INVALID, "--sandbox belongs to doctor, and --node-pool to --sandbox");
-    if (arguments->back_to_go && command != KC_DOCTOR)
-        return cc_err_set(err, CC_INVALID, "--back-to-go belongs to doctor");
+    if (arguments->upgrade && command != KC_DOCTOR)
+        return cc_err_set(err, CC_INVALID, "--upgrade belongs to doctor");
     if (arguments->dry_run && command == KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "doctor has no dry run; with --skip=registry it writes nothing");
     return check_connection(&arguments->connection, err);

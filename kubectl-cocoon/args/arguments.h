@@ -47,11 +47,11 @@ enum kc_check {
     KC_CHECK_CLI,
     KC_CHECK_KUBELET,
     KC_CHECK_REGISTRY,
-    KC_CHECK_NETWORK,    /* not without KC_CHECK_NODES */
-    KC_CHECK_DRAIN,      /* likewise */
-    KC_CHECK_BACK_TO_GO, /* only with --back-to-go */
-    KC_CHECK_KEYS,       /* only with --keys */
-    KC_CHECK_SANDBOX,    /* only with --sandbox */
+    KC_CHECK_NETWORK, /* not without KC_CHECK_NODES */
+    KC_CHECK_DRAIN,   /* likewise */
+    KC_CHECK_UPGRADE, /* only with --upgrade, and then alone */
+    KC_CHECK_KEYS,    /* only with --keys */
+    KC_CHECK_SANDBOX, /* only with --sandbox */
 };
 #define KC_CHECK_COUNT (KC_CHECK_SANDBOX + 1)
 const char *kc_check_name(enum kc_check check);
@@ -111,7 +111,7 @@ struct kc_arguments {
     bool direct_kubelet;             /* doctor */
     const char *keys;                /* doctor: their namespace; NULL = not checked */
     const char *sandbox, *node_pool; /* doctor: an image to boot, and where; each may be NULL */
-    bool back_to_go;                 /* doctor */
+    const char *upgrade;             /* doctor: a file of manifests; NULL = not checked */
     bool client;                     /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */

@@ -166,7 +166,7 @@ static const struct {
      "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
      "      --sandbox IMAGE      doctor: also boot, hibernate and resume a guest in the namespace cocoon-test\n"
      "      --node-pool NAME     doctor: the node pool of that guest\n"
-     "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"},
+     "      --upgrade FILE       doctor: only check an upgrade to this output of `helm template`\n"},
 };
 
 static const char CLOSING[] =

@@ -309,7 +309,7 @@ START_TEST(arguments__refused) {
         {"status --as=a\r\nb", "control character"},
         {"status --user=a", "select both with --context"},
         {"status --client-key=k", "must be given together"},
-        {"status --back-to-go", "belongs to doctor"},
+        {"status --upgrade next.yaml", "belongs to doctor"},
         {"status --skip=cli", "belong to doctor"},
         {"doctor --skip=cli,dns", "the checks are"},
         {"doctor --dry-run", "--skip=registry"},

@@ -413,7 +413,7 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
           pod_labels: Variables | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
           command: str | None = None, ready: str | None = None, force: bool = False,
           on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600, namespace: str | None = None,
-          api_client: ApiClient | None = None, target: str | None = None, keep_processes: bool = True,
+          api_client: ApiClient | None = None, target: str | None = None, keep_processes: bool = False,
           systemd: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
     An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
@@ -421,9 +421,9 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
-    `target` names the stage to build. With keep_processes=False, the processes of a RUN end with it, as in Docker.
-    The other options are those of create(), and apply to the build and to its sandboxes.
-    See docs/reference/builds.md."""
+    `target` names the stage to build. The processes of a RUN end with it, as in Docker, so `keep_processes` must be
+    false. `timeout` includes planning. The other options are those of create(), and apply to the build and to its
+    sandboxes. See docs/reference/builds.md."""
     return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
                                   pod_labels=pod_labels, credentials=credentials, domains=domains, command=command,
                                   ready=ready, force=force, on_log=on_log, timeout=timeout, namespace=namespace,

@@ -304,20 +304,23 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
                 domains: Names = None, command: str | None = None, ready: str | None = None, force: bool = False,
                 on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600,
                 namespace: str | None = None, api_client: ApiClient | None = None, target: str | None = None,
-                keep_processes: bool = True, systemd: bool = False) -> str:
+                keep_processes: bool = False, systemd: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
     An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
 
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
-    `target` names the stage to build. With keep_processes=False, the processes of a RUN end with it, as in Docker.
-    The other options are those of create(), and apply to the build and to its sandboxes.
-    See docs/reference/builds.md."""
+    `target` names the stage to build. The processes of a RUN end with it, as in Docker, so `keep_processes` must be
+    false. `timeout` includes planning. The other options are those of create(), and apply to the build and to its
+    sandboxes. See docs/reference/builds.md."""
+    if keep_processes:
+        raise ValueError("build: keep_processes=True is no longer supported, because the processes of a RUN end with it; "
+                         "start a server with command=, or enable its unit and pass systemd=True")
     directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
     deadline = Deadline(f"build {directory}", timeout)
     job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, target=target, command=command,
-                                    ready=ready, keeps_processes=keep_processes, has_systemd=systemd), deadline)
+                                    ready=ready, has_systemd=systemd, deadline=deadline), deadline)
 
     def spec_for(image: str) -> Object:
         return _specs.booting(image, cpu, memory, agent_settings(cpu is not None), _specs.labels(pod_labels), spec,

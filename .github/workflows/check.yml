@@ -45,6 +45,8 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
+      # Ubuntu's AppArmor denies user namespaces to ordinary users, even in this container, and the suite jail needs one.
+      - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       # It also loads br_netfilter, which the tests of the firewall need.
       - run: make up-test ONLY="cancelled first"
       # Without KVM, the tests would emulate their guests and pass.

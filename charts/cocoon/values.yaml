@@ -20,7 +20,8 @@ clusterId: ""
 # Encrypts snapshots; see docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
 encryption:
   # Encrypt: with a key for each namespace. DecryptOnly: new snapshots are plain. "Off": no access to keys.
-  mode: "Off"
+  # Empty means Off, but an upgrade of a fleet that has keys is then refused.
+  mode: ""
   keyNamespace: cocoon-keys   # a namespace that is created for the keys alone, and never deleted
 
 imagePullSecrets: []          # the pull Secrets for all images, as [{name: ...}]

@@ -63,8 +63,7 @@ spec:
       'vm.cocoonstack.io/name' in variables.annotationsBefore || !oldObject.?status.?startTime.hasValue())
     messageExpression: "'spec.nodeName: a node agent may write only the pods of ' + variables.own"
     reason: Forbidden
-  # The Go agent writes the whole pod with its status, by a right that the chart does not grant.
-  - expression: size(variables.closed) == 0 || authorizer.group('').resource('pods').subresource('status').check('update').allowed()
+  - expression: size(variables.closed) == 0
     messageExpression: >-
       variables.closed.join(', ') + ': a node agent may write only the status and its own annotations; the rest is for the operator'
     reason: Forbidden

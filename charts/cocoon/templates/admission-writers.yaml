@@ -42,7 +42,7 @@ spec:
   {{- end }}
   variables:
   # Writers are recognised by a right in all namespaces, which no owner of one namespace can grant. That covers the garbage
-  # collector, backup tools and the Go daemons, whatever their accounts are called. The chart's own accounts may only patch.
+  # collector and backup tools, whatever their accounts are called. The chart's own accounts may only patch.
   - name: mayUpdateStatus
     expression: authorizer.group('{{ $group }}').resource('{{ $plural }}').subresource('status').check('update').allowed()
   - name: mayPatchStatus

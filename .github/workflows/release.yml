@@ -37,7 +37,7 @@ jobs:
       # The images get this system's libraries, and Debian serves only the sources of current versions.
       - run: apt-get -q update && apt-get -qy upgrade
       # Without the cocoon CLI and Cloud Hypervisor, whose licence texts the image lacks.
-      - run: make release HOST_RUNTIME=qemu
+      - run: make release
       - run: hack/release-sources
       - uses: actions/upload-artifact@v6
         with:

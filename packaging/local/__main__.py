@@ -11,7 +11,7 @@ import sys
 import time
 from typing import IO
 
-from . import access, build, image, kernel, lifecycle, root, systemd
+from . import access, build, image, kernel, lifecycle, root, runtime, systemd
 from .commands import REPO, RUN, SYSTEM_PATH, Failure, say
 from .data import Data
 
@@ -33,6 +33,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--data", default=os.environ.get("COCOON_DATA") or DEFAULT_DATA)
     parser.add_argument("--image", default=os.environ.get("IMAGE", ""))
     parser.add_argument("--e2b", default=os.environ.get("E2B", ""))
+    parser.add_argument("--runtime", default=os.environ.get("HOST_RUNTIME", ""))
     parser.add_argument("--delete", default="")
     parser.add_argument("--parts", type=json.loads, help="set by the unprivileged half for the privileged one")
     return parser.parse_args()
@@ -63,22 +64,23 @@ def unprivileged(options: argparse.Namespace) -> None:
         if data.root.is_relative_to(REPO):
             raise Failure(f"COCOON_DATA={data.root}: cleaning the checkout would delete the guests; use a directory outside it")
         image.check(options.image)
+        runtime.check(data, options.runtime)
         if not data.exists:
             kernel.require(build.as_root())
-        parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options))
-    verb, name, e2b = options.verb, options.image, f"--e2b={options.e2b}"
+        parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options), runtime.wanted(data, options.runtime))
+    verb, name, choices = options.verb, options.image, (f"--e2b={options.e2b}", f"--runtime={options.runtime}")
     if verb == "up" and image.may_be_local(name):
-        if status := subprocess.Popen(_as_root(data, "start", parts, "--image=", e2b)).wait():
+        if status := subprocess.Popen(_as_root(data, "start", parts, "--image=", *choices)).wait():
             sys.exit(status)
         verb, name = "fill", image.load(Data(options.data), name)
-    words = _as_root(data, verb, parts, f"--image={name}", f"--delete={options.delete}", e2b)
+    words = _as_root(data, verb, parts, f"--image={name}", f"--delete={options.delete}", *choices)
     os.execvp(words[0], words)
 
 
 def _up(data: Data, options: argparse.Namespace) -> None:
     if options.verb != "fill":
         lifecycle.start(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image,
-                        _wants_e2b(data, options))
+                        _wants_e2b(data, options), options.runtime)
     if options.verb != "start":
         lifecycle.fill(data, options.image)
         # WSL allows a shutdown only 10 seconds, which is too short to save the guests.

@@ -8,7 +8,7 @@ import shutil
 import time
 from collections.abc import Callable
 
-from . import pool, resident, runtime
+from . import pool, resident
 from .commands import NETWORK_VARIABLES, REPO, Failure, run, say, succeeds
 from .data import Data, read
 
@@ -89,8 +89,8 @@ def _unpack(program: str, folder: pathlib.Path) -> str:
     return str(path)
 
 
-def _packages(data: Data, folder: str) -> Parts:
-    run(REPO / "hack/deps", "up-qemu" if runtime.needs_qemu(data) else "up")
+def _packages(data: Data, folder: str, runtime: str) -> Parts:
+    run(REPO / "hack/deps", "up-qemu" if runtime == "qemu" else "up")
     return {name: shutil.which(name) or _unpack(name, REPO / folder / "packages") for name in DEBIAN if not (data.bin / name).exists()}
 
 
@@ -110,10 +110,10 @@ def _run_all(jobs: dict[str, Callable[[], Parts]]) -> Parts:
     return parts
 
 
-def missing_parts(data: Data, folder: str, image: str, wants_e2b: bool = False) -> Parts:
+def missing_parts(data: Data, folder: str, image: str, wants_e2b: bool = False, runtime: str = "qemu") -> Parts:
     """`folder` is the Makefile's BUILD. Servers of other projects are never replaced, since their data depends on their version."""
     sources = _sources_digest()
-    jobs: dict[str, Callable[[], Parts]] = {"packages": lambda: _packages(data, folder)}
+    jobs: dict[str, Callable[[], Parts]] = {"packages": lambda: _packages(data, folder, runtime)}
     if sources != data.state.sources:
         jobs |= {"Cocoon's programs": lambda: _compile(folder), "the guests' kernel": _kernel}
     if sources != data.state.sources or not (data.client / "bin/python").exists():

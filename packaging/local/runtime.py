@@ -1,4 +1,4 @@
-"""The program that runs the VMs: the cocoon CLI, or cocoon-qemu."""
+"""The program that runs the VMs: cocoon-qemu, or on request the cocoon CLI."""
 import json
 import os
 import pathlib
@@ -24,7 +24,7 @@ def _has_flag(flag: str, *words: str) -> bool:
     return flag.encode() in done.stdout + done.stderr
 
 
-def cli_obstacle() -> str:
+def _cli_obstacle() -> str:
     """Why the cocoon CLI is not usable; empty if it is."""
     if root.is_inside():
         return "the Debian 13 root cannot run it"
@@ -42,8 +42,14 @@ def cli_obstacle() -> str:
     return ""
 
 
-def needs_qemu(data: Data) -> bool:
-    return not data.state.cli and bool(data.state.accelerator or cli_obstacle())
+def wanted(data: Data, requested: str) -> str:
+    """qemu or cli. An installation keeps its runtime, since a snapshot resumes only on the one that took it."""
+    recorded = "cli" if data.state.cli else "qemu" if data.state.accelerator else ""
+    if requested not in ("", "qemu", "cli"):
+        raise Failure(f"HOST_RUNTIME={requested}: must be qemu or cli")
+    if recorded and requested not in ("", recorded):
+        raise Failure(f"HOST_RUNTIME={requested}: the guests in {data.root} have the runtime {recorded}; set another COCOON_DATA")
+    return recorded or requested or "qemu"
 
 
 def program(data: Data) -> str:
@@ -77,17 +83,18 @@ def _choose_accelerator(data: Data) -> None:
     data.state.accelerator = "tcg" if obstacle else "kvm"
 
 
-def choose(data: Data) -> None:
-    """The runtime is chosen once, since a snapshot resumes only on the one that took it."""
-    state = data.state
-    if not state.accelerator:
-        obstacle = cli_obstacle()
-        if obstacle and state.cli:
-            raise Failure(f"the guests in {data.root} need the cocoon CLI, but {obstacle}; correct that, "
-                          "or set another COCOON_DATA")
-        state.cli = "" if obstacle else str(shutil.which("cocoon", path=SYSTEM_PATH))
-        say(f"The cocoon CLI is not usable: {obstacle}" if obstacle else f"Runtime: the cocoon CLI, {state.cli}")
-    if not state.cli:
+def check(data: Data, requested: str) -> None:
+    """Fails before anything is built or created."""
+    if wanted(data, requested) == "cli" and (obstacle := _cli_obstacle()):
+        raise Failure(f"the guests in {data.root} need the cocoon CLI, but {obstacle}; correct that, "
+                      f"or {'set another COCOON_DATA' if data.state.cli else 'leave out HOST_RUNTIME=cli'}")
+
+
+def choose(data: Data, requested: str) -> None:
+    if wanted(data, requested) == "cli":
+        data.state.cli = str(shutil.which("cocoon", path=SYSTEM_PATH))
+        say(f"Runtime: the cocoon CLI, {data.state.cli}")
+    else:
         _choose_accelerator(data)
     data.save()
 

@@ -77,10 +77,9 @@ def start_node_agent(data: Data) -> None:
         "VK_COCOON_BIN": runtime.program(data), "VK_COCOON_MACOS_BIN": str(data.bin / "cocoon-macos"),
         "VK_STAGING_DIR": f"{data.private}/staging", "VK_COCOON_SNAPSHOT_DIR": f"{data.vms}/snapshot/localfile",
         "VK_LEASES_PATH": f"{data.vms}/net/leases.json", "VK_COCOON_NET_CONTROL_SOCKET": "none",
-        "VK_HIBERNATE_ON_SHUTDOWN": "always", "SNAPSHOT_FORMAT": "v3", "SNAPSHOT_BASE_CHECK": "deferred",
+        "VK_HIBERNATE_ON_SHUTDOWN": "always", "VK_REQUIRE_KVM": "false",
         "VK_ALLOWED_IMAGE_REGISTRIES": ",".join([registry.images(data), *data.state.local_registries]),
-        "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_CIDRS": data.state.subnet,
-        "VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_DNS_PORT": str(ports["dns"]),
+        "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_CIDRS": data.state.subnet, "VK_GUEST_DNS_PORT": str(ports["dns"]),
         "VK_EGRESS_CA_SECRET": "cocoon-node/cocoon-egress-ca",
         "VK_GUEST_METADATA_CIDRS": ",".join(firewall.closed_networks(data))}
     inputs = f"{network.resolvers()} {data.boot_layer.stat().st_mtime_ns}"

@@ -103,7 +103,7 @@ def downloads(case):
         refuses(collect(COCOON_SHA256="0" * 64), "has the SHA-256")
         refuses(collect(COCOON_VERSION="broken"), "set COCOON to the path")
         refuses(collect(COCOON="/nowhere"), "read /nowhere")
-        refuses(collect(HOST_RUNTIME="kvm"), "must be qemu, cli")
+        refuses(collect(HOST_RUNTIME="kvm"), "must be qemu or cli")
         expect("output after the failures", out.exists(), False)
         succeeds(collect())
     expect("the programs", [(out / name).read_bytes() for name in ("tools/bin/cocoon", "hypervisor/cloud-hypervisor")],

@@ -108,7 +108,7 @@ class Preflight(Scratch):
     def test_older_kernel_without_a_configuration(self):
         self.uname(release="5.10.0-custom")
         self.check(1, "5.18 or later")
-        self.program("bin/cocoon")
+        self.env["HOST_RUNTIME"] = "cli"
         self.check(0)
         self.check(1, "5.18 or later", purpose="up-in-root")
 

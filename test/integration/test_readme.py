@@ -258,8 +258,8 @@ def images():
         registry = Daemon("registry", ["docker-registry", "serve", folder / "registry.yml"], os.environ, folder / "registry.log").start()
         try:
             wait("the registry", 60, lambda: http_get(f"http://{host}/v2/"))
-            text, _, problem = run_block(script, dict(os.environ, VARIANT="release", REGISTRY=f"{host}/acme", COCOON="/bin/true",
-                                                      CLOUD_HYPERVISOR="/bin/true", LOGIN="", VIRTUAL_ENV=name))
+            text, _, problem = run_block(script, dict(os.environ, VARIANT="release", REGISTRY=f"{host}/acme", NODES="10.0.0.0/24",
+                                                      LOGIN="", VIRTUAL_ENV=name))
             named = sorted(set(re.findall(r'^ +image: "?([^"\s]+)', text, re.M)))
             if not problem and [image.split("@")[0] for image in named] != [f"{host}/acme/{name}" for name in ("cocoon-host", *PROGRAMS)]:
                 problem = f"the chart names {named}"

@@ -37,6 +37,7 @@ class BuildCluster(ActivatorCluster):
         if folder != THIS_BUILD:
             self.source, self.crds, self.build = folder / "source", folder / "crds", self.dir / "bin"
             self.build.mkdir()
+            self.env.update(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")  # the defaults of this build
             own = ("cocoon-operator", "vk-cocoon", "cocoon-guest", "cocoon-qemu", "boot-layer.tar")
             for program in (*(folder / name for name in own), THIS_BUILD / "cocoon-sim"):
                 (self.build / program.name).symlink_to(program)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A host that was prepared by hand runs the chart and daemons of 0.3.0, and is upgraded. Its guests and its set-up stay."""
+"""A host that was prepared by hand runs the chart and daemons of 0.7.0 with the simulated CLI, and is upgraded. Its guests and its set-up stay."""
 import os
 import pathlib
 import subprocess
@@ -8,10 +8,11 @@ import sys
 from e2e import CHART, PATIENCE, PREFIX, Walk, run_stages, say, start
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import REPO, wait  # noqa: E402
+from cases import expect_in  # noqa: E402
+from cluster import REPO, Mismatch, wait  # noqa: E402
 from scenario import expect  # noqa: E402
 
-RELEASE, COMMIT = "0.3.0", "d1577f12"
+RELEASE = "0.7.0"
 
 
 def previous_release():
@@ -42,12 +43,11 @@ class Story(Walk):
     def install_the_release(self):
         old = self.machine.dir / "release"
         old.mkdir()
-        subprocess.run(["tar", "-xC", old], input=subprocess.check_output(["git", "-C", REPO, "archive", COMMIT, "charts"]), check=True)
         for file in self.machine.build.iterdir():
-            (old / file.name).symlink_to(previous_release() / file.name if file.name in ("cocoon-operator", "vk-cocoon") else file)
+            (old / file.name).symlink_to(previous_release() / file.name if (previous_release() / file.name).exists() else file)
         self.load(old, "old")
         self.write_values()
-        self.helm("install", "cocoon", old / "charts/cocoon", "-n", "cocoon-system", "--create-namespace", "-f", self.values,
+        self.helm("install", "cocoon", previous_release() / "source/charts/cocoon", "-n", "cocoon-system", "--create-namespace", "-f", self.values,
                   "--set=operator.image.tag=old,node.image.tag=old", "--wait")
         self.scenario.create()
         self.await_firewall()
@@ -66,10 +66,18 @@ class Story(Walk):
         say(f"  {old} to {version()}: {len(before[0])} guests and {len(before[1].splitlines())} lines of set-up are unchanged")
 
     def prepare_by_mistake(self):
+        """The hook refuses the upgrade. Without hooks, the hosts refuse it."""
         before = self.pids()
         self.load(self.machine.build, "host", "cocoon-host")
-        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set=node.guestNetwork.cidrs={10.88.0.0/16}",
-                  f"--set=hosts.prepare=true,hosts.image.repository={PREFIX}/cocoon-host,hosts.image.tag=host")
+        mistake = ("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set=node.guestNetwork.cidrs={10.88.0.0/16}",
+                   f"--set=hosts.prepare=true,hosts.runtime=cli,hosts.image.repository={PREFIX}/cocoon-host,hosts.image.tag=host")
+        try:
+            self.helm(*mistake)
+        except Mismatch:
+            expect_in("the check's log", "hosts.prepare=false", self.machine.kubectl("logs", "-n", "cocoon-system", "job/cocoon-apply-crds"))
+        else:
+            raise Mismatch("the upgrade was not refused")
+        self.helm(*mistake, "--no-hooks")
         for daemon, container, refusal in (("vk-cocoon", "install", "hosts.prepare=false"), ("cocoon-network", "network", "overlaps the route")):
             words = ("logs", "-n", "cocoon-node", f"daemonset/{daemon}", "-c", container)
             wait(f"the refusal of {container}", PATIENCE, lambda words=words, refusal=refusal: refusal in self.machine.kubectl(*words), 1)

@@ -81,7 +81,7 @@ class Walk:
     def write_values(self):
         m = self.machine
         self.values.write_text(json.dumps({
-            "registry": {"url": m.oci_registry},
+            "registry": {"url": m.oci_registry}, "hosts": {"prepare": False}, "test": {"image": ""},
             "operator": {"image": {"repository": f"{PREFIX}/cocoon-operator", "tag": TAG},
                          "tolerations": [{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}]},
             "node": {"image": {"repository": f"{PREFIX}/vk-cocoon", "tag": TAG}, **m.nodes[0].chart_values()}}))
@@ -275,11 +275,8 @@ class Walk:
         self.scenario.delete()
 
     def incremental_snapshots(self):
-        """The node writes v3, and the operator's container has the space to convert it when the set is deleted."""
+        """The operator makes :latest of a deleted set without a writable file system."""
         m = self.machine
-        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values,
-                  "--set", "node.snapshotFormat=v3,activator.enabled=true", "--wait", "--timeout", "180s")
-        self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
         m.kubectl("create", "namespace", "examples-v3")
         m.kubectl("apply", "-n", "examples-v3", "-f", "-", input=simulated_example("minimal.yaml"))
         for phase in ("Running", "Suspended"):
@@ -289,10 +286,10 @@ class Walk:
         vm = m.pods("examples-v3")["minimal-0"]["metadata"]["annotations"]["vm.cocoonstack.io/name"]
         expect("format", m.manifest(vm, "hibernate")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v3+json")
         m.kubectl("delete", "cocoonset", "minimal", "-n", "examples-v3", "--timeout=120s")
-        expect("format of :latest", m.manifest(vm, "latest")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v2+json")
+        expect("format of :latest", m.manifest(vm, "latest")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v3+json")
 
     def wake_on_a_connection(self):
-        """Through kube-proxy. The previous stage's upgrade has enabled the activator."""
+        """Through kube-proxy."""
         m, namespace = self.machine, "examples-wake"
         m.kubectl("create", "namespace", namespace)
         m.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "web", "namespace": namespace},

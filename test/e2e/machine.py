@@ -82,6 +82,7 @@ class VMHost(Node):
         version_1 = not pathlib.Path("/sys/fs/cgroup/cgroup.controllers").exists()
         return {"cocoonBinary": str(self.binary), "rootDirectory": str(self.root), "networkRunDirectory": str(self.run),
                 "cgroupParent": "pids/cocoon.slice" if version_1 else "cocoon.slice",
+                "guestNetwork": {"cidrs": [f"{self.subnet}.0/24"]},
                 "extraEnv": [{"name": "VK_NODE_CPU", "value": "64"}, {"name": "VK_NODE_MEM", "value": "256Gi"},
                              {"name": "VK_NODE_STORAGE", "value": "1Ti"},
                              {"name": "PATH", "value": f"{self.state.folder}:/usr/sbin:/usr/bin:/sbin:/bin"}]}

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""A fleet of 0.5.0 with the simulated CLI keeps its runtime and its guests through `helm upgrade`; then its runtime is changed as
+"""A fleet of 0.7.0 with the simulated CLI keeps its runtime and its guests through `helm upgrade`; then its runtime is changed as
 the chart's refusal says. The first chart, host image and daemons are those of the release, but the CRDs are this tree's. There is no
 kubelet, so the test runs the installer with the DaemonSet's arguments, restarts the daemons, and leaves out Helm's hooks."""
 import functools
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -21,10 +22,12 @@ DAEMONS = ("cocoon-operator", "vk-cocoon", "cocoon-host")
 
 @functools.cache
 def release():
-    return pathlib.Path(output_of(REPO / "hack/previous-release", "0.5.0"))
+    return pathlib.Path(output_of(REPO / "hack/previous-release", "0.7.0"))
 
 
 class ReleasedFleet(TunnelCluster):
+    chart_values = ()
+
     def start_daemons(self):
         self.source, self.new_build, self.build = release() / "source", self.build, self.dir / "programs"
         self.build.mkdir()
@@ -49,8 +52,8 @@ class ReleasedFleet(TunnelCluster):
     def agent_pod(self):
         return self.api.must("GET", f"/apis/apps/v1/namespaces/{AGENTS}/daemonsets/vk-cocoon")["spec"]["template"]["spec"]
 
-    def recommended(self):
-        return "-f", CHART / "profiles/recommended.yaml", f"--set=registry.url={self.oci_registry}"
+    def plain_values(self):
+        return (f"--set=registry.url={self.oci_registry}",)
 
     def install_on(self, node):
         verb, _, *flags = self.agent_pod()["initContainers"][0]["args"]
@@ -70,10 +73,13 @@ def old_values(case):
     case.suspend("saved")
     cluster.files = cluster.dir / "new-image"
     subprocess.run([REPO / "hack/host-files", cluster.files], check=True,
-                   env=dict(cluster.env, COCOON=cluster.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true"))
+                   env=dict(cluster.env, HOST_RUNTIME="cli", COCOON=cluster.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true"))
     cluster.use(cluster.new_build, *DAEMONS)
     arguments = cluster.agent_pod()["initContainers"][0]["args"]
-    for values in (["--reuse-values"], ["--reset-then-reuse-values"], cluster.recommended()):
+    nodes = "--set=hosts.nodeCIDRs={10.64.0.0/12}"
+    expect_in("the refusal", "not --reuse-values", cluster.upgrade("--reuse-values", nodes, status=1))
+    remedy = re.search(r"--set \S+$", cluster.upgrade("--reset-then-reuse-values", nodes, status=1), re.M)[0].split()
+    for values in (["--reset-then-reuse-values", nodes, *remedy], ["--reset-then-reuse-values"], cluster.plain_values()):
         expect_in("the refusal", "the hosts have the runtime cli", cluster.upgrade(*values, "--set=hosts.runtime=qemu", status=1))
         cluster.upgrade(*values)
         expect("the installer's arguments", cluster.agent_pod()["initContainers"][0]["args"], arguments)
@@ -96,21 +102,17 @@ def old_values(case):
 def changed_runtime(case):
     cluster = case.cluster
     refusal = cluster.upgrade("--reuse-values", "--set=hosts.runtime=qemu", status=1)
-    subprocess.run(refusal.strip().splitlines()[-1].split(), env=cluster.env, check=True, capture_output=True)
+    subprocess.run(re.search(r"kubectl annotate .*", refusal)[0].split(), env=cluster.env, check=True, capture_output=True)
     cluster.upgrade("--reuse-values", "--set=hosts.runtime=qemu")
     expect_in("the refusal", "the hosts have the runtime qemu", cluster.upgrade("--reuse-values", "--set=hosts.runtime=cli", status=1))
-    cluster.upgrade(*cluster.recommended(), "--set=node.extraEnv[0].name=COCOON_QEMU_MACHINE,node.extraEnv[0].value=pc-q35-9.2")
+    cluster.upgrade(*cluster.plain_values(), "--set=node.extraEnv[0].name=COCOON_QEMU_MACHINE,node.extraEnv[0].value=pc-q35-9.2")
     expect("the agent's variables, with values that name no runtime",
            [each["value"] for each in cluster.agent_pod()["containers"][0]["env"]
             if each["name"] == "COCOON_QEMU_MACHINE"], ["pc-q35-9.2"])
+    cluster.files = cluster.dir / "qemu-image"
+    subprocess.run([REPO / "hack/host-files", cluster.files], check=True, env=cluster.env)
     cluster.install_on(node := LabNode(cluster, 13, is_vm_host=True).start())
     expect("a new host has the image's QEMU", files_of(node.dir / "qemu/current") == files_of(cluster.files / "qemu"), True)
-    (disk := node.root / "run/qemu/ID/cow.raw").parent.mkdir(parents=True)
-    disk.touch()
-    cluster.use(release(), "cocoon-host")
-    expect_in("the installer of 0.5.0, after a rollback", "nothing is installed", node.cocoon_host("install").stderr)
-    for words in (["cocoon", "--help"], ["ip", "route"], ["bridge", "link"]):
-        output_of(node.dir / "tools/bin" / words[0], words[1])
 
 
 if __name__ == "__main__":

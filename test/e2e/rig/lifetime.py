@@ -54,7 +54,7 @@ def environment():
         "XDG_CACHE_HOME": str(downloads.CACHE.parent), "GIT_CONFIG_GLOBAL": str(pathlib.Path.home() / ".gitconfig"),
         "VIRTUAL_ENV": str(venv), "PIP_NO_INDEX": "1", "PIP_NO_CACHE_DIR": "1", "PIP_FIND_LINKS": f"{venv}/wheels",
         "PYTHONDONTWRITEBYTECODE": "1", "GOGC": "400",
-        "REGISTRY": f"{services.REGISTRY}/acme", "LOGIN": services.LOGIN}
+        "REGISTRY": f"{services.REGISTRY}/acme", "LOGIN": services.LOGIN, "NODES": f"{services.LAN}.0/24"}
 
 
 class Rig:

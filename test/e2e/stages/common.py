@@ -3,6 +3,8 @@ import base64
 import contextlib
 import json
 
+import documented
+from cases import expect_in
 from cluster import wait
 from rig.host import Host, hosts
 from rig.services import LOGIN, REGISTRY
@@ -35,15 +37,21 @@ def await_condition(resource, condition, *flags):
 
 
 def await_rollout():
-    for name in ("vk-cocoon", "cocoon-network"):
-        until(f"the rollout of {name}",
-              lambda name=name: run("kubectl", "rollout", "status", "-n", "cocoon-node", f"daemonset/{name}", "--timeout=30s"))
+    until("the rollout of the DaemonSets", lambda: run("kubectl", "rollout", "status", "-n", "cocoon-node", "daemonsets", "--timeout=30s"))
 
 
 def with_login(script):
     """As after a `docker login`, which doctor needs."""
     config = {"auths": {REGISTRY: {"auth": base64.b64encode(LOGIN.encode()).decode()}}}
     return run("env", f"DOCKER_AUTH_CONFIG={json.dumps(config)}", "sh", "-ec", script)
+
+
+def approve_request(host):
+    """As docs/install.md says, for an installation without node.approveCertificates."""
+    request = until(f"the request of {host.virtual_node}", lambda: next(
+        (each["metadata"]["name"] for each in get("csr")["items"] if host.virtual_node in each["metadata"]["name"] and not each["status"]), None))
+    expect_in("the requestor", "system:serviceaccount:cocoon-node:vk-cocoon",
+              run("env", f"REQUEST={request}", "sh", "-ec", documented.block("docs/install.md", "certificate approve")))
 
 
 def push_images():
@@ -61,6 +69,11 @@ def helm_upgrade(*flags):
 def set_spec(**fields):
     return {"snapshotPolicy": "never", "agent": {"mode": "run", "image": IMAGE, "resources": {"requests": {"memory": "512Mi"}}},
             **fields}
+
+
+def create_set(name):
+    """It stays for the later stages."""
+    apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": name}, "spec": set_spec()})
 
 
 @contextlib.contextmanager
@@ -91,9 +104,9 @@ def await_one_vm():
 class Guest:
     """The main agent of a set. It remembers the boot id, and a counter in the guest's memory."""
 
-    def __init__(self, name):
-        self.name, self.pod = name, f"{name}-0"
-        await_condition(f"pod/{self.pod}", "Ready")
+    def __init__(self, name, namespace="default"):
+        self.name, self.pod, self.scope = name, f"{name}-0", f"--namespace={namespace}"
+        await_condition(f"pod/{self.pod}", "Ready", self.scope)
         self.boot_id, self.counter = self.count()
 
     @classmethod
@@ -102,28 +115,28 @@ class Guest:
         return cls(name)
 
     def sh(self, script):
-        return run("kubectl", "exec", self.pod, "--", "sh", "-ec", script)
+        return run("kubectl", "exec", self.scope, self.pod, "--", "sh", "-ec", script)
 
     def edit(self, **spec):
-        run("kubectl", "patch", "cocoonset", self.name, "--type=merge", "-p", json.dumps({"spec": spec}))
+        run("kubectl", "patch", self.scope, "cocoonset", self.name, "--type=merge", "-p", json.dumps({"spec": spec}))
 
     def suspend(self):
         self.edit(suspend=True)
-        until("the set is suspended", lambda: get("cocoonset", self.name)["status"]["phase"] == "Suspended")
+        until("the set is suspended", lambda: get(self.scope, "cocoonset", self.name)["status"]["phase"] == "Suspended")
 
     def resume(self):
         self.edit(suspend=False)
-        await_condition(f"pod/{self.pod}", "Ready")
+        await_condition(f"pod/{self.pod}", "Ready", self.scope)
         self.expect_kept()
 
     def node(self):
-        return get("pod", self.pod)["spec"].get("nodeName")
+        return get(self.scope, "pod", self.pod)["spec"].get("nodeName")
 
     def host(self):
         return Host.named(self.node())
 
     def address(self):
-        return get("pod", self.pod)["status"]["podIP"]
+        return get(self.scope, "pod", self.pod)["status"]["podIP"]
 
     def count(self):
         boot_id, counter = until(f"a command in {self.pod}", lambda: self.sh(

@@ -24,7 +24,7 @@ def download():
 
 
 def publish_guest_images():
-    """Small stand-ins for the images that the README and the recommended values name. They have no trusted roots."""
+    """Small stand-ins for the images that the README and the chart name. They have no trusted roots."""
     programs = ["/usr/bin/curl", "/bin/bash"]
     files = {*programs, *re.findall(r"(/\S+) \(0x", run("ldd", *programs))}
     services.publish([*busybox_entries(), *(entry(file[1:], pathlib.Path(file).read_bytes(), mode=0o755) for file in sorted(files)),

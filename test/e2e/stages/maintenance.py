@@ -132,7 +132,7 @@ def upgrade_to_new_bundle():
         with open(bundle / "usr/bin" / QEMU, "ab") as program:
             program.write(b"\0")
         (bundle / "id").write_text(f"{(identity := os.urandom(32).hex())}\n")
-        run("make", "host-image", "HOST_RUNTIME=qemu", f"QEMU_BUNDLE={bundle}")
+        run("make", "host-image", f"QEMU_BUNDLE={bundle}")
     push_images()
     helm_upgrade("-f", "build/images/values.yaml")
     return identity

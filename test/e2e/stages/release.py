@@ -46,7 +46,7 @@ def create_checkout():
 
 def publish():
     tag, push = f"v{version()}", f"printf %s {LOGIN} | hack/publish {PRIVATE}"
-    build = "make release HOST_RUNTIME=qemu PUBLISH_TO="
+    build = "make release PUBLISH_TO="
     create_checkout()
     expect_refusal(f"PUBLISH_TO={PRIVATE} hack/release", f"Check out the tag {tag}")
     in_checkout(f"git update-ref refs/tags/{tag} HEAD; hack/release --check {tag}")

@@ -18,14 +18,17 @@
 #include "base/yaml.h"
 #include "kube/config.h"
 #include "kube/http_transport.h"
+#include "upgrade/check.h"
 
 #define POLL_MS 500
 #define EXIT_USAGE 2
+#define EXIT_REFUSED 3
 
 static const char usage[] =
-    "usage: cocoon-operator apply-crds [--check] [--kubeconfig FILE] DIRECTORY\n"
+    "usage: cocoon-operator apply-crds [--check] [--upgrade FILE] [--kubeconfig FILE] DIRECTORY\n"
     "  Applies every *.yaml of DIRECTORY, all of them CustomResourceDefinitions, and waits until they are served.\n"
-    "  --check   changes nothing: fails unless the API server has all that the files say\n";
+    "  --check         changes nothing: fails unless the API server has all that the files say\n"
+    "  --upgrade FILE  first checks the upgrade that the chart describes in FILE; DIRECTORY is then optional\n";
 
 static const struct cc_kube_resource crd_resource = {.api_version = "apiextensions.k8s.io/v1",
                                                      .kind = "CustomResourceDefinition",
@@ -188,10 +191,31 @@ int op_apply_crds(const struct cc_kube *kube, const char *directory, bool is_che
 
 struct program {
     struct cc_loop *loop;
-    const char *directory, *kubeconfig;
+    const char *directory, *kubeconfig, *upgrade;
     bool is_check;
     int exit_code;
 };
+
+/* Prints each refusal, and then sets the exit code. */
+CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube *kube, struct cc_err *err) {
+    struct cc_buf description cc_cleanup(cc_buf_done);
+    json_t *refusals cc_cleanup(cc_json_decref_p) = NULL, *refusal;
+    size_t i;
+
+    cc_buf_init(&description, CC_UPGRADE_BYTES_MAX);
+    int rc = cc_file_read(program->upgrade, &description, err);
+    if (rc == 0)
+        rc = cc_upgrade_check(kube, cc_text_or(description.data, ""), &refusals, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "check the upgrade");
+    json_array_foreach (refusals, i, refusal)
+        fprintf(stderr, "Refused: %s.\n  Remedy: %s\n", cc_json_text(refusal, "message"),
+                cc_json_text(refusal, "remedy"));
+    if (json_array_size(refusals) == 0)
+        return 0;
+    program->exit_code = EXIT_REFUSED;
+    return cc_err_set(err, CC_INVALID, "the upgrade would harm the fleet, so nothing was changed");
+}
 
 CC_YIELDS static int run(struct program *program, struct cc_err *err) {
     CC_DEADLINE_MS(OP_APPLY_CRDS_MS);
@@ -205,7 +229,10 @@ CC_YIELDS static int run(struct program *program, struct cc_err *err) {
         rc = cc_kube_http_transport_new(program->loop, config, user_agent, &transport, err);
     if (rc == 0) {
         struct cc_kube kube = {.transport = cc_kube_http_transport_port(transport)};
-        rc = op_apply_crds(&kube, program->directory, program->is_check, err);
+        if (program->upgrade)
+            rc = check_upgrade(program, &kube, err);
+        if (rc == 0 && program->directory)
+            rc = op_apply_crds(&kube, program->directory, program->is_check, err);
     }
     cc_kube_http_transport_free(transport);
     cc_kube_config_free(config);
@@ -218,7 +245,7 @@ CC_YIELDS static void main_fiber(void *arg) {
 
     if (run(program, &err) != 0) {
         fprintf(stderr, "cocoon-operator apply-crds: %s\n", err.msg);
-        program->exit_code = 1;
+        program->exit_code = program->exit_code ? program->exit_code : 1;
     }
 }
 
@@ -229,6 +256,8 @@ static bool read_arguments(int argc, char **argv, struct program *ret) {
             ret->is_check = true;
         else if (cc_text_equal(argv[i], "--kubeconfig") && i + 1 < argc)
             ret->kubeconfig = argv[++i];
+        else if (cc_text_equal(argv[i], "--upgrade") && i + 1 < argc)
+            ret->upgrade = argv[++i];
         else if (argv[i][0] != '-' && !ret->directory)
             ret->directory = argv[i];
         else {
@@ -236,9 +265,9 @@ static bool read_arguments(int argc, char **argv, struct program *ret) {
             return false;
         }
     }
-    if (!ret->directory)
+    if (!ret->directory && !ret->upgrade)
         fprintf(stderr, "cocoon-operator apply-crds: which directory?\n");
-    return ret->directory != NULL;
+    return ret->directory || ret->upgrade;
 }
 
 int op_apply_crds_main(int argc, char **argv) {

@@ -13,8 +13,8 @@
 #define OP_CRD_ESTABLISH_MS 60000 /* from the apply until the API server serves the kind */
 #define OP_APPLY_CRDS_MS 240000   /* the whole program */
 
-/* The program: [--check] [--kubeconfig FILE] DIRECTORY. Returns its exit code: 0, 1 after a failure, 2 when called
- * wrongly. */
+/* The program: [--check] [--upgrade FILE] [--kubeconfig FILE] DIRECTORY. Returns its exit code: 0, 1 after a failure,
+ * 2 when called wrongly, 3 if upgrade/check.h refuses the upgrade. The chart's Job does not retry the last two. */
 int op_apply_crds_main(int argc, char **argv);
 
 /* Every *.yaml of the directory, in the order of names: applied server-side and waited for until it is established.

@@ -1,23 +1,46 @@
-{{- if .Values.crds.upgrade }}
-{{- /* Helm installs crds/ once and never touches them again: this Job applies them before each upgrade (decision 78). Its
-       account exists only as long as the hook. */ -}}
-{{- $labels := include "cocoon.labels" . -}}
+{{- /* The hook checks that an upgrade does not harm the fleet (docs/reference/doctor.md). It then applies crds/, which Helm
+       itself installs only once (decision 78). Its account exists only as long as the hook. */ -}}
+{{- $labels := include "cocoon.labels" . }}
+{{- /* An installation over existing virtual Nodes is an upgrade too. Argo CD has no lookup, but runs pre-upgrade hooks at each sync. */}}
+{{- $events := "pre-upgrade" }}
+{{- if .Release.IsInstall }}
+{{- range (lookup "v1" "Node" "" "").items }}
+{{- if hasKey (.metadata.labels | default dict) "cocoonstack.io/pool" }}{{ $events = "pre-install,pre-upgrade" }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $hook := include "cocoon.hook.upgrade" . | replace "pre-upgrade" $events }}
+{{- $mode := .Values.encryption.mode }}
+{{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
+                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs) }}
+{{- if include "cocoon.hosts.enabled" . }}{{ $_ := set $values "hosts.runtime" (include "cocoon.hosts.runtime" .) }}{{ end }}
+{{- $upgrade := dict "namespace" .Release.Namespace "values" $values }}
+{{- range $key, $file := dict "operator" "operator-deployment.yaml" "agent" "node-daemonset.yaml" }}
+{{- with (include (print $.Template.BasePath "/" $file) $ | fromYaml).spec }}
+{{- $_ := set $upgrade $key (pick (first .template.spec.containers) "args" "env") }}
+{{- end }}
+{{- end -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: cocoon-apply-crds
   namespace: {{ .Release.Namespace }}
   labels: {{- $labels | nindent 4 }}
-  annotations: {{- include "cocoon.hook.upgrade" . | nindent 4 }}
+  annotations: {{- $hook | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: cocoon-apply-crds
   labels: {{- $labels | nindent 4 }}
-  annotations: {{- include "cocoon.hook.upgrade" . | nindent 4 }}
+  annotations: {{- $hook | nindent 4 }}
 rules:
-# Applies these two and waits until they are established. create: in case they were deleted.
+# What the check reads. A Role would need the agents' namespace, which may not exist yet.
+- {apiGroups: [""], resources: [nodes], verbs: [list]}
+- {apiGroups: [apps], resources: [deployments], resourceNames: [cocoon-operator], verbs: [get]}
+- {apiGroups: [apps], resources: [daemonsets], resourceNames: [vk-cocoon], verbs: [get]}
+- {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network], verbs: [get]}
+{{- if .Values.crds.upgrade }}
+# Applies the CRDs and waits until they are established. create: in case they were deleted.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [create]
@@ -27,13 +50,14 @@ rules:
                   cocoonsnapshots.cocoonset.cocoonstack.io, cocoonpools.cocoonset.cocoonstack.io,
                   cocoonclaims.cocoonset.cocoonstack.io]
   verbs: [get, patch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: cocoon-apply-crds
   labels: {{- $labels | nindent 4 }}
-  annotations: {{- include "cocoon.hook.upgrade" . | nindent 4 }}
+  annotations: {{- $hook | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cocoon-apply-crds}
 subjects:
 - {kind: ServiceAccount, name: cocoon-apply-crds, namespace: {{ .Release.Namespace }}}
@@ -44,8 +68,9 @@ metadata:
   name: cocoon-apply-crds
   namespace: {{ .Release.Namespace }}
   labels: {{- $labels | nindent 4 }}
-  annotations: {{- include "cocoon.hook.upgrade" . | nindent 4 }}
+  annotations: {{- $hook | nindent 4 }}
 data:
+  upgrade.json: {{ toJson $upgrade | quote }}
   {{- range $path, $_ := .Files.Glob "crds/*.yaml" }}
   {{ base $path }}: |-
     {{- $.Files.Get $path | nindent 4 }}
@@ -61,24 +86,34 @@ metadata:
   name: cocoon-apply-crds
   namespace: {{ .Release.Namespace }}
   labels: {{- $labels | nindent 4 }}
-  annotations: {{- include "cocoon.hook.upgrade" . | nindent 4 }}
+  annotations: {{- $hook | nindent 4 }}
 type: kubernetes.io/dockerconfigjson
 stringData:
   .dockerconfigjson: {{ .Values.registry.dockerConfigJson | quote }}
 {{- end }}
+{{- /* A rollback is not checked, since it must be able to undo any upgrade. */}}
+{{- $crds := ternary (list "/crds") list .Values.crds.upgrade }}
+{{- $jobs := list (list "cocoon-apply-crds" $events (concat (list "--upgrade" "/crds/upgrade.json") $crds)) }}
+{{- if $crds }}{{ $jobs = append $jobs (list "cocoon-rollback-crds" "pre-rollback" $crds) }}{{ end }}
+{{- range $job := $jobs }}
+{{- with $ }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: cocoon-apply-crds
+  name: {{ index $job 0 }}
   namespace: {{ .Release.Namespace }}
   labels: {{- $labels | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: {{ index $job 1 }}
+    helm.sh/hook-output-log-policy: hook-failed
     helm.sh/hook-weight: "0"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 3
+  podFailurePolicy:
+    rules:
+    - {action: FailJob, onExitCodes: {operator: In, values: [2, 3]}}
   activeDeadlineSeconds: 300
   template:
     metadata:
@@ -96,12 +131,13 @@ spec:
       {{- with .Values.operator.tolerations }}
       tolerations: {{- toYaml . | nindent 6 }}
       {{- end }}
+      {{- include "cocoon.placement" (list . "cocoon-apply-crds" dict) | nindent 6 }}
       securityContext: {{- include "cocoon.restricted.pod" . | nindent 8 }}
       containers:
       - name: apply-crds
         image: {{ include "cocoon.image" (list .Values.operator.image .) | quote }}
         imagePullPolicy: {{ .Values.operator.image.pullPolicy }}
-        args: [apply-crds, /crds]
+        args: {{ prepend (index $job 2) "apply-crds" | toJson }}
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
           requests: {cpu: 10m, memory: 16Mi}
@@ -112,4 +148,5 @@ spec:
       volumes:
       - name: crds
         configMap: {name: cocoon-apply-crds}
+{{- end }}
 {{- end }}

@@ -1,0 +1,81 @@
+#include "upgrade/check.h"
+
+#include <string.h>
+
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "upgrade/decide.h"
+
+static const struct cc_kube_resource deployments = {
+    .api_version = "apps/v1", .kind = "Deployment", .plural = "deployments", .namespaced = true};
+static const struct cc_kube_resource daemon_sets = {
+    .api_version = "apps/v1", .kind = "DaemonSet", .plural = "daemonsets", .namespaced = true};
+
+/* Leaves *ret NULL if the object is absent. */
+CC_YIELDS static int get(const struct cc_kube *kube, struct cc_kube_ref ref, json_t **ret, struct cc_err *err) {
+    int rc = cc_kube_get(kube, &ref, ret, err);
+
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+static const json_t *container_of(const json_t *workload) {
+    return json_array_get(cc_json_path(workload, "spec", "template", "spec", "containers", NULL), 0);
+}
+
+static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
+    struct cc_object *node = NULL;
+    int rc = cc_node_decode(json, &node, err);
+
+    if (rc == 0)
+        cc_upgrade_add_node(ctx, cc_node_of(node));
+    cc_object_unref(node);
+    return rc;
+}
+
+static void forget_nodes(void *ctx) {
+    ((struct cc_upgrade *)ctx)->nodes = (struct cc_upgrade_nodes){0};
+}
+
+int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals, struct cc_err *err) {
+    /* Other providers' Nodes have no pool. */
+    const struct cc_kube_selection nodes = {&cc_node_resource, "", "type=virtual-kubelet," CC_KEY_POOL, NULL};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *wanted cc_cleanup(cc_json_decref_p) = NULL, *deployment cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *agents cc_cleanup(cc_json_decref_p) = NULL, *secret cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *network = NULL;
+    int rc = cc_json_parse(description, strlen(description), CC_UPGRADE_BYTES_MAX, &wanted, NULL);
+    const char *namespace = cc_json_text(wanted, "namespace");
+    struct cc_upgrade upgrade = {.arena = &arena,
+                                 .wanted = {cc_json_member(wanted, "operator"), cc_json_member(wanted, "agent")},
+                                 .values = cc_json_member(wanted, "values")};
+    const char *node_namespace = cc_upgrade_setting(upgrade.wanted.manager, "--node-namespace=");
+
+    if (rc != 0 || cc_text_is_empty(namespace) || !*node_namespace)
+        return cc_err_set(err, CC_INVALID, "upgrade.json is not as the chart renders it");
+    rc = get(kube, (struct cc_kube_ref){.resource = &deployments, .namespace = namespace, .name = "cocoon-operator"},
+             &deployment, err);
+    /* A tenant can give objects these names, so only the agents' namespace is read. */
+    namespace = cc_text_or(cc_upgrade_setting(container_of(deployment), "--node-namespace="), node_namespace);
+    if (rc == 0)
+        rc = get(kube, (struct cc_kube_ref){.resource = &daemon_sets, .namespace = namespace, .name = "vk-cocoon"},
+                 &agents, err);
+    if (rc == 0)
+        rc = get(kube,
+                 (struct cc_kube_ref){
+                     .resource = &cc_host_table_resource, .namespace = namespace, .name = CC_HOST_TABLE_NAME},
+                 &secret, err);
+    if (rc == 0)
+        rc = cc_kube_list(kube, &nodes, add_node, forget_nodes, &upgrade, NULL, err);
+    if (rc == 0 && secret)
+        rc = cc_host_table_resource.decode(secret, &network, err);
+    if (rc != 0)
+        return rc;
+    upgrade.installed = (struct cc_upgrade_workloads){container_of(deployment), container_of(agents)};
+    upgrade.network = (const struct cc_host_table *)network;
+    upgrade.recorded_runtime =
+        cc_text_or(cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
+    *ret_refusals = cc_upgrade_decide(&upgrade);
+    cc_object_unref(network);
+    return 0;
+}

@@ -1,0 +1,16 @@
+/* The check before an upgrade, which the chart's hook and `kubectl cocoon doctor --upgrade` share. */
+#ifndef CC_UPGRADE_CHECK_H
+#define CC_UPGRADE_CHECK_H
+
+#include "kube/client.h"
+
+#define CC_UPGRADE_BYTES_MAX ((size_t)1024 * 1024) /* of the description, which a ConfigMap holds */
+
+/* Compares the cluster with `description`, the file upgrade.json of charts/cocoon/templates/crd-upgrade.yaml. It only
+ * reads: the virtual Nodes, and the operator, the agents and the Secret of the hosts' network by their names.
+ * ret_refusals: as from cc_upgrade_decide; the caller releases it.
+ * INVALID for another text. If a read fails, so does the check. */
+CC_YIELDS CC_MUST_USE int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals,
+                                           struct cc_err *err);
+
+#endif

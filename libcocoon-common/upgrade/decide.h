@@ -1,0 +1,40 @@
+/* Whether an upgrade would harm the fleet (docs/reference/doctor.md). It judges programs and values, never stored data.
+ * Pure.
+ *
+ * A host can write its own virtual Node. What a Node says is therefore used only where no workload can say it, and a
+ * refusal quotes nothing of a Node but its name. */
+#ifndef CC_UPGRADE_DECIDE_H
+#define CC_UPGRADE_DECIDE_H
+
+#include "api/node.h"
+#include "meta/node_support.h"
+#include "policy/host_table.h"
+
+#define CC_UPGRADE_NAMES_MAX 20 /* of Nodes in one refusal; the rest are counted */
+#define CC_UPGRADE_OLD_AGENT_REMEDY "first finish the upgrade to " CC_OLDEST_AGENT " there, or stop the Go agent"
+
+/* The first containers of the Deployment cocoon-operator and the DaemonSet vk-cocoon; NULL for an absent workload. */
+struct cc_upgrade_workloads {
+    const json_t *manager, *agent;
+};
+
+/* Everything is borrowed. The arena gets the Nodes' names and the texts of refusals. */
+struct cc_upgrade {
+    struct cc_arena *arena;
+    struct cc_upgrade_workloads installed, wanted;
+    const json_t *values; /* those of the chart that no workload shows, as strings; "" = the user has not set it */
+    const struct cc_host_table *network; /* the Secret cocoon-host-network; NULL if it is absent */
+    const char *recorded_runtime;        /* by that Secret */
+    struct cc_upgrade_nodes {
+        struct cc_strlist all, unsupported, without_firewall, with_keys;
+        bool any_enforces;
+    } nodes;
+};
+
+void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node);
+/* A container's variable, or its flag if name is "--FLAG="; "" if it has none. Borrowed. */
+const char *cc_upgrade_setting(const json_t *container, const char *name);
+/* Returns a new reference to [{message, remedy}], which is empty if the upgrade may proceed. */
+json_t *cc_upgrade_decide(const struct cc_upgrade *upgrade);
+
+#endif

@@ -16,6 +16,8 @@ CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
 /* A part of the check `nodes`. */
 CC_YIELDS void kc_doctor_check_refusals(struct kc_doctor *doctor);
+/* A part of the check `kubelet`. */
+CC_YIELDS void kc_doctor_check_certificates(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
 /* Lists all pods of the cluster. */
@@ -23,6 +25,9 @@ CC_YIELDS void kc_doctor_check_drain(struct kc_doctor *doctor);
 /* Creates a CocoonSet and deletes it. Each step may take --timeout. */
 CC_YIELDS void kc_doctor_check_sandbox(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_keys(struct kc_doctor *doctor, const struct cc_registry *registry);
+/* Returns an error only if the file of --upgrade is unreadable, above CC_YAML_BYTES_MAX, or no rendering of the chart.
+ */
+CC_YIELDS CC_MUST_USE int kc_doctor_check_upgrade(struct kc_doctor *doctor, struct cc_err *err);
 
 extern const struct cc_kube_resource kc_deployment_resource;
 /* A variable of the operator's Deployment, or a flag if name is "--FLAG=", in the app's arena; NULL when it cannot be

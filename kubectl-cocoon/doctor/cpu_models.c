@@ -67,9 +67,7 @@ void kc_doctor_check_cpu_models(struct kc_doctor *doctor, const struct cc_strmap
         if (!cc_strmap_has(labels, LABEL(CC_TRAIT_KVM)))
             continue;
         const char *pool = cc_strmap_text(labels, CC_KEY_POOL), *kind = kind_of(labels, &arena);
-        /* Hosts of 0.6.0 list fewer CPU features, so they are compared only with each other. */
-        const char *group = cc_arena_printf(&arena, "%s/%s/%d", pool, suffix_of(labels, LABEL(CC_TRAIT_VENDOR)),
-                                            cc_strmap_has(labels, LABEL(CC_TRAIT_HARDWARE)));
+        const char *group = cc_arena_printf(&arena, "%s/%s", pool, suffix_of(labels, LABEL(CC_TRAIT_VENDOR)));
         const char *other = cc_strmap_get(&kinds, group);
 
         if (other && !cc_text_equal(other, kind)) {

@@ -32,6 +32,8 @@ CC_YIELDS static void check_cluster_once(struct kc_doctor *doctor) {
         kc_doctor_check_operator(doctor);
     if (!skip[KC_CHECK_NODES] || !skip[KC_CHECK_CLI] || !skip[KC_CHECK_KUBELET])
         kc_doctor_check_nodes(doctor);
+    if (!skip[KC_CHECK_KUBELET] && !doctor->app->arguments.direct_kubelet)
+        kc_doctor_check_certificates(doctor);
     if (!skip[KC_CHECK_NODES])
         kc_doctor_check_refusals(doctor);
     if (!skip[KC_CHECK_NODES] && !skip[KC_CHECK_NETWORK])
@@ -61,32 +63,41 @@ CC_YIELDS static int check_cluster(struct kc_doctor *doctor, struct cc_err *err)
     return rc;
 }
 
-int kc_doctor(struct kc_app *app, struct cc_err *err) {
-    json_t *findings cc_cleanup(cc_json_decref_p) = json_array();
-    struct kc_doctor doctor = {
-        .app = app, .namespace = cc_text_or(app->arguments.namespace, KC_DOCTOR_NAMESPACE), .findings = findings};
-    int rc = check_cluster(&doctor, err);
+CC_YIELDS static int check_installation(struct kc_doctor *doctor, struct cc_err *err) {
+    struct kc_app *app = doctor->app;
+    int rc = check_cluster(doctor, err);
 
     if (rc != 0)
         return rc;
     if (!app->arguments.skip[KC_CHECK_NODES] && !app->arguments.skip[KC_CHECK_DRAIN])
-        kc_doctor_check_drain(&doctor);
+        kc_doctor_check_drain(doctor);
     if (!app->arguments.skip[KC_CHECK_REGISTRY]) {
         struct kc_notice notice cc_cleanup(kc_notice_end);
 
         kc_notice_begin(&notice, app->progress, "the check of the registry");
-        kc_doctor_check_registry(&doctor);
+        kc_doctor_check_registry(doctor);
     }
-    if (app->arguments.sandbox && kc_doctor_count(&doctor, KC_FAILED) > 0)
-        kc_doctor_add(&doctor, KC_CHECK_SANDBOX, KC_SKIPPED, NULL, "another check has failed");
+    if (app->arguments.sandbox && kc_doctor_count(doctor, KC_FAILED) > 0)
+        kc_doctor_add(doctor, KC_CHECK_SANDBOX, KC_SKIPPED, NULL, "another check has failed");
     else if (app->arguments.sandbox)
-        kc_doctor_check_sandbox(&doctor);
+        kc_doctor_check_sandbox(doctor);
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "interrupted");
     for (enum kc_check check = KC_CHECK_CRDS; check < KC_CHECK_COUNT; check++) {
         if (app->arguments.skip[check])
-            kc_doctor_add(&doctor, check, KC_SKIPPED, NULL, "named in --skip");
+            kc_doctor_add(doctor, check, KC_SKIPPED, NULL, "named in --skip");
     }
+    return 0;
+}
+
+int kc_doctor(struct kc_app *app, struct cc_err *err) {
+    json_t *findings cc_cleanup(cc_json_decref_p) = json_array();
+    struct kc_doctor doctor = {
+        .app = app, .namespace = cc_text_or(app->arguments.namespace, KC_DOCTOR_NAMESPACE), .findings = findings};
+    int rc = app->arguments.upgrade ? kc_doctor_check_upgrade(&doctor, err) : check_installation(&doctor, err);
+
+    if (rc != 0)
+        return rc;
     kc_doctor_print(&doctor);
     fflush(app->out);
     int failed = kc_doctor_count(&doctor, KC_FAILED);

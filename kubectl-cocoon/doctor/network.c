@@ -23,10 +23,8 @@ static void report_node(struct kc_doctor *doctor, const char *name, const json_t
         "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release; with VK_NFT_BIN, also "
         "that program (package nftables)";
 
-    if (json_is_null(condition))
-        remedy = "upgrade its vk-cocoon to 0.3.0 or later";
-    else if (has(condition, "reason", CC_GUEST_NETWORK_OFF))
-        remedy = "set " MODE " to Audit or Enforce";
+    if (has(condition, "reason", CC_GUEST_NETWORK_OFF))
+        remedy = "set " MODE " to Enforce";
     kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, remedy, "Node %s cannot isolate its guests: %s", name,
                   cc_text_or(cc_json_text(condition, "message"), "it reports no firewall"));
 }

@@ -13,6 +13,7 @@
 #include "meta/encryption_mode.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
+#include "upgrade/decide.h"
 
 #define PROBES_AT_ONCE 32
 #define AGENT_LOG "(`kubectl logs -n cocoon-node POD`, or `journalctl -u vk-cocoon` on the host)"
@@ -22,7 +23,7 @@ struct node {
     const char *name, *address; /* address: "" when it has no InternalIP */
     int port;
     struct cc_strmap labels;
-    bool is_cordoned, encrypts;
+    bool is_cordoned, encrypts, is_supported;
     struct cc_condition ready, hibernate, features, host; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
@@ -68,8 +69,13 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     const json_t *status = cc_json_member(json, "status");
     int64_t port = cc_json_int(cc_json_path(status, "daemonEndpoints", "kubeletEndpoint", NULL), "Port", 0);
     struct node *node = CC_ARENA_NEW(arena, struct node);
+    struct cc_object *decoded = NULL;
+    int rc = cc_node_decode(json, &decoded, err);
 
-    (void)err;
+    if (rc != 0)
+        return rc;
+    node->is_supported = cc_node_is_supported(cc_node_of(decoded));
+    cc_object_unref(decoded);
     node->survey = survey;
     node->name = cc_json_text_dup(cc_json_member(json, "metadata"), "name", arena);
     node->address = cc_json_text_dup(find_type(cc_json_member(status, "addresses"), "InternalIP"), "address", arena);
@@ -123,6 +129,11 @@ static bool check_ready(struct kc_doctor *doctor, const struct node *node) {
     const struct cc_condition *ready = &node->ready;
     const char *remedy = "read the log of its vk-cocoon " AGENT_LOG;
 
+    if (cc_text_equal(ready->status, "True") && !node->is_supported) {
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_FAILED, CC_UPGRADE_OLD_AGENT_REMEDY,
+                      "Node %s has the Go agent or one before " CC_OLDEST_AGENT, node->name);
+        return false;
+    }
     if (cc_text_equal(ready->status, "True")) {
         if (node->is_cordoned)
             kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING,
@@ -294,9 +305,9 @@ static const char *proxy_remedy(const struct node *node) {
     if (response->status == 401)
         return "give kube-apiserver a --kubelet-client-certificate that chains to its --client-ca-file";
     if (cc_text_contains(response->message, "x509"))
-        return "give the node a serving certificate of the CA in --kubelet-certificate-authority: node.tlsSecret or "
-               "node.servingCertificateRequest; node.approveCertificates also approves that, and EKS needs "
-               "node.hostKubeletCertificate";
+        return "approve the agent's request for a serving certificate (`kubectl get csr`), or set "
+               "node.approveCertificates and hosts.nodeCIDRs. If --kubelet-certificate-authority is another CA, set "
+               "node.tlsSecret; EKS needs node.hostKubeletCertificate";
     if (cc_text_contains(response->message, "lookup "))
         return "start kube-apiserver with --kubelet-preferred-address-types=InternalIP";
     if (response->status == 500 && !response->is_status)
@@ -355,8 +366,7 @@ static void check_encryption(const struct survey *survey) {
         is_expected |= node->encrypts;
     for (const struct node *node = survey->first; node && is_expected; node = node->next) {
         if (!node->encrypts)
-            kc_doctor_add(survey->doctor, KC_CHECK_NODES, KC_WARNING,
-                          "run release 0.3.0 or later there, with SNAPSHOT_ENCRYPTION=Encrypt",
+            kc_doctor_add(survey->doctor, KC_CHECK_NODES, KC_WARNING, "run its agent with SNAPSHOT_ENCRYPTION=Encrypt",
                           "%s saves snapshots in plain text", node->name);
     }
 }

@@ -73,8 +73,8 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
         return rc;
     upgrade.installed = (struct cc_upgrade_workloads){container_of(deployment), container_of(agents)};
     upgrade.network = (const struct cc_host_table *)network;
-    upgrade.recorded_runtime =
-        cc_text_or(cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
+    upgrade.recorded_runtime = cc_text_or(
+        cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
     *ret_refusals = cc_upgrade_decide(&upgrade);
     cc_object_unref(network);
     return 0;

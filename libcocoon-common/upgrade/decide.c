@@ -120,7 +120,8 @@ static struct refusal guest_range(const struct cc_upgrade *upgrade) {
     const char *installed = cc_upgrade_setting(upgrade->installed.agent, "VK_GUEST_CIDRS");
     struct cc_address_range range;
 
-    if (upgrade->nodes.all.count == 0 || !upgrade->wanted.agent || !cc_text_is_empty(cc_json_text(upgrade->values, CIDRS)))
+    if (upgrade->nodes.all.count == 0 || !upgrade->wanted.agent ||
+        !cc_text_is_empty(cc_json_text(upgrade->values, CIDRS)))
         return (struct refusal){0};
     if (*installed && !cc_text_equal(installed, cc_upgrade_setting(upgrade->wanted.agent, "VK_GUEST_CIDRS")))
         return (struct refusal){"the values no longer have the guests' range", FORMAT("set " CIDRS "={%s}", installed)};
@@ -140,8 +141,8 @@ static struct refusal guest_range(const struct cc_upgrade *upgrade) {
 }
 
 static struct refusal enforcement(const struct cc_upgrade *upgrade) {
-    bool was_enforced = upgrade->installed.manager ? is_on(&upgrade->installed, "REQUIRE_GUEST_FIREWALL")
-                                                    : upgrade->nodes.any_enforces;
+    bool was_enforced =
+        upgrade->installed.manager ? is_on(&upgrade->installed, "REQUIRE_GUEST_FIREWALL") : upgrade->nodes.any_enforces;
 
     if (was_enforced || !is_on(&upgrade->wanted, "REQUIRE_GUEST_FIREWALL") ||
         upgrade->nodes.without_firewall.count == 0)

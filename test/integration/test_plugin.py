@@ -4,6 +4,7 @@ repaired in turn. There is no kubelet here, so the command of the `helm test` po
 that pod's account. Prints `N passed, M failed`.
 
 usage: test/integration/test_plugin.py [NAME]     VARIANT=release|asan"""
+import base64
 import contextlib
 import json
 import os
@@ -81,7 +82,7 @@ class Suite:
         shown = [f"--show-only=templates/{name}.yaml"
                  for name in ("operator-deployment", "tests/rbac", "tests/test-crds", "tests/test-doctor")]
         rendered = subprocess.run([helm, "template", "cocoon", CHART, "-n", SYSTEM, "-f", CHART / "examples/minimal.yaml", *shown,
-                                   "--set", f"registry.url={c.oci_registry},registry.existingSecret=registry"],
+                                   "--set", f"registry.url={c.oci_registry},registry.existingSecret=registry,test.image="],
                                   check=True, stdout=subprocess.PIPE, text=True).stdout
         # Helm orders hooks by weight; here the account must exist before its pods.
         c.apply("\n---\n".join(sorted(rendered.split("\n---\n"), key=lambda document: "\nkind: Pod\n" in document)))
@@ -340,28 +341,35 @@ class Suite:
         contains("without the set", done.stdout + done.stderr, "cocoonsnapshot.cocoonset.cocoonstack.io/before\n", "warning: ")
         contains("without the set or its snapshots", cocoon("snapshots", "other", code=1).stderr, "Error from server (NotFound)")
 
-    def test_doctor_with_a_role_that_lists_only_the_older_crds(self):
-        names = [f"--resource-name=cocoon{kind}.cocoonset.cocoonstack.io" for kind in ("sets", "hibernations", "snapshots")]
-        self.cluster.kubectl("create", "clusterrole", "older-crds", "--verb=get", "--resource=customresourcedefinitions", *names)
-        self.cluster.kubectl("create", "clusterrolebinding", "older-crds", "--clusterrole=older-crds", "--user=older-role")
-        self.diagnosis("crds", "warning", "cocoonpools", "add that CRD", "--as=older-role")
+    def test_doctor_names_a_pending_certificate_request(self):
+        c, agent = self.cluster, "system:serviceaccount:cocoon-node:vk-cocoon"
+        pem = subprocess.run(["openssl", "req", "-new", "-newkey", "ed25519", "-nodes", "-keyout", c.dir / "request.key",
+                              "-subj", "/O=system:nodes/CN=system:node:a"], check=True, capture_output=True).stdout
+        for name, user in (("of-agent", agent), ("of-jane", "jane"), ("a; reboot", agent)):
+            c.kubectl("create", "-f-", f"--as={user}", "--as-group=system:masters", input=json.dumps({
+                "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": name},
+                "spec": {"request": base64.b64encode(pem).decode(), "signerName": "kubernetes.io/kubelet-serving",
+                         "usages": ["digital signature", "server auth"]}}))
+
+        def commands():
+            report = self.plugin("doctor", "--skip=" + ",".join(check for check in CHECKS if check != "kubelet")).stdout
+            return re.findall(r"run `kubectl (certificate approve .*)`", report)
+        expect("doctor's commands", commands(), ["certificate approve of-agent"])
+        c.kubectl(*commands()[0].split())
+        expect("doctor's commands after the approval", commands(), [])
 
     # Last, because the operator's watches do not survive it.
-    def test_doctor_with_an_old_and_a_missing_crd(self):
+    def test_doctor_with_a_missing_crd(self):
         c = self.cluster
         c.kubectl("delete", "cocoonhibernations", "--all", "--timeout=120s")
-        c.api.must("PATCH", f"{CRDS}/cocoonsets.cocoonset.cocoonstack.io",
-                   [{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/stateLosses"}],
-                   "application/json-patch+json")
-        self.diagnosis("crds", "warning", "lacks status.stateLosses", "helm upgrade")
         c.kubectl("delete", "cocoonsnapshots", "--all", "-A", "--timeout=120s")
         c.api.must("DELETE", f"{CRDS}/cocoonsnapshots.cocoonset.cocoonstack.io")
-        self.diagnosis("crds", "warning", "cocoonsnapshots.cocoonset.cocoonstack.io is not installed", "restart the operator")
+        self.diagnosis("crds", "failed", "cocoonsnapshots.cocoonset.cocoonstack.io is not installed", "install the chart")
         contains("snapshot", self.plugin("snapshot", "demo", code=1).stderr, "its CRD is not installed")
         contains("snapshots", json.loads(self.plugin("snapshots", "demo", "-ojson", "--registry", c.oci_registry).stdout), "snapshots")
         for plural in ("cocoonpools", "cocoonclaims"):
             c.api.must("DELETE", f"{CRDS}/{plural}.cocoonset.cocoonstack.io")
-            self.diagnosis("crds", "warning", f"{plural}.cocoonset.cocoonstack.io is not installed", "restart the operator")
+            self.diagnosis("crds", "failed", f"{plural}.cocoonset.cocoonstack.io is not installed", "install the chart")
         contains("claim", self.plugin("claim", "pool", code=1).stderr, "the CRD is missing")
         c.api.must("DELETE", f"{CRDS}/cocoonhibernations.cocoonset.cocoonstack.io")
         self.diagnosis("crds", "failed", "cocoonhibernations.cocoonset.cocoonstack.io is not installed", "install the chart")

@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "doctor/checks.h"
 #include "meta/keys.h"
+#include "meta/local_capture.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
@@ -183,13 +184,20 @@ static void put_node_and_check_only(enum kc_check check) {
                                  "'status':{'addresses':[{'type':'InternalIP','address':'192.0.2.1'}],"
                                  "'daemonEndpoints':{'kubeletEndpoint':{'Port':10350}},"
                                  "'conditions':[{'type':'Ready','status':'True'}]}}");
+    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1",
+                              cc_arena_printf(&the.app.arena,
+                                              "{'metadata':{'labels':{'" CC_KEY_LOCAL_CAPTURES "':'%s'}},"
+                                              "'status':{'nodeInfo':{'kubeletVersion':'v0.7.0'}}}",
+                                              cc_local_capture_label("v0.7.0", &the.app.arena))));
 }
 
-START_TEST(doctor__a_cordoned_and_a_silent_node) {
+START_TEST(doctor__a_cordoned_an_old_and_a_silent_node) {
     put_node_and_check_only(KC_CHECK_NODES);
     expect(check_nodes, "ok", "1 of 1 virtual Nodes", NULL);
     ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", "{'spec':{'unschedulable':true}}"));
     expect(check_nodes, "warning", "Node n1 is cordoned", "uncordon");
+    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", "{'status':{'nodeInfo':{'kubeletVersion':'v0.6.0'}}}"));
+    expect(check_nodes, "failed", "Node n1 has the Go agent or one before 0.7.0", "finish the upgrade");
     ck_assert(fake_kube_touch(
         the.kube, "nodes", "", "n1",
         "{'status':{'conditions':[{'type':'Ready','status':'Unknown','reason':'NodeStatusUnknown'}]}}"));
@@ -260,7 +268,7 @@ static void check_network(void *arg) {
 static const struct {
     const char *patch, *status, *message, *remedy;
 } firewalls[] = {
-    {"{}", "warning", "Node n1 cannot isolate its guests", "upgrade"},
+    {"{}", "warning", "Node n1 cannot isolate its guests", "nf_tables"},
     {FIREWALL("True", "Enforce"), "ok", "1 of 1 virtual Nodes: NetworkPolicies are enforced", NULL},
     {FIREWALL("True", "Audit"), "ok", "only audited until node.guestNetwork.mode", NULL},
     {FIREWALL("False", "Off"), "skipped", "guests are not isolated", NULL},
@@ -465,7 +473,7 @@ int main(void) {
     tcase_add_test(tests, doctor__an_interrupted_probe_removes_its_tag);
     tcase_add_test(tests, doctor__only_a_renewal_proves_a_leader_whatever_its_clock_says);
     tcase_add_test(tests, doctor__an_operator_outside_the_cluster_shows_in_the_sets);
-    tcase_add_test(tests, doctor__a_cordoned_and_a_silent_node);
+    tcase_add_test(tests, doctor__a_cordoned_an_old_and_a_silent_node);
     tcase_add_test(tests, doctor__an_agent_that_reports_no_features_is_not_called_healthy);
     tcase_add_loop_test(tests, doctor__each_failure_of_the_kubelet_port_has_its_remedy, 0,
                         CC_ARRAY_LENGTH(proxy_failures));

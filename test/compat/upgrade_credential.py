@@ -1,5 +1,5 @@
 """A credential that the earlier release's plugin stored reaches its server after the upgrade, and no guest.
-One that is limited to paths is of no use on a node of 0.5.0, which could not enforce them."""
+From 0.6.0 on, one that is limited to paths keeps that limit."""
 import os
 import re
 import secrets
@@ -10,14 +10,14 @@ from key_search import Search
 from cases import cocoonset, expect
 from credential_lab import Lab, egress, eventually, proxy_pids, served
 from https_probe import API
-from upgrade_daemons import BUILD, previous_folder, upgrade_node
+from upgrade_daemons import is_from_before, previous_folder, upgrade_node
 
 SETS = ("running", "paused")
 DYNAMIC_USERS = range(61184, 65520)  # of systemd
 
 
-def store(case, folder, name, domain, key):
-    subprocess.run([folder / "kubectl-cocoon", "-n", case.namespace, "credential", name, "--bearer", "--domain", domain],
+def store(case, name, domain, key):
+    subprocess.run([previous_folder() / "kubectl-cocoon", "-n", case.namespace, "credential", name, "--bearer", "--domain", domain],
                    input=key, text=True, env=case.cluster.env, check=True, stdout=subprocess.DEVNULL)
 
 
@@ -27,17 +27,13 @@ def search_guests(case, node, search):
     return search
 
 
-def start_limited(lab, node, key):
+def start_limited(case, node, key):
     """Its set also asks for the Secret as variables."""
-    case = lab.case
-    store(case, BUILD, "limited", f"{API}/token", key)
+    store(case, "limited", f"{API}/token", key)
     case.apply(cocoonset("limited", egress=egress({API: "limited"}), agent={"envFrom": [{"secretRef": {"name": "limited"}}]}))
     case.await_condition(f"{case.namespace}/limited", "cocoonstack.io/egress-credential", name="limited")
     case.await_running("limited")
     expect("guests with the limited key", search_guests(case, node, Search(key=key)).places["key"], {})
-    if os.environ["FROM_RELEASE"] == "0.5.0":
-        lab.await_reason("InvalidSecret", "limited")
-        expect("requests through 0.5.0, and those that arrived", (ask_limited(lab), lab.site.requests), (["503"] * 2, []))
 
 
 def ask_limited(lab):
@@ -54,10 +50,12 @@ def expect_confined_proxy(node):
 def stored_credential(case):
     lab, key, variable = Lab(case), secrets.token_hex(16), secrets.token_hex(16)
     node, with_key = lab.add_host(), served(f"Bearer {key}")
-    store(case, previous_folder(), "key", API, key)
+    store(case, "key", API, key)
     agent = {"env": [{"name": "CONTROL", "value": variable}]}
     guests = case.start(*(cocoonset(name, agent=agent, egress=egress({API: "key"})) for name in SETS))
-    start_limited(lab, node, f"limited-{key}")
+    has_paths = not is_from_before("0.6.0")
+    if has_paths:
+        start_limited(case, node, f"limited-{key}")
     for name in SETS:
         lab.await_reason("Ready", name)
         expect(f"the request of {name}", lab.guest(name).ask(), with_key)
@@ -68,8 +66,9 @@ def stored_credential(case):
     upgrade_node(node)
     eventually("the request of a client that trusts the earlier CA", client.ask, with_key)
     expect_confined_proxy(node)
-    eventually("requests with the limited key", lambda: ask_limited(lab), [served(f"Bearer limited-{key}"), served()])
-    case.delete(name="limited")
+    if has_paths:
+        eventually("requests with the limited key", lambda: ask_limited(lab), [served(f"Bearer limited-{key}"), served()])
+        case.delete(name="limited")
     case.edit("paused", suspend=False)
     for name in SETS:
         case.await_running(name)

@@ -1,15 +1,29 @@
-"""Replaces the daemons of the release in PREVIOUS_RELEASE, a folder of hack/previous-release, with those of this tree."""
+"""Replaces the daemons of the release in FROM_RELEASE, whose folder is PREVIOUS_RELEASE, with later ones."""
 import os
 import pathlib
+import subprocess
 
-from cases import expect
-from cluster import REPO
+from cases import PATIENCE, expect
+from cluster import REPO, http_get, wait
 
 BUILD = REPO / "build" / (os.environ.get("VARIANT") or "release")
+OLDEST_SUPPORTED = "0.7.0"  # this tree runs beside no earlier daemon, so that release takes their data over first
+REMOVED_VARIABLES = ("SNAPSHOT_FORMAT", "SNAPSHOT_ZSTD_LEVEL")  # which the tests set for the releases
+
+
+def is_from_before(version):
+    def numbers(text):
+        return tuple(map(int, text.split(".")))
+    return numbers(os.environ["FROM_RELEASE"]) < numbers(version)
 
 
 def previous_folder():
     return pathlib.Path(os.environ["PREVIOUS_RELEASE"])
+
+
+def supported_folder():
+    """Of the release that runs just before this tree."""
+    return pathlib.Path(os.environ["SUPPORTED_RELEASE"])
 
 
 def install(cluster, program, folder):
@@ -26,7 +40,35 @@ def expect_daemons(case, folder):
         expect_program(daemon, folder)
 
 
+def upgrade_operator(cluster, folder=BUILD):
+    """With its CRDs, which come first."""
+    crds = REPO / "charts/cocoon/crds" if folder == BUILD else folder / "crds"
+    subprocess.run([folder / "cocoon-operator", "apply-crds", crds], env=cluster.env, check=True, stdout=subprocess.DEVNULL)
+    switch_operator(cluster, folder)
+
+
+def switch_operator(cluster, folder):
+    with cluster.operator_stopped():
+        install(cluster, "cocoon-operator", folder)
+    expect_program(cluster.operator, folder)
+    wait("the operator is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{cluster.health_port}/readyz"))
+
+
 def upgrade_node(node, folder=BUILD):
     expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
     node.vk.argv[0] = str(folder / "vk-cocoon")
+    for name in REMOVED_VARIABLES if folder == BUILD else ():
+        node.vk.env.pop(name, None)
     expect_program(node.vk.start(), folder)
+    wait(f"{node.name} is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{node.metrics_port}/readyz"))
+
+
+def take_over(cluster):
+    """The step that the changelog asks of earlier installations."""
+    def version(node):
+        return cluster.api.must("GET", f"/api/v1/nodes/{node.name}")["status"]["nodeInfo"]["kubeletVersion"]
+    upgrade_operator(cluster, supported_folder())
+    install(cluster, "vk-cocoon", supported_folder())
+    for node in cluster.nodes:
+        upgrade_node(node, supported_folder())
+    wait(f"the Nodes report {OLDEST_SUPPORTED}", PATIENCE, lambda: all(OLDEST_SUPPORTED in version(node) for node in cluster.nodes))

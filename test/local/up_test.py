@@ -35,12 +35,10 @@ def fill_caches(build, names):
         subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
     if "ten_claims" in names:
         upgrade.fill_cache(BASELINE)
-    if "from_0_4" in names:
-        upgrade.fill_cache("0.4.0")
-    if "from_0_5" in names:
-        upgrade.fill_cache("0.5.0", wants_e2b=True)
-    if "from_0_6" in names:
-        upgrade.fill_cache("0.6.0")
+    for stage, version in {"from_0_4": "0.4.0", "from_0_5": "0.5.0", "from_0_6": "0.6.0", "from_0_7": "0.7.0"}.items():
+        if stage in names:
+            for needed in {version, upgrade.OLDEST_SUPPORTED}:
+                upgrade.fill_cache(needed, wants_e2b=stage == "from_0_5")
 
 
 def run(build, chosen):

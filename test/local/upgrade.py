@@ -1,4 +1,4 @@
-"""The data of an earlier release's `make up`, for `make upgrade-test`."""
+"""The data of a release's `make up` open with today's. 0.7.0 first takes over from an earlier release."""
 import contextlib
 import json
 import subprocess
@@ -13,6 +13,7 @@ from steps import PATIENCE, apply, await_ready, boot_id, claim, memory_kept, sca
 from scenario import expect
 
 NO_HISTORY = 77
+OLDEST_SUPPORTED = "0.7.0"
 
 
 def folder_of(version):
@@ -39,17 +40,27 @@ def _expect_programs(m, folder):
     m.run(f"for name in vk-cocoon cocoon-operator cocoon-qemu; do cmp {folder}/$name {m.data}/bin/$name; done")
 
 
-def _install(m, version, settings=""):
+def _up_with(m, version, settings=""):
     old = m.folder / "old"
-    m.run(f"make down DELETE_DATA=1; cp -a {folder_of(version)}/source {old}; make -C {old} up VARIANT=release {settings}")
+    m.run(f"cp -a {folder_of(version)}/source {old}; make -C {old} up VARIANT=release {settings}")
     _expect_programs(m, old / "build/release")
     m.run(f"rm -r {old}")
+
+
+def _install(m, version, settings=""):
+    m.run("make down DELETE_DATA=1")
+    _up_with(m, version, settings)
 
 
 def _upgrade(m, running):
     m.run("make up")
     _expect_programs(m, m.build)
     m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
+
+
+def _upgrade_in_two_steps(m, running):
+    _up_with(m, OLDEST_SUPPORTED)
+    _upgrade(m, running)
 
 
 @contextlib.contextmanager
@@ -74,7 +85,7 @@ def from_0_4(m):
     """a running, a paused and a named snapshot's guest of 0.4.0's make up have their memory after today's"""
     _install(m, "0.4.0")
     with _guests_kept(m) as running:
-        _upgrade(m, running)
+        _upgrade_in_two_steps(m, running)
     with credential_kept(m, claim(m, "new")):  # the guests of 0.4.0 cannot install the CA
         m.run("make up")
     m.shell("kubectl delete cocoonclaim/new")
@@ -84,7 +95,7 @@ def from_0_5(m):
     """the guests, a named snapshot, a credential and an E2B sandbox of 0.5.0's make up work after today's"""
     _install(m, "0.5.0", "E2B=1")
     with _guests_kept(m) as running, credential_kept(m, running), sandbox_kept(m):
-        _upgrade(m, running)
+        _upgrade_in_two_steps(m, running)
 
 
 def _shares_its_bases(m, pod):
@@ -157,5 +168,34 @@ def from_0_6(m):
     with _build_kept(m), _guests_kept(m) as running, _overlay_kept(m, running), _local_capture_kept(m, running):
         # On Ubuntu, only a new installation goes into the Debian 13 root.
         m.run(r"printf 'ID=ubuntu\nVERSION_ID=24.04\n' > /run/ubuntu; mount --bind /run/ubuntu /etc/os-release")
-        _upgrade(m, running)
+        _upgrade_in_two_steps(m, running)
         m.run("umount /etc/os-release")
+
+
+@contextlib.contextmanager
+def _reboot_kept(m):
+    """The release has rebooted a guest with a larger disk. The state from before stays usable, and the guest reboots again."""
+    def state(pod):
+        return m.shell(f"kubectl exec {pod} -- sh -c 'cat /note; stat -fc %b /'").split()
+
+    pod = claim(m, "rebooted")
+    m.shell(f"kubectl exec {pod} -- sh -c 'echo kept > /note; echo before the reboot > /dev/shm/earlier'")
+    small, snapshots = state(pod), set(m.shell("kubectl get cocoonsnapshots -o name").split())
+    m.shell(f"kubectl cocoon reboot {set_of(pod)} --storage 12Gi --timeout={PATIENCE}s")
+    [earlier] = set(m.shell("kubectl get cocoonsnapshots -o name").split()) - snapshots
+    grown, first = state(pod), boot_id(m, pod)
+    expect("its file, and a larger disk", (grown[0], int(grown[1]) > int(small[1])), ("kept", True))
+    with memory_kept(m, pod):
+        yield
+    m.shell(f"kubectl cocoon reboot {set_of(pod)} --timeout={PATIENCE}s")
+    expect("its file and disk after another boot", (state(pod), boot_id(m, pod) != first), (grown, True))
+    m.shell(f"kubectl delete cocoonclaim/rebooted; kubectl cocoon fork {earlier.partition('/')[2]} earlier --wait")
+    expect("the memory from before the first reboot", m.shell("kubectl exec earlier-0 -- cat /dev/shm/earlier"), "before the reboot")
+    m.shell("kubectl delete cocoonset/earlier")
+
+
+def from_0_7(m):
+    """the guests, one of them rebooted, a named snapshot and a build of 0.7.0's make up work after today's"""
+    _install(m, "0.7.0")
+    with _build_kept(m), _guests_kept(m) as running, _reboot_kept(m):
+        _upgrade(m, running)

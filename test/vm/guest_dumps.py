@@ -1,4 +1,4 @@
-"""Full dumps of guests at the moment of each save, and their comparison with what release 0.5.0 reads."""
+"""Full dumps of guests at the moment of each save, and their comparison with what a release reads."""
 import collections
 import json
 import os
@@ -12,7 +12,7 @@ from bench import previous_release
 from cluster import REPO, Cluster, Mismatch
 from encryption import KEYS
 
-RELEASE = os.environ.get("ORACLE_READER") or "0.5.0"
+RELEASE = os.environ.get("ORACLE_READER") or "0.7.0"
 SOURCES = REPO / "test/vm"
 FORMS = {"memory.base": "of mapped guests", "cow.qcow2": "of overlays"}
 

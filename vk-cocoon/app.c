@@ -385,7 +385,6 @@ static int open_host(struct app *app, struct cc_err *err) {
         .restore_mode = options->restore_mode,
         .root_directory = options->root_directory,
         .saves_only = options->saves_only,
-        .random_passwords = !options->keeps_password,
         .default_network = options->default_network,
         .host_namespaces = options->host_namespaces ? &app->namespaces : NULL,
     };
@@ -473,7 +472,7 @@ static bool is_loopback(const char *host) {
            cc_text_equal(host, "localhost");
 }
 
-static void open_provider(struct app *app, bool is_list_whole) {
+static void open_provider(struct app *app) {
     const struct vk_options *options = &app->options;
     char *component cc_cleanup(cc_free_p) = cc_xasprintf("%s/pod-controller", options->node_name);
     app->pod_events = cc_event_recorder_new(app->loop, &app->kube, component, "");
@@ -503,8 +502,6 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .node_ip = options->node_ip,
         .snapshot_cpu_class = options->snapshot_cpu_class,
         .root_directory = options->root_directory,
-        /* A pod that could not be read may own any of the VMs (decision 41). */
-        .orphan_policy = is_list_whole ? options->orphan_policy : VK_ORPHAN_ALERT,
         .allows_foreign_clones = !options->checks_snapshot_owner,
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,
@@ -591,8 +588,6 @@ static void open_pods(struct app *app) {
         .autoscaled_host = app->options.is_autoscaled ? app->options.host_node_name : NULL,
         .events = app->pod_events,
         .metrics = app->metrics,
-        .k8s_qps = app->options.k8s_qps,
-        .k8s_burst = app->options.k8s_burst,
     };
     app->pods = vk_pod_controller_new(app->loop, &pods);
 }
@@ -602,11 +597,10 @@ static void open_pods(struct app *app) {
 /* Startup reconcile: any error ends the daemon before its Node says that it is ready (contract/07 14). */
 static int reconcile_startup(struct app *app, struct cc_err *err) {
     struct cc_object_list pods = {0};
-    size_t malformed = 0;
-    int rc = vk_pods_list(&app->kube, app->options.node_name, &pods, &malformed, err);
+    int rc = vk_pods_list(&app->kube, app->options.node_name, &pods, err);
     if (rc)
         return rc;
-    open_provider(app, malformed == 0);
+    open_provider(app);
     rc = vk_provider_startup(app->provider, &pods, err);
     cc_object_list_done(&pods);
     return rc ? cc_err_wrap(err, "startup reconcile") : CC_OK;

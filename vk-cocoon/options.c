@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +9,7 @@
 #include "base/quantity.h"
 #include "base/text.h"
 #include "oci/late_write.h"
+#include "removed_options.h"
 #include "runtime/cli_arguments.h"
 #include "snapshots/snapshots.h"
 
@@ -63,26 +63,6 @@ static int read_quantity(const struct reader *reader, const char *name, const ch
     if (*value && quantity.negative && !cc_quantity_is_zero(&quantity))
         return cc_err_set(err, CC_INVALID, "parse %s=\"%s\": must be a quantity of 0 or more", name, value);
     *ret = value;
-    return CC_OK;
-}
-
-/* A decimal number as client-go's QPS is one; digits with at most one point, an optional minus. */
-static int read_rate(const struct reader *reader, const char *name, double fallback, double *ret, struct cc_err *err) {
-    const char *value = vk_environment_text(reader->environment, name);
-    if (!*value) {
-        *ret = fallback;
-        return CC_OK;
-    }
-    char *end = NULL;
-    errno = 0;
-    double rate = strtod(value, &end);
-    if (strspn(value, "-.0123456789") != strlen(value) || *end || errno || rate > VK_K8S_RATE_MAX ||
-        rate < -VK_K8S_RATE_MAX)
-        return cc_err_set(err, CC_INVALID,
-                          "parse %s=\"%s\": must be a number of requests a second up to %d; negative = "
-                          "no limit",
-                          name, value, VK_K8S_RATE_MAX);
-    *ret = rate;
     return CC_OK;
 }
 
@@ -225,7 +205,7 @@ static int read_resources(const struct reader *reader, struct cc_err *err) {
 
 static int read_restore_mode(const struct reader *reader, struct cc_err *err) {
     struct vk_options *options = reader->options;
-    return vk_restore_mode_parse(text_of(reader, "VK_RESTORE_MODE", "mmap"), &options->restore_mode, err);
+    return vk_restore_mode_parse(text_of(reader, "VK_RESTORE_MODE", "auto"), &options->restore_mode, err);
 }
 
 static int read_choice(const struct reader *reader, const char *name, const char *usual, const char *other,
@@ -256,20 +236,6 @@ static int read_base_check(const struct reader *reader, struct cc_err *err) {
 
 static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
     return read_choice(reader, "VK_HIBERNATE_METHOD", "auto", "save", &reader->options->saves_only, err);
-}
-
-/* Decision 21: what the daemon does not know it leaves alone unless told otherwise. */
-static int read_orphan_policy(const struct reader *reader, struct cc_err *err) {
-    char *policy cc_cleanup(cc_free_p) = cc_text_trim(vk_environment_text(reader->environment, "VK_ORPHAN_POLICY"));
-    if (!*policy || cc_text_equal_fold(policy, "alert"))
-        reader->options->orphan_policy = VK_ORPHAN_ALERT;
-    else if (cc_text_equal_fold(policy, "keep"))
-        reader->options->orphan_policy = VK_ORPHAN_KEEP;
-    else if (cc_text_equal_fold(policy, "destroy"))
-        reader->options->orphan_policy = VK_ORPHAN_DESTROY;
-    else
-        return cc_err_set(err, CC_INVALID, "VK_ORPHAN_POLICY=\"%s\": must be alert, keep or destroy", policy);
-    return CC_OK;
 }
 
 static int read_registry(const struct reader *reader, struct cc_err *err) {
@@ -345,9 +311,9 @@ static void read_paths(const struct reader *reader) {
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
     options->hibernates_on_any_stop = cc_text_equal(text_of(reader, "VK_HIBERNATE_ON_SHUTDOWN", ""), "always");
     options->hibernates_on_shutdown =
-        options->hibernates_on_any_stop || read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
+        options->hibernates_on_any_stop || read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", true);
     options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);
-    options->requires_kvm = read_bool(reader, "VK_REQUIRE_KVM", false);
+    options->requires_kvm = read_bool(reader, "VK_REQUIRE_KVM", true);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }
 
@@ -385,19 +351,13 @@ static int read_encryption(const struct reader *reader, struct cc_err *err) {
 
 int vk_options_read_rest(const struct vk_environment *environment, struct vk_options *options, struct cc_err *err) {
     struct reader reader = {environment, options};
-    int rc = read_rate(&reader, "COCOON_K8S_QPS", 50, &options->k8s_qps, err);
-    if (!rc)
-        rc = read_int(&reader, "COCOON_K8S_BURST", 100, 0, VK_K8S_RATE_MAX, &options->k8s_burst, err);
+    int rc = vk_refuse_removed_options(environment, err);
     if (!rc)
         rc = read_resources(&reader, err);
     if (!rc)
         rc = read_restore_mode(&reader, err);
     if (!rc)
         rc = read_hibernate_method(&reader, err);
-    if (!rc)
-        rc = read_choice(&reader, "VK_CLOUD_IMAGE_PASSWORD", "random", "default", &reader.options->keeps_password, err);
-    if (!rc)
-        rc = read_orphan_policy(&reader, err);
     if (!rc)
         rc = read_registry(&reader, err);
     if (!rc)

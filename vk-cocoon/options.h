@@ -29,7 +29,6 @@
 #define VK_TRANSFER_CONCURRENCY_MAX 256
 #define VK_BUDGET_MIB_MAX (1024 * 1024)
 #define VK_TRANSFERS_AT_ONCE_MAX 64
-#define VK_K8S_RATE_MAX 1000000
 
 /* Where variables come from, so that tests can supply their own. */
 struct vk_environment {
@@ -57,21 +56,17 @@ struct vk_options {
     const char *client_authorities;        /* VK_CLIENT_CA, a path; "" = the cluster's, from its ConfigMap */
 
     /* second half */
-    double k8s_qps; /* queue buckets of the pod controller (decision 60); negative = none */
-    int64_t k8s_burst;
     int reserve_percent;
     const char *node_cpu, *node_mem, *node_storage, *node_hugepages; /* quantities, "" = ask the host */
     const char *node_pods;                                           /* quantity */
-    const char *restore_mode;                                        /* copy, ondemand, mmap */
+    const char *restore_mode;                                        /* auto, copy, mmap */
     bool saves_only;                                                 /* VK_HIBERNATE_METHOD=save */
-    bool keeps_password;                                             /* VK_CLOUD_IMAGE_PASSWORD=default */
     bool checks_snapshot_owner;                                      /* VK_SNAPSHOT_OWNER_CHECK */
     const char *default_network;
     struct vk_grants grants;
     const char *boot_layer; /* "" = that of the installation */
     struct vk_registry_list image_registries;
     struct vk_guest_network_options guest_network;
-    enum vk_orphan_policy orphan_policy;
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */
     struct cc_registry_base registry_base;

@@ -1,6 +1,5 @@
 #include "qemu_check.h"
 
-#include <libgen.h>
 #include <string.h>
 
 #include "api/node.h"
@@ -10,7 +9,6 @@
 #include "meta/platform.h"
 #include "obs/log.h"
 #include "runtime/cli_platform.h"
-#include "runtime/host_files.h"
 #include "runtime/old_qemu.h"
 
 #define READ_MS 10000
@@ -32,15 +30,6 @@ CC_YIELDS static bool has_label(struct vk_qemu_check *check) {
     return check->has_label;
 }
 
-/* The record of cocoon-host decides, because a host keeps its runtime whatever the chart's values say. */
-static bool is_prepared_with_qemu(const char *root, const char *binary, struct cc_arena *arena) {
-    const char *record = cc_arena_printf(arena, "%s/../../runtime", dirname(cc_arena_strdup(arena, binary)));
-    char runtime[sizeof "qemu\n"];
-
-    return cc_text_ends_with(binary, "/tools/bin/cocoon") && vk_host_read(root, record, runtime, sizeof runtime) > 0 &&
-           cc_text_equal(runtime, "qemu\n");
-}
-
 /* The CPU model of new guests, if the host cannot provide it; else NULL. */
 static const char *find_unusable_model(const char *platform, struct cc_arena *arena) {
     struct cc_strlist traits = cc_platform_parse(platform, arena);
@@ -59,15 +48,14 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_qemu_check *check, c
                                                   struct cc_arena *arena) {
     const struct vk_cli_check *cli = check->cli_check;
     const char *obstacle = cc_arena_strdup(arena, cli->features.kvm_obstacle);
-    bool requires_kvm = check->requires_kvm || is_prepared_with_qemu(root, cli->binary, arena);
     bool emulates = cc_text_equal(cli->features.hypervisor, "qemu-tcg");
-    bool may_emulate = !requires_kvm || has_label(check);
+    bool may_emulate = !check->requires_kvm || has_label(check);
     const char *model = find_unusable_model(vk_cli_platform(cli->cli), arena);
 
     vk_cli_platform_allow_emulation(cli->cli, may_emulate);
-    if (requires_kvm && !cli->has_result)
+    if (check->requires_kvm && !cli->has_result)
         return (struct vk_node_condition){
-            "False", "NoHypervisor", cc_arena_printf(arena, "cocoon-qemu could not be checked: %s", cli->failure.msg)};
+            "False", "NoHypervisor", cc_arena_printf(arena, "the runtime could not be checked: %s", cli->failure.msg)};
     if (emulates && !may_emulate)
         return (struct vk_node_condition){
             "False", "NoKVM",

@@ -65,17 +65,14 @@ struct op_access *op_access_new(struct cc_loop *loop, const struct op_cluster_vi
         .kube = view->kube, .inventory = &access->inventory, .on_state = on_state, .ctx = access};
     struct cc_address_builder ranges = {0};
 
-    if (!options->enforces_policies && !options->isolates_namespaces)
+    if (!options->enforces_policies)
         return access;
     for (size_t i = 0; i < options->guest_range_count; i++)
         cc_addresses_add(&ranges, options->guest_ranges[i].first, options->guest_ranges[i].last);
     access->view = view;
-    access->checks = (struct cc_connection_checks){options->enforces_policies, options->isolates_namespaces,
-                                                   cc_addresses_finish(&ranges)};
+    access->checks = (struct cc_connection_checks){true, cc_addresses_finish(&ranges)};
     access->inventory = (struct cc_inventory){.on_change = on_object, .ctx = access};
-    access->kinds = 1U << CC_INVENTORY_POD;
-    if (options->enforces_policies)
-        access->kinds |= 1U << CC_INVENTORY_POLICY | 1U << CC_INVENTORY_NAMESPACE;
+    access->kinds = 1U << CC_INVENTORY_POD | 1U << CC_INVENTORY_POLICY | 1U << CC_INVENTORY_NAMESPACE;
     access->watches = cc_policy_watches_new(loop, &watched);
     cc_policy_watches_start(access->watches, access->kinds);
     cc_cache_add_handler(view->sets, on_set, access);

@@ -13,7 +13,7 @@ struct op_client {
 };
 
 struct op_access;
-/* Call it before the view's caches start; view is borrowed. Without --enforce-network-policy and --isolate-namespaces
+/* Call it before the view's caches start; view is borrowed. Without --enforce-network-policy
  * it watches nothing and allows every client. */
 struct op_access *op_access_new(struct cc_loop *loop, const struct op_cluster_view *view,
                                 const struct op_activator_options *options);

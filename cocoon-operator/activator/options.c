@@ -29,7 +29,6 @@ static const struct flag {
     {"--shutdown-delay", DURATION, FIELD(shutdown_delay_s), 0, HOUR_S},
     {"--drain-timeout", DURATION, FIELD(drain_timeout_s), 0, HOUR_S},
     {"--enforce-network-policy", SWITCH, FIELD(enforces_policies), 0, 0},
-    {"--isolate-namespaces", SWITCH, FIELD(isolates_namespaces), 0, 0},
     {"--guest-cidrs", RANGES, FIELD(guest_ranges), 0, 0},
 };
 
@@ -43,9 +42,8 @@ const char *op_activator_usage(void) {
            "  --hold-timeout DURATION              for how long a connection waits for the guest (default 2m)\n"
            "  --shutdown-delay DURATION            accepts connections so long after SIGTERM (default 5s)\n"
            "  --drain-timeout DURATION             then waits so long for the open ones (default 2m)\n"
-           "  --enforce-network-policy             resets connections that NetworkPolicies deny\n"
-           "  --isolate-namespaces                 resets connections from guests of other namespaces\n"
-           "  --guest-cidrs CIDR,...               where only guests have addresses, for --isolate-namespaces\n"
+           "  --enforce-network-policy             resets connections that NetworkPolicies or the baseline deny\n"
+           "  --guest-cidrs CIDR,...               where only guests have addresses, for the baseline\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (default :8081)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"

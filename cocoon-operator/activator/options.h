@@ -19,7 +19,7 @@ struct op_activator_options {
     int64_t max_connections, max_connections_per_set; /* held or relayed */
     int64_t buffer_bytes, namespace_cache_mib;
     int64_t hold_timeout_s, shutdown_delay_s, drain_timeout_s;
-    bool enforces_policies, isolates_namespaces;
+    bool enforces_policies;
     struct cc_address_range guest_ranges[OP_GUEST_RANGES_MAX];
     size_t guest_range_count;
     bool wants_help;

@@ -36,8 +36,6 @@ int cc_connection_check(const struct cc_inventory *inventory, const struct cc_co
     if (checks->isolates_namespaces && is_guest &&
         !(sender && cc_text_equal(sender->base.meta.namespace, guest->base.meta.namespace)))
         return cc_err_set(err, CC_DENIED, "the client is a guest, and not known to be of this namespace");
-    if (!checks->enforces_policies)
-        return 0;
     if (!allows(inventory, guest, CC_INGRESS, sender, client, port))
         return cc_err_set(err, CC_DENIED, "no NetworkPolicy allows ingress from the client to port %d", port);
     if (sender && !allows(inventory, sender, CC_EGRESS, guest, guest->address, port))

@@ -5,7 +5,7 @@
 #include "policy/inventory.h"
 
 struct cc_connection_checks {
-    bool enforces_policies, isolates_namespaces;
+    bool isolates_namespaces;                /* false gives the verdict of the NetworkPolicies alone */
     const struct cc_addresses *guest_ranges; /* where only guests have addresses; may be NULL */
 };
 

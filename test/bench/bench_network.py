@@ -26,7 +26,6 @@ CHANGES, WAKES, ROUNDS, GROUPS, IDLE_S = 200, 10, 3, 100, 20
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
 PEERS = "/api/v1/namespaces/peers/pods"
 STREAM_PORT, STREAM_MIB = 5001, 1024
-BASELINE = {"VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.88.0.0/16"}
 
 
 def add_peer(api, number):
@@ -49,7 +48,7 @@ def add_policy(api, number):
 
 class Bench:
     def __init__(self, cluster):
-        self.cluster, self.api, self.host = cluster, cluster.api, cluster.add_node(VK_NODE_PODS="256", **BASELINE)
+        self.cluster, self.api, self.host = cluster, cluster.api, cluster.add_node(VK_NODE_PODS="256")
         self.ready, self.woken = {}, queue.Queue()
         follow(self.api, PODS, self.notice)
 

@@ -225,6 +225,7 @@ class Node:
             self.env, KUBECONFIG=cluster.daemon_kubeconfig("vk-cocoon"), OCI_REGISTRY=cluster.oci_registry, VK_NODE_NAME=self.name,
             VK_ALLOWED_IMAGE_URLS="https://images.example",
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
+            VK_GUEST_CIDRS="10.88.0.0/16",
             VK_LATE_WRITE_SECONDS="0",  # each injected timeout would take a minute; the simulator tests that wait
             SNAPSHOT_CACHE_FREE_PERCENT="1",  # results must not depend on how full the test machine's disk is
             VK_NODE_IP=f"{self.subnet}.1", VK_COCOON_BIN=str(sim), VK_LEASES_PATH=str(self.root / "net/leases.json"),
@@ -358,6 +359,7 @@ class QemuNode(Node):
         self.env.update(settings)
         self.vk.env.update(settings, VK_COCOON_BIN=str(cluster.build / self.cli), VK_DEFAULT_NETWORK="cocoon-bridge",
                            VK_BOOT_LAYER=str(cluster.build / "boot-layer.tar"))
+        self.vk.env.setdefault("VK_REQUIRE_KVM", "false")
 
     def start_network(self):
         """Addresses are static, so there is no cocoon-net."""

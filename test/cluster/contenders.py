@@ -24,7 +24,7 @@ from tenants import helm_program
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
 THIS_BUILD = REPO / "build/release"
 CLONE_NEWNET = 0x40000000
-ENFORCE = {"VK_GUEST_NETWORK": "Enforce", "VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.88.0.0/16"}
+ENFORCE = {"VK_GUEST_NETWORK": "Enforce"}
 
 
 class BuildCluster(ActivatorCluster):

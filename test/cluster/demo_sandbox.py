@@ -25,7 +25,7 @@ def show(cluster: Cluster, host: Host, server: lab_dns.DnsServer, say: Callable[
     guest = Guest(cluster, cluster.get("pod", POD))
     expect(f"the response of {ALLOWED}", guest.fetch(ALLOWED), "hello")
     say(f"  the guest resolves {ALLOWED} and gets its page")
-    expect(f"the query for {DENIED}", (guest.resolve(DENIED).code, DENIED in server.names), (lab_dns.REFUSED, False))
+    expect(f"the query for {DENIED}", (guest.resolve(DENIED).code, DENIED in server.names), (lab_dns.NXDOMAIN, False))
     expect("its address, and the host's kubelet port",
            (guest.reaches(ZONE[DENIED][0], 443), guest.reaches(host.address, host.kubelet_port)), (False, False))
     say(f"  its query for {DENIED} does not leave the host, and it cannot connect to that address or to its host")
@@ -42,8 +42,7 @@ def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: in
     """Adds a host and a set of its own, and removes both again."""
     _, server = add_internet()
     server.zone.update(ZONE)
-    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host", COCOON_SIM_GUEST="process",
-                    VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_PROTECT_HOST="true", VK_GUEST_CIDRS="10.88.0.0/16")
+    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host", COCOON_SIM_GUEST="process")
     support = wait("the host reports whether it can enforce rules", patience, lambda: [
         c for c in cluster.get("node", host.name)["status"]["conditions"]
         if c["type"] == "GuestFirewallReady" and (c["status"] == "True" or c["reason"].endswith("Unavailable"))], 0.2)[0]

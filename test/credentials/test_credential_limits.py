@@ -109,8 +109,7 @@ def policies_hold(case):
 
 def baseline_holds(case):
     """Whoever writes a Service or controls a name can make a public address lead anywhere."""
-    lab, host, key, guest = start(case, VK_GUEST_PROTECT_HOST="true", VK_GUEST_ISOLATE_NAMESPACES="true",
-                                  VK_GUEST_CIDRS="10.88.0.0/16")
+    lab, host, key, guest = start(case)
     stranger = lab.guest(case=other_namespace(case)).machine
     pod, other_host = case.cluster.add_pod(case.namespace, "inside"), lab.add_host()
     context, sites = case.cluster.authority.server_context(API, RELAYED), {}

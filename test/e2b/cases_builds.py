@@ -340,7 +340,7 @@ for query in {[list(dns.query(name)) for name in names]}:
     spec = case.set_history.versions(min(builders(case)))[0]["spec"]
     expect("the builder", (spec["podMetadata"]["labels"], spec["denyIngress"], spec["lifecycle"]["durationSeconds"],
                            spec["agent"]["resources"]["limits"]), ({"team": "a"}, True, 1800, {"cpu": "1", "memory": "512Mi"}))
-    only_first, only_second = f"{dns.NOERROR} {dns.REFUSED} ", f"{dns.REFUSED} {dns.NOERROR} "
+    only_first, only_second = f"{dns.NOERROR} {dns.NXDOMAIN} ", f"{dns.NXDOMAIN} {dns.NOERROR} "
 
     def expect_sandbox(resolved, seconds):
         with create(tenant, "app", timeout=9000) as sandbox:

@@ -84,7 +84,7 @@ server = socket.socket(type=socket.SOCK_DGRAM)
 for query in {[dns.query(name) for name in NAMES]}:
     server.sendto(query, ("{case.nodes[0].subnet}.1", 53))
     print(server.recv(512)[3] & 15)""")
-        return [{dns.NOERROR: True, dns.REFUSED: False}[int(code)]
+        return [{dns.NOERROR: True, dns.NXDOMAIN: False}[int(code)]
                 for code in sandbox.commands.run("python3 /tmp/ask.py").stdout.split()]
     with create(tenant, allow_internet_access=False, envs={"A": "a"}) as closed:
         expect("without the internet", (resolved(closed), closed.commands.run("echo $A").stdout), ([False] * 2, "a\n"))

@@ -3,7 +3,9 @@ import concurrent.futures
 import contextlib
 import copy
 import json
-import shutil
+import os
+import pathlib
+import signal
 import subprocess
 import threading
 
@@ -22,6 +24,7 @@ from client_cases import Tenant, raised
 from cluster import REPO, wait
 from credential_lab import egress, served
 from https_probe import API, RELAYED, UNLISTED, exchange
+from nft_faults import NftFaults
 from tenants import account_with_rules, attempt, refusal
 from test_claims import rule
 from test_guest_sizes import operator_of
@@ -212,20 +215,28 @@ def every_guest_of_the_set_is_confirmed(case):
 def a_crash_before_the_connections_end(case):
     """The agent is killed after it has installed the list, and before it has deleted the tracked connections. Another
     transaction may come first, so the kill waits for the one that removes the allowed address."""
-    program, victim, nft = case.cluster.dir / "nft-then-kill", case.cluster.dir / "victim", shutil.which("nft")
-    program.write_text(f'#!/bin/sh\n{nft} "$@" || exit\n[ -e {victim} ] && read -r pid allowed < {victim} || exit 0\n'
-                       f'{nft} list ruleset | grep -qF "$allowed" || kill -9 "$pid"\n')
-    program.chmod(0o755)
-    lab, _, box, guest = claimed(case, VK_NFT_BIN=str(program))
+    faults = NftFaults(case)
+    lab, _, box, guest = claimed(case, **faults.variables)
     box.set_domains(LISTED)
     stream, agent, allowed = Stream(lab, guest, case.stack), guest.host.vk, f"{lab.address} . {PORT}"
     expect("the rules have the allowed address", allowed in guest.host.machine.run("nft", "list", "ruleset"), True)
     with agent.held():
         call = in_background(case, lambda: box.set_domains([]) or stream.begun)
         await_pod_list(case, box)
-        victim.write_text(f"{agent.pid} {allowed}\n")
+        faults.stop.touch()
+
+    def has_stopped_without_the_address():
+        if "T (stopped)" not in pathlib.Path(f"/proc/{agent.pid}/status").read_text():
+            return False
+        if allowed not in guest.host.machine.run("nft", "list", "ruleset"):
+            return True
+        os.kill(agent.pid, signal.SIGCONT)
+        return False
+
+    wait("the agent has installed the list", PATIENCE, has_stopped_without_the_address)
+    os.kill(agent.pid, signal.SIGKILL)
     wait("the agent is killed", PATIENCE, lambda: not agent.alive())
-    victim.unlink()
+    faults.stop.unlink()
     expect("a new connection", guest.reaches(lab.address, PORT), False)
     stream.await_progress()
     agent.start()

@@ -293,7 +293,7 @@ time.sleep(9999)"""
     status = await_claim(case, "x")
     expect("a warm guest, and its list without the credential", (status["warm"], case.cocoonset(status["setName"])["spec"]["egress"]),
            (True, {"domains": [{"name": API, "ports": [443]}]}))
-    eventually("the command's first query", lambda: case.kubectl("logs", status["podName"]), f"{lab_dns.REFUSED}\n")
+    eventually("the command's first query", lambda: case.kubectl("logs", status["podName"]), f"{lab_dns.NXDOMAIN}\n")
     for change in ({"egress": None}, {"egress": egress({}, *BOTH)}, {"denyIngress": False}):
         expect_in("the refusal", "immutable", attempt(author, "PATCH", f"{claims_of(case)}/x", {"spec": change})[1]["message"])
     with user.claim(domains=[]) as closed:

@@ -23,7 +23,7 @@ class EnforcingCluster(LabCluster, ActivatorCluster):
     chart_values = ("node.guestNetwork.mode=Enforce", f"node.guestNetwork.cidrs={{{GUESTS}}}")
 
     def add_node(self, **environment):
-        host = super().add_node(VK_ACTIVATOR_NAMESPACE=SYSTEM, VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_CIDRS=GUESTS, **environment)
+        host = super().add_node(VK_ACTIVATOR_NAMESPACE=SYSTEM, VK_GUEST_CIDRS=GUESTS, **environment)
         # The activator runs on the router, and must connect from its pod's address.
         subprocess.run(["ip", "route", "replace", f"{host.subnet}.0/24", "via", host.address, "src", self.activators[0].address], check=True)
         return host

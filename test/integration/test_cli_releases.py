@@ -172,15 +172,9 @@ def password_is_random_and_not_shown(case):
     expect("passwords that are shown", [password for password in passwords(node) if password in shown], [])
 
 
-def default_password_can_be_kept(case):
-    node = case.add_node(VK_CLOUD_IMAGE_PASSWORD="default")
-    case.start(cocoonset(agent={"image": CLOUD_IMAGE}))
-    expect("runs and passwords", (node.calls("vm.run"), passwords(node)), (1, []))
-
-
 SUITE = Suite([older_cli_after_a_resume, newer_cli_after_a_resume, older_cli_names_what_is_off,
                older_cli_after_a_reboot, older_cli_clones_a_template, cli_with_only_the_essentials,
-               long_pull_is_reported, password_is_random_and_not_shown, default_password_can_be_kept],
+               long_pull_is_reported, password_is_random_and_not_shown],
               prepare=allow_kubelet_access)
 
 if __name__ == "__main__":

@@ -60,7 +60,7 @@ def listed_names_only(case):
     expect("a CNAME, over TCP", guest.resolve("api.example.com", protocol="TCP").records, [("api.example.com", dns.A, 10, API)])
     for target in ((API, 80), (DOCS, 443), (OTHER, 443), (pod.address, 80)):
         expect(f"{target} with and without the list", (guest.reaches(*target), unrestricted.reaches(*target, timeout=5)), (False, True))
-    expect("a neighbour's name and address", (closed.resolve("api.example.com").code, closed.reaches(API, 443)), (dns.REFUSED, False))
+    expect("a neighbour's name and address", (closed.resolve("api.example.com").code, closed.reaches(API, 443)), (dns.NXDOMAIN, False))
 
     expect("a large response over UDP is truncated", guest.resolve("many.example.org").is_truncated, True)
     many = guest.resolve("many.example.org", protocol="TCP").addresses
@@ -70,7 +70,7 @@ def listed_names_only(case):
     expect("a listed name that does not exist", guest.resolve("none.example.org").code, dns.NXDOMAIN)
 
     upstream.zone["rebind.example.org"] = inward = [pod.address, host.address, METADATA]
-    expect("a name that points inward", guest.resolve("rebind.example.org").code, dns.REFUSED)
+    expect("a name that points inward", guest.resolve("rebind.example.org").code, dns.NXDOMAIN)
     upstream.zone["rebind.example.org"] = [*inward, DOCS]
     expect("a name that points both ways", guest.resolve("rebind.example.org").addresses, [DOCS])
     expect("its other addresses", [guest.reaches(address, 80) for address in (pod.address, METADATA)], [False, False])
@@ -87,13 +87,13 @@ def dns_is_no_way_out(case):
     expect("a query with an option", guest.ask(dns.query("aPi.ExAmple.com", additional=option)).addresses, [API])
     for server in (RESOLVER, API, host.gateway, neighbour.address):
         for protocol in ("UDP", "TCP"):
-            expect(f"{server} over {protocol}", guest.resolve("secret.api.example.com", server=server, protocol=protocol).code, dns.REFUSED)
+            expect(f"{server} over {protocol}", guest.resolve("secret.api.example.com", server=server, protocol=protocol).code, dns.NXDOMAIN)
     await_message(case, "EgressDenied", '"secret.api.example.com": it is not in spec.egress.domains')
     expect("the forwarder's port from outside", case.cluster.internet.reaches(host.address, 12553), False)
 
     begun = time.monotonic()
     for number in range(40):
-        expect("another denied name", guest.resolve(f"n{number}.example.net").code, dns.REFUSED)
+        expect("another denied name", guest.resolve(f"n{number}.example.net").code, dns.NXDOMAIN)
     with contextlib.ExitStack() as held, guest.connect(API, 53, "UDP") as raw:
         for message in (b"", b"secret", dns.query("api.example.com") + b"secret", bytes(5) + b"\1" + bytes(6) + b"\xc0\x0c\0\1\0\1"):
             raw.send(message)
@@ -116,11 +116,11 @@ def changes_and_restarts(case):
         flow.send(dns.query("before.example.net"))
         expect("a query without a list", dns.Response.decode(flow.recv(512)).code, dns.NXDOMAIN)
         case.edit(egress={"domains": LISTED[:1]})
-        await_code(guest, "other.example.com", dns.REFUSED)
+        await_code(guest, "other.example.com", dns.NXDOMAIN)
         earlier.settimeout(1)
         wait("a connection from before the list is cut", PATIENCE, lambda: not echoes(earlier))
         flow.send(dns.query("after.example.net"))
-        expect("a query from the same socket", dns.Response.decode(flow.recv(512)).code, dns.REFUSED)
+        expect("a query from the same socket", dns.Response.decode(flow.recv(512)).code, dns.NXDOMAIN)
     wait("an address that the guest had cached", PATIENCE, lambda: guest.reaches(API, 443))
     with guest.connect(API, 443, timeout=15) as kept:
         case.edit(egress={"domains": LISTED})
@@ -136,7 +136,7 @@ def changes_and_restarts(case):
 
     with guest.connect(DOCS, 80, timeout=1) as removed:
         case.edit(egress={"domains": LISTED[:1]})
-        await_code(guest, "a.docs.example.org", dns.REFUSED)
+        await_code(guest, "a.docs.example.org", dns.NXDOMAIN)
         wait("a removed name is closed", PATIENCE, lambda: not guest.reaches(DOCS, 80) and not echoes(removed))
     case.suspend()
     case.edit(suspend=False)
@@ -170,7 +170,7 @@ def cluster_names(case):
     to_web = {"to": [{"podSelector": {"matchLabels": {"app": "web"}}}]}
     allow_egress(case, to_web)
     for guest in (listed, plain):
-        await_code(guest, "api.example.com", dns.REFUSED)
+        await_code(guest, "api.example.com", dns.NXDOMAIN)
         wait("the Service that the policy allows", PATIENCE, lambda guest=guest: guest.fetch("db.other", 80))
         wait("a listed name that it does not", PATIENCE, lambda guest=guest: not guest.reaches(API, 443))
         guest.resolve("secret.example.org")
@@ -199,7 +199,7 @@ def failures(case):
     with case.cluster.operator.held():  # it would restore the annotation
         case.api.merge(f"{case.core}/pods/demo-0", {"metadata": {"annotations": {VM + "egress": '{"domains":[{"name":"*"}]}'}}})
         await_message(case, "EgressInvalid", "egress.domains[0]")
-        expect("an invalid list", (guest.resolve("api.example.com").code, guest.reaches(OTHER, 443)), (dns.REFUSED, False))
+        expect("an invalid list", (guest.resolve("api.example.com").code, guest.reaches(OTHER, 443)), (dns.NXDOMAIN, False))
     await_code(guest, "api.example.com", dns.NOERROR)
 
 

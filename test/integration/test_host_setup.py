@@ -313,12 +313,10 @@ def emulation(case):
     case.cluster.kubectl("label", "node", node.name, f"{label}-")
     await_findings(case, node, refusal)
     case.expect_kept(guests)
-    (node.dir / "runtime").unlink()  # as on a host that was prepared by hand
-    await_findings(case, node, ("warning", "guests are emulated"))
     node.agent.vk.stop()
-    node.agent.vk.env["VK_REQUIRE_KVM"] = "true"
+    node.agent.vk.env["VK_REQUIRE_KVM"] = "false"
     node.agent.vk.start()
-    await_findings(case, node, refusal)
+    await_findings(case, node, ("warning", "guests are emulated"))
 
 
 def old_bundles(case):

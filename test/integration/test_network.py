@@ -16,6 +16,7 @@ from claims import await_claim, cocoonclaim, cocoonpool, fill_pool  # noqa: E402
 from cluster import enter_namespace, families, http_get, log_observed, wait  # noqa: E402
 from lab_machine import BROADCAST, Machine, mac_bytes, udp_packet  # noqa: E402
 from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
+from nft_faults import BROKEN, NftFaults  # noqa: E402
 from scenario import expect  # noqa: E402
 
 KUBELET, PEER = 10250, 12501
@@ -260,7 +261,7 @@ def policies(case):
 
 def around_the_forward_hook(case):
     """Imitates IPVS, which sends others' packets through the output hook, and an eBPF redirect to the bridge."""
-    host = add_host(case, VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_CIDRS="10.88.0.0/16")
+    host = add_host(case)
     case.start(cocoonset())
     guest, stranger = *guests(case, "demo"), *guests(other_namespace(case), "demo")
     friend, pod = (case.cluster.add_pod(case.namespace, name, {"role": name}) for name in ("friend", "other"))
@@ -293,8 +294,7 @@ def around_the_forward_hook(case):
 
 
 def baseline(case):
-    settings = {"VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.88.0.0/16",
-                "VK_GUEST_ALLOW": "10.77.0.0/16:9081"}
+    settings = {"VK_GUEST_ALLOW": "10.77.0.0/16:9081"}
     host, far_host = add_host(case, **settings), add_host(case, **settings)
     case.start(cocoonset(nodeName=host.name), cocoonset("far", nodeName=far_host.name))
     other = other_namespace(case)
@@ -440,12 +440,10 @@ def rollback(case):
 
 
 def flushed_tables(case):
-    """Another program removes the tables. The agent's nft is held back, so they stay missing."""
+    """Another program removes the tables. The agent's transaction is held back, so they stay missing."""
     cli, hold, held = holding_cli(case)
-    hold_nft = case.cluster.dir / "hold-nft"
-    case.stack.callback(hold_nft.unlink, missing_ok=True)
-    host = add_host(case, VK_COCOON_BIN=cli, VK_NFT_BIN=program(
-        case, "nft", f'while [ -e {hold_nft} ]; do sleep 0.05; done\nexec {shutil.which("nft")} "$@"'))
+    faults = NftFaults(case)
+    host = add_host(case, VK_COCOON_BIN=cli, **faults.variables)
     container, pod = Machine.create(f"{host.subnet}.201"), case.cluster.add_pod(case.namespace, "client")
     plug(host, container)
     set_policy(case, ingress=[], egress=[{"ports": [{"port": 80}]}])
@@ -454,14 +452,14 @@ def flushed_tables(case):
     listeners = [listen(case, machine, 7003, "UDP") for machine in (guest, pod, container, host.machine)]
 
     def flush(sender, *family):
-        hold_nft.touch()
+        faults.hold.touch()
         host.machine.run("nft", "flush", "ruleset", *family)
         for mac, address in ((host.gateway_mac, pod.address), (host.gateway_mac, host.gateway), (container.mac, container.address),
                              ("01:80:c2:00:00:0e", host.gateway)):
             for source in (guest.address, f"{host.subnet}.200"):
                 sender.send_udp(mac, (address, 7003), b"denied", source=(source, 1))
         expect_paths([(container, INTERNET, 80)], [(client, guest.address, 7003, "UDP") for client in (pod, container)])
-        hold_nft.unlink()
+        faults.hold.unlink()
         expect_paths([(guest, INTERNET, 80)])
         expect("denied datagrams that arrived", [listener.received for listener in listeners], [[]] * 4)
 
@@ -547,8 +545,10 @@ def gate_after_the_agent(case):
 
 
 def unsupported_hosts(case):
-    """Without nft, and with a network that is no bridge."""
-    bare = add_host(case, VK_NFT_BIN="/no/such/nft", VK_GUEST_NETWORK="Audit")
+    """Without nftables, and with a network that is no bridge."""
+    faults = NftFaults(case)
+    faults.broken.touch()
+    bare = add_host(case, VK_GUEST_NETWORK="Audit", **faults.variables)
     set_policy(case, egress=[])
     case.start(cocoonset())
     expect("the Node", node_report(case, bare), ("False", "NftablesUnavailable", None))
@@ -687,11 +687,9 @@ def connection_while_unassigned(case):
 
 
 def add_breakable_host(case):
-    """Its nft fails while the returned file exists."""
-    broken = case.cluster.dir / f"{case.namespace}-nft-is-broken"
-    host = add_host(case, VK_NFT_BIN=program(
-        case, "nft", f'[ -e {broken} ] && echo "Error: out of order" && exit 1\nexec {shutil.which("nft")} "$@"'))
-    return host, broken
+    """Its transactions fail while the returned file exists."""
+    faults = NftFaults(case)
+    return add_host(case, **faults.variables), faults.broken
 
 
 def claim_labels(case):
@@ -702,7 +700,7 @@ def claim_labels(case):
     expect_paths([path])
     broken.touch()
     case.apply(cocoonclaim("one", podLabels={"tier": "closed"}, env=[{"name": "A", "value": "1"}]))
-    await_claim(case, "one", "NetworkRulesFailed", "out of order")
+    await_claim(case, "one", "NetworkRulesFailed", BROKEN)
     expect("the variables were delivered", "cocoon-env-write" in (host.root / "sim/call.log").read_text(), False)
     broken.unlink()
     await_claim(case, "one")
@@ -719,7 +717,7 @@ def refusal(case):
     broken.touch()
     case.edit(suspend=False)
     wait("the pod says why", PATIENCE, lambda: any(
-        "not started" in message and "out of order" in message for message in case.warnings("NetworkPolicyNotEnforced")), 0.2)
+        "not started" in message and BROKEN in message for message in case.warnings("NetworkPolicyNotEnforced")), 0.2)
     await_enforcement(case, ("False", "NotEnforced"), "running-0")
     expect("exit status of vk-cocoon", host.vk.stop(), 0)
     host.vk.start()

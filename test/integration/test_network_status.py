@@ -12,6 +12,7 @@ from cluster import enter_namespace, wait  # noqa: E402
 from example_manifests import simulated_example  # noqa: E402
 from network_lab import INTERNET, LabCluster  # noqa: E402
 from network_status import DEFAULT_DENY, await_enforcement, doctor_report  # noqa: E402
+from nft_faults import NftFaults  # noqa: E402
 from tenants import TenantCluster, User, attempt, refusal  # noqa: E402
 
 EGRESS = {"domains": [{"name": "api.example.com"}]}
@@ -33,8 +34,7 @@ def ready_with_its_annotation(case):
 def example(case):
     """examples/locked-down.yaml does what its comment says, and no edit of its pod lifts the rules."""
     cluster, name = case.cluster, "locked-down"
-    case.add_node(VK_NODE_POOL="default", VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_PROTECT_HOST="true",
-                  VK_GUEST_CIDRS="10.88.0.0/16")
+    case.add_node(VK_NODE_POOL="default")
     for domain in ("api.example.com", "a.example.org", "other.example.com"):
         cluster.dns.zone[domain] = ["203.0.113.10"]
     client, stranger = (cluster.add_pod(case.namespace, role, {"role": role}) for role in ("client", "stranger"))
@@ -87,14 +87,16 @@ def await_warning(case, part):
 
 def host_without_nft(case):
     """It runs guests that need no rules, and gets no others."""
-    node = case.add_node(VK_NFT_BIN=str(case.cluster.dir / "no-nft"))
+    faults = NftFaults(case)
+    faults.broken.touch()
+    node = case.add_node(VK_GUEST_NETWORK="Audit", **faults.variables)
     guests = case.start(cocoonset())
     case.apply(cocoonset("listed", egress=EGRESS))
     case.await_condition("PodUnschedulable", name="listed")
     case.edit(egress=EGRESS)
     await_warning(case, "pod demo-0: ")
     report = doctor_report(case.cluster)
-    for part in (f"Node {node.name} cannot isolate its guests", "package nftables", f"CocoonSet {case.namespace}/demo"):
+    for part in (f"Node {node.name} cannot isolate its guests", "br_netfilter", f"CocoonSet {case.namespace}/demo"):
         expect_in("doctor", part, report)
 
     with case.cluster.operator_with(REQUIRE_GUEST_FIREWALL="true"):
@@ -103,7 +105,8 @@ def host_without_nft(case):
     case.expect_kept(guests)
 
     expect("exit status of vk-cocoon", node.vk.stop(), 0)
-    del node.vk.env["VK_NFT_BIN"]
+    faults.broken.unlink()
+    node.vk.env["VK_GUEST_NETWORK"] = "Enforce"
     node.vk.start()
     case.await_running("plain")
     for name in ("demo", "listed"):

@@ -13,7 +13,7 @@ struct pod {
 };
 
 static void judge(const struct cc_inventory *inventory, const struct pod *pods, size_t count, json_t *probe) {
-    const struct cc_connection_checks checks = {.enforces_policies = true};
+    const struct cc_connection_checks checks = {.isolates_namespaces = false};
     int protocol = (int)cc_ip_protocol_parse(cc_json_text(probe, "protocol"));
     uint16_t port = (uint16_t)cc_json_int(probe, "port", 0);
     char *ingress cc_cleanup(cc_free_p) = cc_xcalloc(count * count + 1, 1);

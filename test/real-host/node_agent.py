@@ -43,7 +43,7 @@ class NodeAgent:
             "SNAPSHOT_BASE_CHECK": "deferred",
             "COCOON_CNI_CONF_DIR": "/etc/cocoon/cni",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
-            "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_DNS_UPSTREAMS": CLUSTER_ADDRESS,
+            "VK_GUEST_CIDRS": "10.90.0.0/16", "VK_GUEST_DNS_UPSTREAMS": CLUSTER_ADDRESS,
             "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share a processor, and their disks are sparse
         }
         self.host.write("/etc/cocoon/vk-cocoon.env", "".join(f"{k}={v}\n" for k, v in settings.items()).encode())

@@ -206,7 +206,7 @@ static void open_images(struct sim_node_core *core) {
     vk_snapshots_set_preparer(core->snapshots, vk_images_port(core->images));
 }
 
-static void open_provider(struct sim_node_core *core, bool is_list_whole) {
+static void open_provider(struct sim_node_core *core) {
     struct sim_daemon *daemon = core->daemon;
     struct cc_loop *loop = daemon->world->loop;
     char component[64];
@@ -243,19 +243,17 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
         .pre_copy_ms = SIM_PRE_COPY_MS,
-        .orphan_policy = is_list_whole && daemon->world->destroys_orphans ? VK_ORPHAN_DESTROY : VK_ORPHAN_ALERT,
     };
     core->provider = vk_provider_new(loop, &options);
 }
 
 static int reconcile_startup(struct sim_node_core *core, struct cc_err *err) {
     struct cc_object_list pods = {0};
-    size_t malformed = 0;
-    int rc = vk_pods_list(&core->daemon->kube, core->daemon->name, &pods, &malformed, err);
+    int rc = vk_pods_list(&core->daemon->kube, core->daemon->name, &pods, err);
 
     if (rc != 0)
         return rc;
-    open_provider(core, malformed == 0);
+    open_provider(core);
     rc = vk_provider_startup(core->provider, &pods, err);
     cc_object_list_done(&pods);
     return rc;

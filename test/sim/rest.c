@@ -79,8 +79,8 @@ static bool is_gone(struct look *look, const struct sim_vm *vm, const json_t *se
 
     if (sim_pod(look->world, vm->pod))
         return not_yet(look, "pod %s is there, and nobody asks for it", vm->pod);
-    if (node && look->world->destroys_orphans)
-        return not_yet(look, "vm %s is on %s without an owner", vm->name, node);
+    if (node && !sim_reports_lost_vm(look->world, vm->name))
+        return not_yet(look, "vm %s is on %s without an owner, and no Node reports it", vm->name, node);
     if (has_tag(look->world, vm->name) && !vm->has_late_tag && !sim_is_recorded(set, vm) && !sim_is_stashed(set, vm) &&
         !sim_hibernation_of(look->world, vm->pod))
         return not_yet(look, "tag :hibernate of %s is there without an owner", vm->name);

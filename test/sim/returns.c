@@ -78,6 +78,20 @@ static bool is_snapshot_refused(const struct sim_world *world, const char *vm_id
     return false;
 }
 
+bool sim_reports_lost_vm(const struct sim_world *world, const char *vm_name) {
+    for (size_t i = 0; i < world->node_count; i++) {
+        json_t *listed cc_cleanup(cc_json_decref_p) =
+            cc_lost_vms_parse(annotation_of(&world->nodes[i], CC_KEY_LOST_VMS));
+        const char *id;
+        json_t *record;
+
+        json_object_foreach (listed, id, record)
+            if (cc_text_equal(cc_lost_vm_decode(record).vm_name, vm_name))
+                return true;
+    }
+    return false;
+}
+
 void sim_returns_administer(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count && !world->options->scenario; i++) {
         json_t *listed cc_cleanup(cc_json_decref_p) =

@@ -12,6 +12,8 @@ void sim_cut_power(struct sim_daemon *node);
 void sim_admin_request(struct sim_daemon *node, const char *key, const char *vm_id);
 /* In a random run, does what the nodes' messages ask of an administrator. */
 void sim_returns_administer(struct sim_world *world);
+/* Whether a Node lists a VM of that name for the administrator. */
+bool sim_reports_lost_vm(const struct sim_world *world, const char *vm_name);
 
 void sim_returns_check_start(struct sim_daemon *daemon, const char *vm_id);
 void sim_returns_check_remove(struct sim_daemon *daemon, const char *vm_id, uint64_t memory);

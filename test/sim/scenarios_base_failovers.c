@@ -287,7 +287,6 @@ void story_base_damaged(struct sim_world *world) {
 
 /* The host was only partitioned, and returns with its VM before the registry does. */
 void story_base_unreachable(struct sim_world *world) {
-    world->destroys_orphans = false;
     begin(world);
     uint64_t memory = base_of(world, "a-0");
     size_t host = story_index_of(world, "a-0");
@@ -386,7 +385,6 @@ CC_YIELDS static int delete_amid_copy(void *world, enum cc_registry_op op, const
 
 /* The first host is only partitioned. The snapshot that the second failover uses is deleted while it is copied. */
 void story_capture_failover(struct sim_world *world) {
-    world->destroys_orphans = false;
     begin(world);
     capture(world, "z");
     uint64_t memory = capture(world, "s");

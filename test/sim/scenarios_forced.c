@@ -95,7 +95,6 @@ void story_late_latest(struct sim_world *world) {
     struct sim_daemon *node = node_of_main(world);
     uint64_t left_behind = vm->value;
 
-    world->destroys_orphans = false; /* the default: after a restart the VM stays */
     give_up(world, node);
     sim_user_delete_set(world, "a");
     sim_sleep(world, 2 * (int64_t)AWAY_MS); /* the successor first waits for that node's save */

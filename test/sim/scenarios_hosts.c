@@ -112,18 +112,15 @@ void story_orphans(struct sim_world *world) {
     fake_kube_drop(world->api, "pods", SIM_NAMESPACE, "a-tb");
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = STRAY_VM, .nics = 1});
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = CLAIMED_VM, .state = "stopped"});
-    fake_host_fail_nth(world->hosts[0], "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
     json_t *elsewhere = sim_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-elsewhere'}}");
     fake_kube_put(world->api, elsewhere);
     json_decref(elsewhere);
     fake_kube_put_pod(world->api, SIM_NAMESPACE, "other-0", "node-elsewhere", NULL, CC_KEY_VM_NAME "=" CLAIMED_VM);
     sim_sleep(world, 25000);
     story_settle(world);
-    /* Its remove fails at first, and may hang then. */
-    for (int i = 0; i < 60 && !world->is_failed && fake_host_has_vm(world->hosts[0], STRAY_VM); i++)
-        sim_sleep(world, 10000);
-    if (fake_host_has_vm(world->hosts[0], STRAY_VM))
-        sim_violation(world, "d", "vm %s is still there, and nobody owns it", STRAY_VM);
+    sim_sleep(world, 600000);
+    if (!fake_host_has_vm(world->hosts[0], STRAY_VM))
+        sim_violation(world, "d", "vm %s was removed, although its owner is unknown", STRAY_VM);
     if (!fake_host_has_vm(world->hosts[0], CLAIMED_VM))
         sim_violation(world, "d", "vm %s was removed, and a pod of another node names it", CLAIMED_VM);
     story_delete_set(world);

@@ -175,7 +175,6 @@ void story_taint_left_on(struct sim_world *world) {
 /* A cloud controller can delete only the empty Node of a host that is gone. The partitions end at different points of
  * the agent's back-offs. */
 void story_wrong_taint(struct sim_world *world) {
-    world->destroys_orphans = false;
     world->has_cloud = true;
     size_t host = begin(world, 0);
 

@@ -19,7 +19,6 @@ struct old_vm {
 };
 
 CC_YIELDS static void create(struct sim_world *world) {
-    world->destroys_orphans = false;
     story_create(world, &(struct sim_set_spec){.policy = "never"});
 }
 

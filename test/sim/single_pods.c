@@ -118,7 +118,7 @@ static bool rests(struct sim_world *world, const struct single *single, char *bu
     const json_t *pod = sim_pod(world, single->name);
     const char *node = node_with(world, single);
 
-    if (!pod && (!node || !world->destroys_orphans))
+    if (!pod && (!node || sim_reports_lost_vm(world, single->vm_name)))
         return true;
     if (pod && !sim_is_deleting(pod) &&
         (is_as_asked(single, pod, node) ||

@@ -58,7 +58,6 @@ static void draw_manners(struct sim_world *world) {
     static const int64_t latencies[] = {0, 2, 20, 100};
 
     world->has_registry = (sim_random_below(draw, 8) != 0 || world->options->is_dense) && !world->options->is_local;
-    world->destroys_orphans = sim_random_below(draw, 2) == 0;
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
@@ -143,7 +142,7 @@ static void build(struct sim_world *world) {
     world->store = cc_memory_registry_new();
     world->node_count = scenario ? scenario->nodes : RANDOM_NODES;
     world->operator_count = 1;
-    world->has_registry = world->destroys_orphans = true;
+    world->has_registry = true;
     if (!scenario)
         draw_manners(world);
     for (size_t i = 0; i < world->node_count; i++) {

@@ -242,7 +242,6 @@ int vk_dns_start(const struct vk_dns_options *options, struct vk_dns **ret, stru
         .clients = {.loop = options->loop, .firewall = options->firewall, .events = options->events},
         .public.servers = network->dns_upstreams.count ? network->dns_upstreams
                                                        : vk_dns_system_servers(options->host_root, &dns->arena),
-        .denies_with_nxdomain = network->denies_with_nxdomain,
         .cluster.servers = network->cluster_dns,
         .cluster_domain = network->cluster_dns.count ? network->cluster_domain : NULL,
     };

@@ -140,5 +140,6 @@ struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const st
     report(&lookup, rc, &err);
     if (rc != CC_DENIED)
         return (struct vk_dns_response){.code = ns_r_servfail};
-    return (struct vk_dns_response){.code = resolver->denies_with_nxdomain ? ns_r_nxdomain : ns_r_refused};
+    /* musl ignores REFUSED, and waits for its timeout. */
+    return (struct vk_dns_response){.code = ns_r_nxdomain};
 }

@@ -13,11 +13,10 @@ struct vk_dns_resolver {
     struct vk_dns_clients clients;
     struct vk_dns_upstream public, cluster;
     const char *cluster_domain; /* NULL = guests do not resolve Services */
-    bool denies_with_nxdomain;  /* musl ignores REFUSED, and waits for its timeout */
 };
 
 /* client: found since the last yield. When this returns, the guest can connect to the addresses of a listed name. A
- * denial gives REFUSED or NXDOMAIN and a failure SERVFAIL, each with a Warning. The response lives in the arena. */
+ * denial gives NXDOMAIN and a failure SERVFAIL, each with a Warning. The response lives in the arena. */
 CC_YIELDS struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const struct vk_dns_client *client,
                                                 const struct vk_dns_query *query, struct cc_arena *arena);
 

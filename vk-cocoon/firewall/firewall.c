@@ -234,7 +234,7 @@ static void open_source(struct vk_firewall *firewall) {
     struct cc_policy_source_options options = {
         .kube = firewall->options.kube,
         .activator_namespace = settings->activator_namespace,
-        .isolates_namespaces = settings->isolates_namespaces,
+        .isolates_namespaces = true,
         .guest_ranges = firewall->guest_ranges,
         .on_change = notice_policy,
         .ctx = firewall,

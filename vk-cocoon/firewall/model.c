@@ -191,7 +191,5 @@ bool vk_model_is_selected(const struct vk_firewall_guest *guest) {
 }
 
 bool vk_model_is_sealed(const struct vk_model *model, const struct vk_firewall_guest *guest) {
-    return guest->domains.list ||
-           (vk_model_enforces(model) && (model->settings->isolates_namespaces || model->settings->protects_host ||
-                                         guest->policy < CC_POLICY_PARTIAL || vk_model_is_selected(guest)));
+    return guest->domains.list || vk_model_enforces(model);
 }

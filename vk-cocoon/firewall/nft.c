@@ -1,55 +1,15 @@
 #include "firewall/nft.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
-#include <signal.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include "aio/io.h"
-#include "aio/process.h"
-#include "base/alloc.h"
-#include "base/file.h"
-#include "base/text.h"
 #include "firewall/batch.h"
-#include "obs/log.h"
 
-#define OUTPUT_BYTES 4096
 #define READ_ATTEMPTS 10
-
-/* From a file: if the agent were killed while writing to a pipe, nft would apply half of the script. */
-CC_YIELDS static int run_program(const char *program, const char *script, struct cc_err *err) {
-    int fd cc_cleanup(cc_fd_close_p) = memfd_create("nft", MFD_CLOEXEC);
-    char *self cc_cleanup(cc_free_p) = realpath("/proc/self", NULL);
-    size_t length = strlen(script);
-
-    if (fd < 0 || !self || write(fd, script, length) != (ssize_t)length)
-        return cc_err_errno(err, errno, "write the script for nft");
-    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/fd/%d", self, fd);
-    struct cc_buf output cc_cleanup(cc_buf_done) = {0};
-    struct cc_exit result;
-    CC_DEADLINE_MS(VK_NFT_MS);
-
-    cc_buf_init(&output, OUTPUT_BYTES);
-    if (cc_process_run((const char *const[]){program, "-f", path, NULL}, NULL, 0, &output, NULL, &result, err) != 0)
-        return cc_err_wrap(err, "run nft");
-    if (result.status == 0)
-        return 0;
-    if (result.signal != 0)
-        return cc_err_set(err, CC_IO, "nft was ended by signal %d%s", result.signal,
-                          result.signal == SIGSEGV ? ", as happens when a newer nft has written a set on this host; "
-                                                     "unset VK_NFT_BIN"
-                                                   : "");
-    /* The error reaches pods' users. The rest of the output quotes rules, which may be another namespace's. */
-    const char *cause = cc_text_or(strstr(output.data, "Error: "), output.data);
-
-    cc_log_debug("nft failed", CC_KV("output", output.data));
-    return cc_err_set(err, CC_IO, "nft exited with status %d: %.*s", result.status, (int)strcspn(cause, "\n"), cause);
-}
 
 struct transaction {
     int fd;
@@ -62,9 +22,8 @@ static int run_transaction(void *ctx, struct cc_err *err) {
     return vk_batch_apply(transaction->fd, transaction->script, err);
 }
 
-int vk_nft_apply(int fd, const char *program, const char *script, struct cc_err *err) {
-    return *program ? run_program(program, script, err)
-                    : cc_work(run_transaction, &(struct transaction){fd, script}, err);
+int vk_nft_apply(int fd, const char *script, struct cc_err *err) {
+    return cc_work(run_transaction, &(struct transaction){fd, script}, err);
 }
 
 bool vk_nft_can_write_packets(int fd) {

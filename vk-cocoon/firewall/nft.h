@@ -5,11 +5,8 @@
 #include "firewall/netlink.h"
 #include "firewall/script.h"
 
-#define VK_NFT_MS 20000
-
-/* One transaction: by vk_batch_apply on a worker thread, or by that nft program unless it is "".
- * IO: it was refused. NOT_FOUND: the program is missing. TIMEOUT: the program took VK_NFT_MS. */
-CC_YIELDS CC_MUST_USE int vk_nft_apply(int fd, const char *program, const char *script, struct cc_err *err);
+/* One transaction, by vk_batch_apply on a worker thread. */
+CC_YIELDS CC_MUST_USE int vk_nft_apply(int fd, const char *script, struct cc_err *err);
 
 /* *ret is false also when the chain or its table is missing. */
 CC_MUST_USE int vk_nft_has_rules(int fd, enum vk_table table, const char *chain, bool *ret, struct cc_err *err);

@@ -197,8 +197,7 @@ void vk_render_guests(struct vk_render *render) {
     }
     /* Also of a guest without an address: whether its chains load decides whether it starts. */
     VK_EACH_GUEST (guest, render->model) {
-        bool has_baseline =
-            render->model->settings->isolates_namespaces && guest->pod && guest->policy >= CC_POLICY_PARTIAL;
+        bool has_baseline = guest->pod && guest->policy >= CC_POLICY_PARTIAL;
         const struct baseline *baseline = has_baseline ? render_baseline(render, &baselines, guest) : NULL;
 
         render_policies(render, guest);

@@ -66,8 +66,7 @@ static void render_input(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "udp sport 68 udp dport 67 accept");
     VK_RULE(render, "%s %s", render->agent_ports, vk_render_denial(render, CC_EGRESS, true));
     VK_RULE(render, "jump metadata");
-    if (model->settings->protects_host)
-        VK_RULE(render, "jump closed_host");
+    VK_RULE(render, "jump closed_host");
     VK_RULE(render, "ip saddr vmap @egress");
     chain(render, "to_this_host", NULL);
 
@@ -93,8 +92,7 @@ static void render_to_others(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip daddr 255.255.255.255 udp sport 68 udp dport 67 accept");
     VK_RULE(render, "ip daddr %s %s %s", hosts, render->agent_ports, vk_render_denial(render, CC_EGRESS, true));
     VK_RULE(render, "jump metadata");
-    if (render->model->settings->protects_host)
-        VK_RULE(render, "ip daddr %s jump closed_host", hosts);
+    VK_RULE(render, "ip daddr %s jump closed_host", hosts);
     VK_RULE(render, "ip saddr vmap @egress_baseline");
     VK_RULE(render, "ip saddr vmap @egress");
     chain(render, "to_others", NULL);

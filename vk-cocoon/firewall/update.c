@@ -14,7 +14,7 @@
 #include "firewall/report.h"
 #include "obs/log.h"
 
-#define UPDATE_MS (INT64_C(3) * VK_NFT_MS)
+#define UPDATE_MS INT64_C(60000)
 #define CACHE_WAIT_MS 30000
 #define FIRST_RETRY_MS 250
 #define BR_NETFILTER "/proc/sys/net/bridge/bridge-nf-call-iptables"
@@ -153,7 +153,7 @@ static int apply(struct vk_firewall *firewall, struct cc_err *err) {
             vk_failsafe_update(&firewall->failsafe, &firewall->model);
         return 0;
     }
-    int rc = vk_nft_apply(firewall->transaction_fd, firewall->options.settings->nft_binary, script, err);
+    int rc = vk_nft_apply(firewall->transaction_fd, script, err);
 
     cc_metric_add(firewall->updates, 1, (const char *[]){rc == 0 ? "ok" : "failed"});
     if (rc == 0)
@@ -270,7 +270,7 @@ void vk_update_remove_tables(struct vk_firewall *firewall) {
     struct cc_err err = {0};
 
     if (open_socket(&firewall->nft_fd, NETLINK_NETFILTER, 0, NULL) == 0 && count_tables(firewall) > 0 &&
-        vk_nft_apply(firewall->nft_fd, firewall->options.settings->nft_binary, vk_script_removal, &err) != 0)
+        vk_nft_apply(firewall->nft_fd, vk_script_removal, &err) != 0)
         vk_problem_set(&firewall->table_problem, "TablesNotRemoved", err.msg,
                        "run `nft delete table bridge cocoon` and `nft delete table inet cocoon` on the host");
 }

@@ -92,17 +92,8 @@ static int read_lists(const struct reader *reader, struct vk_guest_network_optio
     return rc;
 }
 
-/* Unlike the agent's other booleans, a malformed one is an error: the default would leave the network open. */
-static int read_switch(const struct reader *reader, const char *name, bool *ret, struct cc_err *err) {
-    const char *value = text_of(reader, name, "false");
-
-    if (!cc_parse_bool(value, ret))
-        return cc_err_set(err, CC_INVALID, "%s=\"%s\": must be true or false", name, value);
-    return CC_OK;
-}
-
 static int read_mode(const struct reader *reader, enum vk_guest_network_mode *ret, struct cc_err *err) {
-    const char *value = text_of(reader, "VK_GUEST_NETWORK", CC_GUEST_NETWORK_AUDIT);
+    const char *value = text_of(reader, "VK_GUEST_NETWORK", CC_GUEST_NETWORK_ENFORCE);
 
     if (cc_text_equal_fold(value, CC_GUEST_NETWORK_AUDIT))
         *ret = VK_GUEST_NETWORK_AUDIT;
@@ -183,24 +174,25 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
                                   struct vk_guest_network_options *ret, struct cc_err *err) {
     struct reader reader = {variable, ctx, arena};
 
-    *ret = (struct vk_guest_network_options){.nft_binary = text_of(&reader, "VK_NFT_BIN", "")};
+    *ret = (struct vk_guest_network_options){0};
     int rc = read_mode(&reader, &ret->mode, err);
 
-    if (!rc)
-        rc = read_switch(&reader, "VK_GUEST_ISOLATE_NAMESPACES", &ret->isolates_namespaces, err);
-    if (!rc)
-        rc = read_switch(&reader, "VK_GUEST_PROTECT_HOST", &ret->protects_host, err);
     if (!rc)
         rc = read_name(&reader, "VK_GUEST_CLUSTER_DOMAIN", "cluster.local", &ret->cluster_domain, err);
     if (!rc)
         rc = read_name(&reader, "VK_ACTIVATOR_NAMESPACE", "", &ret->activator_namespace, err);
-    if (!rc)
-        rc = read_switch(&reader, "VK_GUEST_DNS_NXDOMAIN", &ret->denies_with_nxdomain, err);
     if (!rc)
         rc = read_dns_port(&reader, &ret->dns_port, err);
     if (!rc)
         rc = read_ca_secret(&reader, ret, err);
     if (!rc)
         rc = read_headers(&reader, &ret->credential_headers, err);
-    return rc ? rc : read_lists(&reader, ret, err);
+    if (!rc)
+        rc = read_lists(&reader, ret, err);
+    /* Without the ranges, another host's new guest would count as an ordinary pod until its address is reported. */
+    if (!rc && ret->mode == VK_GUEST_NETWORK_ENFORCE && ret->guest_ranges.count == 0)
+        return cc_err_set(err, CC_INVALID,
+                          "VK_GUEST_CIDRS is empty, but VK_GUEST_NETWORK=Enforce, the default, needs it to isolate "
+                          "namespaces; set it to the guests' subnets on all hosts");
+    return rc;
 }

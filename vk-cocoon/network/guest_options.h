@@ -27,24 +27,19 @@ struct vk_destinations {
 };
 
 struct vk_guest_network_options {
-    enum vk_guest_network_mode mode; /* VK_GUEST_NETWORK; Audit by default */
-    /* The baseline, which no policy relaxes. */
-    bool isolates_namespaces; /* VK_GUEST_ISOLATE_NAMESPACES */
-    bool protects_host;       /* VK_GUEST_PROTECT_HOST */
-    /* VK_GUEST_CIDRS: where the guests of all hosts have their addresses; may be empty. No ports. */
+    enum vk_guest_network_mode mode; /* VK_GUEST_NETWORK; Enforce by default */
+    /* VK_GUEST_CIDRS: where the guests of all hosts have their addresses; not empty with Enforce. No ports. */
     struct vk_destinations guest_ranges;
     /* VK_GUEST_METADATA_CIDRS; 169.254.0.0/16 by default, and empty for "none". No ports. */
     struct vk_destinations metadata;
-    /* VK_GUEST_ALLOW: exceptions to `metadata` and `protects_host`; never to the agents' ports or to a policy. */
+    /* VK_GUEST_ALLOW: exceptions to `metadata` and to the closed hosts; never to the agents' ports or a policy. */
     struct vk_destinations allowed;
     /* DNS servers are single addresses, and their port is 53 unless given. */
     struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; empty = those of the host */
     struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = guests do not resolve Services */
-    bool denies_with_nxdomain;            /* VK_GUEST_DNS_NXDOMAIN */
     uint16_t dns_port;                    /* VK_GUEST_DNS_PORT: where the forwarder listens */
     const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN */
     const char *activator_namespace;      /* VK_ACTIVATOR_NAMESPACE; "" = there is no activator */
-    const char *nft_binary;               /* VK_NFT_BIN */
     const char *ca_namespace, *ca_name;   /* VK_EGRESS_CA_SECRET; NULL = guests get no credentials */
     struct cc_strlist credential_headers; /* VK_CREDENTIAL_HEADERS, in lower case */
 };

@@ -509,7 +509,7 @@ struct vk_pod_controller *vk_pod_controller_new(struct cc_loop *loop, const stru
     controller->options = *options;
     controller->workers = options->workers ? options->workers : default_workers();
     controller->field_selector = cc_xasprintf("spec.nodeName=%s", options->node_name);
-    controller->limit = vk_rate_limit_new(options->k8s_qps, options->k8s_burst);
+    controller->limit = vk_rate_limit_new(VK_RATE_PER_S, VK_RATE_BURST);
     struct cc_work_queue_options queue_options = {.name = "pod", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue_options);
     cc_work_queue_lift_background_limits(controller->queue);

@@ -34,9 +34,7 @@ struct vk_pod_controller_options {
     const char *autoscaled_host;      /* borrowed; new guests wait for it (host_protection.h). NULL = none */
     struct cc_event_recorder *events; /* component "<node name>/pod-controller"; NULL = silent */
     struct cc_metrics *metrics;       /* NULL = none */
-    double k8s_qps;                   /* bucket of watch-driven adds (rate_limit.h) */
-    int64_t k8s_burst;
-    size_t workers; /* 0 = CPUs, at least VK_POD_WORKERS_MIN */
+    size_t workers;                   /* 0 = CPUs, at least VK_POD_WORKERS_MIN */
 };
 
 struct vk_pod_controller;

@@ -9,7 +9,7 @@
 
 struct collection {
     struct cc_object_list list;
-    size_t capacity, malformed;
+    size_t capacity;
 };
 
 static void drop(struct collection *collection) {
@@ -25,10 +25,8 @@ static int add(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
     struct collection *collection = ctx;
     struct cc_object_list *list = &collection->list;
     /* Any user can bind pods to this node, but only the node gives them a start time. */
-    if (list->count >= VK_PODS_MAX && !cc_json_path(item, "status", "startTime", NULL)) {
-        collection->malformed++;
+    if (list->count >= VK_PODS_MAX && !cc_json_path(item, "status", "startTime", NULL))
         return CC_OK;
-    }
     struct cc_object *pod = NULL;
     struct cc_err cause;
     if (cc_pod_decode(item, &pod, &cause)) {
@@ -36,7 +34,6 @@ static int add(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
         cc_log_error("a pod of this node cannot be read and is left out", CC_KV("error", cause.msg),
                      CC_KV("namespace", cc_json_text(metadata, "namespace")),
                      CC_KV("name", cc_json_text(metadata, "name")));
-        collection->malformed++;
         return CC_OK;
     }
     if (list->count == collection->capacity) {
@@ -47,8 +44,7 @@ static int add(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
     return CC_OK;
 }
 
-int vk_pods_list(const struct cc_kube *kube, const char *node_name, struct cc_object_list *ret, size_t *ret_malformed,
-                 struct cc_err *err) {
+int vk_pods_list(const struct cc_kube *kube, const char *node_name, struct cc_object_list *ret, struct cc_err *err) {
     struct collection collection = {0};
     char *selector cc_cleanup(cc_free_p) = cc_xasprintf("spec.nodeName=%s", node_name);
     struct cc_kube_selection selection = {.resource = &cc_pod_resource, .namespace = "", .field_selector = selector};
@@ -58,6 +54,5 @@ int vk_pods_list(const struct cc_kube *kube, const char *node_name, struct cc_ob
         return cc_err_wrap(err, "list the pods of node %s", node_name);
     }
     *ret = collection.list;
-    *ret_malformed = collection.malformed;
     return CC_OK;
 }

@@ -11,9 +11,8 @@
 
 #define VK_PODS_MAX 10000 /* beyond it, pods that have not started are left out */
 
-/* *ret: references, caller cc_object_list_done. *ret_malformed counts pods that could not be decoded (each is logged)
- * or were left out: the list is then not whole, and nobody may take a VM for an orphan on its evidence. */
+/* *ret: references, caller cc_object_list_done. A pod that cannot be decoded is logged and left out. */
 CC_YIELDS CC_MUST_USE int vk_pods_list(const struct cc_kube *kube, const char *node_name, struct cc_object_list *ret,
-                                       size_t *ret_malformed, struct cc_err *err);
+                                       struct cc_err *err);
 
 #endif

@@ -17,15 +17,14 @@ struct vk_rate_limit {
     double qps, burst;
     double tokens; /* negative: reserved by keys that wait */
     struct cc_mono refilled;
-    bool has_bucket, is_started;
+    bool is_started;
     struct key_adds *keys;
 };
 
 struct vk_rate_limit *vk_rate_limit_new(double qps, int64_t burst) {
     struct vk_rate_limit *limit = CC_NEW(struct vk_rate_limit);
-    limit->has_bucket = qps >= 0;
-    limit->qps = qps > 0 ? qps : VK_RATE_DEFAULT_QPS;
-    limit->burst = (double)(burst > 0 ? burst : VK_RATE_DEFAULT_BURST);
+    limit->qps = qps;
+    limit->burst = (double)burst;
     limit->tokens = limit->burst;
     return limit;
 }
@@ -67,8 +66,6 @@ static int64_t next_backoff_ns(struct vk_rate_limit *limit, const char *key) {
 }
 
 int64_t vk_rate_limit_token_ns(struct vk_rate_limit *limit, struct cc_mono now) {
-    if (!limit->has_bucket)
-        return 0;
     if (limit->is_started)
         limit->tokens += (double)(now.ns - limit->refilled.ns) / (double)CC_NS_PER_S * limit->qps;
     if (limit->tokens > limit->burst)

@@ -11,11 +11,11 @@
 
 #define VK_RATE_BASE_MS 5
 #define VK_RATE_CAP_MS 300000 /* decision 56 */
-#define VK_RATE_DEFAULT_QPS 5.0
-#define VK_RATE_DEFAULT_BURST 10
+#define VK_RATE_PER_S 50.0
+#define VK_RATE_BURST 100
 
 struct vk_rate_limit;
-/* qps 0 and burst 0 mean the defaults of client-go (5, 10); a negative qps means no bucket. */
+/* The bucket holds `burst` tokens, and gains `qps` each second. Both are positive. */
 struct vk_rate_limit *vk_rate_limit_new(double qps, int64_t burst);
 void vk_rate_limit_free(struct vk_rate_limit *limit);
 /* Counts one add and gives the delay until the key may run, in ns. */

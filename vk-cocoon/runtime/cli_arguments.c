@@ -67,7 +67,7 @@ static bool is_windows(const char *os) {
 }
 
 int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err) {
-    static const char *const modes[] = {"copy", "ondemand", "mmap"};
+    static const char *const modes[] = {"auto", "copy", "mmap"};
     char *trimmed cc_cleanup(cc_free_p) = cc_text_trim(text);
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(modes); i++)
@@ -75,7 +75,7 @@ int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err
             *ret = modes[i];
             return 0;
         }
-    return cc_err_set(err, CC_INVALID, "VK_RESTORE_MODE=\"%s\": must be copy, ondemand or mmap", text);
+    return cc_err_set(err, CC_INVALID, "VK_RESTORE_MODE=\"%s\": must be auto, copy or mmap", text);
 }
 
 const char *vk_restore_mode_for(const char *backend, const char *os, const char *node_mode) {

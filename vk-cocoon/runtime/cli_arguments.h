@@ -22,14 +22,14 @@ struct vk_arguments {
     bool shares;      /* clone, restore, hibernate and snapshot save pass --share */
 };
 
-/* VK_RESTORE_MODE (06 2.8): copy, ondemand or mmap, trimmed, in any case; *ret is a literal. INVALID names the
+/* VK_RESTORE_MODE (06 2.8): auto, copy or mmap, trimmed, in any case; *ret is a literal. INVALID names the
  * variable. */
 CC_MUST_USE int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err);
 
 /* The value of --restore-mode, "" = no flag: node_mode, but copy for OS windows and none for firecracker. */
 const char *vk_restore_mode_for(const char *backend, const char *os, const char *node_mode);
 
-/* restore_mode: the node's (copy, ondemand, mmap; "" = no flag). firecracker does not take --nics. */
+/* restore_mode: the node's (copy or mmap; "" = no flag). firecracker does not take --nics. */
 CC_MUST_USE int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *options,
                                    const char *restore_mode, struct cc_err *err);
 /* An empty image stays an empty last word (07 5.5 F1). */

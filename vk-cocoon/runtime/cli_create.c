@@ -118,7 +118,7 @@ static char *new_password(void) {
 
 int vk_cli_vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
-    char *password cc_cleanup(cc_free_p) = cli->random_passwords ? new_password() : NULL;
+    char *password cc_cleanup(cc_free_p) = new_password();
     struct vk_run_options run = *options;
     const struct vk_vm *printed = NULL;
     int rc =

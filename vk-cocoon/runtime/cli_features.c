@@ -208,5 +208,8 @@ int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool *ret, struct cc_err *e
 const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os) {
     const char *mode = cli->restores_by_copy ? "copy" : cli->restore_mode;
 
+    /* Cloud Hypervisor before version 54 refuses mmap. */
+    if (cc_text_equal(mode, "auto"))
+        mode = *cli->features.hypervisor ? "mmap" : "copy";
     return cli->features.missing & VK_FEATURE_RESTORE_MODE ? "" : vk_restore_mode_for(backend, os, mode);
 }

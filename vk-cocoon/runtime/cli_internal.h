@@ -15,7 +15,7 @@ struct vk_cocoon_cli {
     char *boot_refusal;                       /* NULL = VMs may boot */
     char *platform, *platform_with_emulation; /* NULL before the first check */
     bool allows_emulation;
-    bool saves_only, random_passwords;
+    bool saves_only;
     bool has_features;
     bool restores_by_copy; /* restore_mode was refused, and copy then worked */
     unsigned creates;      /* in progress */

@@ -27,7 +27,6 @@ struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *opti
     cli->save_lock_path = cc_xasprintf("%s/%s", cc_text_or(options->root_directory, ROOT_DEFAULT), VK_SAVE_LOCK_NAME);
     cli->default_network = cc_xstrdup(cc_text_or(options->default_network, ""));
     cli->saves_only = options->saves_only;
-    cli->random_passwords = options->random_passwords;
     cli->ask_ms = options->ask_ms > 0 ? options->ask_ms : ASK_MS;
     cli->silence_ms = options->silence_ms > 0 ? options->silence_ms : SILENCE_MS;
     cli->host_options = options->host_namespaces;

@@ -10,10 +10,9 @@
 struct vk_cocoon_cli;
 struct vk_cocoon_cli_options {
     const char *binary;         /* VK_COCOON_BIN; borrowed */
-    const char *restore_mode;   /* VK_RESTORE_MODE: copy, ondemand, mmap; borrowed */
+    const char *restore_mode;   /* VK_RESTORE_MODE: auto, copy or mmap; borrowed */
     const char *root_directory; /* COCOON_ROOT_DIR, which must exist; NULL = /var/lib/cocoon; borrowed */
     bool saves_only;            /* VK_HIBERNATE_METHOD=save: hibernate gives CC_UNSUPPORTED */
-    bool random_passwords;      /* VK_CLOUD_IMAGE_PASSWORD=random, for a run that gives none */
     /* VK_DEFAULT_NETWORK, for a run that names none: a CNI configuration; "auto" = cocoon-net's where the host has it;
      * NULL or "" = cocoon's choice. Borrowed. */
     const char *default_network;

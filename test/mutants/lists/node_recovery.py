@@ -298,30 +298,6 @@ MUTANTS = [
                    "    /* A `ready` beside")],
     },
     {
-        "name": "orphan-removed-unasked",
-        "scenario": "orphans",
-        "why": "a VM goes that a pod of another node names",
-        "edits": [(VK + "host/orphans.c", "    *ret = rc == 0 && !claim.is_claimed;", "    *ret = true;")],
-    },
-    {
-        "name": "orphan-lease-released-first",
-        "scenario": "orphans",
-        "why": "the address of a guest that still runs is given to another",
-        "edits": [(VK + "host/orphans.c",
-                   "    rc = vk_remove_and_verify(",
-                   "    vk_leases_release(provider, vm);\n"
-                   "    rc = vk_remove_and_verify(")],
-    },
-    {
-        "name": "orphan-remove-not-repeated",
-        "scenario": "orphans",
-        "why": "a remove that fails once leaves a VM without an owner",
-        "edits": [(VK + "host/orphans.c",
-                   "    cc_log_error(\"orphan vm not destroyed\", CC_KV(\"vm\", vm->name), CC_KV(\"id\", vm->id), "
-                   "CC_KV(\"error\", err.msg));\n    return false;",
-                   "    return true;")],
-    },
-    {
         "name": "reclaimed-on-an-unknown-tag",
         "scenario": "tag-unreadable",
         "why": "a registry that cannot be asked costs the copy that is left",

@@ -220,7 +220,6 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .credentials = bench->options.credentials,
                                          .has_disk_pressure = bench->options.has_disk_pressure,
                                          .copy_limit_bytes = bench->options.copy_limit_bytes,
-                                         .orphan_policy = bench->options.orphan_policy,
                                          .allows_foreign_clones = bench->options.allows_foreign_clones,
                                      });
     list_pods(bench, &pods);

@@ -57,8 +57,7 @@ struct provider_bench_options {
     struct vk_host_memory memory;
     struct vk_memory_node memory_node;
     bool *has_disk_pressure;
-    const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
-    enum vk_orphan_policy orphan_policy;
+    const struct vk_grants *grants;         /* NULL: pods may choose their VM names, and directories below /var/lib */
     struct vk_credentials_port credentials; /* zeroed = none */
     struct vk_peer_port peers;              /* zeroed = none */
     struct vk_journal tag_journal;          /* zeroed = none */

@@ -104,8 +104,6 @@ static void render_scripts(bool is_enforced, char *ret[3]) {
     struct vk_destination places[] = {{0xC6336401, 0xC6336409, 0}, {0xC6336420, 0xC6336420, 8080}};
     const struct vk_guest_network_options settings = {.mode = is_enforced ? VK_GUEST_NETWORK_ENFORCE
                                                                           : VK_GUEST_NETWORK_AUDIT,
-                                                      .protects_host = !is_enforced,
-                                                      .isolates_namespaces = true,
                                                       .activator_namespace = "system",
                                                       .metadata = {places, 1},
                                                       .allowed = {places, 2},

@@ -22,7 +22,9 @@ static void tear_down(void) {
 static const char *value_of(const void *ctx, const char *name) {
     const struct variable *variable = ctx;
 
-    return cc_text_equal(variable->name, name) ? variable->value : "";
+    if (cc_text_equal(variable->name, name))
+        return variable->value;
+    return cc_text_equal(name, "VK_GUEST_CIDRS") ? "10.92.0.0/14" : "";
 }
 
 static int read_with(const char *name, const char *value) {
@@ -37,8 +39,8 @@ static void expect_destination(struct vk_destination have, uint32_t first, uint3
 
 START_TEST(guest_options__defaults) {
     ck_assert_int_eq(read_with("", ""), 0);
-    ck_assert_int_eq(options.mode, VK_GUEST_NETWORK_AUDIT);
-    ck_assert(!options.isolates_namespaces && !options.protects_host && options.allowed.count == 0);
+    ck_assert_int_eq(options.mode, VK_GUEST_NETWORK_ENFORCE);
+    ck_assert(options.allowed.count == 0);
     expect_destination(options.metadata.items[0], 0xa9fe0000, 0xa9feffff, 0);
     ck_assert(!options.ca_name && cc_strlist_has(&options.credential_headers, "x-goog-api-key"));
 }
@@ -70,7 +72,7 @@ END_TEST
 
 static const struct variable MALFORMED[] = {
     {"VK_GUEST_NETWORK", "Enforced"},
-    {"VK_GUEST_PROTECT_HOST", "yes"},
+    {"VK_GUEST_CIDRS", ""},
     {"VK_GUEST_ALLOW", "192.0.2.1/"},
     {"VK_GUEST_ALLOW", "192.0.2.1:0"},
     {"VK_GUEST_ALLOW", "192.0.2.1/33"},

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 #include "options.h"
 #include "support/vectors.h"
@@ -12,7 +13,7 @@ static const char *lookup(void *ctx, const char *name) {
     for (const char *const *pair = ctx; *pair; pair += 2)
         if (cc_text_equal(pair[0], name))
             return pair[1];
-    return NULL;
+    return cc_text_equal(name, "VK_GUEST_CIDRS") ? "10.92.0.0/14" : NULL;
 }
 
 #define VARIABLES(...) ((const char *[]){__VA_ARGS__, NULL})
@@ -72,13 +73,11 @@ START_TEST(options__rest_has_the_defaults_of_the_table) {
     ck_assert_int_eq(
         read_rest(VARIABLES("OCI_REGISTRY", "registry.example.com/team", "COCOON_ROOT_DIR", ""), &options, &err),
         CC_OK);
-    ck_assert(options.k8s_qps > 49.9 && options.k8s_qps < 50.1);
-    ck_assert_int_eq(options.k8s_burst, 100);
     ck_assert_int_eq(options.reserve_percent, 20);
     ck_assert_str_eq(options.node_cpu, "");
     ck_assert_str_eq(options.node_pods, "256");
-    ck_assert_str_eq(options.restore_mode, "mmap");           /* decision 22 */
-    ck_assert_int_eq(options.orphan_policy, VK_ORPHAN_ALERT); /* decision 21 */
+    ck_assert_str_eq(options.restore_mode, "auto");
+    ck_assert(options.requires_kvm && options.hibernates_on_shutdown && !options.hibernates_on_any_stop);
     ck_assert(!options.registry_less);
     ck_assert_str_eq(options.registry_base.host, "registry.example.com");
     ck_assert_str_eq(options.registry_base.path, "team");
@@ -173,37 +172,36 @@ START_TEST(options__first_fault_is_reported_in_the_order_of_the_contract) {
     expect_identity_error(VARIABLES("VK_NODE_NAME", "X", "VK_SNAPSHOT_CPU_CLASS", "-", "VK_PEER_ADDR", "x"),
                           "VK_PEER_ADDR");
     expect_identity_error(VARIABLES("VK_NODE_NAME", "X", "VK_SNAPSHOT_CPU_CLASS", "-"), "VK_SNAPSHOT_CPU_CLASS");
-    expect_rest_error(VARIABLES("VK_NODE_CPU", "x", "VK_RESTORE_MODE", "x", "VK_ORPHAN_POLICY", "x"), "VK_NODE_CPU");
-    expect_rest_error(VARIABLES("VK_RESTORE_MODE", "x", "VK_ORPHAN_POLICY", "x"), "VK_RESTORE_MODE");
-    expect_rest_error(VARIABLES("VK_HIBERNATE_METHOD", "x", "VK_ORPHAN_POLICY", "x"), "VK_HIBERNATE_METHOD");
-    expect_rest_error(VARIABLES("VK_ORPHAN_POLICY", "x"), "VK_ORPHAN_POLICY");
+    expect_rest_error(VARIABLES("VK_NODE_CPU", "x", "VK_RESTORE_MODE", "x", "OCI_REGISTRY", ""), "VK_NODE_CPU");
+    expect_rest_error(VARIABLES("VK_RESTORE_MODE", "x", "OCI_REGISTRY", ""), "VK_RESTORE_MODE");
+    expect_rest_error(VARIABLES("VK_HIBERNATE_METHOD", "x", "OCI_REGISTRY", ""), "VK_HIBERNATE_METHOD");
 }
 END_TEST
 
-START_TEST(options__orphan_policy_is_trimmed_and_folded) {
-    static const struct {
-        const char *text;
-        enum vk_orphan_policy policy;
-    } rows[] = {{" Alert ", VK_ORPHAN_ALERT},
-                {"KEEP", VK_ORPHAN_KEEP},
-                {"destroy\n", VK_ORPHAN_DESTROY},
-                /* decision 21: the vector says destroy */
-                {"", VK_ORPHAN_ALERT}};
+START_TEST(options__a_removed_variable_is_refused_by_name) {
+    static const char *const rows[][2] = {
+        {"VK_ORPHAN_POLICY", "destroy"},
+        {"VK_ORPHAN_POLICY", "alert"},
+        {"COCOON_K8S_QPS", "0"},
+        {"COCOON_K8S_QPS", "-1"},
+        {"COCOON_K8S_BURST", "9"},
+        {"VK_CLOUD_IMAGE_PASSWORD", "default"},
+        {"VK_GUEST_DNS_NXDOMAIN", "false"},
+        {"VK_GUEST_ISOLATE_NAMESPACES", "false"},
+        {"VK_GUEST_PROTECT_HOST", "true"},
+        {"VK_NFT_BIN", "nft"},
+    };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
-        struct vk_options options;
-        struct cc_err err;
-        ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "VK_ORPHAN_POLICY", rows[i].text), &options, &err),
-                         CC_OK);
-        ck_assert_int_eq(options.orphan_policy, rows[i].policy);
-        vk_options_done(&options);
+        char *text cc_cleanup(cc_free_p) = cc_xasprintf("%s has been removed", rows[i][0]);
+
+        expect_rest_error(VARIABLES("OCI_REGISTRY", "none", rows[i][0], rows[i][1]), text);
     }
-    struct vk_options options;
-    struct cc_err err;
-    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
-    ck_assert_int_eq(options.orphan_policy, VK_ORPHAN_ALERT);
-    vk_options_done(&options);
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "VK_ORPHAN_POLICY", "purge"), "VK_ORPHAN_POLICY=\"purge\"");
+    expect_rest_error(VARIABLES("VK_NFT_BIN", "nft", "COCOON_K8S_QPS", "7"), "unset COCOON_K8S_QPS, VK_NFT_BIN");
+    expect_rest_error(VARIABLES("VK_RESTORE_MODE", "ondemand"), "VK_RESTORE_MODE=\"ondemand\": must be auto, copy or");
     CC_VECTOR("08-10.3");
+    CC_VECTOR("08-10.7");
+    CC_VECTOR("08-10.18");
+    CC_VECTOR("08-10.19");
 }
 END_TEST
 
@@ -228,32 +226,6 @@ START_TEST(options__registry_is_required_and_none_is_explicit) {
     ck_assert_str_eq(options.registry, "");
     vk_options_done(&options);
     expect_rest_error(VARIABLES("OCI_REGISTRY", "https://registry.example.com"), "OCI_REGISTRY");
-}
-END_TEST
-
-START_TEST(options__request_rates_shape_the_queue_buckets) {
-    struct vk_options options;
-    struct cc_err err;
-    ck_assert_int_eq(
-        read_rest(VARIABLES("OCI_REGISTRY", "none", "COCOON_K8S_QPS", "7", "COCOON_K8S_BURST", "9"), &options, &err),
-        CC_OK);
-    ck_assert(options.k8s_qps > 6.9 && options.k8s_qps < 7.1);
-    ck_assert_int_eq(options.k8s_burst, 9);
-    vk_options_done(&options);
-    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
-    ck_assert(options.k8s_qps > 49.9 && options.k8s_qps < 50.1);
-    ck_assert_int_eq(options.k8s_burst, 100);
-    vk_options_done(&options);
-    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "COCOON_K8S_QPS", "-1"), &options, &err), CC_OK);
-    ck_assert(options.k8s_qps < 0);
-    vk_options_done(&options);
-    /* Decision 62: malformed is fatal where the vector says 50 / 100. */
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "COCOON_K8S_QPS", "x"), "COCOON_K8S_QPS=\"x\"");
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "COCOON_K8S_BURST", "x"), "COCOON_K8S_BURST=\"x\"");
-    CC_VECTOR("08-10.7");
-    static const char *const bad[] = {"1.2.3", "-", ".", "1e3", "0x10", "nan", "inf", " 1", "99999999"};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(bad); i++)
-        expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "COCOON_K8S_QPS", bad[i]), "COCOON_K8S_QPS");
 }
 END_TEST
 
@@ -355,13 +327,13 @@ START_TEST(options__host_node_shutdown_and_owner_check) {
     vk_options_done(&options);
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "VK_SNAPSHOT_OWNER_CHECK", "no"), &options, &err),
                      CC_OK);
-    ck_assert(options.checks_snapshot_owner && !options.hibernates_on_shutdown);
+    ck_assert(options.checks_snapshot_owner);
     vk_options_done(&options);
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "VK_SNAPSHOT_OWNER_CHECK", "false",
-                                         "VK_HIBERNATE_ON_SHUTDOWN", "true"),
+                                         "VK_HIBERNATE_ON_SHUTDOWN", "false"),
                                &options, &err),
                      CC_OK);
-    ck_assert(!options.checks_snapshot_owner && options.hibernates_on_shutdown && !options.hibernates_on_any_stop);
+    ck_assert(!options.checks_snapshot_owner && !options.hibernates_on_shutdown && !options.hibernates_on_any_stop);
     vk_options_done(&options);
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "VK_HIBERNATE_ON_SHUTDOWN", "always"), &options, &err),
                      CC_OK);
@@ -384,10 +356,9 @@ int main(void) {
     tcase_add_test(tests, options__names_and_addresses_are_checked);
     tcase_add_test(tests, options__vnc_password_is_strict_and_never_shown);
     tcase_add_test(tests, options__first_fault_is_reported_in_the_order_of_the_contract);
-    tcase_add_test(tests, options__orphan_policy_is_trimmed_and_folded);
+    tcase_add_test(tests, options__a_removed_variable_is_refused_by_name);
     tcase_add_test(tests, options__reserve_percent_is_a_whole_number_from_0_to_100);
     tcase_add_test(tests, options__registry_is_required_and_none_is_explicit);
-    tcase_add_test(tests, options__request_rates_shape_the_queue_buckets);
     tcase_add_test(tests, options__malformed_numbers_are_fatal_with_their_range);
     tcase_add_test(tests, options__incremental_snapshots_are_off_and_check_content_by_default);
     tcase_add_test(tests, options__staging_is_not_where_the_guests_are);

@@ -167,8 +167,6 @@ static void set_up(struct world *world) {
         .provider = {&provider_ops, world->provider},
         .node_name = "host1",
         .events = world->events,
-        .k8s_qps = 50,
-        .k8s_burst = 100,
     };
     world->controller = vk_pod_controller_new(cc_loop_current(), &options);
 }
@@ -304,8 +302,7 @@ IN_FIBER(pods__adopted_at_start_are_not_updated_without_a_change) {
     set_up(&world);
     put_demo(&world, RUNNING, NULL);
     struct cc_object_list list;
-    size_t malformed;
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
     ck_assert_uint_eq(list.count, 1);
     track(world.provider, cc_pod_of(list.items[0]));
     cc_object_list_done(&list);
@@ -948,14 +945,12 @@ IN_FIBER(pod_list__lists_live_and_reports_failures) {
     put_demo(&world, "", NULL);
     fake_kube_put_pod(world.server, "ns", "foreign", "host2", NULL, NULL);
     struct cc_object_list list;
-    size_t malformed = 99;
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
     ck_assert_uint_eq(list.count, 1);
-    ck_assert_uint_eq(malformed, 0);
     cc_object_list_done(&list);
     fake_kube_fail(world.server, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .status = 403, .count = -1});
     struct cc_err err = {0};
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, &err), CC_DENIED);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &err), CC_DENIED);
     ck_assert_ptr_nonnull(strstr(err.msg, "host1"));
     tear_down(&world);
 }
@@ -970,9 +965,8 @@ IN_FIBER(pod_list__has_started_pods_beyond_its_limit) {
     put_demo(&world, "", NULL);
     fake_kube_touch(world.server, "pods", "ns", "demo-0", "{'status':{'startTime':'2026-01-01T00:00:00Z'}}");
     struct cc_object_list list;
-    size_t left_out = 0;
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &left_out, NULL), CC_OK);
-    ck_assert_uint_eq(left_out, 1);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
+    ck_assert_uint_eq(list.count, VK_PODS_MAX + 1);
     ck_assert_str_eq(list.items[list.count - 1]->meta.name, "demo-0");
     cc_object_list_done(&list);
     tear_down(&world);
@@ -988,10 +982,8 @@ IN_FIBER(pod_list__has_a_pod_with_nul_in_a_map_key) {
                     "{'spec':{'volumes':[{'csi':{'volumeAttributes':{'a######b':'c'}}}]}}");
     fake_kube_rewrite(world.server, "######", "\\u0000");
     struct cc_object_list list;
-    size_t malformed = 99;
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
     ck_assert_uint_eq(list.count, 2);
-    ck_assert_uint_eq(malformed, 0);
     cc_object_list_done(&list);
     started(&world);
     sleep_ms(1000);
@@ -1004,8 +996,7 @@ IN_FIBER(pod_list__counts_an_unreadable_pod_and_its_vm_is_kept) {
     set_up(&world);
     put_demo(&world, "", NULL);
     struct cc_object_list list;
-    size_t malformed = 0;
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
     track(world.provider, cc_pod_of(list.items[0]));
     cc_object_list_done(&list);
     char *text cc_cleanup(cc_free_p) = cc_xcalloc(1, CC_KUBE_OBJECT_BYTES_MAX + 1);
@@ -1013,9 +1004,8 @@ IN_FIBER(pod_list__counts_an_unreadable_pod_and_its_vm_is_kept) {
     cc_json_set_text(pod, "filler", memset(text, 'x', CC_KUBE_OBJECT_BYTES_MAX));
     fake_kube_put(world.server, pod);
     put_pod(&world, "other");
-    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, NULL), CC_OK);
     ck_assert_uint_eq(list.count, 1);
-    ck_assert_uint_eq(malformed, 1);
     cc_object_list_done(&list);
     started(&world);
     sleep_ms(10);

@@ -33,14 +33,13 @@ START_TEST(rate_limit__a_full_bucket_delays_nobody) {
 }
 END_TEST
 
-START_TEST(rate_limit__zero_means_the_defaults_of_client_go) {
-    struct vk_rate_limit *limit = vk_rate_limit_new(0, 0);
+START_TEST(rate_limit__the_bucket_fills_up_to_its_size) {
+    struct vk_rate_limit *limit = vk_rate_limit_new(5, 10);
     for (int i = 0; i < 10; i++)
         ck_assert_int_le(delay_of(limit, i, 0), 5 * MS);
     int64_t next = delay_of(limit, 10, 0);
     ck_assert_int_gt(next, 5 * MS);
     ck_assert_int_le(next, 200 * MS);
-    CC_VECTOR("08-10.18");
     /* The bucket fills again, and never beyond its size. */
     for (int i = 11; i < 21; i++)
         ck_assert_int_le(delay_of(limit, i, 3600000), 5 * MS);
@@ -49,17 +48,8 @@ START_TEST(rate_limit__zero_means_the_defaults_of_client_go) {
 }
 END_TEST
 
-START_TEST(rate_limit__negative_rate_means_no_bucket) {
-    struct vk_rate_limit *limit = vk_rate_limit_new(-1, 1);
-    for (int i = 0; i < 5000; i++)
-        ck_assert_int_le(delay_of(limit, i, 0), 5 * MS);
-    CC_VECTOR("08-10.19");
-    vk_rate_limit_free(limit);
-}
-END_TEST
-
 START_TEST(rate_limit__a_key_without_success_waits_twice_as_long_each_time) {
-    struct vk_rate_limit *limit = vk_rate_limit_new(-1, 1);
+    struct vk_rate_limit *limit = vk_rate_limit_new(VK_RATE_PER_S, 1000);
     ck_assert_int_eq(delay_of(limit, 1, 0), 5 * MS);
     ck_assert_int_eq(delay_of(limit, 1, 0), 10 * MS);
     CC_VECTOR("08-10.20");
@@ -210,8 +200,7 @@ int main(void) {
     Suite *suite = suite_create("pods");
     TCase *tests = tcase_create("queue");
     tcase_add_test(tests, rate_limit__a_full_bucket_delays_nobody);
-    tcase_add_test(tests, rate_limit__zero_means_the_defaults_of_client_go);
-    tcase_add_test(tests, rate_limit__negative_rate_means_no_bucket);
+    tcase_add_test(tests, rate_limit__the_bucket_fills_up_to_its_size);
     tcase_add_test(tests, rate_limit__a_key_without_success_waits_twice_as_long_each_time);
     tcase_add_test(tests, pod_status__only_relevant_changes_count);
     tcase_add_test(tests, pod_status__own_annotations_are_told_from_wishes_of_others);

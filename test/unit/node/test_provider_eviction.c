@@ -457,8 +457,6 @@ static void drain_costs_the_same_for_each_pod(struct provider_bench *bench) {
         bench->loop, &(struct vk_pod_controller_options){.kube = &bench->kube,
                                                          .provider = vk_pod_provider_of(bench->provider),
                                                          .node_name = "n1",
-                                                         .k8s_qps = 50,
-                                                         .k8s_burst = 100,
                                                          .workers = VK_POD_WORKERS_MIN});
     char name[16];
 

@@ -131,9 +131,10 @@ static const char *restore_mode_variable;
 
 static const char *read_variable(void *ctx, const char *name) {
     (void)ctx;
-    return strcmp(name, "VK_RESTORE_MODE") == 0 ? restore_mode_variable
-           : strcmp(name, "OCI_REGISTRY") == 0  ? "none"
-                                                : NULL;
+    return strcmp(name, "VK_RESTORE_MODE") == 0    ? restore_mode_variable
+           : strcmp(name, "OCI_REGISTRY") == 0     ? "none"
+           : strcmp(name, "VK_GUEST_NETWORK") == 0 ? "Off"
+                                                   : NULL;
 }
 
 START_TEST(arguments__restore_mode) {

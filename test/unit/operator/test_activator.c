@@ -136,7 +136,7 @@ static char *const bad_flags[][2] = {{"--hold-timeout=0s", "--hold-timeout is \"
                                      {"--bind-address=::", "must be an IPv4 address"},
                                      {"--drain-timeout", "needs a value"},
                                      {"--guest-cidrs=10.0.0.0/8,fd00::/8", "--guest-cidrs has \"fd00::/8\""},
-                                     {"--isolate-namespaces=yes", "must be true or false"},
+                                     {"--enforce-network-policy=yes", "must be true or false"},
                                      {"--max", "unknown flag"}};
 
 START_TEST(options__a_bad_flag_is_explained) {

@@ -122,7 +122,7 @@ static const struct {
 };
 
 START_TEST(compile__policies) {
-    const struct cc_connection_checks checks = {.enforces_policies = true};
+    const struct cc_connection_checks checks = {.isolates_namespaces = false};
 
     put_policy("a", "p", policies[_i].spec);
     put_policy("elsewhere", "invalid", "'x':1");
@@ -189,7 +189,7 @@ static char *repeat(const char *item, size_t count) {
 }
 
 START_TEST(compile__too_many_labels_evade_no_selector) {
-    const struct cc_connection_checks checks = {.enforces_policies = true};
+    const struct cc_connection_checks checks = {.isolates_namespaces = false};
     char *labels cc_cleanup(cc_free_p) = cc_xasprintf("'app':'db','x':'%0*d'", CC_PEER_LABEL_BYTES_MAX, 0);
 
     put_pod("b", OUTSIDER, labels, false, 80);
@@ -266,7 +266,7 @@ START_TEST(compile__no_policy_relaxes_the_baseline) {
     struct cc_address_builder builder = {0};
     cc_addresses_add(&builder, ADDRESS(OUTSIDER), ADDRESS(OUTSIDER));
     const struct cc_addresses *ranges cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
-    const struct cc_connection_checks checks = {true, true, ranges};
+    const struct cc_connection_checks checks = {true, ranges};
 
     put_policy("a", "p", "'ingress':[{}],'egress':[{}]");
     compile(true);

@@ -4,7 +4,7 @@
 
 #include "provider/state/context.h"
 
-/* Applies the orphan policy. A VM that could not be destroyed for want of a response is retried in the background. */
-CC_YIELDS void vk_orphan_handle(struct vk_provider *provider, const struct vk_vm *vm);
+/* Reports the VM and keeps it. The next create of its name adopts it. */
+void vk_orphan_handle(struct vk_provider *provider, const struct vk_vm *vm);
 
 #endif

@@ -149,7 +149,7 @@ static void list_orphan(struct vk_provider *provider, const struct vk_vm *vm, bo
 
     list(provider, vm, CC_LOST_ORPHANED, has_set);
     vk_set_aside_inherit(provider, vm);
-    if (has_set || is_reported || provider->options.orphan_policy == VK_ORPHAN_KEEP)
+    if (has_set || is_reported)
         return;
     char *text cc_cleanup(cc_free_p) = cc_xasprintf(
         "has no pod and no known set, and stays on the host; to remove it with its files, run `kubectl annotate "

@@ -21,8 +21,6 @@
 #define VK_CACHED_SNAPSHOTS_MAX 32
 #define VK_CHECK_DELAY_MS 600000 /* a guest that resumes sooner needs no check */
 
-enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
-
 /* What a VM has used since it began. */
 struct vk_usage {
     int64_t cpu_us, network_bytes;
@@ -81,8 +79,7 @@ struct vk_provider_options {
     int64_t check_delay_ms;            /* from a push until its deferred read-back */
     size_t cached_snapshots_max;       /* 0: there is no cache (host/snapshot_cache.h) */
     struct vk_journal capture_journal; /* zeroed: no fork starts from a local capture (host/fork_captures.h) */
-    enum vk_orphan_policy orphan_policy;
-    struct vk_journal owner_journal;               /* zeroed: no VM is set aside (host/vm_owners.h) */
+    struct vk_journal owner_journal;   /* zeroed: no VM is set aside (host/vm_owners.h) */
     CC_NO_YIELD int64_t (*available_memory)(void); /* of the host, in bytes; NULL = enough */
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };

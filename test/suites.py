@@ -129,7 +129,7 @@ SUITES = [
     e2e("e2e-prepared", CI, 230, f"{CHART} {HOST_SETUP} hack/image test/e2e/rig/", slots=VM_SLOTS, after=("up-first",)),
     Suite("e2e", "test/e2e/e2e.py", CI, 240, f"{CHART} hack/image", KUBELETS, "vms", slots=2, after=("up-first", "e2e-prepared")),
     endurance("endurance-short", CI, 75, "1", "--short", slots=VM_SLOTS),
-    oracle("oracle-short", CI, 40, f"ORACLE_ROUNDS=3 ORACLE_READER={LAST_RELEASE}", "snapshots_equal_dumps", slots=VM_SLOTS,
+    oracle("oracle-short", CI, 40, "ORACLE_ROUNDS=3", "snapshots_equal_dumps", slots=VM_SLOTS,
            after=("endurance-short",)),
     Suite("kill-test", "python3 test/cluster/kill_test.py ${KILLS:-${CI_KILLS:-12}}", CI, 35,
           f"{OP}cocoonset/ {VK}provider/recovery/", CLUSTER, "namespaces"),
@@ -201,6 +201,7 @@ SUITES = [
           "namespaces"),
     integration("plugin", LONG, 75, f"{PLUGIN} test/integration/plugin_output.md", needs="firewall"),
     Suite("jail", 'test/integration/test_qemu_jail.py "$@"', LONG, 5, f"{QEMU}machine/ test/witness/", (PACKAGES, PROGRAMS), "namespaces"),
+    integration("qemu-records", LONG, 2, f"{QEMU}store/", prepare=(PACKAGES, PROGRAMS), needs=""),
     # This suite and e2e-prepared both follow the manual, which builds into build/images, so they take turns.
     integration("readme", LONG, 140, "README.md docs/reference/demo.md docs/quick-start.md packaging/man/ hack/image Makefile", "$*",
                 prepare=("hack/deps image", *VMS), after=("e2e-prepared",)),
@@ -279,7 +280,6 @@ SUITES = [
     vm("qemu-guard", 180, f"{QEMU} {VK}provider/monitor/"),
     vm("qemu-compact", 300, QEMU),
     vm("qemu-space", 900, f"{QEMU} {SPACE}", WITH_CLIENT),
-    vm("qemu-downgrade", 180, QEMU),
     vm("qemu-node", 180, f"{QEMU} {VK}firewall/"),
     vm("qemu-returns", 300, f"{VK}provider/host/set_aside {OP}snapshot/lost"),
     vm("qemu-images", 600, f"{MERGE} {GUEST}"),
@@ -315,7 +315,7 @@ SUITES = [
 
     # --- only before a release: installations
     up("up", RELEASE, 2400, f"{MAKE_UP} docs/*.md", '"$@"'),
-    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6)),
+    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6, 7)),
     Suite("first-machine", 'test/first-machine/run.py "$@"', RELEASE, 3600, "hack/deps hack/preflight hack/in-root hack/root/",
           ("hack/deps first-machine",), "vms"),
     e2e("e2e-by-hand", RELEASE, 300, CHART, ""),

@@ -8,8 +8,8 @@
 
 #define SAVE_CONSEQUENCE "hibernation uses `snapshot save`, so what a guest does while its snapshot is pushed is lost"
 
-static const struct vk_node_condition check_failed = {
-    "Unknown", "CocoonCheckFailed", "the help texts of cocoon could not be read; see the log of vk-cocoon"};
+static const struct vk_node_condition check_failed = {"Unknown", "CocoonCheckFailed",
+                                                      "the runtime could not be checked; see the log of vk-cocoon"};
 static const struct vk_node_condition unsupported = {"False", "CocoonTooOld", "see the condition Ready"};
 
 static struct vk_node_condition hibernate_condition(const struct vk_cli_check *check,

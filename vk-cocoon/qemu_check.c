@@ -53,7 +53,7 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_qemu_check *check, c
     const char *model = find_unusable_model(vk_cli_platform(cli->cli), arena);
 
     vk_cli_platform_allow_emulation(cli->cli, may_emulate);
-    if (check->requires_kvm && !cli->has_result)
+    if (!cli->has_result)
         return (struct vk_node_condition){
             "False", "NoHypervisor", cc_arena_printf(arena, "the runtime could not be checked: %s", cli->failure.msg)};
     if (emulates && !may_emulate)

@@ -1,5 +1,5 @@
-/* The state machine of a guest: from its state and what is asked of it to the next action (docs/architecture.md). No
- * I/O, clock or log. */
+/* The state machine of a guest: from its state and what is asked of it to the next action
+ * (docs/internals/architecture.md). No I/O, clock or log. */
 #ifndef OP_PLAN_DECIDE_H
 #define OP_PLAN_DECIDE_H
 

@@ -1,4 +1,4 @@
-/* CocoonClaim: docs/api-reference.md. Strings are "" when absent. Pure. */
+/* CocoonClaim: docs/reference/api.md. Strings are "" when absent. Pure. */
 #ifndef CC_API_COCOONCLAIM_H
 #define CC_API_COCOONCLAIM_H
 

@@ -1,4 +1,4 @@
-/* CocoonPool: docs/api-reference.md. Strings are "" when absent. Pure. */
+/* CocoonPool: docs/reference/api.md. Strings are "" when absent. Pure. */
 #ifndef CC_API_COCOONPOOL_H
 #define CC_API_COCOONPOOL_H
 

@@ -112,11 +112,7 @@ class Data:
             folder.mkdir(0o700, exist_ok=True)
 
     def save(self) -> None:
-        fields = dataclasses.asdict(self.state)
-        if not self.state.in_root:
-            # Earlier releases refuse this field. They should refuse only an installation that is in the root.
-            del fields["in_root"]
-        write(self.root / MARKER, json.dumps(fields, indent=2) + "\n", 0o644)
+        write(self.root / MARKER, json.dumps(dataclasses.asdict(self.state), indent=2) + "\n", 0o644)
 
     def delete(self) -> None:
         """Deletes only what create() and its callers made. The marker goes last, so an interrupted deletion can be repeated."""

@@ -10,6 +10,7 @@
 #include "network/mac.h"
 #include "runtime/cli_help.h"
 #include "runtime/cli_phrases.h"
+#include "runtime/qemu_description.h"
 #include "runtime/cli_records.h"
 
 static void check_rc(int rc, const struct cc_err *err) {
@@ -119,11 +120,19 @@ static void check_phrases(const char *text) {
     cc_arena_done(&arena);
 }
 
+static void check_description(const char *text) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_cli_features features;
+    const char *platform = NULL;
+    if (vk_qemu_description_parse(text, strlen(text), &arena, &features, &platform, NULL) != 0)
+        return;
+    fuzz_require(*platform && *features.hypervisor && !strpbrk(features.kvm_obstacle, "\r\n"));
+    fuzz_require(cc_utf8_is_valid(features.kvm_obstacle, strlen(features.kvm_obstacle)));
+}
+
 static void check_help(const char *text) {
-    char version[VK_CLI_VERSION_BYTES], obstacle[VK_CLI_OBSTACLE_BYTES];
-    vk_kvm_obstacle_parse(text, obstacle);
-    fuzz_require(cc_utf8_is_valid(obstacle, strlen(obstacle)) && !strpbrk(obstacle, "\r\n"));
-    vk_hypervisor_parse(text, version);
+    char version[VK_CLI_VERSION_BYTES];
+    check_description(text);
     vk_version_parse(text, version);
     fuzz_require(*version && cc_utf8_is_valid(version, strlen(version)) && !strpbrk(version, " \t\r\n"));
     fuzz_require(!vk_help_has_verb(text, "vm run") || (strstr(text, "Usage:") && strstr(text, "vm run")));

@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api  # noqa: E402
 from cases import PATIENCE, cocoonset, expect_in, is_ready, run_suite  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
+from described_qemu import write_described_qemu  # noqa: E402
 from host_images import QEMU, bundles, files_of, in_use, killed_at, stand_in_image  # noqa: E402
 from scenario import expect  # noqa: E402
 from tunnel_lab import AGENTS, TABLE, LabNode, TunnelCluster, download  # noqa: E402
@@ -264,13 +265,12 @@ def not_ready(case):
     expect("the first guest", case.boot_ids()["demo-0"], guests["demo-0"])
 
 
-def with_qemu(case, number, version_lines):
-    """A host of the runtime qemu, whose cocoon-qemu is the simulated CLI with further lines in its version."""
+def with_qemu(case, number, hypervisor, **fields):
+    """A host of the runtime qemu, whose cocoon-qemu is the simulated CLI."""
     node = LabNode(case.cluster, number, is_vm_host=True).start()
     succeeds(node.cocoon_host("install", stand_in_image(node.dir.with_suffix(".images"), "1"), flags=["--runtime=qemu"]))
     sim, wrapper = case.cluster.build / "cocoon-sim", node.dir / "tools/bin/cocoon"
-    wrapper.write_text(f'#!/bin/sh\ncase "$*" in version) echo "{version_lines}" ;; "vm net --help") echo Usage:; exit ;; esac\n'
-                       f'exec "{sim}" "$@"\n')
+    write_described_qemu(wrapper, sim, hypervisor, **fields)
     case.nodes.append(node.start_agent(VK_COCOON_BIN=str(wrapper), VK_HOST_NODE_NAME=node.name).agent)
     return node
 
@@ -288,7 +288,7 @@ def await_findings(case, node, *wanted):
 
 
 def emulation(case):
-    node, label = with_qemu(case, 21, "Hypervisor: qemu-tcg\nKVM: no such device"), "cocoonstack.io/allow-emulation"
+    node, label = with_qemu(case, 21, "qemu-tcg", kvm_obstacle="no such device"), "cocoonstack.io/allow-emulation"
     refusal = ("failed", "gets no new guests: KVM is not available: no such device. To allow emulation, which is slow and no security "
                          f"boundary, run `kubectl label node {node.name} {label}=true`")
     await_findings(case, node, refusal)
@@ -320,7 +320,7 @@ def emulation(case):
 
 
 def old_bundles(case):
-    node = with_qemu(case, 22, "Hypervisor: qemu-kvm")
+    node = with_qemu(case, 22, "qemu-kvm")
     newer = stand_in_image(node.dir.with_suffix(".images"), "2")
     shutil.copy(node.dir / "tools/bin/cocoon", newer / "qemu-tools/bin")
 

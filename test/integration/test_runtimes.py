@@ -11,6 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster
 from case_runner import Skipped
 from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
 from cluster import REPO, enter_namespace, wait
+from described_qemu import write_described_qemu  # noqa: E402
 from tenants import TenantCluster
 from test_images import Scene
 
@@ -96,10 +97,9 @@ def other_runtime(case):
     guests = case.start(cocoonset())
     case.suspend()
     cocoon, wrapper = node.vk.env["VK_COCOON_BIN"], node.dir / "cocoon-qemu"
-    wrapper.write_text(f'#!/bin/sh\n[ "$1" != version ] || echo "Hypervisor: qemu-tcg"\nexec "{cocoon}" "$@"\n')
-    wrapper.chmod(0o755)
+    write_described_qemu(wrapper, cocoon, "qemu-tcg")
     with agent_stopped(node):
-        node.vk.env["VK_COCOON_BIN"] = str(wrapper)
+        node.vk.env.update(VK_COCOON_BIN=str(wrapper), VK_REQUIRE_KVM="false")
     case.edit(suspend=False)
     case.await_condition("taken on cloud-hypervisor and this node uses qemu-tcg")
     case.kubectl("delete", "pod", "demo-0")
@@ -114,10 +114,8 @@ def other_runtime(case):
 def kvm_node(case, traits):
     """The simulated CLI, with the version of a cocoon-qemu."""
     wrapper = case.cluster.dir / f"cocoon-{case.namespace}-{len(case.nodes)}"
-    wrapper.write_text(f'#!/bin/sh\n[ "$1" != version ] || echo "Hypervisor: qemu-kvm\nPlatform: qemu-kvm,vendor.V,{traits}"\n'
-                       f'exec "{case.cluster.build / "cocoon-sim"}" "$@"\n')
-    wrapper.chmod(0o755)
-    return case.add_node(VK_COCOON_BIN=str(wrapper), VK_REQUIRE_KVM="true")
+    write_described_qemu(wrapper, case.cluster.build / "cocoon-sim", "qemu-kvm", "vendor.V", traits)
+    return case.add_node(VK_COCOON_BIN=str(wrapper))
 
 
 def unlike_hosts(case):

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "returns.h"
 #include "sim.h"
 
 #define ONE_RUN_IN 3

@@ -1,4 +1,4 @@
-/* Records which events and metrics the tests really saw, so that docs/observability.md can be held to them
+/* Records which events and metrics the tests really saw, so that docs/reference/observability.md can be held to them
  * (hack/check-observability). Lines go to $CC_OBSERVED_LOG, nowhere when it is not set:
  *     event <daemon> <type> <reason>
  *     metric <daemon> <family>{<label names>}     families that have a series */

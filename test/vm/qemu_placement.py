@@ -118,7 +118,7 @@ def leaves_a_host_that_does_not_load_it(case):
     wrapper, runtime = case.cluster.dir / "other-kernel", case.cluster.build / "cocoon-qemu"
     wrapper.write_text(f"""#!/bin/sh
 case "$*" in
-version) {runtime} version | sed 's/,kind[.]/&other/' ;;
+"host describe") {runtime} "$@" | sed 's/,kind[.]/&other/' ;;
 "vm clone"*--name*) echo "Error: Features 0x1c0010130afffa7 unsupported" >&2; exit 65 ;;
 *) exec {runtime} "$@" ;;
 esac

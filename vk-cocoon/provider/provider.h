@@ -1,5 +1,5 @@
 /* The provider turns pods into VMs (contract/07). There is one for each daemon. It hands each request to the pod's
- * worker; docs/architecture.md describes the folders below. */
+ * worker; docs/internals/architecture.md describes the folders below. */
 #ifndef VK_PROVIDER_PROVIDER_H
 #define VK_PROVIDER_PROVIDER_H
 

@@ -210,6 +210,10 @@ void vk_arguments_events(struct vk_arguments *ret) {
     put2(ret, "--format", "json");
 }
 
+void vk_arguments_describe(struct vk_arguments *ret) {
+    put2(ret, "host", "describe");
+}
+
 void vk_arguments_version(struct vk_arguments *ret) {
     put(ret, "version");
 }

@@ -48,6 +48,7 @@ CC_MUST_USE int vk_arguments_reclaim(struct vk_arguments *ret, const char *id, s
 void vk_arguments_events(struct vk_arguments *ret);
 
 void vk_arguments_version(struct vk_arguments *ret);
+void vk_arguments_describe(struct vk_arguments *ret); /* of cocoon-qemu */
 void vk_arguments_help(struct vk_arguments *ret, const char *group, const char *verb);
 
 /* An empty description or mode gives no flag. */

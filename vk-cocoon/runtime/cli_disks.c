@@ -16,7 +16,6 @@
 #include "oci/scratch.h"
 #include "oci/snapshot_config.h"
 #include "runtime/cli_internal.h"
-#include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
 
 #define CHUNK_BYTES (INT64_C(1) << 20)
@@ -63,9 +62,8 @@ CC_YIELDS static int list_of_qemu(struct vk_cocoon_cli *cli, const char *snapsho
 
     if (rc == 0)
         rc = ask(cli, &call, &record, err);
-    /* cocoon-qemu 0.4.0 lacks the verb. Its clone compares the digests. */
     if (rc != 0)
-        return rc == CC_IO && vk_output_says(vk_cli_call_text(&call), VK_PHRASE_UNKNOWN_WORD) ? 0 : rc;
+        return rc;
     struct vk_disk *disk = CC_ARENA_NEW(arena, struct vk_disk);
 
     disk->id = cc_json_text_dup(record, "digest", arena);

@@ -1,8 +1,10 @@
-/* Finds out which verbs and flags the installed cocoon has. Its version does not tell: builds from source have none. */
+/* Finds out what the installed runtime can do. cocoon-qemu describes itself. Of the cocoon CLI, the help texts are
+ * read, because a build from source has no version. */
 #include "base/text.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_platform.h"
+#include "runtime/qemu_description.h"
 
 /* The commands and flags of cli_arguments.c that differ between releases. The rows of one command are adjacent. */
 static const struct requirement {
@@ -86,9 +88,21 @@ static int read_help(struct vk_cocoon_cli *cli, const char *group, const char *v
     return 0;
 }
 
-/* *ret is the command's output, in the arena. */
-static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_arena *arena,
-                        const char **ret, struct cc_err *err) {
+CC_YIELDS static int describe_qemu(struct vk_cocoon_cli *cli, struct cc_arena *arena, struct vk_cli_features *ret,
+                                   const char **ret_platform, struct cc_err *err) {
+    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+
+    vk_cli_call_init(&call, "host describe", "");
+    vk_arguments_describe(&call.arguments);
+    int rc = vk_cli_ask_json(cli, &call, VK_QEMU_DESCRIPTION_BYTES_MAX, err);
+    if (rc == 0 && vk_qemu_description_parse(call.out.data, call.out.len, arena, ret, ret_platform, err) != 0)
+        return cc_err_wrap(err, "%s host describe", cli->binary);
+    return rc;
+}
+
+/* A cocoon-qemu that has not described itself must not pass for the CLI, so its failure is returned again. */
+CC_YIELDS static int read_version(struct vk_cocoon_cli *cli, const struct cc_err *qemu_failure,
+                                  struct vk_cli_features *features, struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "version", "");
@@ -96,10 +110,9 @@ static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *featu
     int rc = vk_cli_ask_combined(cli, &call, err);
     if (rc != 0)
         return rc;
+    if (vk_version_is_of_qemu(vk_cli_call_text(&call)))
+        return cc_err_set(err, qemu_failure->code, "%s", qemu_failure->msg);
     vk_version_parse(vk_cli_call_text(&call), features->version);
-    vk_hypervisor_parse(vk_cli_call_text(&call), features->hypervisor);
-    vk_kvm_obstacle_parse(vk_cli_call_text(&call), features->kvm_obstacle);
-    *ret = cc_arena_strdup(arena, vk_cli_call_text(&call));
     return 0;
 }
 
@@ -107,36 +120,40 @@ static bool is_same_command(const struct requirement *a, const struct requiremen
     return cc_text_equal(a->group, b->group) && cc_text_equal(a->verb, b->verb);
 }
 
+CC_YIELDS static int read_help_texts(struct vk_cocoon_cli *cli, struct cc_arena *arena,
+                                     struct vk_cli_features *features, struct cc_err *err) {
+    const char *help = "";
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(requirements); i++) {
+        const struct requirement *row = &requirements[i];
+        int rc =
+            i == 0 || !is_same_command(row, row - 1) ? read_help(cli, row->group, row->verb, arena, &help, err) : 0;
+
+        if (rc != 0)
+            return rc;
+        if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
+            continue;
+        features->missing |= row->feature;
+        *(*help ? &features->rows_without_flag : &features->rows_without_command) |= UINT64_C(1) << i;
+    }
+    return 0;
+}
+
 int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_cli_features features = {0};
-    const char *help = "", *version = "";
-    bool boots_disks = false;
-    int rc = read_version(cli, &features, &arena, &version, err);
+    struct cc_err qemu_failure = {0};
+    const char *platform = NULL;
 
-    for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(requirements); i++) {
-        const struct requirement *row = &requirements[i];
+    if (describe_qemu(cli, &arena, &features, &platform, &qemu_failure) != 0) {
+        int rc = read_version(cli, &qemu_failure, &features, err);
 
-        if (i == 0 || !is_same_command(row, row - 1))
-            rc = read_help(cli, row->group, row->verb, &arena, &help, err);
-        if (row->feature == VK_FEATURE_RESTORE_MODE)
-            features.can_share = vk_help_has_flag(help, "--share");
-        if (cc_text_equal(row->verb, "clone"))
-            boots_disks = vk_help_has_flag(help, "--boot");
-        if (cc_text_equal(row->verb, "hibernate"))
-            features.can_compact = vk_help_has_flag(help, "--share");
-        if (cc_text_equal(row->verb, "import"))
-            features.has_drafts = vk_help_has_flag(help, "--onto");
-        if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
-            continue;
-        features.missing |= row->feature;
-        *(*help ? &features.rows_without_flag : &features.rows_without_command) |= UINT64_C(1) << i;
+        if (rc == 0)
+            rc = read_help_texts(cli, &arena, &features, err);
+        if (rc != 0)
+            return rc;
     }
-    if (rc != 0)
-        return rc;
-    /* All traits are updated in one step, since the operator rebuilds a resized guest if its Node lacks a trait even
-     * for a moment. */
-    vk_cli_platform_update(cli, version, boots_disks);
+    vk_cli_platform_update(cli, platform);
     *ret = cli->features = features;
     cli->has_features = true;
     return 0;

@@ -62,18 +62,8 @@ static void word_after(const char *output, const char *label, char ret[VK_CLI_VE
     snprintf(ret, VK_CLI_VERSION_BYTES, "%.*s", bytes, word);
 }
 
-void vk_hypervisor_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]) {
-    word_after(output, "Hypervisor:", ret);
-}
-
-void vk_kvm_obstacle_parse(const char *output, char ret[VK_CLI_OBSTACLE_BYTES]) {
-    const char *line = line_starting(output, "KVM:");
-    const char *text = line ? skip_blanks(line + strlen("KVM:")) : "";
-    int bytes = 0;
-
-    while (bytes < VK_CLI_OBSTACLE_BYTES - 1 && text[bytes] >= ' ' && text[bytes] <= '~')
-        bytes++;
-    snprintf(ret, VK_CLI_OBSTACLE_BYTES, "%.*s", bytes, text);
+bool vk_version_is_of_qemu(const char *output) {
+    return line_starting(output, "Hypervisor:") != NULL;
 }
 
 void vk_version_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]) {

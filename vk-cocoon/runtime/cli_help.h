@@ -5,7 +5,6 @@
 #include <stdbool.h>
 
 #define VK_CLI_VERSION_BYTES 64
-#define VK_CLI_OBSTACLE_BYTES 512
 
 /* verb: "vm run". Asked about a verb that it lacks, cocoon prints the help of the parent command and exits with 0, so
  * the verb must be in a usage line. */
@@ -14,9 +13,7 @@ bool vk_help_has_verb(const char *help, const char *verb);
 bool vk_help_has_flag(const char *help, const char *flag);
 /* The word after "Version:", up to its first byte that is not printable ASCII and cut to fit; "unknown" without one. */
 void vk_version_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]);
-/* Likewise after "Hypervisor:", which only cocoon-qemu prints; "" without one. */
-void vk_hypervisor_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]);
-/* Likewise the rest of the line after "KVM:", where cocoon-qemu says why it emulates. */
-void vk_kvm_obstacle_parse(const char *output, char ret[VK_CLI_OBSTACLE_BYTES]);
+/* Only cocoon-qemu prints the field "Hypervisor:". */
+bool vk_version_is_of_qemu(const char *output);
 
 #endif

@@ -1,6 +1,5 @@
 #include "runtime/cli_platform.h"
 
-#include <string.h>
 #ifdef __x86_64__
 #include <cpuid.h>
 #endif
@@ -9,12 +8,9 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/platform.h"
-#include "meta/reboot.h"
 #include "meta/runtime.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_records.h"
-
-#define PLATFORM_LINE "\nPlatform: "
 
 static const char *platform_of_cocoon_cli(struct cc_arena *arena) {
     unsigned vendor[4] = {0};
@@ -24,26 +20,14 @@ static const char *platform_of_cocoon_cli(struct cc_arena *arena) {
     return cc_platform_union(CC_TRAIT_CLI, cc_arena_printf(arena, CC_TRAIT_VENDOR "%s", (const char *)vendor), arena);
 }
 
-static const char *platform_of_qemu(const char *version, struct cc_arena *arena) {
-    const char *line = strstr(version, PLATFORM_LINE), *text = line ? line + strlen(PLATFORM_LINE) : "";
-
-    return cc_platform_union(cc_arena_strndup(arena, text, strcspn(text, "\n")), NULL, arena);
-}
-
-void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version, bool boots_disks) {
+void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *of_qemu) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    char hypervisor[VK_CLI_VERSION_BYTES];
+    const char *own = of_qemu ? of_qemu : platform_of_cocoon_cli(&arena);
 
-    vk_hypervisor_parse(version, hypervisor);
-    const char *own = *hypervisor ? platform_of_qemu(version, &arena) : platform_of_cocoon_cli(&arena);
-
-    if (boots_disks && *own)
-        own = cc_platform_union(own, CC_TRAIT_BOOTS_DISKS, &arena);
     free(cli->platform);
     free(cli->platform_with_emulation);
     cli->platform = cc_xstrdup(own);
-    cli->platform_with_emulation =
-        cc_xstrdup(*hypervisor && *own ? cc_platform_union(own, CC_TRAIT_EMULATION, &arena) : own);
+    cli->platform_with_emulation = cc_xstrdup(of_qemu ? cc_platform_union(own, CC_TRAIT_EMULATION, &arena) : own);
 }
 
 void vk_cli_platform_allow_emulation(struct vk_cocoon_cli *cli, bool is_allowed) {

@@ -5,8 +5,8 @@
 
 #include "runtime/cocoon_cli.h"
 
-/* `version` is the output of `cocoon version`, and boots_disks says whether `vm clone` has the flag --boot. */
-void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *version, bool boots_disks);
+/* of_qemu: the traits that cocoon-qemu has reported, which are copied; NULL for the cocoon CLI. */
+void vk_cli_platform_update(struct vk_cocoon_cli *cli, const char *of_qemu);
 /* Whether a host with KVM also resumes emulated guests. At first it does not. */
 void vk_cli_platform_allow_emulation(struct vk_cocoon_cli *cli, bool is_allowed);
 

@@ -99,7 +99,7 @@ static int save_stopping(struct save save, const char *snapshot, const char *vm_
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: cocoon %s lacks `vm hibernate` or `vm restore`", vm_id,
                           cli->features.version);
     save.stops_vm = true;
-    save.shares = save.shares && cli->features.can_compact && maps_snapshots(cli);
+    save.shares = save.shares && maps_snapshots(cli);
     return run_save(save, snapshot, vm_id, err);
 }
 

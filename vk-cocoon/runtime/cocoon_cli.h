@@ -29,18 +29,18 @@ struct vk_runtime vk_cocoon_cli_port(struct vk_cocoon_cli *cli);
 void vk_cocoon_cli_refuse_boots(struct vk_cocoon_cli *cli, const char *reason);
 
 #define VK_CLI_INSTALL "install cocoon v0.6.2 or later"
+#define VK_CLI_OBSTACLE_BYTES 512
 struct vk_cli_features {
     char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES], kvm_obstacle[VK_CLI_OBSTACLE_BYTES];
     unsigned missing;                                 /* mask of enum vk_feature */
-    bool can_share;                                   /* `--share`, which only cocoon-qemu has */
-    bool can_compact;                                 /* `vm compact` and `vm hibernate --share`, which came together */
+    bool can_share;                                   /* `--share` and `vm compact` of cocoon-qemu */
     bool has_drafts;                                  /* `snapshot import --draft` and `--onto` */
     uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };
 /* "`vm logs` (kubectl logs fails), ..." for the missing features in the mask `wanted` that users notice, or "". */
 const char *vk_cli_describe_missing(const struct vk_cli_features *features, unsigned wanted, struct cc_arena *arena);
-/* Reads `cocoon version` and the help texts; later calls of the port follow the result. An error means that cocoon
- * could not be asked, and leaves *ret alone. */
+/* Asks the runtime what it can do; later calls of the port follow the result. An error leaves *ret, the last result
+ * and the host's traits as they were. */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret,
                                               struct cc_err *err);
 

@@ -146,7 +146,7 @@ static int compact(void *ctx, const char *vm_id, int64_t *ret_used_bytes, struct
     json_t *result cc_cleanup(cc_json_decref_p) = NULL;
 
     init_call(&call, "vm compact", vm_id);
-    if (!disk->cli->features.can_compact)
+    if (!disk->cli->features.can_share)
         return cc_err_set(err, CC_UNSUPPORTED, "the host's runtime lacks `vm compact`");
     int rc = vk_cli_run_json(disk->cli, &call, STATUS_BYTES_MAX, err);
 

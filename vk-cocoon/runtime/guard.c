@@ -45,11 +45,10 @@ static int check(void *ctx, const char *vm_id, struct vk_guard_result *ret, stru
         cc_strlist_add(&call.arguments.words, call.arguments.arena, words[i]);
     int rc = vk_cli_run_json(ctx, &call, RESULT_BYTES_MAX, err);
 
+    if (rc == 0)
+        rc = cc_json_parse(call.out.data, call.out.len, RESULT_BYTES_MAX, &result, err);
     if (rc != 0)
         return rc;
-    /* An older cocoon-qemu prints its help, and succeeds. */
-    if (cc_json_parse(call.out.data, call.out.len, RESULT_BYTES_MAX, &result, NULL) != 0)
-        return cc_err_set(err, CC_UNSUPPORTED, "vm check %s: cocoon-qemu lacks this verb; upgrade it", vm_id);
     *ret = (struct vk_guard_result){parse_stop(cc_json_text(result, CC_QEMU_CHECK_STOP)),
                                     cc_json_bool(result, CC_QEMU_CHECK_LIMITED)};
     return 0;

@@ -11,6 +11,8 @@
 #include "base/file.h"
 
 static const char answers[] =
+    "[ $1 = host ] && { cat $D/description; exit; }\n"
+    "[ $1 = version -a -e $D/description ] && echo 'Hypervisor: qemu-tcg'\n"
     "[ $1 = version ] && { printf 'Version:        v0.6.1\\nGit hash:       abc\\n'; exit; }\n"
     "if [ \"$3\" = --help ]; then\n"
     "  case \"$LACKS\" in *' help '*) exit;; esac\n"
@@ -18,7 +20,6 @@ static const char answers[] =
     "  printf 'Does it\\n\\nUsage:\\n  cocoon %s %s [flags] VM\\n\\nFlags:\\n' $1 $2\n"
     "  printf '  -e, --env stringArray\\n  -o string\\n'\n"
     "  case \"$LACKS\" in *' -i '*) ;; *) echo '  -i, --interactive';; esac\n"
-    "  [ -e $D/shares ] && echo '      --share   text'\n"
     "  for f in name description network cpu-weight cpu-quota-us cpu-period-us pull restore-mode nics from-dir \\\n"
     "      tail event format no-direct-io password output; do\n"
     "    case \"$LACKS\" in *\" --$f \"*) ;; *) echo \"      --$f string   text\";; esac\n"
@@ -53,6 +54,10 @@ void cocoon_script_write(const char *lacks, const char *body) {
 
     ck_assert_int_eq(cc_file_replace(cocoon_script_path("cocoon"), text, strlen(text), 0755, NULL), 0);
     unlink(cocoon_script_path("log"));
+}
+
+void cocoon_script_describe(const char *output) {
+    ck_assert_int_eq(cc_file_replace(cocoon_script_path("description"), output, strlen(output), 0644, NULL), 0);
 }
 
 const char *cocoon_script_directory(void) {

@@ -10,6 +10,7 @@
 #include "cli_check.h"
 #include "obs/log.h"
 #include "qemu_check.h"
+#include "runtime/cli_platform.h"
 #include "runtime/cli_records.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
@@ -158,6 +159,33 @@ START_TEST(check__node_says_why_cocoon_qemu_does_not_run) {
 }
 END_TEST
 
+#define DESCRIPTION "{\"version\":\"v1\",\"hypervisor\":\"qemu-tcg\",\"platform\":\"qemu-tcg,boots-disks\"}"
+
+/* Without the trait, an edit of a guest's size would rebuild it. */
+static void keeps_the_traits(void *arg CC_UNUSED) {
+    static const char *const outputs[] = {"", "Usage:", "{\"hypervisor\":\"qemu-tcg\"}",
+                                          "{\"hypervisor\":\"qemu-tcg\",\"platform\":\"\"}"};
+    struct vk_cli_features features;
+
+    cocoon_script_write("", "");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(outputs); i++) {
+        cocoon_script_describe(outputs[i]);
+        ck_assert_int_eq(vk_cocoon_cli_check(cli, &features, NULL), CC_PROTOCOL);
+        if (i == 0)
+            ck_assert_ptr_null(vk_cli_platform(cli));
+        else
+            ck_assert(cc_text_contains(vk_cli_platform(cli), "boots-disks"));
+        cocoon_script_describe(DESCRIPTION);
+        ck_assert_int_eq(vk_cocoon_cli_check(cli, &features, NULL), 0);
+        ck_assert_str_eq(features.version, "v1");
+    }
+}
+
+START_TEST(check__a_failed_description_keeps_the_traits) {
+    cc_test_run(keeps_the_traits, NULL);
+}
+END_TEST
+
 static void names_the_remedy_for_cpu_limits(void *arg CC_UNUSED) {
     struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
     const struct vk_runtime runtime = vk_cocoon_cli_port(cli);
@@ -166,10 +194,7 @@ static void names_the_remedy_for_cpu_limits(void *arg CC_UNUSED) {
     publish(&check, "--cpu-weight");
     ck_assert_int_eq(vk_runtime_require(&runtime, VK_FEATURE_CPU_LIMITS, &of_cli), CC_UNSUPPORTED);
     ck_assert(cc_text_contains(of_cli.msg, "install cocoon"));
-    char *script cc_cleanup(cc_free_p) =
-        cc_xasprintf("#!/bin/sh\n[ $1 = version ] && echo 'Hypervisor: qemu-tcg'\n%s", cocoon_script_read("cocoon"));
-
-    ck_assert_int_eq(cc_file_replace(cocoon_script_path("cocoon"), script, strlen(script), 0755, NULL), 0);
+    cocoon_script_describe(DESCRIPTION);
     vk_cli_check_run(&check);
     ck_assert_int_eq(vk_runtime_require(&runtime, VK_FEATURE_CPU_LIMITS, &of_qemu), CC_UNSUPPORTED);
     ck_assert_msg(cc_text_contains(of_qemu.msg, "cgroup v2"), "%s", of_qemu.msg);
@@ -333,6 +358,7 @@ int main(void) {
     tcase_add_test(cases, check__node_says_what_cocoon_lacks);
     tcase_add_test(cases, check__node_says_why_cocoon_qemu_does_not_run);
     tcase_add_test(cases, check__each_runtime_has_its_remedy_for_cpu_limits);
+    tcase_add_test(cases, check__a_failed_description_keeps_the_traits);
     tcase_add_test(cases, check__default_network);
     tcase_add_test(cases, check__console_path);
     tcase_add_test(cases, check__hypervisor_names_only_a_pty);

@@ -42,16 +42,13 @@ END_TEST
 
 START_TEST(resumable__reads_the_cli) {
     static const char record[] = "{\"id\":\"a\",\"storage_configs\":[{\"role\":\"layer\"},{\"role\":\"cow\"}]}";
-    char word[VK_CLI_VERSION_BYTES];
     const struct vk_vm *vm = NULL;
 
     ck_assert_int_eq(vk_vm_parse(record, strlen(record), &vm, NULL), 0);
     ck_assert_uint_eq(vm->disk_count, 2);
     vk_vm_unref(vm);
-    vk_hypervisor_parse("Version: v1\nHypervisor:  qemu-tcg\n", word);
-    ck_assert_str_eq(word, "qemu-tcg");
-    vk_hypervisor_parse("Version: v1\n", word);
-    ck_assert_str_eq(word, "");
+    ck_assert(vk_version_is_of_qemu("Version: v1\nHypervisor:  qemu-tcg\n"));
+    ck_assert(!vk_version_is_of_qemu("Version: v1\n"));
 }
 END_TEST
 

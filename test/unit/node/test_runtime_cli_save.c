@@ -133,8 +133,7 @@ static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
             ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &options, &vm, NULL), CC_IO);
         }
         ck_assert_str_eq(calls(), wanted);
-        FILE *shares = fopen(cocoon_script_path("shares"), "we");
-        ck_assert(shares && fclose(shares) == 0);
+        cocoon_script_describe("{\"hypervisor\":\"qemu-kvm\",\"platform\":\"qemu-kvm\",\"shares\":true}");
     }
 }
 

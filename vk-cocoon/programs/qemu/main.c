@@ -1,20 +1,16 @@
-/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/qemu.md). vk-cocoon detects
- * features from the help, so that lists only the flags that are honoured. */
+/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/qemu.md). The help lists only
+ * the flags that are honoured. */
 #include <openssl/crypto.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/alloc.h"
 #include "base/text.h"
-#include "base/version.h"
 #include "cli/commands.h"
 #include "cli/snapshot.h"
 #include "cli/vm_hibernate.h"
 #include "host/util.h"
-#include "machine/bundle.h"
 #include "machine/cgroup.h"
 #include "machine/compact.h"
 #include "machine/create.h"
@@ -22,11 +18,11 @@
 #include "machine/host_check.h"
 #include "machine/layer.h"
 #include "machine/pause.h"
-#include "machine/platform.h"
+#include "machine/describe.h"
 #include "machine/relay.h"
 #include "machine/removal.h"
 #include "machine/sharing.h"
-#include "machine/traits.h"
+#include "store/migration.h"
 #include "store/store.h"
 
 #define CREATE_FLAGS                                                                                                   \
@@ -63,6 +59,7 @@ static const struct verb verbs[] = {
      disk_inspect,
      {OPTION("--from-dir", "string", "directory of an exported snapshot")}},
     {"host", "check", "", "Try the jail and the kernel's network, as a guest needs them", host_check, {0}},
+    {"host", "describe", "", "Print what this program and its host can do, as JSON", host_describe, {0}},
     {"image", "import", "NAME", "Read a prepared image or its disk from stdin", image_import, {0}},
     {"image", "pull", "IMAGE", "Not supported: vk-cocoon imports images", image_pull, {SWITCH("--force", NULL)}},
     {"snapshot",
@@ -125,6 +122,8 @@ static void clean_up_after_failure(int status, void *unused) {
 static void enter(const struct verb *verb, int argc, char **argv) {
     (void)argc;
     (void)argv;
+    if (verb)
+        store_migrate();
     if (verb && (verb->run == save || verb->run == snapshot_import || verb->run == hibernate)) {
         remove_abandoned_snapshots();
         on_exit(clean_up_after_failure, NULL);
@@ -132,24 +131,9 @@ static void enter(const struct verb *verb, int argc, char **argv) {
 }
 
 static int collect(void) {
+    store_migrate();
     remove_abandoned_snapshots();
     return layers_collect();
-}
-
-/* Fails if the bundle's QEMU could not boot a guest. */
-static int print_version(void) {
-    const char *qemu = bundle_is_installed() && geteuid() == 0 ? platform_test_qemu() : NULL;
-    const char *obstacle = platform_kvm_obstacle();
-    char *traits cc_cleanup(cc_free_p) = geteuid() == 0 ? traits_of_host(!obstacle) : NULL;
-    printf("Version: %s\nGit hash: %s\nBuilt: %s\n", cc_version(), cc_revision(), cc_build_time());
-    if (qemu)
-        printf("QEMU: %s\n", qemu);
-    if (traits)
-        printf("Platform: %s\n", traits);
-    printf("Hypervisor: %s\n", obstacle ? HYPERVISOR_TCG : HYPERVISOR_KVM);
-    if (obstacle)
-        printf("KVM: %s\n", obstacle);
-    return 0;
 }
 
 int main(int argc, char **argv) {

@@ -7,7 +7,6 @@
 
 #define POLL_MS 2000
 #define CHECK_MS 5000 /* the timeout of a check, and the shortest interval between checks */
-#define UNSUPPORTED_MS 60000
 
 /* The hash includes the pid, because a restore in place starts another hypervisor for the same VM. */
 static uint64_t process_of(const struct vk_vm *vm) {
@@ -28,8 +27,6 @@ static void run_check(void *argument) {
     guard->is_checking = false;
     if (guard->process != process || !id)
         return;
-    if (rc == CC_UNSUPPORTED)
-        guard->next_check = cc_mono_add_ms(cc_now_mono(), UNSUPPORTED_MS);
     /* A timeout is not logged, because a hypervisor does not respond while its guest is being saved. */
     if (rc != 0 && rc != CC_TIMEOUT && rc != CC_CANCELED)
         cc_log_warn("vm not checked, trying again", CC_KV("pod", entry->key), CC_KV("error", err.msg));

@@ -1,5 +1,5 @@
 /* The state machine of one pod: its states, its events, and the action that each combination calls for. Pure.
- * docs/architecture.md has the diagram. */
+ * docs/internals/architecture.md has the diagram. */
 #ifndef VK_PROVIDER_STATE_MACHINE_H
 #define VK_PROVIDER_STATE_MACHINE_H
 

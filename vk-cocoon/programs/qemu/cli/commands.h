@@ -1,5 +1,4 @@
-/* Dispatches the verbs and flags of the cocoon CLI, and prints --help in its layout (cobra), from which vk-cocoon
- * detects features. */
+/* Dispatches the verbs and flags of the cocoon CLI, and prints --help in its layout (cobra). */
 #ifndef CQ_CLI_COMMANDS_H
 #define CQ_CLI_COMMANDS_H
 

@@ -132,13 +132,6 @@ static void save(const struct part *part, const struct writing *writing) {
     saved_add_hashes(writing->files, part->name);
 }
 
-/* They would push the parts of a layered file as a snapshot, and would not download one that they believe they have. */
-static void hide_from_older_releases(const json_t *snapshot) {
-    store_lock();
-    store_hide("snapshots", cc_json_text(snapshot, "id"));
-    store_unlock();
-}
-
 bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
@@ -158,8 +151,6 @@ bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool s
     if (own_disk.base >= 0 && !disk.is_written)
         disk.changes = disk_changes(&own_disk);
     plan_save(vm, &memory, &disk, files, stays_paused);
-    if (memory.is_layered || disk.is_layered)
-        hide_from_older_releases(snapshot);
     bool rebases =
         !stays_paused && (!memory.is_layered || !disk.is_layered) && sharing_for(vm) == SHARE_ALL && ram_can_rebase(vm);
     const struct writing writing = {directory, files, stays_paused || rebases};

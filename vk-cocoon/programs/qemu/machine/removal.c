@@ -45,26 +45,6 @@ static void discard(const json_t *snapshot) {
     }
 }
 
-/* An older release does not see a layered snapshot, and so has saved another of that name instead of replacing it. */
-static bool is_replaced(const json_t *snapshot, const json_t *all) {
-    size_t index;
-    json_t *other;
-    json_array_foreach (all, index, other)
-        if (other != snapshot && cc_text_equal(cc_json_text(other, "name"), cc_json_text(snapshot, "name")) &&
-            !cc_json_bool(other, "pending") && !store_is_hidden("snapshots", cc_json_text(other, "id")))
-            return store_is_hidden("snapshots", cc_json_text(snapshot, "id"));
-    return false;
-}
-
-/* The host is locked. */
-static void discard_replaced(void) {
-    json_t *all cc_cleanup(cc_json_decref_p) = store_list("snapshots"), *snapshot;
-    size_t index;
-    json_array_foreach (all, index, snapshot)
-        if (is_replaced(snapshot, all) && snapshot_lock(snapshot, LOCK_EX | LOCK_NB))
-            discard(snapshot);
-}
-
 void remove_abandoned_snapshots(void) {
     snapshot_unlock();
     store_unlock();
@@ -75,7 +55,6 @@ void remove_abandoned_snapshots(void) {
     json_array_foreach (all, index, snapshot)
         if (cc_json_bool(snapshot, "pending") && snapshot_lock(snapshot, LOCK_EX | LOCK_NB))
             discard(snapshot);
-    discard_replaced();
     store_unlock();
 }
 
@@ -98,7 +77,6 @@ void remove_snapshots_sharing(const char *directory) {
 int snapshot_remove(struct arguments *arguments) {
     expect_words(arguments, 1, "snapshot rm SNAPSHOT");
     store_lock();
-    discard_replaced();
     json_t *snapshot cc_cleanup(cc_json_decref_p) = store_resolve("snapshots", arguments->words[0]);
     if (!snapshot)
         die("rm: resolve \"%s\": snapshot not found", arguments->words[0]);

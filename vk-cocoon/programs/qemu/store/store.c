@@ -16,8 +16,6 @@
 #include "host/sync.h"
 #include "host/util.h"
 
-#define HIDDEN ".layered"
-
 static const char *folder;
 static int lock_fd = -1;
 
@@ -58,28 +56,8 @@ void store_unlock(void) {
     lock_fd = -1;
 }
 
-static void path_with(char path[PATH_BYTES], const char *kind, const char *id, const char *suffix) {
-    path_of(path, "%s/%s/%s/%s%s", root_dir(), folder, kind, id, suffix);
-}
-
-bool store_is_hidden(const char *kind, const char *id) {
-    char path[PATH_BYTES];
-    path_with(path, kind, id, HIDDEN);
-    return access(path, F_OK) == 0;
-}
-
 static void record_path(char path[PATH_BYTES], const char *kind, const char *id) {
-    path_with(path, kind, id, store_is_hidden(kind, id) ? HIDDEN : ".json");
-}
-
-void store_hide(const char *kind, const char *id) {
-    char from[PATH_BYTES], to[PATH_BYTES];
-    record_path(from, kind, id);
-    path_with(to, kind, id, HIDDEN);
-    if (rename(from, to))
-        die("write %s: %m", to);
-    store_dir(to, kind);
-    sync_path(to);
+    path_of(path, "%s/%s/%s/%s.json", root_dir(), folder, kind, id);
 }
 
 json_t *store_load(const char *kind, const char *id) {
@@ -148,7 +126,7 @@ json_t *store_list(const char *kind) {
     size_t count = 0;
     for (struct dirent *entry; (entry = readdir(directory));) {
         const char *suffix = strrchr(entry->d_name, '.');
-        if (!cc_text_equal(suffix, ".json") && !cc_text_equal(suffix, HIDDEN))
+        if (!cc_text_equal(suffix, ".json"))
             continue;
         char *id cc_cleanup(cc_free_p) = cc_xstrndup(entry->d_name, (size_t)(suffix - entry->d_name));
         json_t *record = store_load(kind, id);
@@ -183,7 +161,7 @@ json_t *store_resolve(const char *kind, const char *reference) {
         if (cc_text_equal(id, reference))
             return json_incref(record);
         /* Of two with one name, an older release has saved the one that it can see, and that is the later one. */
-        if (cc_text_equal(name_of(kind, record), reference) && !(by_name && store_is_hidden(kind, id)))
+        if (cc_text_equal(name_of(kind, record), reference))
             by_name = record;
         if (strlen(reference) >= 3 && cc_text_starts_with(id, reference)) {
             by_prefix = record;

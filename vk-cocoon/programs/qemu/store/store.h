@@ -25,9 +25,6 @@ void store_save(const char *kind, const char *id, json_t *record);
 void store_delete(const char *kind, const char *id);
 /* Atomic and durable. The new kind's directory must exist. False with errno, if nothing has changed. */
 bool store_move(const char *kind, const char *id, const char *new_kind, const char *new_id);
-/* Gives the record a file name that releases up to 0.5.0 ignore. Atomic and durable. No other call treats it apart. */
-void store_hide(const char *kind, const char *id);
-bool store_is_hidden(const char *kind, const char *id);
 /* An array, sorted by created_at. */
 json_t *store_list(const char *kind);
 /* Exact id, else name, else a unique id prefix of 3 or more characters; NULL when there is none. */

@@ -1,0 +1,16 @@
+/* The fields of the JSON document that `cocoon-qemu host describe` prints, and vk-cocoon reads. */
+#ifndef CC_META_QEMU_DESCRIPTION_H
+#define CC_META_QEMU_DESCRIPTION_H
+
+/* Strings. */
+#define CC_QEMU_VERSION "version"
+#define CC_QEMU_HYPERVISOR "hypervisor"
+#define CC_QEMU_PLATFORM "platform"         /* the host's traits (meta/platform.h); never empty */
+#define CC_QEMU_KVM_OBSTACLE "kvm_obstacle" /* why guests are emulated, with the remedy; absent with KVM */
+
+/* Booleans, which are false when absent. */
+#define CC_QEMU_LIMITS_CPU "limits_cpu" /* the flags --cpu-weight, --cpu-quota-us and --cpu-period-us */
+#define CC_QEMU_SHARES "shares"         /* the flag --share, and `vm compact` */
+#define CC_QEMU_DRAFTS "drafts"         /* `snapshot import --draft` and `--onto` */
+
+#endif

@@ -26,7 +26,7 @@ static const char answers[] =
     "  done\n"
     "  exit\n"
     "fi\n"
-    "printf '%s\\n' \"$*\" >>$D/log\n";
+    "printf '%s\\n' \"$*\" | sed 's/--password [0-9a-f]\\{32\\} /--password RANDOM /' >>$D/log\n";
 
 static struct cc_arena arena;
 static char *directory;

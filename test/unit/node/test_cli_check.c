@@ -206,6 +206,7 @@ START_TEST(check__each_runtime_has_its_remedy_for_cpu_limits) {
 END_TEST
 
 #define RUN "vm run --output json --name a "
+#define IMAGE "--password RANDOM i\n"
 #define NO_NETWORKS "[ $6 = a -a $7 = --network ] && { echo \"Error: conflist \\\"$8\\\" not found\" >&2; exit 1; }; "
 
 static void expect_run(const char *default_network, const char *network, const char *script, int rc,
@@ -223,15 +224,15 @@ static void expect_run(const char *default_network, const char *network, const c
 
 static void chooses_the_network(void *arg) {
     (void)arg;
-    expect_run("", "", RECORD(RUNNING), 0, RUN "i\n");
-    expect_run("vms", "", RECORD(RUNNING), 0, RUN "--network vms i\n");
-    expect_run("vms", "own", RECORD(RUNNING), 0, RUN "--network own i\n");
-    expect_run("auto", "", RECORD(RUNNING), 0, RUN "--network cocoon-dhcp i\n");
-    expect_run("auto", "", NO_NETWORKS RECORD(RUNNING), 0, RUN "--network cocoon-dhcp i\n" RUN "i\n");
+    expect_run("", "", RECORD(RUNNING), 0, RUN IMAGE);
+    expect_run("vms", "", RECORD(RUNNING), 0, RUN "--network vms " IMAGE);
+    expect_run("vms", "own", RECORD(RUNNING), 0, RUN "--network own " IMAGE);
+    expect_run("auto", "", RECORD(RUNNING), 0, RUN "--network cocoon-dhcp " IMAGE);
+    expect_run("auto", "", NO_NETWORKS RECORD(RUNNING), 0, RUN "--network cocoon-dhcp " IMAGE RUN IMAGE);
     /* A network that was asked for by name is never replaced: it may be what isolates the guest. */
-    expect_run("cocoon-dhcp", "", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp i\n");
-    expect_run("auto", "cocoon-dhcp", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp i\n");
-    expect_run("auto", "", "exit 1", CC_IO, RUN "--network cocoon-dhcp i\n");
+    expect_run("cocoon-dhcp", "", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp " IMAGE);
+    expect_run("auto", "cocoon-dhcp", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp " IMAGE);
+    expect_run("auto", "", "exit 1", CC_IO, RUN "--network cocoon-dhcp " IMAGE);
 }
 
 START_TEST(check__default_network) {

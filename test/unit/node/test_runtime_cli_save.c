@@ -118,8 +118,8 @@ static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
         char *wanted cc_cleanup(cc_free_p) =
             cc_xasprintf("snapshot save --name n --description d A1\nsnapshot save%s --name n A1\n"
                          "vm inspect A1\nvm restore --restore-mode mmap%s A1 n\n"
-                         "vm clone --output json --restore-mode mmap --nics 0 n\n"
-                         "vm clone --output json --restore-mode mmap%s --nics 0 n\n",
+                         "vm clone --output json --restore-mode mmap n\n"
+                         "vm clone --output json --restore-mode mmap%s n\n",
                          flag, flag, flag);
 
         cocoon_script_write("", STOPPED "[ $2 != clone ]");
@@ -128,7 +128,7 @@ static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
         ck_assert_int_eq(runtime.ops->snapshot_save_for_forks(runtime.ctx, "n", "A1", "", NULL), 0);
         ck_assert_int_eq(restore(NULL), 0);
         for (int may_share = 0; may_share < 2; may_share++) {
-            const struct vk_clone_options options = {.snapshot = "n", .may_share = may_share};
+            const struct vk_clone_options options = {.snapshot = "n", .nics = -1, .may_share = may_share};
 
             ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &options, &vm, NULL), CC_IO);
         }

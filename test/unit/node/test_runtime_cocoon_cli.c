@@ -222,7 +222,7 @@ static void brings_up(void *arg) {
                  "\"state\":\"running\",\"pid\":9}';; esac");
     ck_assert_int_eq(runtime.ops->run(runtime.ctx, &run, &vm, &err), 0);
     ck_assert_int_eq(vm->pid, 9);
-    ck_assert_str_eq(calls(), "vm run --output json --name a i\nvm inspect A2\n");
+    ck_assert_str_eq(calls(), "vm run --output json --name a --password RANDOM i\nvm inspect A2\n");
     CC_VECTOR("06-33");
     vk_vm_unref(vm);
 
@@ -234,7 +234,7 @@ static void brings_up(void *arg) {
 
     write_script("echo '" RUNNING "'");
     ck_assert_int_eq(runtime.ops->run(runtime.ctx, &run, &vm, &err), 0);
-    ck_assert_str_eq(calls(), "vm run --output json --name a i\n");
+    ck_assert_str_eq(calls(), "vm run --output json --name a --password RANDOM i\n");
     vk_vm_unref(vm);
 }
 

@@ -314,7 +314,7 @@ $(HEADER_LISTS:.d=.o) $(LLHTTP_OBJECTS): $(shell find $(BUILD)/root.stamp 2>/dev
 deps:
 	@hack/deps
 .PHONY: up down env up-test
-up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, E2B=1, COCOON_DATA=directory (docs/reference/local.md)
+up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, E2B=1, HOST_RUNTIME=cli, COCOON_DATA=directory (docs/reference/local.md)
 	@$(if $(IS_IN_ROOT),,hack/preflight)
 	@hack/deps up
 	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
@@ -418,7 +418,7 @@ images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/image build/images
-host-image: ## the image with which the chart prepares hosts; HOST_RUNTIME=qemu or cli leaves out the other runtime
+host-image: ## the image with which the chart prepares hosts; HOST_RUNTIME=cli chooses the cocoon CLI instead of cocoon-qemu
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher build/release/cocoon-qemu-static VARIANT=release
 	@hack/image build/images cocoon-host

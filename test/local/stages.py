@@ -264,7 +264,7 @@ def delete(m):
 
 
 def cli(m):
-    """a usable cocoon CLI, here the simulated one, is chosen, and is not replaced when it goes missing"""
+    """HOST_RUNTIME=cli chooses the cocoon CLI, here the simulated one, which is not replaced when it goes missing"""
     m.run("""mkdir /run/dev; cp -ax /dev/. /run/dev; mount --bind /dev/pts /run/dev/pts; touch /run/dev/kvm; mount --rbind /run/dev /dev
               mkdir -p /run/opt/cni/bin; touch /run/opt/cni/bin/{bridge,host-local}; mount -t overlay -o lowerdir=/run/opt:/opt opt /opt
               cd /usr/local/sbin; cat > cocoon; printf '#!/bin/sh\\necho --tar\\n' | tee mkfs.erofs > cloud-hypervisor; chmod +x *""",
@@ -275,7 +275,8 @@ fi
 export COCOON_SIM_BRIDGE=$(ls /sys/class/net | grep ^cocoon-) COCOON_SIM_SUBNET=10.213.2 COCOON_ROOT_DIR=${{COCOON_ROOT_DIR:-/run/sim}}
 exec {m.build}/cocoon-sim "$@"
 """)
-    contains(m.run(f"make up IMAGE={IMAGE}"), "Runtime: the cocoon CLI")
+    contains(m.run(f"make up HOST_RUNTIME=cli IMAGE={IMAGE}"), "Runtime: the cocoon CLI")
+    contains(m.run("make up HOST_RUNTIME=qemu", fails=True), "have the runtime cli")
     pod = claim(m)
     boot_id = m.shell(f"kubectl exec {pod} -- boot-id")
     m.run("make down; rm /run/dev/kvm")

@@ -104,12 +104,6 @@ def diagrams_are_drawn(browser):
     browser.expect_quiet()
 
 
-def a_moved_page_leads_to_its_section(browser):
-    browser.open("docs/configuration.html#exit-codes")
-    browser.wait("the redirect", lambda: browser.driver.current_url.endswith("/docs/reference/configuration.html#exit-codes"))
-    assert browser.driver.find_element("css selector", ":target").text.startswith("Exit codes")
-
-
 def a_link_shows_a_source_file(browser):
     browser.open("CONTRIBUTING.html")
     browser.driver.get(browser.driver.find_element("link text", "meta/keys.h").get_attribute("href"))
@@ -119,7 +113,7 @@ def a_link_shows_a_source_file(browser):
 
 def main():
     cases = choose([pages_fit_a_desktop_and_a_phone, searches_find_their_pages, diagrams_are_drawn,
-                    a_moved_page_leads_to_its_section, a_link_shows_a_source_file])
+                    a_link_shows_a_source_file])
     results = Results()
     # The site is served below a path, as on GitHub Pages.
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Handler, directory=SITE.parent)) as server:

@@ -14,7 +14,6 @@
 #include "api/cocoonclaim.h"
 #include "api/cocoonpool.h"
 #include "pool/controller.h"
-#include "served.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/text.h"
@@ -28,6 +27,7 @@
 #include "hosts/controller.h"
 #include "http/server.h"
 #include "http/url.h"
+#include "kube/backoff.h"
 #include "kube/client.h"
 #include "kube/config.h"
 #include "kube/event_recorder.h"
@@ -43,13 +43,14 @@
 #include "obs/metrics.h"
 #include "oci/http_registry.h"
 #include "pods/unread.h"
+#include "requirements/crds.h"
+#include "requirements/rights.h"
 #include "retention/base_sweeper.h"
 #include "retention/collector.h"
 #include "service/controller.h"
 #include "snapshot/controller.h"
 
 #define PROGRAM "cocoon-operator"
-#define LEASE_NAME "cocoon-operator.cocoonset.cocoonstack.io"
 
 /* Everything that the process owns; built up by the app's own fiber in the order of contract/04 B2. */
 struct app {
@@ -70,9 +71,7 @@ struct app {
     struct cc_registry registry;
     bool has_registry;
     struct cc_event_recorder *events;
-    struct cc_cache *sets, *pods, *hibernations;
-    struct cc_cache *snapshots;      /* NULL = the cluster has none */
-    struct cc_cache *pools, *claims; /* likewise, both or neither */
+    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *namespaces;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
@@ -84,9 +83,7 @@ struct app {
     struct op_service *service;
     struct op_snapshot *snapshot;
     struct op_pool *pool;
-    const char *lease_namespace, *identity;
-    const char *cluster_id;      /* NULL = unknown */
-    struct cc_cache *namespaces; /* NULL = they may not be listed */
+    const char *lease_namespace, *identity, *cluster_id;
     struct cc_fiber *signals, *work, *election;
     struct cc_timer shutdown_limit;
 };
@@ -175,15 +172,15 @@ static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = (const struct app *)ctx;
     const struct cc_cache *namespaces = app->elected.set ? app->namespaces : NULL;
 
-    *ret_reason = !app->synced                                             ? "caches are not synced"
-                  : !cc_cache_is_current(app->sets)                        ? "the CocoonSet cache cannot sync"
-                  : !cc_cache_is_current(app->pods)                        ? "the Pod cache cannot sync"
-                  : !cc_cache_is_current(app->hibernations)                ? "the CocoonHibernation cache cannot sync"
-                  : app->snapshots && !cc_cache_is_current(app->snapshots) ? "the CocoonSnapshot cache cannot sync"
-                  : app->pools && !cc_cache_is_current(app->pools)         ? "the CocoonPool cache cannot sync"
-                  : app->claims && !cc_cache_is_current(app->claims)       ? "the CocoonClaim cache cannot sync"
-                  : namespaces && !cc_cache_is_current(namespaces)         ? "the Namespace cache cannot sync"
-                                                                           : NULL;
+    *ret_reason = !app->synced                                     ? "caches are not synced"
+                  : !cc_cache_is_current(app->sets)                ? "the CocoonSet cache cannot sync"
+                  : !cc_cache_is_current(app->pods)                ? "the Pod cache cannot sync"
+                  : !cc_cache_is_current(app->hibernations)        ? "the CocoonHibernation cache cannot sync"
+                  : !cc_cache_is_current(app->snapshots)           ? "the CocoonSnapshot cache cannot sync"
+                  : !cc_cache_is_current(app->pools)               ? "the CocoonPool cache cannot sync"
+                  : !cc_cache_is_current(app->claims)              ? "the CocoonClaim cache cannot sync"
+                  : namespaces && !cc_cache_is_current(namespaces) ? "the Namespace cache cannot sync"
+                                                                   : NULL;
     return !*ret_reason;
 }
 
@@ -235,7 +232,7 @@ static void set_up_metrics(struct app *app) {
     struct cc_metric *leading = cc_metrics_gauge(app->metrics, "leader_election_master_status",
                                                  "1 on the replica that holds the lease, else 0.", leader_labels);
     if (app->options->leader_elect)
-        cc_metric_set(leading, 0, (const char *[]){LEASE_NAME});
+        cc_metric_set(leading, 0, (const char *[]){OP_LEASE_NAME});
 }
 
 /* Decision 80: of all pods of the cluster only those that a controller may ask for. A pod that comes before the
@@ -277,8 +274,8 @@ static struct op_retention_policy retention_of(const struct app *app) {
                                         app->cluster_id, app->events};
 }
 
-static void set_up_controllers(struct app *app, bool has_snapshots) {
-    app->snapshots = has_snapshots ? new_cache(app, &cc_cocoonsnapshot_resource, NULL) : NULL;
+static void set_up_controllers(struct app *app) {
+    app->snapshots = new_cache(app, &cc_cocoonsnapshot_resource, NULL);
     app->hibernations = new_cache(app, &cc_cocoonhibernation_resource, NULL);
     app->hibernations_by_pod = cc_cache_add_index(app->hibernations, op_hibernation_index_by_pod);
     app->pods = new_cache(app, &cc_pod_resource, keep_pod);
@@ -363,7 +360,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
         .discard_retention_s = options.discard_retention_s,
     };
-    app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
+    app->snapshot = op_snapshot_new(app->loop, &snapshot);
 }
 
 static void set_up_pools(struct app *app) {
@@ -406,14 +403,14 @@ static int set_up(struct app *app, struct cc_err *err) {
 
 CC_NO_YIELD static void on_won(void *ctx) {
     struct app *app = (struct app *)ctx;
-    cc_log_info("became leader", CC_KV("lease", LEASE_NAME), CC_KV("identity", app->identity));
+    cc_log_info("became leader", CC_KV("lease", OP_LEASE_NAME), CC_KV("identity", app->identity));
     cc_event_set(&app->elected);
 }
 
 /* Another replica may be working already: nothing of this one may run on, so nothing is waited for (F04). */
 CC_NO_YIELD static void on_lost(void *ctx, const char *why) {
     (void)ctx;
-    cc_log_error("leadership lost", CC_KV("lease", LEASE_NAME), CC_KV("error", why));
+    cc_log_error("leadership lost", CC_KV("lease", OP_LEASE_NAME), CC_KV("error", why));
     fflush(NULL);
     _exit(1);
 }
@@ -423,7 +420,7 @@ CC_YIELDS static void elect(void *arg) {
     struct cc_leader_options options = {
         .kube = &app->kube,
         .namespace = app->lease_namespace,
-        .name = LEASE_NAME,
+        .name = OP_LEASE_NAME,
         .identity = app->identity,
         .lease_ms = 15000,
         .renew_deadline_ms = 10000,
@@ -450,12 +447,9 @@ CC_YIELDS static int wait_for_cache(struct cc_cache *cache, const char *kind, st
 CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     cc_cache_start(app->hibernations);
     cc_cache_start(app->sets);
-    if (app->snapshots)
-        cc_cache_start(app->snapshots);
-    if (app->pool) {
-        cc_cache_start(app->pools);
-        cc_cache_start(app->claims);
-    }
+    cc_cache_start(app->snapshots);
+    cc_cache_start(app->pools);
+    cc_cache_start(app->claims);
     /* Which pods are kept depends on the CocoonHibernations that name them. */
     int rc = wait_for_cache(app->hibernations, "CocoonHibernation", err);
     if (rc == 0) {
@@ -464,44 +458,50 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     }
     if (rc == 0)
         rc = wait_for_cache(app->sets, "CocoonSet", err);
-    if (rc == 0 && app->snapshots)
+    if (rc == 0)
         rc = wait_for_cache(app->snapshots, "CocoonSnapshot", err);
-    if (rc == 0 && app->pool)
+    if (rc == 0)
         rc = wait_for_cache(app->pools, "CocoonPool", err);
-    if (rc == 0 && app->pool)
+    if (rc == 0)
         rc = wait_for_cache(app->claims, "CocoonClaim", err);
     return rc;
+}
+
+/* Retries everything but a clear finding, until the fiber is cancelled or its deadline passes. */
+CC_YIELDS static int check_requirements(const struct app *app, struct cc_err *err) {
+    for (struct cc_kube_backoff backoff = {0};;) {
+        struct cc_err cause = {0};
+        int rc = op_require_rights(&app->kube, app->options, app->lease_namespace, &cause);
+
+        if (rc == 0)
+            rc = op_require_crds(&app->kube, &cause);
+        if (rc == 0 || rc == CC_UNSUPPORTED)
+            return rc == 0 ? 0 : cc_err_set(err, rc, "%s", cause.msg);
+        if (!cc_fiber_is_canceled())
+            cc_log_warn("checking the rights and CRDs failed, trying again", CC_KV("error", cause.msg));
+        rc = cc_sleep_ms(cc_kube_backoff_next(&backoff), NULL);
+        if (rc != 0)
+            return cc_err_set(err, rc, "check the rights and CRDs: %s", cause.msg);
+    }
 }
 
 /* The controllers take the cluster id when they are created, and add their handlers before the caches start. */
 CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
     app->cluster_id = app->options->cluster_id;
-    int rc = cc_kube_await_roles(&app->kube, err); /* a refusal below turns features off */
+    int rc = cc_kube_await_roles(&app->kube, err);
+    if (rc == 0)
+        rc = check_requirements(app, err);
     if (rc == 0 && cc_text_is_empty(app->cluster_id))
         rc = op_cluster_id_read(&app->kube, &app->arena, &app->cluster_id, err);
-    bool has_snapshots = false, has_pools = false, has_namespaces = false;
-    if (rc == 0)
-        rc = op_is_served(&app->kube, &cc_namespace_resource,
-                          "the checks that keep a deleted namespace's snapshots from a new one of its name",
-                          &has_namespaces, err);
-    if (rc == 0)
-        rc = op_is_served(&app->kube, &cc_cocoonsnapshot_resource,
-                          "CocoonSnapshots, checkpoints and the undo for discards", &has_snapshots, err);
-    if (rc == 0)
-        rc = op_is_served(&app->kube, &cc_cocoonpool_resource, "pools and claims", &has_pools, err);
-    if (rc == 0 && has_pools)
-        rc = op_is_served(&app->kube, &cc_cocoonclaim_resource, "pools and claims", &has_pools, err);
     if (rc != 0)
         return rc;
     /* This cache has no per-namespace memory limit, because that would count all Namespace objects as one
      * namespace's. */
-    if (has_namespaces)
-        app->namespaces = cc_cache_new(
-            app->loop, &(struct cc_cache_options){&app->kube, .selection = {&cc_namespace_resource, .namespace = ""}});
-    set_up_controllers(app, has_snapshots);
-    if (has_pools)
-        set_up_pools(app);
+    app->namespaces = cc_cache_new(
+        app->loop, &(struct cc_cache_options){&app->kube, .selection = {&cc_namespace_resource, .namespace = ""}});
+    set_up_controllers(app);
+    set_up_pools(app);
     return sync_caches(app, err);
 }
 
@@ -535,8 +535,7 @@ CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
 
 CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
     struct app *app = arg;
-    return op_collector_run(
-        &(struct op_collector){retention_of(app), &app->kube, &app->registry, app->snapshots != NULL}, err);
+    return op_collector_run(&(struct op_collector){retention_of(app), &app->kube, &app->registry}, err);
 }
 
 /* Each with its own queue and workers, until this fiber is cancelled. */
@@ -551,10 +550,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "lost hosts", op_lost_hosts_run, app->lost_hosts, NULL),
               "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
-    if (app->snapshot)
-        cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
-    if (app->pool)
-        cc_ignore(cc_group_go(&group, "pools", run_pool, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "pools", run_pool, app, NULL), "the error comes with the wait");
     if (app->has_registry && retention_of(app).seconds > 0)
         cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
@@ -565,8 +562,6 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
 CC_YIELDS static int sync_namespaces(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
 
-    if (!app->namespaces)
-        return 0;
     cc_cache_start(app->namespaces);
     return cc_cache_wait_synced(app->namespaces, err) == 0 ? 0 : cc_err_wrap(err, "list Namespaces as the leader");
 }
@@ -583,7 +578,7 @@ CC_YIELDS static void work(void *arg) {
     }
     cc_alloc_give_back();
     app->synced = true;
-    cc_log_info("caches synced", CC_KV("cluster_id", cc_text_or(app->cluster_id, "")));
+    cc_log_info("caches synced", CC_KV("cluster_id", app->cluster_id));
     if (app->options->leader_elect)
         app->election = cc_fiber_start(app->loop, "leader-election", elect, app);
     else

@@ -28,12 +28,6 @@ int op_cluster_id_read(const struct cc_kube *kube, struct cc_arena *arena, const
         struct cc_err cause = {0};
         if (read_once(kube, arena, ret, &cause) == 0)
             return 0;
-        if (cause.status == 403) {
-            cc_log_warn("the cluster id is unknown, so snapshots get no owner; allow get on namespace kube-system, or "
-                        "set CLUSTER_ID, and restart the operator",
-                        CC_KV("error", cause.msg));
-            return 0;
-        }
         if (!cc_fiber_is_canceled())
             cc_log_warn("reading the cluster id failed, trying again", CC_KV("error", cause.msg));
         int rc = cc_sleep_ms(cc_kube_backoff_next(&backoff), NULL);

@@ -7,8 +7,7 @@
 #include "base/error.h"
 #include "kube/client.h"
 
-/* The UID of namespace kube-system, in the arena. A 403 is logged as a warning and gives NULL, so that an operator with
- * the roles of an earlier release keeps working. Other errors are retried until the scope ends: TIMEOUT with the last
+/* The UID of namespace kube-system, in the arena. Errors are retried until the scope ends: TIMEOUT with the last
  * cause, or CANCELED. */
 CC_YIELDS CC_MUST_USE int op_cluster_id_read(const struct cc_kube *kube, struct cc_arena *arena, const char **ret,
                                              struct cc_err *err);

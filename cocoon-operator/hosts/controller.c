@@ -21,7 +21,6 @@
 #define RETRY_MAX_MS 15000
 /* A Node that does not exist yet will not have the label that the watch selects, so it is polled. */
 #define MISSING_HOST_MS 60000
-#define BUDGETS_SYNC_MS 5000
 
 /* The queue's keys are the names of hosts. */
 struct op_hosts {
@@ -263,24 +262,14 @@ struct cc_cache *op_hosts_nodes(const struct op_hosts *hosts) {
     return hosts->nodes;
 }
 
-/* The RBAC roles of 0.6.0 do not allow this watch. Hosts must be guarded without it, so the wait for it is limited. */
-CC_YIELDS static void start_budgets(struct op_hosts *hosts) {
-    CC_DEADLINE_MS(BUDGETS_SYNC_MS);
-    cc_cache_start(hosts->budgets);
-    cc_ignore(cc_cache_wait_synced(hosts->budgets, &(struct cc_err){0}), "the cache logs its failures, and goes on");
-}
-
 int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
-    struct cc_cache *caches[] = {hosts->virtual_nodes, hosts->nodes, hosts->guards};
-    /* One after the other, so that a missing permission is logged by one cache only. */
+    struct cc_cache *caches[] = {hosts->virtual_nodes, hosts->nodes, hosts->guards, hosts->budgets};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++) {
         cc_cache_start(caches[i]);
         int rc = cc_cache_wait_synced(caches[i], err);
         if (rc != 0)
             return rc;
     }
-    if (hosts->budgets)
-        start_budgets(hosts);
     struct cc_controller_options options = {.name = "host",
                                             .kind = "Node",
                                             .queue = hosts->queue,

@@ -35,25 +35,4 @@ void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pod
 void op_status_explain(struct cc_cocoonset_status *status, const char *reason, const char *message, bool why_not_ready,
                        struct cc_arena *arena);
 
-/* Members that a CRD older than this program lacks, so that the server drops them from what we write (F28). */
-enum op_status_member {
-    OP_STATUS_OBSERVED_GENERATION = 1 << 0,
-    OP_STATUS_READY_TOOLBOXES = 1 << 1,
-    OP_STATUS_DESIRED_TOOLBOXES = 1 << 2,
-    OP_STATUS_AGENTS = 1 << 3,
-    OP_STATUS_TOOLBOXES = 1 << 4,
-    OP_STATUS_CONDITIONS = 1 << 5,
-    OP_STATUS_GUESTS = 1 << 6,
-    OP_STATUS_LOSSES = 1 << 7,
-    OP_STATUS_SCALE = 1 << 8, /* replicas and selector */
-    OP_STATUS_SUMMARY = 1 << 9,
-};
-/* Bits of enum op_status_member: those that are neither zero nor empty. */
-unsigned op_status_members(const struct cc_cocoonset_status *status);
-unsigned op_status_members_of_patch(const json_t *patch); /* those that it sets */
-/* "toolboxes, conditions" in the arena. */
-const char *op_status_member_names(unsigned members, struct cc_arena *arena);
-/* Equality that overlooks the given members. */
-bool op_status_equal_but(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b, unsigned members);
-
 #endif

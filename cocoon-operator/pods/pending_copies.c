@@ -1,7 +1,6 @@
 #include "pods/pending_copies.h"
 
 #include "api/cocoonsnapshot.h"
-#include "kube/refusal.h"
 #include "meta/keys.h"
 #include "pods/live.h"
 
@@ -19,7 +18,5 @@ int op_has_pending_copy(const struct cc_kube *kube, const char *namespace, const
         *ret |= copy->planned_count > 0 && !cc_cocoonsnapshot_is_finished(copy) &&
                 !cc_object_is_deleting(&copy->base.meta) && cc_strlist_has(vm_names, copy->planned[0].vm_name);
     }
-    return rc == 0 || rc == CC_NOT_FOUND || cc_kube_lacks_right(kube, err)
-               ? 0
-               : cc_err_wrap(err, "list the discarded snapshots");
+    return rc == 0 ? 0 : cc_err_wrap(err, "list the discarded snapshots");
 }

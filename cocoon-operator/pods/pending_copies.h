@@ -5,7 +5,7 @@
 #include "base/strmap.h"
 #include "kube/client.h"
 
-/* Whether one of those VMs has such a copy. One LIST past the cache; false without the CRD or the right to read it. */
+/* Whether one of those VMs has such a copy. One LIST past the cache. */
 CC_YIELDS CC_MUST_USE int op_has_pending_copy(const struct cc_kube *kube, const char *namespace,
                                               const struct cc_strlist *vm_names, bool *ret, struct cc_err *err);
 

@@ -140,9 +140,9 @@ int op_replacement_check(const struct cc_kube *kube, const struct cc_pod *presen
     int rc = cc_kube_list(kube, &selection, check_quota, NULL, &check, NULL, err);
 
     selection.resource = &limit_ranges;
-    if (rc == 0 || err->status == 403)
+    if (rc == 0)
         rc = cc_kube_list(kube, &selection, check_range, NULL, &check, NULL, err);
-    return rc != 0 && err->status == 403 ? 0 : rc;
+    return rc;
 }
 
 /* *ret stays NULL if the server refuses the path. */

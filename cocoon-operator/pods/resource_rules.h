@@ -28,7 +28,7 @@ struct op_replacement {
     bool has_quota;      /* the namespace has a ResourceQuota */
 };
 /* Whether the maxima and ratios of the LimitRanges, and the ResourceQuotas without scopes, admit a pod with these
- * demands once the present one has gone. What the operator may not list counts as absent. */
+ * demands once the present one has gone. */
 CC_YIELDS CC_MUST_USE int op_replacement_check(const struct cc_kube *kube, const struct cc_pod *present,
                                                const struct op_demand demands[OP_DEMANDS], struct cc_arena *arena,
                                                struct op_replacement *ret, struct cc_err *err);

@@ -40,8 +40,7 @@ void op_pool_offer(struct op_pool *controller, const char *namespace, const char
 }
 
 const struct cc_object *op_pool_snapshot(const struct op_pool *controller, const struct cc_cocoonpool *pool) {
-    const struct cc_cache *snapshots = controller->options.snapshots;
-    return snapshots ? cc_cache_get(snapshots, pool->base.meta.namespace, pool->from_snapshot) : NULL;
+    return cc_cache_get(controller->options.snapshots, pool->base.meta.namespace, pool->from_snapshot);
 }
 
 struct op_template op_pool_template(const struct op_pool *controller, const struct cc_cocoonpool *pool,

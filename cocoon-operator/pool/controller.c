@@ -283,8 +283,7 @@ struct op_pool *op_pool_new(struct cc_loop *loop, const struct op_pool_options *
     cc_cache_add_handler(options->pods, on_pod, controller);
     cc_cache_add_handler(options->pools, on_pool, controller);
     cc_cache_add_handler(options->claims, on_claim, controller);
-    if (options->snapshots)
-        cc_cache_add_handler(options->snapshots, on_snapshot, controller);
+    cc_cache_add_handler(options->snapshots, on_snapshot, controller);
     if (options->nodes)
         cc_cache_add_handler(options->nodes, on_node, controller);
     return controller;

@@ -19,7 +19,7 @@ struct op_pool_options {
     const struct cc_kube *kube;
     const struct cc_kube *claim_kube; /* for the requests that a claim waits for; NULL = kube */
     struct cc_cache *sets, *pods, *pools, *claims;
-    struct cc_cache *snapshots; /* NULL = the cluster has none */
+    struct cc_cache *snapshots;
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
     struct cc_cache *nodes; /* the virtual ones; it need not be synced. NULL = none is cordoned */

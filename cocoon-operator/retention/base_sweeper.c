@@ -61,8 +61,7 @@ void op_base_sweeper_watch(struct op_base_sweeper *sweeper) {
         return;
     sweeper->pending = json_object();
     cc_cache_add_handler(sweeper->sets, on_set, sweeper);
-    if (sweeper->snapshots)
-        cc_cache_add_handler(sweeper->snapshots, on_snapshot, sweeper);
+    cc_cache_add_handler(sweeper->snapshots, on_snapshot, sweeper);
 }
 
 /* The manifest names the owner, so it does not matter who had the repository swept. */

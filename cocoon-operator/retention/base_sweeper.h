@@ -14,7 +14,7 @@
 struct op_base_sweeper {
     const struct cc_registry *registry; /* NULL = none, and nothing is done */
     const char *cluster_id;             /* likewise */
-    struct cc_cache *sets, *snapshots;  /* snapshots: NULL = the cluster has none */
+    struct cc_cache *sets, *snapshots;
     int64_t late_write_ms;
     json_t *pending; /* private: failed attempts by repository */
 };

@@ -49,7 +49,7 @@ CC_YIELDS static int narrow_to_unused(struct collection *collection, struct cc_e
     const struct op_collector *collector = collection->collector;
     int rc = op_uses_add(collection->uses, collector->kube, &cc_pod_resource, err);
 
-    if (rc == 0 && collector->has_snapshots)
+    if (rc == 0)
         rc = op_uses_add(collection->uses, collector->kube, &cc_cocoonsnapshot_resource, err);
     if (rc == 0)
         rc = list_sets(collection, err);

@@ -12,7 +12,6 @@ struct op_collector {
     struct op_retention_policy policy; /* with seconds > 0 */
     const struct cc_kube *kube;
     const struct cc_registry *registry;
-    bool has_snapshots; /* the cluster has CocoonSnapshots */
 };
 
 /* One collection. A tag that fails is logged and keeps its record. Errors are those of a list, or CANCELED. */

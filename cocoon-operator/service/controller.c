@@ -16,8 +16,7 @@ struct op_service {
     struct op_service_context context;
     struct cc_work_queue *queue;
     struct cc_mutex starting;
-    bool is_started;             /* the context's caches are */
-    struct cc_mono denied_until; /* when to ask for the rights again */
+    bool is_started; /* the context's caches are */
 };
 
 /* --- watches ------------------------------------------------------------------------------------------------------ */
@@ -84,35 +83,12 @@ CC_NO_YIELD static void on_activator(void *ctx, const struct cc_object *before, 
 
 /* --- the start of the caches, on first use ------------------------------------------------------------------------ */
 
-static int ignore_item(void *ctx CC_UNUSED, const json_t *item CC_UNUSED, struct cc_err *err CC_UNUSED) {
-    return 0;
-}
-
-/* A cache would retry a denied list for ever, and tell nobody why. */
-CC_YIELDS static int check_rights(struct op_service *controller, struct cc_err *err) {
-    const struct cc_kube_resource *resources[] = {&op_service_resource, &op_slice_resource};
-    int rc = 0;
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(resources) && rc == 0; i++) {
-        struct cc_kube_selection none = {
-            .resource = resources[i], .namespace = "", .field_selector = "metadata.name=none"};
-        rc = cc_kube_list(controller->context.options.kube, &none, ignore_item, NULL, NULL, NULL, err);
-    }
-    if (rc != CC_DENIED)
-        return rc;
-    controller->context.denial = *err;
-    controller->denied_until = cc_mono_add_ms(cc_now_mono(), OP_SERVICE_RETRY_MS / 2);
-    return rc;
-}
-
 CC_YIELDS static int start_caches(struct op_service *controller, struct cc_err *err) {
     struct op_service_context *context = &controller->context;
     struct cc_cache *caches[] = {context->services, context->slices, context->activators};
     CC_DEADLINE_MS(SYNC_LIMIT_MS);
 
     if (!controller->is_started) {
-        int rc = cc_mono_is_before(cc_now_mono(), controller->denied_until) ? CC_DENIED : check_rights(controller, err);
-        if (rc != 0)
-            return rc == CC_DENIED ? 0 : rc;
         controller->is_started = true;
         for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
             cc_cache_start(caches[i]);
@@ -122,7 +98,6 @@ CC_YIELDS static int start_caches(struct op_service *controller, struct cc_err *
         if (rc != 0)
             return rc;
     }
-    context->denial.code = 0;
     return 0;
 }
 
@@ -137,7 +112,7 @@ CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_r
         return rc;
     if (!cc_text_equal(key, LEDGER_KEY))
         return op_service_reconcile(&controller->context, key, ret, err);
-    return controller->context.denial.code != 0 ? 0 : op_holding_ports_sync(&controller->context.ports, err);
+    return op_holding_ports_sync(&controller->context.ports, err);
 }
 
 /* --- life --------------------------------------------------------------------------------------------------------- */

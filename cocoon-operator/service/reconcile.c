@@ -240,18 +240,16 @@ static void decide(struct reconcile *r) {
 
 CC_YIELDS static int keep_service(struct reconcile *r, struct cc_err *err) {
     struct op_service_context *context = r->context;
-    bool is_denied = context->denial.code != 0, is_current = is_denied;
+    bool is_current = false;
     struct cc_err ports_error = {0};
     int ports_rc = 0;
 
-    if (is_denied)
-        r->problem = cc_arena_printf(&r->arena, "%s; give the operator the rights of the chart", context->denial.msg);
-    else if (context->activators)
+    if (context->activators)
         ports_rc = note_refusal(r, op_holding_ports_get(&context->ports, r->set, r->holding_ports, &ports_error),
                                 &ports_error);
     decide(r);
     int rc = write_status_before(r, err);
-    if (rc == 0 && !is_denied)
+    if (rc == 0)
         rc = write_objects(r, &is_current, err);
     if (rc == 0)
         rc = write_status_after(r, is_current, err);
@@ -269,10 +267,10 @@ CC_YIELDS static int remove_slice(struct reconcile *r, bool must_confirm, struct
 
 CC_YIELDS static int remove_service(struct reconcile *r, struct cc_err *err) {
     struct object service cc_cleanup(object_done) = cached(r, r->context->services, &op_service_resource, r->name);
-    bool has_status = r->set->service.has_status, must_confirm = has_status && r->context->denial.code == 0;
-    int rc = remove_slice(r, must_confirm, err);
+    bool has_status = r->set->service.has_status;
+    int rc = remove_slice(r, has_status, err);
     if (rc == 0)
-        rc = remove_object(r, &service, must_confirm, err);
+        rc = remove_object(r, &service, has_status, err);
     return rc == 0 && has_status ? patch_status(r, json_null(), err) : rc;
 }
 

@@ -25,7 +25,6 @@ struct op_service_context {
     struct cc_cache *services, *slices;
     struct cc_cache *activators; /* NULL = there is no activator */
     struct op_holding_ports ports;
-    struct cc_err denial; /* code 0 = the caches above are synced; otherwise why the operator may not list */
 };
 
 /* key: of the set, which may be gone. What the API server refuses goes into the set's status; other errors of

@@ -49,7 +49,7 @@ static void conclude_kept(struct op_snapshot_reconcile *reconcile) {
 
 /* The request goes first, so that a node which loses the capture is not asked for another. */
 CC_YIELDS static int record(struct op_snapshot_reconcile *reconcile, const struct cc_pod *pod,
-                            const struct cc_capture_report *report, bool *ret_is_local, struct cc_err *err) {
+                            const struct cc_capture_report *report, struct cc_err *err) {
     int rc = op_snapshot_request(reconcile, &reconcile->status.members[0], NULL, err);
 
     if (rc != 0)
@@ -60,12 +60,7 @@ CC_YIELDS static int record(struct op_snapshot_reconcile *reconcile, const struc
                                                         .is_encrypted = report->is_encrypted,
                                                         .time = cc_now_wall()};
     conclude_kept(reconcile);
-    rc = op_snapshot_write(reconcile, err);
-    /* An older CRD drops the field. */
-    *ret_is_local = cc_snapshot_has_local_capture(&reconcile->snapshot->status);
-    if (!*ret_is_local)
-        reconcile->status.local = (struct cc_local_capture){0};
-    return rc;
+    return op_snapshot_write(reconcile, err);
 }
 
 int op_local_capture_request(struct op_snapshot_reconcile *reconcile, const struct cc_pod *pod, bool *ret_is_local,
@@ -75,15 +70,14 @@ int op_local_capture_request(struct op_snapshot_reconcile *reconcile, const stru
     int rc = may_be_local(reconcile) ? read_node(reconcile, pod->node_name, &node, err) : 0;
 
     *ret_is_local = node && cc_node_captures_locally(node) && !should_be_left(node);
-    /* An operator that may not read Nodes takes the ordinary way. */
     if (!*ret_is_local)
-        return rc == CC_DENIED ? 0 : rc;
+        return rc;
     struct cc_capture_report report = cc_capture_report_of(node, reconcile->status.tag, &reconcile->arena);
 
     member->pod_uid = cc_arena_strdup(&reconcile->arena, pod->base.meta.uid);
     member->vm_id = cc_arena_strdup(&reconcile->arena, cc_pod_annotation(pod, CC_KEY_VM_ID));
     if (*report.id)
-        return record(reconcile, pod, &report, ret_is_local, err);
+        return record(reconcile, pod, &report, err);
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "Capturing", "waiting for node %s to capture pod %s",
                          pod->node_name, member->pod_name);
     /* The status names the pod first, so that a deletion finds the request. */

@@ -31,7 +31,3 @@ int cc_kube_await_roles(const struct cc_kube *kube, struct cc_err *err) {
             return cc_err_set(err, rc, "wait for the API server: %s", cause.msg);
     }
 }
-
-bool cc_kube_lacks_right(const struct cc_kube *kube, const struct cc_err *failure) {
-    return failure->status == 403 && list_no_pods(kube, &(struct cc_err){0}) == 0;
-}

@@ -1,5 +1,5 @@
-/* An API server that has just started responds to every request with 403 until it has loaded the roles. These tell that
- * apart from a missing right, by listing pods, which the roles of both daemons have always allowed. */
+/* An API server that has just started responds to every request with 403 until it has loaded the roles. This tells that
+ * apart from a missing right, by listing pods, which the roles of both daemons allow. */
 #ifndef CC_KUBE_REFUSAL_H
 #define CC_KUBE_REFUSAL_H
 
@@ -7,7 +7,5 @@
 
 /* Retries until the fiber is cancelled or its deadline passes. */
 CC_YIELDS CC_MUST_USE int cc_kube_await_roles(const struct cc_kube *kube, struct cc_err *err);
-/* Whether `failure` is a 403 of a server that allows other requests. */
-CC_YIELDS bool cc_kube_lacks_right(const struct cc_kube *kube, const struct cc_err *failure);
 
 #endif

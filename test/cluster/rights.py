@@ -7,7 +7,8 @@ import subprocess
 
 NAMESPACE = "cocoon-daemons"
 DAEMONS = ("cocoon-operator", "vk-cocoon")
-TEMPLATES = ("operator-rbac", "node-rbac", "node-environment-rbac", "egress-ca", "retention-rbac", "host-guard")
+TEMPLATES = ("operator-rbac", "node-rbac", "node-environment-rbac", "egress-ca", "retention-rbac", "host-guard",
+             "activator-rbac")
 VALUES = (f"registry.url=registry.example,node.namespace={NAMESPACE},node.environmentNamespaces={{{NAMESPACE}}},"
           "operator.latestRetention=1h")
 

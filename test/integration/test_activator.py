@@ -400,23 +400,6 @@ def every_right_is_used(case):
     expect("rights that nothing needs", sorted(granted - used), [])
 
 
-def operator_without_the_rights(case):
-    case.cluster.expected_refusals.append(r"cocoon-operator \w+ .*/(services|endpointslices)\b")
-    cluster, path = case.cluster, "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
-    wait("no set is left", PATIENCE, lambda: not case.api.must("GET", f"/apis/{SET}v1/cocoonsets")["items"], 0.2)
-    with cluster.operator_stopped():
-        case.api.merge(path, {"rules": [rule for rule in case.api.must("GET", path)["rules"]
-                                        if not {"services", "endpointslices"} & set(rule["resources"])]})
-        wait("the rights are gone", PATIENCE, lambda: not case.api.must("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {
-            "spec": {"user": OPERATOR, "resourceAttributes": {"verb": "list", "resource": "services"}}})["status"]["allowed"])
-    case.apply(cocoonset())
-    wait("the set has a pod", PATIENCE, case.pods)
-    expect("denied requests for a set without a Service", denied(audit_records(cluster)), [])
-    case.edit(service={"ports": [WEB]})
-    await_message(case, "give the operator the rights of the chart")
-    expect("holdingSince", "holdingSince" in service_status(case), True)
-
-
 def prepare(cluster):
     cluster.env["KUBE_APISERVER_FLAGS"] = audit_flags(cluster.dir, [OPERATOR, ACTIVATOR])
 
@@ -426,4 +409,4 @@ if __name__ == "__main__":
     sys.exit(run_suite([many_connections_cause_one_wake, connection_during_suspend, killed_processes_lose_no_guest,
                         user_suspend_and_late_port, bounds, service_follows_the_spec, activator_may_only_ask_for_a_wake,
                         reset_on_hibernate, reset_on_pod_deletion, reset_on_silence],
-                       [ports_are_quarantined, every_right_is_used, operator_without_the_rights], prepare, ActivatorCluster))
+                       [ports_are_quarantined, every_right_is_used], prepare, ActivatorCluster))

@@ -225,27 +225,19 @@ def erased(case):
         neighbour.delete()
 
 
-def older_roles(case):
-    """With the operator's RBAC role of 0.6.0, snapshots belong to the name of their namespace."""
+def operator_without_the_right(case):
+    """Without it, a new namespace could resume the guests of a deleted one, so the operator does not start."""
     path = "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
     rules = case.api.get(path)["rules"]
-    case.cluster.expected_refusals.append("^cocoon-operator list /api/v1/namespaces$")
-    case.add_node()
-    try:
-        with case.cluster.operator_stopped():
+    with case.cluster.operator_stopped():
+        try:
             case.api.merge(path, {"rules": [rule for rule in rules if rule["resources"] != ["namespaces"] or "list" not in rule["verbs"]]})
             wait("the right is gone", PATIENCE, lambda: case.cluster.as_operator.api.call("GET", "/api/v1/namespaces")[0] == 403)
-        guests = case.start(KEEPING)
-        case.suspend()
-        expect("the manifest names a UID", "namespace-uid" in json.dumps(case.cluster.manifest(case.vm_name(), "hibernate")[0]), False)
-        expect_in("the operator's log", "a deleted namespace's snapshots", case.cluster.operator.log.read_text())
-    finally:
-        with case.cluster.operator_stopped():
+            expect("exit status", case.cluster.operator.start().process.wait(PATIENCE), 1)
+            expect_in("the operator's log", "which allow: list namespaces, watch namespaces", case.cluster.operator.log.read_text())
+        finally:
             case.api.merge(path, {"rules": rules})
             wait("the right is back", PATIENCE, lambda: case.cluster.as_operator.api.call("GET", "/api/v1/namespaces")[0] == 200)
-    case.edit(suspend=False)
-    case.await_running()
-    case.expect_kept(guests)
 
 
 def takeover(case):
@@ -292,7 +284,7 @@ def takeover(case):
 
 SUITE = Suite([clone_of_latest, same_set_name, hibernate_that_was_left, hibernate_that_is_handed_over, objects_alone,
                shared_with_the_deleted, erased],
-              alone=[older_roles, takeover], cluster_class=ClusterWithKeys)
+              alone=[operator_without_the_right, takeover], cluster_class=ClusterWithKeys)
 
 if __name__ == "__main__":
     enter_namespace()

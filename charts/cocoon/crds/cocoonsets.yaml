@@ -1604,7 +1604,7 @@ spec:
               expiry:
                 description: >-
                   What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored. See
-                  docs/reference/upgrade-older.md#expiry.
+                  docs/reference/upgrade.md#expiry.
                 type: object
                 properties:
                   shutdownTime:

@@ -43,6 +43,16 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets/finalizers, cocoonpools/finalizers, cocoonclaims/finalizers]
   verbs: [update]
+# The operator exits at its start if one of these lacks a field that it uses.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  - cocoonsets.cocoonset.cocoonstack.io
+  - cocoonhibernations.cocoonset.cocoonstack.io
+  - cocoonsnapshots.cocoonset.cocoonstack.io
+  - cocoonpools.cocoonset.cocoonstack.io
+  - cocoonclaims.cocoonset.cocoonstack.io
+  verbs: [get]
 # Creates the pods of a set, annotates them (suspend, wake, restore), and deletes them on a scale-down, an edit or a move.
 - apiGroups: [""]
   resources: [pods]

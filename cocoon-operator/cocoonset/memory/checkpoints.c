@@ -54,7 +54,7 @@ static bool is_of_vm(const struct cc_cocoonsnapshot *checkpoint, const struct cc
 }
 
 bool op_lacks_first_checkpoint(const struct op_pass *pass, const struct cc_pod *pod) {
-    return pass->set->checkpoints.interval_s > 0 && op_snapshots_are_on(pass) &&
+    return pass->set->checkpoints.interval_s > 0 && op_pass_registry(pass) &&
            op_is_managed_slot(pass->set, pod->base.meta.name) &&
            cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&
            !is_of_vm(history_of(pass, pod->base.meta.name).last_ready, pod);
@@ -83,7 +83,7 @@ static const char *free_name(struct op_pass *pass, const char *pod_name, int64_t
 
 /* Only a guest that the stored status lists is found again when its pod has gone. NULL = it is not listed. */
 static const struct cc_guest_status *listed_guest(struct op_pass *pass, const struct cc_pod *pod) {
-    const struct cc_cocoonset_status *stored = op_pass_history(pass);
+    const struct cc_cocoonset_status *stored = &pass->set->status;
     for (size_t i = 0; i < stored->guest_count; i++)
         if (op_guest_is_in(&stored->guests[i], pod))
             return &stored->guests[i];
@@ -224,7 +224,7 @@ static size_t count_newer_ready(struct op_pass *pass, const char *pod_name,
  * user may want the last one from before. */
 static bool is_last_before_loss(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
                                 const char *pod_name) {
-    const struct cc_cocoonset_status *stored = op_pass_history(pass);
+    const struct cc_cocoonset_status *stored = &pass->set->status;
     const struct cc_loss_status *loss = op_loss_find(stored->losses, stored->loss_count, pod_name);
     if (!loss || !cc_cocoonsnapshot_is_ready(checkpoint) || checkpoint->status.members[0].time.ns > loss->time.ns ||
         !(cc_text_equal(loss->cause, CC_LOSS_VM_STOPPED) || cc_text_equal(loss->cause, CC_LOSS_VM_GONE)))
@@ -326,7 +326,7 @@ CC_YIELDS static int delete_with_set(struct op_pass *pass, const struct cc_objec
 /* The newest go last, so that no older one takes their place after a crash. */
 int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err) {
     op_snapshots_list(pass);
-    if (!op_snapshots_are_on(pass) || (pass->snapshots.count == 0 && pass->set->checkpoints.interval_s == 0))
+    if (!op_pass_registry(pass) || (pass->snapshots.count == 0 && pass->set->checkpoints.interval_s == 0))
         return 0;
     int rc = op_snapshots_list_checkpoints(pass, err);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
@@ -351,10 +351,6 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
     int rc = 0;
     if (is_on && !op_pass_registry(pass))
         pass->refusal = "spec.checkpoints needs a registry, and OCI_REGISTRY is \"none\": none are taken";
-    else if (is_on && !op_snapshots_are_on(pass))
-        op_pass_wait_for(
-            pass, "CheckpointsUnavailable",
-            "no checkpoints are taken: the operator was started without the CocoonSnapshot CRD, or may not read it");
     for (size_t i = 0; i < pass->pods.count && is_on; i++) {
         const struct cc_pod *pod = pass->pods.items[i].pod;
         if (!op_is_managed_slot(pass->set, pod->base.meta.name) ||
@@ -363,7 +359,7 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
         struct history history = history_of(pass, pod->base.meta.name);
         if (op_pod_is_awake(pod) && deadline_of(pass, pod, &history) < deadline_s)
             deadline_s = deadline_of(pass, pod, &history);
-        if (!op_snapshots_are_on(pass))
+        if (!op_pass_registry(pass))
             continue;
         if (rc == 0)
             rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err)

@@ -191,7 +191,7 @@ CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest,
 }
 
 static bool may_have_checkpoint(struct op_pass *pass, const struct cc_guest_status *guest) {
-    return op_snapshots_are_on(pass) && !(guest->hibernated && cc_cocoonset_is_suspended(pass->set)) &&
+    return op_pass_registry(pass) && !(guest->hibernated && cc_cocoonset_is_suspended(pass->set)) &&
            (pass->set->checkpoints.interval_s > 0 || newest_below(pass, guest, INT64_MAX));
 }
 
@@ -248,7 +248,7 @@ int op_step_failover(struct op_pass *pass, struct cc_err *err) {
     if (!pass->set->has_spec)
         return 0;
     int rc = op_release_lost_pods(pass, err);
-    if (rc == 0 && op_snapshots_are_on(pass) && pass->set->checkpoints.interval_s > 0)
+    if (rc == 0 && op_pass_registry(pass) && pass->set->checkpoints.interval_s > 0)
         rc = release_pods_without_vm(pass, err);
     for (size_t i = 0; !ends_reconcile(pass, rc, err); i++) {
         if (i >= pass->guests.count || !op_pass_registry(pass))

@@ -7,7 +7,6 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/starting_pods.h"
 #include "cocoonset/pass/status_writes.h"
-#include "kube/refusal.h"
 #include "meta/saved_pods.h"
 #include "meta/vm_spec.h"
 #include "plan/decide.h"
@@ -40,16 +39,13 @@ static bool is_wanted(struct op_pass *pass, const char *pod_name) {
            op_reclaim_state(&pass->record, op_pass_vm_name(pass, pod_name)) != OP_VM_DISCARD;
 }
 
-/* The role of 0.1.0 may not read Nodes. */
-CC_YIELDS static int check_node_read(struct op_pass *pass, int rc, const char *pod_name, struct cc_err *err) {
-    return rc == 0 || cc_kube_lacks_right(pass->controller->options.kube, err)
-               ? 0
-               : cc_err_wrap(err, "find out whether the guest of pod %s was saved", pod_name);
+static int check_node_read(int rc, const char *pod_name, struct cc_err *err) {
+    return rc == 0 ? 0 : cc_err_wrap(err, "find out whether the guest of pod %s was saved", pod_name);
 }
 
 CC_YIELDS static int read_node(struct op_pass *pass, const char *name, const char *pod_name, struct op_node_state *ret,
                                struct cc_err *err) {
-    return check_node_read(pass, op_node_read(pass, name, ret, err), pod_name, err);
+    return check_node_read(op_node_read(pass, name, ret, err), pod_name, err);
 }
 
 static void put_running(struct op_pass *pass, const char *pod_name, const char *uid, const char *node_name,
@@ -128,7 +124,7 @@ CC_YIELDS static int find_starting(struct op_pass *pass, const char *name, const
     if (rc != 0 || (live && cc_text_equal(live->base.meta.uid, uid)))
         return rc;
     if (!*node_name)
-        rc = check_node_read(pass, op_node_find_saved_pod(pass, uid, &node_name, err), name, err);
+        rc = check_node_read(op_node_find_saved_pod(pass, uid, &node_name, err), name, err);
     if (rc == 0 && *node_name)
         rc = read_node(pass, node_name, name, &node, err);
     if (rc != 0)
@@ -147,7 +143,7 @@ CC_YIELDS static int find_starting(struct op_pass *pass, const char *name, const
 }
 
 static bool is_in_stored_status(struct op_pass *pass, const char *pod_name) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     for (size_t i = 0; i < history->guest_count; i++)
         if (cc_text_equal(history->guests[i].pod_name, pod_name))
             return true;

@@ -31,7 +31,7 @@ CC_YIELDS static int is_copying_displaced_pin(struct op_pass *pass, const char *
     struct cc_strlist names = {0};
 
     *ret = false;
-    if (!notes || !notes->has_displaced_pin || !op_snapshots_are_on(pass))
+    if (!notes || !notes->has_displaced_pin || !op_pass_registry(pass))
         return 0;
     cc_strlist_add(&names, &pass->arena, vm_name);
     return op_has_pending_copy(pass->controller->options.kube, op_pass_namespace(pass), &names, ret, err);
@@ -80,7 +80,7 @@ int op_collect_earlier_pins(struct op_pass *pass, const char *pod_name, const ch
     if (pins.count == 0)
         return rc;
     rc = op_pass_confirm_set(pass, err);
-    if (rc == 0 && op_snapshots_are_on(pass))
+    if (rc == 0 && op_pass_registry(pass))
         rc = op_snapshots_list_live(pass, CC_KIND_DISCARDED, &copies, err);
     if (rc == 0 && op_undo_is_pending(&copies, pod_name))
         return cc_err_set(err, CC_UNAVAILABLE, "a CocoonSnapshot is still copying an earlier pin");

@@ -58,13 +58,13 @@ void op_loss_record(struct op_pass *pass, const char *pod_name, const char *vm_n
 
 static const struct cc_loss_status *latest_loss(struct op_pass *pass, const char *pod_name) {
     const struct cc_loss_status *loss = op_loss_find(pass->new_losses, pass->new_loss_count, pod_name);
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     return loss ? loss : op_loss_find(history->losses, history->loss_count, pod_name);
 }
 
 /* The latest loss of each pod that the spec asks for, oldest first: the spec bounds the list. */
 static struct cc_loss_status *merge_losses(struct op_pass *pass, size_t *ret_count) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     size_t total = history->loss_count + pass->new_loss_count;
     struct cc_loss_status *merged = CC_ARENA_ARRAY(&pass->arena, struct cc_loss_status, total + 1);
     *ret_count = 0;
@@ -450,7 +450,7 @@ CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owne
 }
 
 int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     op_guests_load(pass->set, history, &pass->pods, &pass->record, &pass->arena, &pass->guests);
     /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
     bool must_store = pass->guests.count > history->guest_count && !cc_cocoonset_is_suspended(pass->set);

@@ -8,7 +8,6 @@
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "guest/reclaim.h"
-#include "kube/refusal.h"
 #include "kube/work_queue.h"
 #include "meta/host_loss.h"
 #include "meta/vm_spec.h"
@@ -119,7 +118,7 @@ int op_judge_missing_pod(struct op_pass *pass, struct cc_guest_status *guest, st
         return 0;
     int rc = op_node_read(pass, guest->node_name, &node, err);
     if (rc != 0)
-        return cc_kube_lacks_right(pass->controller->options.kube, err) ? 0 : rc;
+        return rc;
     guest->is_host_lost = !node.exists || (!node.is_ready && (node.is_out_of_service || node.is_marked_lost));
     return guest->is_host_lost ? op_losses_store(pass, err) : forget_snapshot(pass, guest, err);
 }

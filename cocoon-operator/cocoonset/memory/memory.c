@@ -60,7 +60,7 @@ int op_memory_observe(struct op_pass *pass, struct cc_err *err) {
     int rc = 0;
     if (!op_memory_is_on(pass) || op_memory_is_restored(pass))
         return 0;
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     const struct op_guests stored = {history->guests, history->guest_count, 0};
     bool has_departed = observe_departed(pass);
     op_pass_all_pods(pass, &pods);
@@ -84,7 +84,7 @@ void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has
     if (!op_memory_is_on(pass))
         return;
     struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     /* A first pod has no entry before its first commit. */
     bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
                    op_loss_find(history->losses, history->loss_count, pod_name);

@@ -96,7 +96,7 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
     if (found->stored->is_present && !found->stored->refusal && !op_guests_find(&pass->guests, pod_name))
         op_guests_put_hibernated(&pass->guests, pod_name, NULL, &pass->arena);
     if (found->source == OP_SOURCE_OLDER_TAG || found->source == OP_SOURCE_OTHER_LATEST) {
-        const struct cc_cocoonset_status *history = op_pass_history(pass);
+        const struct cc_cocoonset_status *history = &pass->set->status;
         const struct cc_loss_status *stored = op_loss_find(history->losses, history->loss_count, pod_name);
         const char *message = cc_arena_printf(
             &pass->arena,

@@ -88,8 +88,7 @@ static const char *find_obstacle(struct op_pass *pass, bool has_begun, bool may_
     }
     if (!snapshot || (!has_begun && cc_object_is_deleting(&snapshot->base.meta))) {
         seeds->reason = "SnapshotNotFound";
-        return op_snapshots_are_on(pass) ? "it does not exist in the set's namespace; those of others cannot be used"
-                                         : "the operator was started without that CRD, or may not read it";
+        return "it does not exist in the set's namespace; those of others cannot be used";
     }
     if (may_be_local && cc_snapshot_has_local_capture(&snapshot->status) && !cc_cocoonsnapshot_is_ready(snapshot)) {
         seeds->reason = "SnapshotFailed";

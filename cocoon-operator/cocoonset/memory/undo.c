@@ -86,7 +86,7 @@ CC_YIELDS static int keep(struct op_pass *pass, const char *pod_name, const char
                                     .ttl_s = pass->controller->options.discard_retention_s};
 
     *ret_note = "";
-    if (!op_snapshots_are_on(pass) || plan.ttl_s == 0 || !stored->is_present)
+    if (!op_pass_registry(pass) || plan.ttl_s == 0 || !stored->is_present)
         return 0;
     member.vm_name = vm_name;
     plan.name = op_snapshots_name_of_copies(pass, pod_name, &plan);

@@ -13,7 +13,7 @@
 /* A cold boot keeps the VM's id and position, so the times decide, which are both from that VM's host. A loss that the
  * operator reads late may be stored with another VM's id, and then only its message has the right id. */
 static bool precedes_cold_boot(struct op_pass *pass, const struct cc_snapshot_member *member) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     const struct cc_loss_status *loss = op_loss_find(history->losses, history->loss_count, member->pod_name);
 
     return loss && cc_text_equal(loss->cause, CC_LOSS_VM_STOPPED) &&
@@ -87,7 +87,7 @@ int op_user_captures_read(struct op_pass *pass, const struct cc_guest_status *gu
                                                 .label_selector = CC_KEY_SNAPSHOT_KIND "!=" CC_KIND_CHECKPOINT};
 
     *ret = NULL;
-    if (!op_snapshots_are_on(pass) || !guest->is_host_lost || guest->hibernated || cc_text_is_empty(guest->vm_id) ||
+    if (!op_pass_registry(pass) || !guest->is_host_lost || guest->hibernated || cc_text_is_empty(guest->vm_id) ||
         cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP))
         return 0;
     int rc = op_list_live(pass->controller->options.kube, &selection, &snapshots, err);

@@ -38,8 +38,6 @@ static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
     HASH_DEL(notes->entries, entry);
     for (size_t i = 0; i < entry->notes.departed_count; i++)
         cc_pod_unref(entry->notes.departed[i].pod);
-    if (entry->notes.pruned)
-        cc_object_unref(&entry->notes.pruned->base);
     witness_done(&entry->notes.witness);
     json_decref(entry->notes.pins);
     json_decref(entry->notes.damages);

@@ -29,8 +29,6 @@ struct op_set_notes {
     /* Managed pods that are gone, the latest of each name. */
     struct op_departed_pod *departed;
     size_t departed_count;
-    /* status.guests and status.stateLosses as last sent, while an older CRD prunes them; a reference, or NULL. */
-    const struct cc_cocoonset *pruned;
     struct cc_mono next_plain_warning;
     struct cc_mono failure_shown;    /* when the status last got another error message */
     struct cc_mono resume_requested; /* since when a hibernated pod waits for its node; 0 = none does */

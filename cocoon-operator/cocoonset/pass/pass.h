@@ -23,7 +23,7 @@
 struct op_cocoonset_options {
     const struct cc_kube *kube;
     struct cc_cache *sets, *pods, *hibernations; /* handlers are added here: create before cc_cache_start */
-    struct cc_cache *snapshots;                  /* likewise; NULL = the cluster has no CocoonSnapshots */
+    struct cc_cache *snapshots;                  /* likewise */
     struct cc_cache *namespaces;                 /* likewise; store/namespaces.h */
     struct cc_cache *virtual_nodes;              /* likewise, but it need not be synced; NULL = no host is lost */
     int32_t discard_retention_s;                 /* for which a discarded snapshot is kept; 0 = it is not */
@@ -53,7 +53,6 @@ struct op_cocoonset {
     size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
     size_t new_sets_by_namespace;              /* the index of new_sets.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
-    unsigned dropped_status_members;           /* enum op_status_member: the CRD of the server lacks them (F28) */
     struct op_slots copies, conversions;
     struct op_notes notes;
     struct op_progress progress;

@@ -100,7 +100,7 @@ int op_pass_read_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret
 
 /* A guest that the status shows running when its pod is gone is reported as lost. */
 CC_YIELDS static int store_hibernated(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     if (!pass->guests.items || !op_pod_reports_hibernated(pod))
         return 0;
     for (size_t i = 0; i < history->guest_count; i++)

@@ -22,8 +22,7 @@ static void relist_caches(const struct op_pass *pass) {
     cc_cache_relist(pass->controller->options.sets);
     cc_cache_relist(pass->controller->options.pods);
     cc_cache_relist(pass->controller->options.hibernations);
-    if (pass->controller->options.snapshots)
-        cc_cache_relist(pass->controller->options.snapshots);
+    cc_cache_relist(pass->controller->options.snapshots);
 }
 
 void op_pass_replace_set(struct op_pass *pass, const struct cc_cocoonset *newer) {

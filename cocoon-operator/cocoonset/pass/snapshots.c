@@ -47,21 +47,15 @@ CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, c
 }
 
 void op_snapshots_watch(struct op_cocoonset *controller) {
-    if (!controller->options.snapshots)
-        return;
     controller->snapshots_by_set = cc_cache_add_index(controller->options.snapshots, index_by_set);
     controller->sets_by_snapshot = cc_cache_add_index(controller->options.sets, op_index_by_awaited_snapshot);
     cc_cache_add_handler(controller->options.snapshots, on_snapshot, controller);
 }
 
-bool op_snapshots_are_on(const struct op_pass *pass) {
-    return pass->controller->options.snapshots && op_pass_registry(pass);
-}
-
 void op_snapshots_list(struct op_pass *pass) {
     const struct op_cocoonset *controller = pass->controller;
     cc_object_list_done(&pass->snapshots);
-    if (op_snapshots_are_on(pass) && cc_cache_count(controller->options.snapshots) > 0)
+    if (op_pass_registry(pass) && cc_cache_count(controller->options.snapshots) > 0)
         cc_cache_by_index(controller->options.snapshots, controller->snapshots_by_set,
                           cc_object_key(&pass->set->base.meta, &pass->arena), &pass->snapshots);
 }
@@ -92,8 +86,7 @@ int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struc
 }
 
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name) {
-    const struct cc_cache *cache = pass->controller->options.snapshots;
-    return cache ? cc_cocoonsnapshot_of(cc_cache_get(cache, op_pass_namespace(pass), name)) : NULL;
+    return cc_cocoonsnapshot_of(cc_cache_get(pass->controller->options.snapshots, op_pass_namespace(pass), name));
 }
 
 void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot) {

@@ -9,8 +9,6 @@
 
 /* Adds the indexes and the watch handler, before the caches start. */
 void op_snapshots_watch(struct op_cocoonset *controller);
-/* The cluster has the CRD and a registry. */
-bool op_snapshots_are_on(const struct op_pass *pass);
 /* Fills pass->snapshots from the cache with those that were taken of the set or of its pods. */
 void op_snapshots_list(struct op_pass *pass);
 /* Those of that kind, from the API server. The caller releases the list. */

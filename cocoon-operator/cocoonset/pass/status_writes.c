@@ -14,51 +14,6 @@
 #include "plan/status.h"
 #include "pods/failures.h"
 
-#define HISTORY_MEMBERS ((unsigned)OP_STATUS_GUESTS | (unsigned)OP_STATUS_LOSSES)
-
-/* An API server whose CRD is older than this program drops members that it does not know. Say so once and do not send
- * the same status again and again (F28). */
-static void note_dropped_members(struct op_pass *pass, unsigned dropped) {
-    struct op_cocoonset *controller = pass->controller;
-    unsigned answered = op_status_members(&pass->set->status);
-    unsigned news = dropped & ~controller->dropped_status_members;
-    controller->dropped_status_members = (controller->dropped_status_members | dropped) & ~answered;
-    if (news != 0)
-        cc_log_warn("the API server drops fields of the CocoonSet status: its CustomResourceDefinition "
-                    "cocoonsets.cocoonset.cocoonstack.io is older than this operator",
-                    CC_KV("members", op_status_member_names(news, &pass->arena)));
-}
-
-const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass) {
-    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
-    if (!notes || !notes->pruned)
-        return &pass->set->status;
-    op_pass_retire(pass, cc_object_ref(&notes->pruned->base));
-    return &notes->pruned->status;
-}
-
-/* Without this copy every reconcile against an older CRD would find the same loss again, and report it. */
-static void remember_pruned_history(struct op_pass *pass, const struct cc_cocoonset_status *sent, bool dropped) {
-    struct op_notes *all = &pass->controller->notes;
-    struct op_set_notes *notes = dropped ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
-    if (!notes)
-        return;
-    if (notes->pruned)
-        op_pass_retire(pass, &notes->pruned->base);
-    notes->pruned = NULL;
-    if (!dropped)
-        return;
-    struct cc_cocoonset_status history = {.guests = sent->guests,
-                                          .guest_count = sent->guest_count,
-                                          .losses = sent->losses,
-                                          .loss_count = sent->loss_count};
-    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "name", op_pass_set_name(pass),
-                                                          "status", cc_cocoonset_status_encode(&history));
-    struct cc_object *copy = NULL;
-    if (cc_cocoonset_resource.decode(json, &copy, NULL) == 0)
-        notes->pruned = cc_cocoonset_of(copy);
-}
-
 static void add_guests(struct op_pass *pass, struct cc_cocoonset_status *status) {
     op_guests_refresh(&pass->guests, pass->set, &pass->pods, &pass->arena);
     status->guests = pass->guests.items;
@@ -66,18 +21,10 @@ static void add_guests(struct op_pass *pass, struct cc_cocoonset_status *status)
 }
 
 /* A write whose response brings a new spec has taken effect all the same. */
-CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, const struct cc_cocoonset_status *wanted,
-                                 struct cc_err *err) {
+CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, struct cc_err *err) {
     const struct cc_cocoonset *before = pass->set;
     int rc = op_pass_patch_set(pass, "status", patch, err);
     pass->written.has_status_failed = pass->set == before;
-    if (!pass->written.has_status_failed) {
-        /* A field that the patch did not carry may be absent because the previous leader has just removed it. */
-        unsigned dropped =
-            op_status_members(wanted) & op_status_members_of_patch(patch) & ~op_status_members(&pass->set->status);
-        note_dropped_members(pass, dropped);
-        remember_pruned_history(pass, wanted, dropped & HISTORY_MEMBERS);
-    }
     return rc == 0 ? 0 : cc_err_wrap(err, "write status");
 }
 
@@ -113,7 +60,7 @@ int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, s
     note_fresh_boots(pass, "fromSnapshot", &pass->set->origin_status, patch);
     note_fresh_boots(pass, "restore", &pass->set->restore_status, patch);
     cc_json_set_new(patch, "metadata", json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
-    int rc = send_status(pass, patch, &wanted, err);
+    int rc = send_status(pass, patch, err);
     return pass->written.has_status_failed ? rc : 0;
 }
 
@@ -140,14 +87,9 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
         op_status_explain(&wanted, OP_REASON_REGISTRY_REQUIRED, pass->refusal, false, &pass->arena);
     else if (pass->wait_reason)
         op_status_explain(&wanted, pass->wait_reason, pass->wait_message, true, &pass->arena);
-    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))
+    if (cc_cocoonset_status_equal(present, &wanted))
         return 0;
     /* The guests cost no write of their own: a VM that comes or goes changes the list of agents or toolboxes too. */
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
-    wanted.guests = history->guests;
-    wanted.guest_count = history->guest_count;
-    wanted.losses = history->losses;
-    wanted.loss_count = history->loss_count;
     if (pass->guests.items) {
         op_guests_drop_former(&pass->guests, pass->set, &pass->pods);
         add_guests(pass, &wanted);
@@ -157,13 +99,13 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
         return 0;
     /* A status that this cache lacks may list an earlier guest of that pod, and a spec that it lacks may ask again for
      * a guest that is dropped. Either loss would go unreported. */
-    if (has_new_guest(history, &wanted) || wanted.guest_count < history->guest_count)
+    if (has_new_guest(present, &wanted) || wanted.guest_count < present->guest_count)
         cc_json_set_new(patch, "metadata",
                         json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
     const char *before = present->phase;
     const char *undelivered = op_environment_warning(present, &wanted);
     const struct cc_condition *network = op_network_changed_condition(present, &wanted);
-    int rc = send_status(pass, patch, &wanted, err);
+    int rc = send_status(pass, patch, err);
     if (rc == 0 && network)
         op_warn_of_network(pass, network);
     if (rc == 0 && undelivered)

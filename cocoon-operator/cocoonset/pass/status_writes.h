@@ -6,9 +6,6 @@
 
 /* Computes the status and writes what changed; nothing when the spec was edited meanwhile. phase NULL = derived. */
 CC_YIELDS CC_MUST_USE int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err *err);
-/* Where the set's guests and losses are: its status, or memory while an older CRD prunes them. Valid until the pass
- * ends. */
-const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass);
 /* Writes pass->guests and these losses, and the reason StateLost if one of pass->new_losses undoes a fork or rollback.
  * CONFLICT when the set has changed since it was read: what a stale cache shows is no ground for a report. Does not end
  * the pass over a new spec. */

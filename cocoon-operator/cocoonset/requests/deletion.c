@@ -356,7 +356,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     bool is_final = !may_get_pod && !op_late_copies_are_pending(pass);
     rc = repair_tags(pass, &names, err);
     /* Only a guest that has been hibernated has a pin. */
-    if (rc == 0 && op_snapshots_are_on(pass) && json_object_size(pass->memories.entries) > 0)
+    if (rc == 0 && op_pass_registry(pass) && json_object_size(pass->memories.entries) > 0)
         rc = op_has_pending_copy(pass->controller->options.kube, op_pass_namespace(pass), &names, &is_copying, err);
     if (is_copying) {
         ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;

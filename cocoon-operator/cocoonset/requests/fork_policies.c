@@ -114,9 +114,7 @@ int op_fork_check_policies(struct op_pass *pass, const struct op_seeds *seeds, s
     int rc = cc_kube_list(pass->controller->options.kube, &policies, add_policy, NULL, &survey, NULL, err);
     const char *warning = describe(pass, &survey.left, is_fork);
 
-    if (rc != 0 && err->status == 403)
-        warning = "the NetworkPolicies of the source were not checked; give the operator the right to list them";
-    else if (rc != 0 && rc != CC_NOT_FOUND)
+    if (rc != 0)
         return rc;
     if (warning)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POLICY_NOT_INHERITED, "%s", warning);

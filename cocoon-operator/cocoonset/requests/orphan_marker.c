@@ -21,7 +21,6 @@ static struct cc_kube_ref marker_ref(struct op_pass *pass) {
 int op_orphan_marker_ensure(struct op_pass *pass, struct cc_err *err) {
     struct cc_kube_ref ref = marker_ref(pass);
     struct cc_err failure = {0};
-    /* The right to read the cluster's id came with the right to create markers. */
     if (!pass->controller->options.cluster_id || cc_text_equal(op_pass_set_annotation(pass, KEY_MARKER), ref.name))
         return 0;
     json_t *marker cc_cleanup(cc_json_decref_p) =

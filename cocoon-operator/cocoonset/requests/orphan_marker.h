@@ -6,7 +6,7 @@
 
 #include "cocoonset/pass/pass.h"
 
-/* Creates the marker, once for each set. An operator without the right to do so logs that and succeeds. */
+/* Creates the marker, once for each set. A refusal, as by a quota, gives a Warning and no error. */
 CC_YIELDS CC_MUST_USE int op_orphan_marker_ensure(struct op_pass *pass, struct cc_err *err);
 /* Makes no request for a set that has no marker. */
 CC_YIELDS CC_MUST_USE int op_orphan_marker_is_orphaned(struct op_pass *pass, bool *ret, struct cc_err *err);

@@ -315,7 +315,7 @@ CC_YIELDS static int stop(struct step *step, struct cc_err *err) {
  * has been reported. */
 CC_YIELDS static int finish(struct step *step, const char *failure, struct cc_err *err) {
     struct op_pass *pass = step->pass;
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct cc_cocoonset_status *history = &pass->set->status;
     const struct cc_loss_status *known = op_loss_find(history->losses, history->loss_count, step->pod_name);
     const char *kept, *files = step->next.is_synced ? "kept its files"
                                                     : "booted as after a power cut, so its latest writes may be lost";

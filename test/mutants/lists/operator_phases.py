@@ -46,7 +46,7 @@ MUTANTS = [
         "name": "status-written-every-pass",
         "scenario": "hibernation",
         "why": "a settled set is never quiet",
-        "edits": [(OP + "pass/status_writes.c", "    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))\n        return 0;\n", ""),
+        "edits": [(OP + "pass/status_writes.c", "    if (cc_cocoonset_status_equal(present, &wanted))\n        return 0;\n", ""),
                   (OP + "pass/status_writes.c", "    if (!patch)\n        return 0;\n    /* A status that",
                    "    if (!patch)\n        return op_pass_annotate_set(pass, \"sim/again\", cc_arena_printf(&pass->arena, \"%lld\", "
                    "(long long)cc_now_wall().ns), err);\n    /* A status that")],

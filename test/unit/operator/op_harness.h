@@ -57,7 +57,6 @@ struct op_test {
     struct cc_memory_registry *store;
     struct cc_registry registry;
     bool has_registry;
-    bool has_snapshots; /* the next op_start_operator finds the CocoonSnapshot CRD */
     struct cc_cache *sets, *pods, *hibernations, *snapshots;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
@@ -89,7 +88,7 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
     t->sets = op_new_cache(t, &cc_cocoonset_resource);
     t->pods = op_new_cache(t, &cc_pod_resource);
     t->hibernations = op_new_cache(t, &cc_cocoonhibernation_resource);
-    t->snapshots = t->has_snapshots ? op_new_cache(t, &cc_cocoonsnapshot_resource) : NULL;
+    t->snapshots = op_new_cache(t, &cc_cocoonsnapshot_resource);
     op_vm_locks_init(&t->vm_locks);
     struct op_cocoonset_options options = {.kube = &t->kube,
                                            .snapshots = t->snapshots,
@@ -116,9 +115,9 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
                                                  .workers = 4};
     t->hibernation = op_hibernation_new(cc_loop_current(), &hibernation);
     struct cc_cache *caches[] = {t->sets, t->pods, t->hibernations, t->snapshots};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++)
         cc_cache_start(caches[i]);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++)
         ck_assert_int_eq(cc_cache_wait_synced(caches[i], NULL), 0);
 }
 

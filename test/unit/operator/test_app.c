@@ -24,6 +24,7 @@
 #include "http/client.h"
 #include "http/server.h"
 #include "obs/log.h"
+#include "requirements/crds.h"
 #include "support/vectors.h"
 
 static char folder[64];
@@ -214,10 +215,12 @@ struct scene {
     int early_refusals; /* so many requests get 403, as from a server that is starting */
     bool was_id_read;
     bool lists_fail, pod_watch_fails;
-    const char *refused_path; /* the end of it; NULL = all kinds are served */
-    int refused_status, refused_requests;
-    int ready_before, ready_after; /* status of /readyz: before and after the lists were answered */
-    char *lease;                   /* what the server has, when it grants it */
+    const char *denied_resource; /* the authorizer allows all others */
+    const char *missing_crd;
+    void (*edit_version)(json_t *version); /* changes what the server has of the CocoonSet CRD */
+    int crd_failures;                      /* so many reads of a CRD get 503 */
+    int ready_before, ready_after;         /* status of /readyz: before and after the lists were answered */
+    char *lease;                           /* what the server has, when it grants it */
     bool grants_lease;
     struct cc_buf events; /* one a line */
 };
@@ -240,6 +243,35 @@ static void answer_lease(struct scene *scene, const struct cc_http_server_reques
         json_decref(lease);
     }
     cc_buf_puts(&response->body, scene->lease);
+}
+
+static void answer_review(const struct scene *scene, const struct cc_http_server_request *request,
+                          struct cc_http_server_response *response) {
+    json_t *review = json_loadb(request->body, request->body_bytes, 0, NULL);
+    const char *resource = cc_json_text(cc_json_path(review, "spec", "resourceAttributes", NULL), "resource");
+
+    response->status = 201;
+    cc_buf_printf(&response->body, "{\"kind\":\"SelfSubjectAccessReview\",\"status\":{\"allowed\":%s}}",
+                  cc_text_equal(resource, scene->denied_resource) ? "false" : "true");
+    json_decref(review);
+}
+
+static void answer_crd(struct scene *scene, const char *name, struct cc_http_server_response *response) {
+    response->status = scene->crd_failures-- > 0 ? 503 : 404;
+    for (size_t i = 0; i < OP_CRD_COUNT && response->status == 404 && !cc_text_equal(name, scene->missing_crd); i++) {
+        json_t *crd cc_cleanup(cc_json_decref_p) = NULL;
+
+        ck_assert_int_eq(op_crd_built_in(i, &crd, NULL), 0);
+        if (!cc_text_equal(cc_json_text(cc_json_member(crd, "metadata"), "name"), name))
+            continue;
+        if (scene->edit_version && cc_text_starts_with(name, "cocoonsets."))
+            scene->edit_version(json_array_get(cc_json_path(crd, "spec", "versions", NULL), 0));
+        char *text cc_cleanup(cc_free_p) = cc_json_dump(crd);
+        response->status = 200;
+        cc_buf_puts(&response->body, text);
+    }
+    if (response->status == 404)
+        cc_buf_puts(&response->body, "{\"kind\":\"Status\",\"code\":404,\"reason\":\"NotFound\"}");
 }
 
 CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *request,
@@ -270,9 +302,12 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         cc_buf_puts(&response->body, request->body);
         return;
     }
-    if (scene->refused_path && cc_text_ends_with(request->path, scene->refused_path)) {
-        scene->refused_requests++;
-        response->status = scene->refused_status;
+    if (cc_text_ends_with(request->path, "/selfsubjectaccessreviews")) {
+        answer_review(scene, request, response);
+        return;
+    }
+    if (cc_text_contains(request->path, "/customresourcedefinitions/")) {
+        answer_crd(scene, strrchr(request->path, '/') + 1, response);
         return;
     }
     if (cc_text_contains(request->query, "watch=")) {
@@ -292,6 +327,7 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
                        : cc_text_ends_with(request->path, "/cocoonhibernations") ? "CocoonHibernationList"
                        : cc_text_ends_with(request->path, "/cocoonsnapshots")    ? "CocoonSnapshotList"
                        : cc_text_ends_with(request->path, "/namespaces")         ? "NamespaceList"
+                       : cc_text_ends_with(request->path, "/nodes")              ? "NodeList"
                        : cc_text_ends_with(request->path, "/cocoonpools")        ? "CocoonPoolList"
                        : cc_text_ends_with(request->path, "/cocoonclaims")       ? "CocoonClaimList"
                                                                                  : "CocoonSetList";
@@ -416,12 +452,13 @@ CC_YIELDS static void watch_readiness(void *arg) {
     cc_http_server_free(scene->api);
 }
 
-static void run_without_lease(struct scene *scene, cc_fiber_fn watch) {
+static int run_without_lease(struct scene *scene, cc_fiber_fn watch) {
     cc_signal_setup();
     cc_log_set_level(CC_LOG_ERROR);
     scene->loop = cc_loop_new();
     scene->api = cc_http_server_new(scene->loop, NULL);
     cc_http_server_route(scene->api, NULL, "/", answer, scene);
+    cc_http_server_route(scene->api, "POST", "/", answer, scene);
     ck_assert_int_eq(cc_http_server_listen(scene->api, "127.0.0.1:0", NULL), 0);
     scene->kubeconfig = write_kubeconfig(cc_http_server_port(scene->api));
     snprintf(scene->health, sizeof scene->health, "127.0.0.1:%d", free_port());
@@ -433,14 +470,15 @@ static void run_without_lease(struct scene *scene, cc_fiber_fn watch) {
                                          .registry = "none",
                                          .service_account_directory = folder};
     cc_fiber_detach(cc_fiber_start(scene->loop, "watch", watch, scene));
-    ck_assert_int_eq(op_app_run(scene->loop, &scene->options), 0);
+    int code = op_app_run(scene->loop, &scene->options);
     cc_loop_free(scene->loop);
     cc_work_shutdown();
     free(scene->kubeconfig);
+    return code;
 }
 
 START_TEST(app__not_ready_but_alive_while_a_cache_cannot_sync) {
-    run_without_lease(&(struct scene){.pod_watch_fails = true}, watch_readiness);
+    ck_assert_int_eq(run_without_lease(&(struct scene){.pod_watch_fails = true}, watch_readiness), 0);
 }
 END_TEST
 
@@ -455,21 +493,79 @@ CC_YIELDS static void watch_until_ready(void *arg) {
     cc_http_server_free(scene->api);
 }
 
-/* An operator that is upgraded before its CRDs or its role still serves the sets. */
-START_TEST(app__ready_without_an_optional_crd_or_the_permission) {
-    static const char *const paths[] = {"/cocoonsnapshots", "/cocoonpools", "/cocoonclaims", "/namespaces"};
-    struct scene scene = {.refused_path = paths[_i / 2], .refused_status = _i % 2 == 0 ? 404 : 403};
+static json_t *fields_of_status(json_t *version) {
+    return cc_json_path(version, "schema", "openAPIV3Schema", "properties", "status", "properties", NULL);
+}
 
-    run_without_lease(&scene, watch_until_ready);
+static void drop_field_of_item(json_t *version) {
+    ck_assert_int_eq(
+        json_object_del(cc_json_path(fields_of_status(version), "guests", "items", "properties", NULL), "podName"), 0);
+}
+
+static void drop_scale(json_t *version) {
+    ck_assert_int_eq(json_object_del(json_object_get(version, "subresources"), "scale"), 0);
+}
+
+static void stop_serving(json_t *version) {
+    cc_json_set_new(version, "served", json_false());
+}
+
+static void make_newer(json_t *version) {
+    cc_json_set_new(fields_of_status(version), "novelty", json_pack("{s:s}", "type", "string"));
+    cc_json_set_text(json_object_get(fields_of_status(version), "phase"), "description", "Other words.");
+    cc_json_append_new(json_object_get(version, "additionalPrinterColumns"), json_pack("{s:s}", "name", "Novelty"));
+}
+
+static char start_failure[1024];
+
+static void note_start_failure(void *ctx CC_UNUSED, enum cc_log_level level CC_UNUSED, const char *message,
+                               const struct cc_log_field *fields, size_t count) {
+    if (cc_text_equal(message, "start failed") && count > 0)
+        snprintf(start_failure, sizeof start_failure, "%s", fields[0].value);
+}
+
+CC_YIELDS static void watch_until_failure(void *arg) {
+    for (int i = 0; i < 1000 && !*start_failure; i++)
+        ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    cc_http_server_free(((struct scene *)arg)->api);
+}
+
+START_TEST(app__exits_over_a_missing_right_or_an_outdated_crd) {
+    static const struct {
+        struct scene scene;
+        const char *message;
+    } rows[] = {
+        {{.denied_resource = "namespaces"},
+         "which allow: list namespaces, watch namespaces, get namespaces kube-system"},
+        {{.denied_resource = "pods"}, "get pods, list pods, watch pods, create pods, and 3 more"},
+        {{.missing_crd = "cocoonclaims.cocoonset.cocoonstack.io"},
+         "the CRD cocoonclaims.cocoonset.cocoonstack.io is missing; apply"},
+        {{.edit_version = drop_field_of_item}, "is outdated: it lacks the field status.guests.podName; apply"},
+        {{.edit_version = drop_scale}, "it lacks the subresource scale"},
+        {{.edit_version = stop_serving}, "it lacks the version v1"},
+    };
+    struct scene scene = rows[_i].scene;
+
+    *start_failure = '\0';
+    cc_log_set_sink(note_start_failure, NULL);
+    ck_assert_int_eq(run_without_lease(&scene, watch_until_failure), 1);
+    cc_log_set_sink(NULL, NULL);
+    ck_assert_msg(strstr(start_failure, rows[_i].message) != NULL, "%s", start_failure);
+}
+END_TEST
+
+START_TEST(app__starts_with_newer_crds_and_without_the_rights_of_unused_options) {
+    struct scene scene = {.edit_version = make_newer, .denied_resource = "podtemplates", .crd_failures = 1};
+
+    ck_assert_int_eq(run_without_lease(&scene, watch_until_ready), 0);
     ck_assert_int_eq(scene.ready_after, 200);
-    ck_assert_int_eq(scene.refused_requests, 1);
 }
 END_TEST
 
 START_TEST(app__waits_until_the_server_has_loaded_its_roles) {
     struct scene scene = {.early_refusals = 1};
 
-    run_without_lease(&scene, watch_until_ready);
+    ck_assert_int_eq(run_without_lease(&scene, watch_until_ready), 0);
     ck_assert_int_eq(scene.ready_after, 200);
     ck_assert(scene.was_id_read);
 }
@@ -546,7 +642,8 @@ int main(void) {
     tcase_add_test(tests, app__ready_once_synced_and_stops_cleanly);
     tcase_add_test(tests, app__not_ready_but_alive_while_a_cache_cannot_sync);
     tcase_add_test(tests, app__waits_until_the_server_has_loaded_its_roles);
-    tcase_add_loop_test(tests, app__ready_without_an_optional_crd_or_the_permission, 0, 8);
+    tcase_add_loop_test(tests, app__exits_over_a_missing_right_or_an_outdated_crd, 0, 6);
+    tcase_add_test(tests, app__starts_with_newer_crds_and_without_the_rights_of_unused_options);
     tcase_add_test(tests, app__leads_and_says_so);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

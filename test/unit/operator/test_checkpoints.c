@@ -29,7 +29,6 @@ static void a_lower_number_never_follows(void *arg CC_UNUSED) {
 
     op_test_begin(&t, true);
     op_stop_operator(&t);
-    t.has_snapshots = true;
     op_start_operator(&t);
     op_put_set(&t, 1, SPEC, NULL);
     op_put_agent(&t, 0, P_LIVE);
@@ -58,7 +57,6 @@ static void the_first_after_a_reboot_is_new(void *arg CC_UNUSED) {
 
         op_test_begin(&t, true);
         op_stop_operator(&t);
-        t.has_snapshots = true;
         op_start_operator(&t);
         op_put_set(&t, 1, SPEC, NULL);
         op_put_agent(&t, 0, P_LIVE);
@@ -105,7 +103,6 @@ static void the_newest_outlives_an_unsaved_guest(void *arg CC_UNUSED) {
 
         op_test_begin(&t, true);
         op_stop_operator(&t);
-        t.has_snapshots = true;
         op_start_operator(&t);
         op_put_set(&t, 1, rows[i].spec, NULL);
         put_ready_checkpoint(&t, 1, "2026-01-01T00:00:00Z");
@@ -134,7 +131,6 @@ static void a_late_one_of_another_vm_displaces_none(void *arg CC_UNUSED) {
 
     op_test_begin(&t, true);
     op_stop_operator(&t);
-    t.has_snapshots = true;
     op_start_operator(&t);
     op_put_set(&t, 1, SPEC, NULL);
     op_put_agent(&t, 0, P_LIVE);
@@ -161,7 +157,6 @@ static void lose_vm_then_mark_pod(bool stays_ready) {
 
     op_test_begin(&t, true);
     op_stop_operator(&t);
-    t.has_snapshots = true;
     op_start_operator(&t);
     op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
     op_put_agent(&t, 0, P_RUNS);
@@ -245,7 +240,6 @@ static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
 
         op_test_begin(&t, true);
         op_stop_operator(&t);
-        t.has_snapshots = true;
         op_start_operator(&t);
         struct cc_cache *nodes = t.controller->options.virtual_nodes = op_new_cache(&t, &cc_node_resource);
         char *loss cc_cleanup(cc_free_p) = cc_xasprintf(

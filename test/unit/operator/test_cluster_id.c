@@ -1,4 +1,4 @@
-/* The cluster id: read from kube-system, retried, or unknown where the operator may not read it. */
+/* The cluster id: read from kube-system, and retried until the deadline. */
 #include "cluster_id.h"
 
 #include <check.h>
@@ -18,7 +18,7 @@ static const struct row rows[] = {
     {{.kind = FAKE_KUBE_STATUS, .status = 503, .count = 2}, 0, "c-1", 3},
     {{.kind = FAKE_KUBE_STATUS, .status = 401}, 0, "c-1", 2},
     {{.kind = FAKE_KUBE_STATUS, .status = 404}, 0, "c-1", 2},
-    {{.kind = FAKE_KUBE_STATUS, .status = 403}, 0, NULL, 1},
+    {{.kind = FAKE_KUBE_STATUS, .status = 403}, 0, "c-1", 2},
     {{.kind = FAKE_KUBE_REFUSE, .count = -1}, CC_TIMEOUT, NULL, 0},
 };
 
@@ -43,7 +43,7 @@ static void read_id(void *arg) {
     fake_kube_free(api);
 }
 
-START_TEST(cluster_id__only_a_403_ends_the_attempts) {
+START_TEST(cluster_id__every_error_is_retried) {
     struct row row = rows[_i];
     cc_test_run_virtual(read_id, &row);
 }
@@ -53,7 +53,7 @@ int main(void) {
     Suite *suite = suite_create("cluster id");
     TCase *tests = tcase_create("all");
 
-    tcase_add_loop_test(tests, cluster_id__only_a_403_ends_the_attempts, 0, (int)CC_ARRAY_LENGTH(rows));
+    tcase_add_loop_test(tests, cluster_id__every_error_is_retried, 0, (int)CC_ARRAY_LENGTH(rows));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

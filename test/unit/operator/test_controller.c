@@ -1,4 +1,4 @@
-/* The pass skeleton and the watches: contract/03 B, steps 1 to 5 and 14, part E; F01, F03, F07, F28. */
+/* The pass skeleton and the watches: contract/03 B, steps 1 to 5 and 14, part E; F01, F03, F07. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
@@ -328,106 +328,8 @@ START_TEST(controller__a_set_without_a_spec) {
 }
 END_TEST
 
-/* F28: a CRD without status.toolboxes drops that member from every answer. */
-struct warnings {
-    int count;
-    char members[64];
-};
-
-static void note_warning(void *ctx, enum cc_log_level level, const char *message, const struct cc_log_field *fields,
-                         size_t count) {
-    struct warnings *warnings = ctx;
-
-    (void)message;
-    for (size_t i = 0; level == CC_LOG_WARN && i < count; i++)
-        if (cc_text_equal(fields[i].key, "members")) {
-            warnings->count++;
-            snprintf(warnings->members, sizeof warnings->members, "%s", fields[i].value);
-        }
-}
-
-/* A transport whose server prunes: answers to status patches lack the toolboxes, and so does what is stored. */
-struct pruner {
-    struct op_test *t;
-    struct cc_kube_transport inner;
-    char *body; /* of the open exchange, when it was pruned */
-    size_t at;
-};
-
-CC_YIELDS static int prune_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
-                                struct cc_err *err) {
-    struct pruner *pruner = ctx;
-    int rc = pruner->inner.ops->open(pruner->inner.ctx, exchange, ret, err);
-
-    if (rc != 0 || !cc_text_equal(exchange->method, "PATCH") || !cc_text_contains(exchange->path, "/status"))
-        return rc;
-    json_t *set = op_copy(pruner->t, "cocoonsets", "demo");
-    json_object_del(json_object_get(set, "status"), "toolboxes");
-    fake_kube_put(pruner->t->api, set);
-    json_decref(set);
-    set = op_copy(pruner->t, "cocoonsets", "demo");
-    free(pruner->body);
-    pruner->body = cc_json_dump(set);
-    pruner->at = 0;
-    json_decref(set);
-    return 0;
-}
-
-CC_YIELDS static int prune_read(void *ctx, void *stream, void *bytes, size_t capacity, size_t *ret_count,
-                                struct cc_err *err) {
-    struct pruner *pruner = ctx;
-
-    if (!pruner->body)
-        return pruner->inner.ops->read(pruner->inner.ctx, stream, bytes, capacity, ret_count, err);
-    size_t left = strlen(pruner->body) - pruner->at;
-    *ret_count = left < capacity ? left : capacity;
-    memcpy(bytes, pruner->body + pruner->at, *ret_count);
-    pruner->at += *ret_count;
-    return 0;
-}
-
-static void prune_close(void *ctx, void *stream) {
-    struct pruner *pruner = ctx;
-
-    free(pruner->body);
-    pruner->body = NULL;
-    pruner->inner.ops->close(pruner->inner.ctx, stream);
-}
-
-static const struct cc_kube_transport_ops prune_ops = {.open = prune_open, .read = prune_read, .close = prune_close};
-
-static void an_older_crd_is_not_fought(void *arg) {
-    struct op_test t;
-    struct warnings warnings = {0};
-
-    (void)arg;
-    op_test_begin(&t, true);
-    struct pruner pruner = {.t = &t, .inner = t.kube.transport};
-    t.kube.transport = (struct cc_kube_transport){.ops = &prune_ops, .ctx = &pruner};
-    cc_log_set_level(CC_LOG_WARN);
-    cc_log_set_sink(note_warning, &warnings);
-    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'},'toolboxes':[{'name':'tb','image':'" IMG "'}]}", NULL);
-    op_put_agent(&t, 0, P_RUNS);
-    op_put_toolbox(&t, 0, P_RUNS);
-    for (int i = 0; i < 10; i++)
-        ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_uint_le(fake_kube_requests(t.api, "PATCH", "/status"), 2);
-    ck_assert_int_eq(warnings.count, 1);
-    ck_assert_str_eq(warnings.members, "toolboxes");
-    ck_assert_str_eq(op_phase(&t), "Running");
-    /* What else changes is still written. */
-    op_put_toolbox(&t, 0, 0);
-    ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_str_eq(op_phase(&t), "Scaling");
-    ck_assert_int_eq(warnings.count, 1);
-    cc_log_set_sink(NULL, NULL);
-    op_test_end(&t);
-}
-
-START_TEST(controller__an_older_crd_is_not_fought) {
-    cc_test_run_virtual(an_older_crd_is_not_fought, NULL);
-}
-END_TEST
+static void drop_line(void *ctx CC_UNUSED, enum cc_log_level level CC_UNUSED, const char *message CC_UNUSED,
+                      const struct cc_log_field *fields CC_UNUSED, size_t count CC_UNUSED) {}
 
 /* --- with workers
  * ------------------------------------------------------------------------------------------------------ */
@@ -548,7 +450,7 @@ static void a_terminating_namespace(void *arg) {
 
     (void)arg;
     op_test_begin(&t, true);
-    cc_log_set_sink(note_warning, &(struct warnings){0});
+    cc_log_set_sink(drop_line, NULL);
     put_named_set(&t, "demo", SPEC);
     op_put_agent(&t, 0, P_RUNS);
     op_put_tag(&t, VM_M, "hibernate", IMG);
@@ -611,7 +513,7 @@ static void a_silent_registry(void *arg) {
 
     (void)arg;
     op_test_begin(&t, true);
-    cc_log_set_sink(note_warning, &(struct warnings){0});
+    cc_log_set_sink(drop_line, NULL);
     cc_memory_registry_set_hook(t.store, hang_for_all_but_e, &t);
     for (size_t i = 0; i < 4; i++) {
         put_named_set(&t, names[i], "{'suspend':true,'agent':{'image':'" IMG "'}}");
@@ -722,7 +624,7 @@ OP_SUITE_MAIN("operator controller", controller__a_missing_set_is_done, controll
               controller__pods_ahead_of_the_cache, controller__flags_are_removed,
               controller__a_settled_pass_calls_nobody, controller__the_clock_writes_no_status,
               controller__hibernations_are_listed_at_most_once, controller__no_status_for_a_spec_unseen,
-              controller__a_set_without_a_spec, controller__an_older_crd_is_not_fought,
-              controller__sets_do_not_block_one_another, controller__events_drive_the_loop,
-              controller__a_settled_wake_lets_the_migration_begin, controller__a_terminating_namespace,
-              controller__a_silent_registry, controller__a_replaced_object, controller__a_quota_that_is_used_up)
+              controller__a_set_without_a_spec, controller__sets_do_not_block_one_another,
+              controller__events_drive_the_loop, controller__a_settled_wake_lets_the_migration_begin,
+              controller__a_terminating_namespace, controller__a_silent_registry, controller__a_replaced_object,
+              controller__a_quota_that_is_used_up)

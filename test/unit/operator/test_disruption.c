@@ -125,7 +125,7 @@ static void node_of_a_local_snapshot_outlives_a_stale_cache(void *arg) {
     op_test_end(&t);
 }
 
-static void field_removed_by_another_leader_is_not_taken_for_an_old_crd(void *arg) {
+static void status_that_another_leader_changed_is_written_again(void *arg) {
     struct op_test t;
     (void)arg;
     begin_running(&t, true, SPEC(""));
@@ -138,7 +138,6 @@ static void field_removed_by_another_leader_is_not_taken_for_an_old_crd(void *ar
     op_put(&t, set);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo/status"), 2); /* one conflict */
-    ck_assert_uint_eq(t.controller->dropped_status_members, 0);
     fake_kube_hold_watches(t.api, false);
     op_test_end(&t);
 }
@@ -395,12 +394,12 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_record_not_to_be_overwritten();
     expect_list_of_saved_pods("node-a", 0, true, true);
     expect_list_of_saved_pods("node-b", 0, true, false);
-    expect_list_of_saved_pods("node-a", 403, true, false);
+    expect_list_of_saved_pods("node-a", 403, false, false);
     expect_list_of_saved_pods("node-a", 500, false, false);
     expect_no_guest_of_a_pod_that_only_the_cache_has();
     expect_starting_pod_to_be_searched("ns", 0, true, true);
     expect_starting_pod_to_be_searched("ns2", 0, true, false);
-    expect_starting_pod_to_be_searched("ns", 403, true, false);
+    expect_starting_pod_to_be_searched("ns", 403, false, false);
     expect_starting_pod_to_be_searched("ns", 500, false, false);
     expect_seen_end_of_a_starting_pod_to_be_quiet();
     expect_refused_starting_pods_to_be_reported();
@@ -780,7 +779,7 @@ static void (*const CASES[])(void *) = {
     eviction_that_no_operator_saw_is_no_loss,
     loss_during_an_unseen_eviction_is_reported,
     node_of_a_local_snapshot_outlives_a_stale_cache,
-    field_removed_by_another_leader_is_not_taken_for_an_old_crd,
+    status_that_another_leader_changed_is_written_again,
     edit_right_after_a_migration_replaces_the_pod,
     eviction_without_a_registry_returns_to_the_node,
     deletion_without_a_registry_outlasts_a_late_create,

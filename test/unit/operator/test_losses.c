@@ -422,67 +422,6 @@ static void a_stale_pod_is_no_replacement(void *arg) {
     op_test_end(&t);
 }
 
-/* --- a CRD without the two fields --------------------------------------------------------------------------------- */
-
-CC_YIELDS static int pruning_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
-                                  struct cc_err *err) {
-    const struct cc_kube_transport *inner = ctx;
-    struct cc_kube_exchange pruned = *exchange;
-    json_t *body cc_cleanup(cc_json_decref_p) = NULL;
-    char *text cc_cleanup(cc_free_p) = NULL;
-
-    if (cc_text_contains(exchange->path, "/status")) {
-        ck_assert_int_eq(cc_json_parse(exchange->body, exchange->body_bytes, SIZE_MAX, &body, NULL), 0);
-        json_object_del(json_object_get(body, "status"), "guests");
-        json_object_del(json_object_get(body, "status"), "stateLosses");
-        pruned.body = text = cc_json_dump(body);
-        pruned.body_bytes = strlen(text);
-    }
-    return inner->ops->open(inner->ctx, &pruned, ret, err);
-}
-
-CC_YIELDS static int pruning_read(void *ctx, void *stream, void *bytes, size_t capacity, size_t *ret_count,
-                                  struct cc_err *err) {
-    const struct cc_kube_transport *inner = ctx;
-
-    return inner->ops->read(inner->ctx, stream, bytes, capacity, ret_count, err);
-}
-
-static void pruning_close(void *ctx, void *stream) {
-    const struct cc_kube_transport *inner = ctx;
-
-    inner->ops->close(inner->ctx, stream);
-}
-
-static void an_older_crd_causes_no_loop(void *arg) {
-    static const struct cc_kube_transport_ops ops = {
-        .open = pruning_open, .read = pruning_read, .close = pruning_close};
-    struct op_test t;
-
-    (void)arg;
-    op_test_begin(&t, true);
-    struct cc_kube_transport inner = t.kube.transport;
-    t.kube.transport = (struct cc_kube_transport){.ops = &ops, .ctx = &inner};
-    op_put_set(&t, 1, SPEC, NULL);
-    op_put_agent(&t, 0, P_RUNS);
-    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMStopped", T1));
-    reconcile(&t, 10);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/status"), 2);
-    ck_assert_int_eq(op_count_events(&t, LOST), 1);
-    op_drop_pod(&t, "demo-0");
-    reconcile(&t, 10);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/status"), 4);
-    ck_assert_int_eq(op_count_events(&t, LOST), 2);
-    ck_assert_uint_eq(stored(&t), 0);
-    /* Once the CRD is upgraded, the next write stores what was remembered. */
-    t.kube.transport = inner;
-    op_set_state(&t, "demo-0", P_RUNS, 1);
-    reconcile(&t, 2);
-    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "PodReplaced");
-    ck_assert_int_eq(op_count_events(&t, LOST), 2);
-    op_test_end(&t);
-}
-
 static void a_tag_that_the_node_pushed_for_a_vanished_vm_is_reclaimed(void *arg) {
     struct op_test t;
 
@@ -661,7 +600,6 @@ static void (*const cases[])(void *) = {
     a_late_report_does_not_cover_the_next_vm,
     a_step_names_the_cause,
     a_stale_pod_is_no_replacement,
-    an_older_crd_causes_no_loop,
     a_tag_that_the_node_pushed_for_a_vanished_vm_is_reclaimed,
     a_late_watch_does_not_hide_a_resume,
     a_stale_status_hides_no_loss,

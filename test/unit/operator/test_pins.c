@@ -14,7 +14,6 @@ static struct op_test t;
 static struct cc_arena arena;
 
 static void start(void) {
-    t.has_snapshots = true;
     op_start_operator(&t);
     t.controller->options.cluster_id = "here";
     t.controller->options.discard_retention_s = 3600;

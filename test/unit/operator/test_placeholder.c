@@ -249,6 +249,7 @@ static void play(void *arg) {
     t.events = cc_event_recorder_new(cc_loop_current(), &t.kube, "test", "");
     cc_event_recorder_set_tap(t.events, on_event, NULL);
     fake_kube_add_resource(t.api, "v1", "PodTemplate", "podtemplates", true);
+    fake_kube_add_resource(t.api, "policy/v1", "PodDisruptionBudget", "poddisruptionbudgets", true);
     fake_kube_put_text(t.api, "{'apiVersion':'v1','kind':'PodTemplate','metadata':{'namespace':'sys','name':'p',"
                               "'labels':{'" OP_KEY_PLACEHOLDER "':'default'}},'template':{'spec':{" SMALL "}}}");
     fake_kube_put_text(t.api, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'h'}}");

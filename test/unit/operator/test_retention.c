@@ -41,7 +41,7 @@ static void end_deletion(struct op_test *t, int64_t then_s) {
 }
 
 static void collect(struct op_test *t, bool keeps_tag, size_t records) {
-    cc_ignore(op_collect(&(struct op_collector){policy, &t->kube, &t->registry, true}, &t->err), "the effects count");
+    cc_ignore(op_collect(&(struct op_collector){policy, &t->kube, &t->registry}, &t->err), "the effects count");
     ck_assert_int_eq(op_has_tag(t, VM_M, "latest"), keeps_tag);
     ck_assert_uint_eq(fake_kube_count(t->api, "configmaps"), records);
 }

@@ -20,7 +20,6 @@ static int capture(struct op_test *t) {
 static void begin(struct op_test *t) {
     op_test_begin(t, true);
     op_stop_operator(t);
-    t->has_snapshots = true;
     op_start_operator(t);
     op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
     op_put_agent(t, 0, P_RUNS);

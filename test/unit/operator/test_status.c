@@ -237,24 +237,6 @@ START_TEST(status__conditions_of_others_stay) {
 }
 END_TEST
 
-START_TEST(status__dropped_members_are_named_and_overlooked) {
-    struct scene s;
-
-    begin(&s, "{'agent':{'image':'i'},'toolboxes':[{'name':'tb','image':'t'}]}");
-    add(&s, "demo-tb", "toolbox", "tb", true, "");
-    compute(&s, NULL);
-    struct cc_cocoonset_status answered = s.status;
-    answered.toolbox_count = 0;
-    unsigned dropped = op_status_members(&s.status) & ~op_status_members(&answered);
-    ck_assert_str_eq(op_status_member_names(dropped, &s.arena), "toolboxes");
-    ck_assert(!cc_cocoonset_status_equal(&s.status, &answered));
-    ck_assert(op_status_equal_but(&s.status, &answered, dropped));
-    answered.ready_agents++;
-    ck_assert(!op_status_equal_but(&s.status, &answered, dropped));
-    end(&s);
-}
-END_TEST
-
 START_TEST(status__scale_counts_sub_agents) {
     struct scene s;
 
@@ -265,13 +247,6 @@ START_TEST(status__scale_counts_sub_agents) {
     compute(&s, NULL);
     ck_assert_int_eq(s.status.replicas, 2);
     ck_assert_str_eq(s.status.selector, "cocoonset.cocoonstack.io/name=demo,cocoonset.cocoonstack.io/role=sub-agent");
-    struct cc_cocoonset_status pruned = s.status;
-    pruned.replicas = 0;
-    pruned.selector = "";
-    unsigned dropped = op_status_members(&s.status) & ~op_status_members(&pruned);
-    ck_assert_str_eq(op_status_member_names(dropped, &s.arena), "replicas, selector");
-    ck_assert(!cc_cocoonset_status_equal(&s.status, &pruned));
-    ck_assert(op_status_equal_but(&s.status, &pruned, dropped));
     end(&s);
 }
 END_TEST
@@ -297,7 +272,6 @@ START_TEST(status__summary_has_the_real_size_and_the_newest_use) {
     extended.summary.end = (struct cc_wall){0};
     json_t *patch = cc_cocoonset_status_patch(&s.status, &extended);
     ck_assert(json_is_null(json_object_get(cc_json_path(patch, "status", "summary", NULL), "end")));
-    ck_assert(op_status_equal_but(&s.status, &extended, OP_STATUS_SUMMARY));
     json_decref(patch);
     end(&s);
 }
@@ -316,7 +290,6 @@ int main(void) {
     tcase_add_test(tests, status__same_inputs_give_an_equal_status_at_any_time);
     tcase_add_test(tests, status__pods_beyond_the_spec_still_count);
     tcase_add_test(tests, status__conditions_of_others_stay);
-    tcase_add_test(tests, status__dropped_members_are_named_and_overlooked);
     tcase_add_test(tests, status__scale_counts_sub_agents);
     tcase_add_test(tests, status__summary_has_the_real_size_and_the_newest_use);
     suite_add_tcase(suite, tests);

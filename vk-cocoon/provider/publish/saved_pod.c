@@ -3,7 +3,6 @@
 #include "api/node.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "kube/refusal.h"
 #include "meta/saved_pods.h"
 #include "obs/log.h"
 #include "provider/publish/patch.h"
@@ -59,5 +58,5 @@ bool vk_saved_pod_publish(struct vk_entry *entry) {
         cc_log_warn("saved guest not listed on the Node", CC_KV("uid", pod->base.meta.uid), CC_KV("error", err.msg));
     cc_pod_unref(pod);
     entry->is_listed_as_saved = rc == 0;
-    return rc == 0 || rc == CC_NOT_FOUND || cc_kube_lacks_right(entry->provider->options.kube, &err);
+    return rc == 0 || rc == CC_NOT_FOUND;
 }

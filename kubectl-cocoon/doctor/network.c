@@ -18,10 +18,8 @@ static bool has(const json_t *condition, const char *field, const char *value) {
 }
 
 static void report_node(struct kc_doctor *doctor, const char *name, const json_t *condition) {
-    const char *remedy =
-        "Enforce and spec.egress need the kernel modules nf_tables, "
-        "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release; with VK_NFT_BIN, also "
-        "that program (package nftables)";
+    const char *remedy = "Enforce and spec.egress need the kernel modules nf_tables, "
+                         "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release";
 
     if (has(condition, "reason", CC_GUEST_NETWORK_OFF))
         remedy = "set " MODE " to Enforce";

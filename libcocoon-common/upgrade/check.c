@@ -28,7 +28,8 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     int rc = cc_node_decode(json, &node, err);
 
     if (rc == 0)
-        cc_upgrade_add_node(ctx, cc_node_of(node));
+        cc_upgrade_add_node(ctx, cc_node_of(node),
+                            cc_json_text(cc_json_path(json, "status", "nodeInfo", NULL), "containerRuntimeVersion"));
     cc_object_unref(node);
     return rc;
 }

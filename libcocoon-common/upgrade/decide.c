@@ -8,17 +8,21 @@
 #include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
 #include "meta/host_loss.h"
+#include "meta/platform.h"
 
 #define FORMAT(...) cc_arena_printf(upgrade->arena, __VA_ARGS__)
+#define RUNTIME_SCHEME "cocoon://"
 #define CIDRS "node.guestNetwork.cidrs"
 
 struct refusal {
     const char *message, *remedy; /* NULL = none */
 };
 
-void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node) {
+void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node, const char *runtime_version) {
     struct cc_upgrade_nodes *nodes = &upgrade->nodes;
     const char *name = cc_arena_strdup(upgrade->arena, node->base.meta.name);
+    const char *runtime = cc_strmap_text(&node->base.meta.labels, CC_RUNTIME_LABEL);
+    bool has_qemu = cc_text_equal(runtime, CC_TRAIT_KVM) || cc_text_equal(runtime, CC_TRAIT_EMULATION);
     bool is_supported = cc_node_is_supported(node), has_firewall = false;
 
     for (size_t i = 0; i < node->condition_count; i++) {
@@ -32,6 +36,9 @@ void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node)
     cc_strlist_add(&nodes->all, upgrade->arena, name);
     if (!is_supported && cc_node_is_ready(node))
         cc_strlist_add(&nodes->unsupported, upgrade->arena, name);
+    if (has_qemu && cc_node_is_ready(node) && cc_text_starts_with(runtime_version, RUNTIME_SCHEME) &&
+        cc_release_is_before(runtime_version + strlen(RUNTIME_SCHEME), CC_OLDEST_QEMU_RUNTIME))
+        cc_strlist_add(&nodes->with_old_qemu, upgrade->arena, name);
     if (is_supported && !has_firewall)
         cc_strlist_add(&nodes->without_firewall, upgrade->arena, name);
     if (cc_strmap_has(&node->base.meta.labels, CC_KEY_SNAPSHOT_ENCRYPTION))
@@ -89,6 +96,17 @@ static struct refusal old_agents(const struct cc_upgrade *upgrade) {
     return (struct refusal){FORMAT("these virtual Nodes have the Go agent or one before " CC_OLDEST_AGENT ": %s",
                                    names(upgrade, &upgrade->nodes.unsupported)),
                             CC_UPGRADE_OLD_AGENT_REMEDY};
+}
+
+/* The chart would replace these hosts' agents, but not their runtime. */
+static struct refusal old_qemu(const struct cc_upgrade *upgrade) {
+    if (was_prepared(upgrade) || !upgrade->wanted.agent || upgrade->nodes.with_old_qemu.count == 0)
+        return (struct refusal){0};
+    return (struct refusal){FORMAT("the new agent starts no guest with a cocoon-qemu before " CC_OLDEST_QEMU_RUNTIME
+                                   ", which these virtual Nodes have: %s",
+                                   names(upgrade, &upgrade->nodes.with_old_qemu)),
+                            "first install this release's cocoon-qemu on their hosts; an agent notices it within 5 "
+                            "minutes, or at a restart"};
 }
 
 static struct refusal preparation(const struct cc_upgrade *upgrade) {
@@ -174,7 +192,7 @@ static struct refusal encryption(const struct cc_upgrade *upgrade) {
                             "set encryption.mode as before: Encrypt, DecryptOnly or Off"};
 }
 
-static struct refusal (*const rows[])(const struct cc_upgrade *) = {old_agents,  preparation, runtime,
+static struct refusal (*const rows[])(const struct cc_upgrade *) = {old_agents,  old_qemu,    preparation, runtime,
                                                                     guest_range, enforcement, encryption};
 
 /* Values that count as dropped when they return to their default. */

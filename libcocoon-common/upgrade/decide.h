@@ -26,12 +26,13 @@ struct cc_upgrade {
     const struct cc_host_table *network; /* the Secret cocoon-host-network; NULL if it is absent */
     const char *recorded_runtime;        /* by that Secret */
     struct cc_upgrade_nodes {
-        struct cc_strlist all, unsupported, without_firewall, with_keys;
+        struct cc_strlist all, unsupported, with_old_qemu, without_firewall, with_keys;
         bool any_enforces;
     } nodes;
 };
 
-void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node);
+/* runtime_version: the Node's containerRuntimeVersion; may be NULL. */
+void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node, const char *runtime_version);
 /* A container's variable, or its flag if name is "--FLAG="; "" if it has none. Borrowed. */
 const char *cc_upgrade_setting(const json_t *container, const char *name);
 /* Returns a new reference to [{message, remedy}], which is empty if the upgrade may proceed. */

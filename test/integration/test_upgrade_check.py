@@ -65,7 +65,7 @@ class Fleet(ApiCluster):
         if not is_go:
             own["cocoonstack.io/local-captures"] = hashlib.sha256(version.encode()).hexdigest()[:16]
         self.api.must("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": own}, "status": {
-            "nodeInfo": {"kubeletVersion": version},
+            "nodeInfo": {"kubeletVersion": version, "containerRuntimeVersion": f"cocoon://{version}"},
             "conditions": [{"type": "Ready", "status": ready}, {"type": "GuestFirewallReady", "status": firewall[0], "reason": firewall[1]}]}})
 
     def run_hook(self, container, files):
@@ -154,6 +154,8 @@ def preparation_and_runtime(fleet):
     fleet.upgrade("", "set hosts.prepare=false")
     fleet.upgrade(BY_HAND, "set node.cocoonBinary=/opt/cocoon")
     fleet.upgrade(f"{BY_HAND},node.cocoonBinary=/opt/cocoon")
+    fleet.add_node("qemu", labels={"platform.cocoonstack.io/runtime": "qemu-kvm"})
+    fleet.upgrade(f"{BY_HAND},node.cocoonBinary=/opt/cocoon", "install this release's cocoon-qemu")
     fleet.install(fleet.recommended)
     fleet.upgrade(BY_HAND, "set hosts.prepare=true")
     fleet.upgrade("", "set hosts.runtime=cli")

@@ -272,7 +272,7 @@ static const struct {
     {FIREWALL("True", "Enforce"), "ok", "1 of 1 virtual Nodes: NetworkPolicies are enforced", NULL},
     {FIREWALL("True", "Audit"), "ok", "only audited until node.guestNetwork.mode", NULL},
     {FIREWALL("False", "Off"), "skipped", "guests are not isolated", NULL},
-    {FIREWALL("False", "Other"), "warning", "its guests: why", "package nftables"},
+    {FIREWALL("False", "Other"), "warning", "its guests: why", "nf_tables"},
 };
 
 START_TEST(doctor__names_what_enforcement_needs) {

@@ -10,6 +10,7 @@
 #include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
 #include "meta/local_capture.h"
+#include "meta/platform.h"
 
 #define PREPARED "--guest-range=10.92.0.0/14 VK_GUEST_CIDRS=10.92.0.0/14 "
 #define ELSEWHERE "--guest-range=10.60.0.0/16 VK_GUEST_CIDRS=10.60.0.0/16 "
@@ -20,7 +21,8 @@
 
 static const struct row {
     const char *installed, *wanted; /* the workloads' settings; NULL = uninstalled */
-    /* A letter for each Node: a audits, e enforces, f has no firewall, k has keys, o is old, s is old and silent. */
+    /* A letter for each Node: a audits, e enforces, f has no firewall, k has keys, o is old, s is old and silent,
+     * q has an old cocoon-qemu and Q a new one. */
     const char *nodes;
     const char *refusal;          /* a part of the only one; NULL = none */
     const char *values, *runtime; /* runtime: NULL = no Secret */
@@ -31,6 +33,9 @@ static const struct row {
     {"", "", "aoso", ": n1, n3\"", .values = NULL},
     {"", ENFORCE, "as", NULL, .values = NULL},
     {"", "", "oooooooooooooooooooooo", "n19 and 2 more", .values = NULL},
+    {"", "", "aqQ", "virtual Nodes have: n1\"", .values = NULL},
+    {"", "", "q", NULL, .is_systemd = true},
+    {PREPARED, PREPARED, "q", NULL, .values = NULL},
 
     {"", PREPARED, "a", "set hosts.prepare=false", .values = NULL},
     {"", PREPARED, "s", "set hosts.prepare=false", .values = NULL},
@@ -101,8 +106,9 @@ static json_t *settings(const char *words, struct cc_arena *arena) {
 static void add_node(struct cc_upgrade *upgrade, char kind) {
     const char *version = strchr("os", kind) ? "v0.6.0" : "v0.7.0";
     json_t *json cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:{s:s, s:{s:s, s:s*}}, s:{s:{s:s}, s:[{s:s, s:s}, {s:s, s:s, s:s}]}}", "metadata", "name",
-                  cc_arena_printf(upgrade->arena, "n%zu", upgrade->nodes.all.count), "labels", CC_KEY_LOCAL_CAPTURES,
+        json_pack("{s:{s:s, s:{s:s, s:s, s:s*}}, s:{s:{s:s}, s:[{s:s, s:s}, {s:s, s:s, s:s}]}}", "metadata", "name",
+                  cc_arena_printf(upgrade->arena, "n%zu", upgrade->nodes.all.count), "labels", CC_RUNTIME_LABEL,
+                  strchr("qQ", kind) ? CC_TRAIT_KVM : CC_TRAIT_CLI, CC_KEY_LOCAL_CAPTURES,
                   cc_local_capture_label(version, upgrade->arena), CC_KEY_SNAPSHOT_ENCRYPTION,
                   kind == 'k' ? "true" : NULL, "status", "nodeInfo", "kubeletVersion", version, "conditions", "type",
                   "Ready", "status", kind == 's' ? "Unknown" : "True", "type", CC_NODE_CONDITION_GUEST_FIREWALL,
@@ -110,7 +116,7 @@ static void add_node(struct cc_upgrade *upgrade, char kind) {
     struct cc_object *node;
 
     ck_assert_int_eq(cc_node_decode(json, &node, NULL), 0);
-    cc_upgrade_add_node(upgrade, cc_node_of(node));
+    cc_upgrade_add_node(upgrade, cc_node_of(node), kind == 'Q' ? "cocoon://v0.8.0-g1234567" : "cocoon://v0.7.0");
     cc_object_unref(node);
 }
 

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "fuzz/fuzz.h"
 #include "network/icmp.h"
+#include "network/kernel_tables.h"
 #include "node/capacity.h"
 #include "runtime/resources.h"
 
@@ -20,6 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     const char *flag = vk_size_flag(text, &arena);
     fuzz_require(strcmp(flag, vk_size_flag(flag, &arena)) == 0);
     cc_arena_done(&arena);
+
+    fuzz_require(!vk_routes_cover(text, "10.88.1.2") || strchr(text, '\n'));
 
     const struct in_addr here = {0x0100007f}, there = {0x0200007f};
     bool is_reply = vk_icmp_is_reply(data, size, 0x1234, here, here);

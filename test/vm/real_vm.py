@@ -7,7 +7,7 @@ import sys
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images  # noqa: E402
-from cases import PATIENCE, cocoonset, expect  # noqa: E402
+from cases import PATIENCE, cocoonset, expect, is_ready  # noqa: E402
 from cluster import wait  # noqa: E402
 from plain_guests import Guest, agent_of, run_on_qemu  # noqa: E402
 
@@ -38,5 +38,20 @@ def resumes_from_the_registry_alone(case):
     expect("losses", case.losses(), {})
 
 
+def is_ready_without_pings_but_not_without_routes(case):
+    image, _ = case.cluster.publish(plain_images.busybox)
+    case.add_node()
+    case.apply(cocoonset(agent=agent_of(image), hibernatePolicy="release"))
+    case.await_running()
+    guest = Guest(case)
+    guest.run("sh", "-c", "echo 1 > /proc/sys/net/ipv4/icmp_echo_ignore_all")
+    case.suspend()
+    case.edit(suspend=False)
+    case.await_running()
+    guest.run("ip", "route", "flush", "table", "main")
+    wait("the pod is not Ready", PATIENCE, lambda: not is_ready(case.pods()["demo-0"]), 0.2)
+
+
 if __name__ == "__main__":
-    run_on_qemu([resumes_from_the_registry_alone])
+    # The last one stops the images' registry.
+    run_on_qemu([is_ready_without_pings_but_not_without_routes, resumes_from_the_registry_alone])

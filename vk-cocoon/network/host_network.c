@@ -15,6 +15,7 @@
 #include "network/file_watch.h"
 #include "network/http_probe.h"
 #include "network/icmp.h"
+#include "network/kernel_tables.h"
 #include "network/lease_file.h"
 #include "network/mac.h"
 #include "obs/log.h"
@@ -188,6 +189,7 @@ static const struct vk_network_ops network_ops = {
     .await_leases = network_await_leases,
     .release = network_release,
     .ping = network_ping,
+    .is_neighbor = vk_is_neighbor,
     .tcp_connect = network_tcp_connect,
     .tcp_banner = network_tcp_banner,
     .http_get = vk_http_probe,

@@ -22,6 +22,8 @@ struct vk_network_ops {
     CC_YIELDS int (*release)(void *ctx, const char *mac, struct cc_err *err);
     /* One echo request and its reply from that address, until the scope's deadline. */
     CC_YIELDS int (*ping)(void *ctx, const char *ip, struct cc_err *err);
+    /* As vk_is_neighbor. NULL = only a ping counts. */
+    CC_NO_YIELD bool (*is_neighbor)(const char *ip, const char *mac);
     CC_YIELDS int (*tcp_connect)(void *ctx, const char *ip, int port, struct cc_err *err);
     /* Connects and looks at the first bytes that the other side sends (one read of up to VK_BANNER_BYTES): PROTOCOL
      * when they do not start so. */

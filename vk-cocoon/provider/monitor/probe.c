@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "provider/guest/guest.h"
 #include "provider/host/address.h"
+#include "provider/monitor/ping.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
 #include "provider/state/network_rules.h"
@@ -28,8 +29,9 @@ struct outcome {
     char message[sizeof(((struct vk_probe *)NULL)->message)];
 };
 
-static int probe_guest(const struct vk_network *network, const struct vk_guest_type *type, const char *ip,
-                       const char *port_text, struct outcome *ret, struct cc_err *err) {
+static int probe_guest(struct vk_entry *entry, const struct vk_guest_type *type, const char *ip, const char *port_text,
+                       struct outcome *ret, struct cc_err *err) {
+    const struct vk_network *network = &entry->provider->options.network;
     int32_t port = 0;
     int rc;
 
@@ -39,7 +41,7 @@ static int probe_guest(const struct vk_network *network, const struct vk_guest_t
         return rc;
     }
     if (cc_text_is_empty(port_text)) {
-        rc = network->ops->ping(network->ctx, ip, err);
+        rc = vk_ping_guest(entry, ip, err);
         snprintf(ret->message, sizeof ret->message, rc == 0 ? "ping ok" : "ping failed: %.150s", err->msg);
         return rc;
     }
@@ -99,7 +101,7 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
         snprintf(ret->message, sizeof ret->message, "%s",
                  unmet ? unmet : cc_text_or(type->no_address_message, "waiting for dhcp lease"));
     else
-        ret->ready = probe_guest(&entry->provider->options.network, type, ip, port, ret, &err) == 0;
+        ret->ready = probe_guest(entry, type, ip, port, ret, &err) == 0;
     entry->activity.probe_bytes += *port ? TCP_PROBE_BYTES : PING_BYTES;
     if (err.code != CC_CANCELED)
         vk_observe_since(entry->provider->metrics.probe_seconds, start, entry->namespace);

@@ -133,9 +133,10 @@ static void report_progress(struct vk_entry *entry, struct vk_push_progress befo
     if (!has_moved || entry->slot == VK_SLOT_NONE || !entry->pod || !cc_pod_is_hibernating(entry->pod) ||
         entry->state.phase != VK_PHASE_HIBERNATING)
         return;
-    char *message cc_cleanup(cc_free_p) =
-        cc_xasprintf(CC_MESSAGE_PROGRESS "%s; the node has pushed %" PRIu64 " snapshots and read %" PRIu64 " bytes",
-                     entry->slot == VK_SLOT_QUEUED ? "waiting for a push slot" : "pushing", now.pushes, now.bytes);
+    /* The operator takes a changed message for progress. The counters are those of the whole host, so none is shown. */
+    char *message cc_cleanup(cc_free_p) = cc_xasprintf(
+        CC_MESSAGE_PROGRESS "%s, as of %s", entry->slot == VK_SLOT_QUEUED ? "waiting for a push slot" : "pushing",
+        cc_rfc3339_seconds(cc_now_wall(), (char[CC_RFC3339_BYTES]){0}));
 
     vk_lifecycle_set_progress(entry, message);
 }

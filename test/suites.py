@@ -209,6 +209,7 @@ SUITES = [
     integration("sandbox-terms", LONG, 260, f"{POOLS} {FIREWALL} {CLIENT}", prepare=(*VMS, CLIENTS), needs="firewall"),
     integration("sequences", LONG, 110, f"{OP}cocoonset/ {OP}snapshot/"),
     integration("snapshots", LONG, 60, TRANSFERS, ""),
+    integration("upgrade-check", LONG, 40, f"{LIB}upgrade/ {CHART}templates/crd-upgrade {OP}apply_crds {PLUGIN}doctor/upgrade"),
     integration("tunnel", LONG, 190, f"{HOST_SETUP}network/ {VK}firewall/", needs="firewall"),
 
     # --- the same, but slow

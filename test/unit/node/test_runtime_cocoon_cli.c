@@ -62,7 +62,10 @@ static void write_script(const char *body) {
     size_t bytes = 0;
     FILE *file = open_memstream(&text, &bytes);
 
-    fprintf(file, "#!/bin/sh\nD=%s\nprintf '%%s\\n' \"$*\" >>$D/log\n%s\n", directory, body);
+    fprintf(file,
+            "#!/bin/sh\nD=%s\nprintf '%%s\\n' \"$*\" | sed -E 's/--password [0-9a-f]{32} /--password RANDOM /' "
+            ">>$D/log\n%s\n",
+            directory, body);
     fclose(file);
     ck_assert_int_eq(cc_file_replace(binary, text, bytes, 0755, NULL), 0);
     free(text);

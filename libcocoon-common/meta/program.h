@@ -18,6 +18,7 @@
 /* Reasons of the Ready condition, once the guest itself is ready. */
 #define CC_READY_PROGRAM "ProgramReady"
 #define CC_READY_COMMAND_PENDING "CommandPending"
+#define CC_READY_VARIABLES_PENDING "VariablesPending"
 #define CC_READY_COMMAND_FAILED "CommandFailed"
 #define CC_READY_PROBE_FAILED "ProbeFailed"
 

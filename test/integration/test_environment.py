@@ -124,14 +124,16 @@ def edit_removes_the_file(case):
 def no_right_and_windows(case):
     case.cluster.expected_refusals.append(f"vk-cocoon get {case.core}/secrets/keys")
     node = start_node(case, is_granted=False)
-    case.start(cocoonset(agent={"envFrom": FROM_SECRET}),
-               cocoonset("windows", agent={"os": "windows", "image": "https://images.example/windows.qcow2", "envFrom": FROM_SECRET}))
+    case.apply(cocoonset(agent={"envFrom": FROM_SECRET}))
+    case.start(cocoonset("windows", agent={"os": "windows", "image": "https://images.example/windows.qcow2", "envFrom": FROM_SECRET}))
     for name, reason, remedy in (("demo", "Forbidden", "node.environmentNamespaces"), ("windows", "UnsupportedGuest", "only Linux")):
         message = await_condition(case, "False", reason, name)
         expect_in("the condition", remedy, message)
         wait(f"the Warning of {name}", PATIENCE, lambda message=message: message in case.warnings("EnvironmentNotDelivered"))
     expect_in("the pod's Warning", "Secret no-right-and-windows/keys: forbidden", case.await_warning("EnvironmentDeliveryFailed"))
     expect("guest commands", file_commands(node), 0)
+    wait("the pod says why it is not Ready", PATIENCE, lambda: ("Ready", "False", "VariablesPending") in [
+        (each["type"], each["status"], each.get("reason")) for each in case.pods()["demo-0"]["status"]["conditions"]])
 
 
 def failed_command_is_repeated(case):

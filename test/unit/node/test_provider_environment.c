@@ -90,7 +90,17 @@ static void expect_state(struct provider_bench *bench, const char *state) {
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), state);
 }
 
-/* The pod is ready, with this report about its present VM. */
+static const char *ready_condition(struct provider_bench *bench, const char *field) {
+    const json_t *conditions =
+        cc_json_path(fake_kube_get(bench->server, "pods", "ns", "demo-0"), "status", "conditions", NULL);
+
+    for (size_t i = 0; i < json_array_size(conditions); i++)
+        if (cc_text_equal(cc_json_text(json_array_get(conditions, i), "type"), "Ready"))
+            return cc_json_text(json_array_get(conditions, i), field);
+    return "";
+}
+
+/* The pod's lifecycle is ready, with this report about its present VM. */
 static void expect_report(struct provider_bench *bench, const char *reason, const char *part) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_env_report report;
@@ -286,13 +296,16 @@ static void right_is_granted_later(struct provider_bench *bench) {
     change(bench, CC_KEY_HIBERNATE);
     expect_report(bench, CC_ENV_FORBIDDEN, "");
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec"), 0);
+    ck_assert_str_eq(ready_condition(bench, "status"), "False");
+    ck_assert_str_eq(ready_condition(bench, "reason"), "VariablesPending");
     fake_kube_heal(bench->server);
     provider_bench_sleep(5 * MINUTE_MS);
     expect_report(bench, CC_ENV_DELIVERED, "");
+    ck_assert_str_eq(ready_condition(bench, "status"), "True");
 }
 BENCH_TEST(right_is_granted_later)
 
-static void guest_without_an_agent_becomes_ready(struct provider_bench *bench) {
+static void guest_without_an_agent_does_not_fail(struct provider_bench *bench) {
     prepare(bench);
     guest.exit_code = 1;
     make(bench, RUN_POD, FROM_SECRET);
@@ -303,7 +316,7 @@ static void guest_without_an_agent_becomes_ready(struct provider_bench *bench) {
     provider_bench_sleep(MINUTE_MS);
     expect_report(bench, CC_ENV_DELIVERED, "");
 }
-BENCH_TEST(guest_without_an_agent_becomes_ready)
+BENCH_TEST(guest_without_an_agent_does_not_fail)
 
 /* Before the pod is ready, after a restart, and in the background. */
 static void hanging_command_does_not_delay_a_hibernate(struct provider_bench *bench) {
@@ -546,7 +559,7 @@ int main(void) {
     tcase_add_test(tcase, environment__restart_continues_the_wait_for_the_agent);
     tcase_add_test(tcase, environment__pod_of_an_older_release_stays_ready);
     tcase_add_test(tcase, environment__right_is_granted_later);
-    tcase_add_test(tcase, environment__guest_without_an_agent_becomes_ready);
+    tcase_add_test(tcase, environment__guest_without_an_agent_does_not_fail);
     tcase_add_loop_test(tcase, environment__hanging_command_does_not_delay_a_hibernate, 0, 3);
     tcase_add_test(tcase, environment__lost_report_is_written_again);
     tcase_add_test(tcase, environment__outage_keeps_the_file_and_a_deleted_source_does_not);

@@ -16,6 +16,7 @@
 #include "provider/state/backoff.h"
 #include "provider/state/guest_facts.h"
 #include "provider/state/network_rules.h"
+#include "provider/state/program.h"
 #include "runtime/env_file.h"
 #include "runtime/guest_calls.h"
 
@@ -313,6 +314,7 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
     int64_t first_ms = is_claimed(op->pod) ? PAUSE_FIRST_MS : VK_RETRY_FIRST_MS;
     int64_t last_ms = has_new_claim(entry) || has_new_credentials(entry) ? 0 : entry->environment_delay_ms;
     bool changes_condition = vk_pod_names_credential(op->pod) || has_new_credentials(entry);
+    bool was_blocked = vk_program_judge(entry).blocks_ready;
     bool needs_retry = !attempt->is_complete || *report->ca_problem;
     bool is_new = vk_env_annotation_set(entry, attempt->is_complete && !needs_report(op->pod) ? NULL : report);
 
@@ -321,7 +323,7 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
     entry->environment_delay_ms = needs_retry ? vk_backoff_ms(last_ms, first_ms, VK_RETRY_LONGEST_MS) : 0;
     if (needs_retry)
         vk_timer_set(entry, VK_ON_ENVIRONMENT, entry->environment_delay_ms);
-    if (is_new && changes_condition)
+    if (is_new && (changes_condition || was_blocked != vk_program_judge(entry).blocks_ready))
         vk_refresh(entry);
     if (is_new && !attempt->is_complete) {
         cc_log_warn("environment not delivered, trying again later", CC_KV("pod", entry->key),

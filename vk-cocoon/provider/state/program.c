@@ -77,9 +77,25 @@ uint64_t vk_readiness_probe_subject(const struct vk_entry *entry) {
                       command + entry->command.starts);
 }
 
+/* An outage of the API server leaves a guest the values that it has. */
+static bool lacks_variables(const struct vk_entry *entry) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (!entry->vm || !cc_env_is_deliverable(entry->pod) || !cc_pod_has_variables(entry->pod))
+        return false;
+    struct cc_env_report report = vk_program_variables(entry, &arena);
+
+    return !cc_text_equal(report.reason, CC_ENV_DELIVERED) &&
+           !(cc_text_equal(report.reason, CC_ENV_SOURCE_UNAVAILABLE) && report.file == CC_ENV_FILE_OWN);
+}
+
 struct vk_program_verdict vk_program_judge(const struct vk_entry *entry) {
     const struct vk_probe_state *state = &entry->readiness_probe;
 
+    if (!has_command(entry) && lacks_variables(entry))
+        return (struct vk_program_verdict){
+            true, CC_READY_VARIABLES_PENDING,
+            "the guest lacks its variables; see its set's condition EnvironmentDelivered"};
     if (!has_command(entry) && !has(entry, CC_KEY_READINESS_PROBE))
         return (struct vk_program_verdict){0};
     uint64_t command = vk_command_subject(entry), probe = vk_readiness_probe_subject(entry);

@@ -1,5 +1,5 @@
 # A main agent, two sub-agents that fork from it, a toolbox beside them. Suspend it with
-#   kubectl cocoon suspend team --wait
+#   kubectl cocoon suspend team
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: team}

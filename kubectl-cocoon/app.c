@@ -70,7 +70,7 @@ static void warn_of_unused_timeout(const struct kc_app *app) {
     const struct kc_arguments *arguments = &app->arguments;
 
     if (arguments->has_timeout && !arguments->wait && !arguments->dry_run && arguments->command != KC_DOCTOR)
-        fputs("warning: --timeout limits only --wait, so this command has not waited\n", app->progress);
+        fputs("warning: --timeout has no effect, because this command has not waited\n", app->progress);
 }
 
 int kc_run(struct kc_app *app, struct cc_err *err) {

@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "args/sizes.h"
 #include "base/quantity.h"
 #include "base/text.h"
 #include "base/time.h"
 
 #define DIGITS "0123456789"
-#define SIZE_BYTES_MIN (INT64_C(1) << 20) /* a smaller size means that its unit is missing */
 
 const char *kc_check_name(enum kc_check check) {
     static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",   "cli",  "kubelet", "registry",
@@ -334,6 +334,7 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
         return cc_err_set(err, CC_INVALID, "the value of --%s contains a control character", flag->name);
     if (flag->set)
         return flag->set(&parser->arguments, value, err);
+    parser->arguments.has_wait |= field == &parser->arguments.wait;
     if (!flag->is_switch)
         *(const char **)field = value;
     else if (!cc_parse_bool(value, (bool *)field))
@@ -624,9 +625,9 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
 static int check_claim(const struct kc_arguments *arguments, struct cc_err *err) {
     const struct kc_claim_arguments *claim = &arguments->claim;
 
-    if (arguments->command != KC_CLAIM &&
+    if (arguments->command != KC_CLAIM && arguments->command != KC_FORK &&
         claim->env.count + claim->secrets.count + claim->config_maps.count + claim->pod_labels.count > 0)
-        return cc_err_set(err, CC_INVALID, "--env, --secret, --configmap and --pod-label belong to claim");
+        return cc_err_set(err, CC_INVALID, "--env, --secret, --configmap and --pod-label belong to claim and fork");
     if ((claim->command || claim->has_stdin || claim->has_tty) && claim->command_count == 0)
         return cc_err_set(err, CC_INVALID, "a command is missing: claim POOL [-i] [-t] -- COMMAND...");
     if (claim->command && arguments->output != KC_OUTPUT_TEXT)
@@ -656,10 +657,10 @@ static int check_credentials(const struct kc_arguments *arguments, struct cc_err
     return 0;
 }
 
-static int check_size(const char *flag, const char *value, int64_t least, const char *example, struct cc_err *err) {
-    struct cc_quantity quantity;
+static int check_size(const char *flag, const char *value, const char *example, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    if (value && (cc_quantity_parse(value, &quantity, NULL) != 0 || cc_quantity_units(&quantity) < least))
+    if (value && !kc_size_quantity(value, &arena))
         return cc_err_set(err, CC_INVALID, "--%s=%s: expected a quantity such as %s", flag, value, example);
     return 0;
 }
@@ -673,10 +674,11 @@ static int check_reboot(const struct kc_arguments *arguments, struct cc_err *err
                    : 0;
     if (arguments->dry_run)
         return cc_err_set(err, CC_INVALID, "reboot has no dry run; a request that is refused changes nothing");
-    int rc = check_size("cpu", size->cpu, 1, "2 or 500m", err);
-    if (rc == 0)
-        rc = check_size("memory", size->memory, SIZE_BYTES_MIN, "4Gi or 512Mi", err);
-    return rc == 0 ? check_size("storage", size->storage, SIZE_BYTES_MIN, "20Gi", err) : rc;
+    struct cc_quantity cpus;
+    if (size->cpu && (cc_quantity_parse(size->cpu, &cpus, NULL) != 0 || cc_quantity_units(&cpus) < 1))
+        return cc_err_set(err, CC_INVALID, "--cpu=%s: expected a quantity such as 2 or 500m", size->cpu);
+    int rc = check_size("memory", size->memory, "4Gi or 512Mi", err);
+    return rc == 0 ? check_size("storage", size->storage, "20Gi", err) : rc;
 }
 
 /* The first name after `image` chooses the command. */
@@ -695,6 +697,15 @@ static enum kc_command help_topic_of(const char *name) {
     const struct command *command = NULL;
 
     return name && find_command(name, &command, NULL) == 0 ? command->command : KC_HELP;
+}
+
+/* A claim and a reboot are cancelled if they fail, so the plugin always waits for them. */
+static bool waits(const struct kc_arguments *arguments) {
+    enum kc_command command = arguments->command;
+    bool is_change = command == KC_SUSPEND || command == KC_WAKE || command == KC_MIGRATE || command == KC_HIBERNATE ||
+                     command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_FORK;
+
+    return arguments->wait || (is_change && !arguments->has_wait) || command == KC_CLAIM || command == KC_REBOOT;
 }
 
 static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
@@ -716,8 +727,7 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
     if (rc == 0)
         rc = check_reboot(arguments, err);
     /* What is not stored never completes. */
-    arguments->wait =
-        (arguments->wait || command->command == KC_CLAIM || command->command == KC_REBOOT) && !arguments->dry_run;
+    arguments->wait = waits(arguments) && !arguments->dry_run;
     return rc;
 }
 

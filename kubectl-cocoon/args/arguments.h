@@ -72,6 +72,7 @@ struct kc_values {
     int count;
 };
 
+/* fork takes the variables and labels too. */
 struct kc_claim_arguments {
     struct kc_values env, pod_labels; /* each is KEY=VALUE */
     struct kc_values secrets, config_maps;
@@ -80,7 +81,7 @@ struct kc_claim_arguments {
     bool has_stdin, has_tty;
 };
 
-/* Of reboot: positive quantities. */
+/* Of reboot. cpu is a positive quantity, and kc_size_quantity accepts the others. */
 struct kc_size_arguments {
     const char *cpu, *memory, *storage;
 };
@@ -105,6 +106,7 @@ struct kc_arguments {
     enum kc_output output;
     bool all_namespaces, all, no_headers;
     bool wait, watch, dry_run;
+    bool has_wait;                   /* --wait was given, with either value */
     const char *field_manager;       /* NULL or "" = the default */
     bool wake;                       /* hibernate --wake */
     bool source_is_pod;              /* snapshot: the first name is that of a pod */
@@ -114,7 +116,7 @@ struct kc_arguments {
     const char *upgrade;             /* doctor: a file of manifests; NULL = not checked */
     bool client;                     /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
-    int64_t timeout_ms;         /* of --wait; always positive */
+    int64_t timeout_ms;         /* of the wait; always positive */
     bool has_timeout;           /* --timeout was given */
     int32_t fork_count;         /* fork --count; 0 = not given */
     int64_t request_timeout_ms; /* 0 = the client's own limit */

@@ -55,26 +55,26 @@ static const struct topic {
                  "  kubectl cocoon list -l team=a -o name | xargs kubectl delete\n"},
     [KC_SUSPEND] = {"suspend SET... | -l LABELS | --all",
                     "Hibernates all VMs of each set into the registry, with their memory. Alias: pause.\n",
-                    "  kubectl cocoon suspend demo --wait\n"},
+                    "  kubectl cocoon suspend demo\n"},
     [KC_WAKE] = {"wake SET... | -l LABELS | --all",
                  "Resumes the VMs of each set where they stopped, also after a suspend for idleness. Alias: resume.\n",
-                 "  kubectl cocoon wake demo --wait --timeout 2m\n"},
+                 "  kubectl cocoon wake demo --timeout 2m\n"},
     [KC_MIGRATE] = {"migrate SET NODE",
                     "Moves the main agent to a virtual Node, with its memory, and pins it there. A hibernated one "
                     "moves when it is woken.\n",
-                    "  kubectl cocoon migrate demo host-2-cocoon --wait\n"},
+                    "  kubectl cocoon migrate demo host-2-cocoon\n"},
     [KC_HIBERNATE] = {"hibernate POD...",
                       "Hibernates single pods until --wake, and leaves the other pods of their set running. For a "
                       "whole set, use suspend.\n",
-                      "  kubectl cocoon hibernate demo-1 --wait\n"
+                      "  kubectl cocoon hibernate demo-1\n"
                       "  kubectl cocoon hibernate demo-1 --wake\n"},
     [KC_SNAPSHOT] = {"snapshot SET|pod/POD [NAME]",
                      "Saves the guests as a CocoonSnapshot; they keep running. The default name is that of the source "
                      "with the time.\n",
-                     "  kubectl cocoon snapshot demo before-upgrade --wait --ttl 7d\n"},
+                     "  kubectl cocoon snapshot demo before-upgrade --ttl 7d\n"},
     [KC_RESTORE] = {"restore SET SNAPSHOT",
                     "Rolls the set back to a CocoonSnapshot. Its present state is kept as another one.\n",
-                    "  kubectl cocoon restore demo before-upgrade --wait\n"},
+                    "  kubectl cocoon restore demo before-upgrade\n"},
     [KC_REBOOT] = {"reboot SET",
                    "Boots the main agent from its own disk, with any size that is given, and waits until it runs. Its "
                    "files stay, and its\n"
@@ -129,7 +129,7 @@ static const struct {
     {ONLY(KC_STATUS) | ONLY(KC_LIST) | ONLY(KC_SNAPSHOTS), "      --no-headers         omit the header of a table\n"},
     {ONLY(KC_STATUS),
      "  -w, --watch              status: keep printing sets as they change; elsewhere the same as --wait\n"},
-    {CHANGES, "      --wait               wait until the change is complete, with progress on standard error\n"},
+    {CHANGES, "      --wait=false         return when the request is stored, and not when it has taken effect\n"},
     {ONLY(KC_DOCTOR), "      --wait               doctor: repeat the checks of the cluster until they pass\n"},
     {CHANGES | ONLY(KC_REBOOT) | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR),
      "      --timeout DURATION   limit of the wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"},
@@ -140,14 +140,15 @@ static const struct {
     {ONLY(KC_SNAPSHOT), "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h or "
                         "7d (default: never)\n"},
     {ONLY(KC_REBOOT), "      --cpu QUANTITY       reboot: the guest's CPUs, such as 4\n"
-                      "      --memory QUANTITY    reboot: its memory, such as 8Gi\n"
+                      "      --memory QUANTITY    reboot: its memory, such as 8Gi or 8GB\n"
                       "      --storage QUANTITY   reboot: the size of its disk, which cannot shrink\n"},
     {ONLY(KC_FORK),
      "      --count N            fork: create N sets, named PREFIX-1 to PREFIX-N, or at random without a prefix\n"
      "      --node NODE          fork: pin the main agent of each new set to this node\n"},
-    {ONLY(KC_CLAIM), "  -e, --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
-                     "                           claim: the guest's variables and labels; each may be repeated\n"
-                     "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
+    {ONLY(KC_CLAIM) | ONLY(KC_FORK),
+     "  -e, --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
+     "                           claim, fork: the guest's variables and labels; each may be repeated\n"},
+    {ONLY(KC_CLAIM), "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
     {ONLY(KC_CLAIM) | ONLY(KC_FORK),
      "      --credential DOMAIN=SECRET\n"
      "                           claim, fork: use this Secret for a domain that has a credential; may be repeated\n"},
@@ -175,7 +176,7 @@ static const char CLOSING[] =
     "  --certificate-authority, --client-certificate, --client-key, --tls-server-name,\n"
     "  --insecure-skip-tls-verify, -v (from 6 on, requests are logged)\n"
     "\n"
-    "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out or no such SOURCE.\n"
+    "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 the wait timed out or no such SOURCE.\n"
     "After the command of a claim, it is that of the command.\n";
 
 void kc_usage_print(enum kc_command topic, FILE *out) {

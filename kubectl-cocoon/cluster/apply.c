@@ -20,14 +20,27 @@ static void fail(struct batch *batch, struct kc_change *change, int rc, const st
     change->has_failed = true;
 }
 
+/* The API server or the operator has given its verdict, so nothing continues that the error does not name. */
+static bool is_verdict(int rc) {
+    return rc == CC_INVALID || rc == CC_NOT_FOUND || rc == CC_EXISTS || rc == CC_CONFLICT;
+}
+
+static void print_outcome(const struct kc_change *change, const char *preface) {
+    if (change->outcome && !change->app->arguments.dry_run)
+        fprintf(change->app->progress, "%s%s\n", preface, change->outcome);
+}
+
 CC_YIELDS static int await(struct batch *batch, struct kc_change *change, struct cc_mono start, struct cc_err *err) {
     struct kc_app *app = batch->app;
     struct cc_kube_ref ref = kc_ref(app, batch->kind->resource, change->name);
 
     change->generation = cc_json_int(cc_json_member(change->object, "metadata"), "generation", 0);
     int rc = kc_wait(app, start, batch->kind->probe, change, err);
-    if (rc != 0 || !kc_output_is_document(app->arguments.output))
+    if (rc != 0)
         return rc;
+    change->outcome = NULL;
+    if (!kc_output_is_document(app->arguments.output))
+        return 0;
     cc_json_decref_p(&change->object);
     return cc_kube_get(&app->kube, &ref, &change->object, err);
 }
@@ -72,6 +85,8 @@ int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *
         int rc = kind->write(&changes[written], &why);
         if (rc != 0)
             fail(&batch, &changes[written], rc, &why);
+        if (rc != 0 && rc != CC_DENIED && !is_verdict(rc))
+            print_outcome(&changes[written], "The request may have reached the cluster. If it has: ");
     }
     struct cc_mono start = cc_now_mono();
     for (size_t i = 0; i < written; i++) {
@@ -80,6 +95,8 @@ int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *
         int rc = app->arguments.wait && !is_interrupted && !changes[i].has_failed
                      ? await(&batch, &changes[i], start, &why)
                      : 0;
+        if (!changes[i].has_failed && (is_interrupted || (rc != 0 && !is_verdict(rc))))
+            print_outcome(&changes[i], "");
         if (rc != 0)
             fail(&batch, &changes[i], rc, &why);
         if (!changes[i].has_failed && !is_interrupted)

@@ -8,12 +8,13 @@
 /* The change of one object. */
 struct kc_change {
     struct kc_app *app;
-    const void *ctx;    /* of its kind */
-    const char *name;   /* from the command line; the write may replace it by the name of the object that it wrote */
-    const char *result; /* set by the write: "is being suspended" */
-    json_t *object;     /* set by the write: the API server's response. kc_apply releases it */
-    int64_t generation; /* of that object */
-    bool is_deferred;   /* set by the write: it takes effect later, so --wait only waits for the operator to see it */
+    const void *ctx;     /* of its kind */
+    const char *name;    /* from the command line; the write may replace it by the name of the object that it wrote */
+    const char *result;  /* set by the write: "is being suspended" */
+    json_t *object;      /* set by the write: the API server's response. kc_apply releases it */
+    int64_t generation;  /* of that object */
+    const char *outcome; /* set by the write before it sends: how the request continues, and how to undo it; or NULL */
+    bool is_deferred;    /* set by the write: it takes effect later, so the wait ends when the operator has seen it */
     bool has_failed;
 };
 
@@ -26,7 +27,8 @@ struct kc_change_kind {
 };
 
 /* All objects are written before the first is waited for, and --timeout covers all of them. A failure does not stop the
- * others: the last error is returned, and earlier ones are printed on app->progress. */
+ * others: the last error is returned, and earlier ones are printed on app->progress. So is the outcome of each change
+ * that is left unfinished by an interrupt, a timeout or a lost connection. */
 CC_YIELDS CC_MUST_USE int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *const *names,
                                    size_t count, struct cc_err *err);
 

@@ -55,7 +55,7 @@ static const char *hint_at_syntax(const char *name) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(hints); i++)
         if (cc_text_contains(hints[i][0], word))
             return hints[i][1];
-    return cc_duration_parse(name, &seconds) ? "--wait takes no time; use --wait --timeout=30s" : NULL;
+    return cc_duration_parse(name, &seconds) ? "--wait takes no time; use --timeout=30s" : NULL;
 }
 
 CC_YIELDS static void hint_at_meaning(struct kc_app *app, const char *name) {

@@ -1,4 +1,4 @@
-/* --wait: polls until a probe reports that the change is complete, and prints the progress. */
+/* The wait of a command: polls until a probe reports that the change is complete, and prints the progress. */
 #ifndef KC_CLUSTER_WAIT_H
 #define KC_CLUSTER_WAIT_H
 

@@ -1,4 +1,4 @@
-/* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set, and when --wait is done. */
+/* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set, and the wait for it. */
 #include "commands/commands.h"
 
 #include <inttypes.h>
@@ -155,6 +155,10 @@ CC_YIELDS static int write_suspend(struct kc_change *change, struct cc_err *err)
         change->result = suspend ? "suspended" : "woken";
     else
         change->result = suspend ? "is being suspended" : "is being woken";
+    change->outcome = cc_arena_printf(&change->app->arena,
+                                      "CocoonSet %s is still being %s. To undo that, run `kubectl cocoon %s -n %s %s`.",
+                                      change->name, suspend ? "suspended" : "woken", suspend ? "wake" : "suspend",
+                                      change->app->namespace, change->name);
     return suspend ? patch_spec(change, "suspend", json_true(), err) : write_wake(change, err);
 }
 
@@ -179,6 +183,16 @@ int kc_suspend(struct kc_app *app, struct cc_err *err) {
     return kc_apply(app, &kind, names.items, names.count, err);
 }
 
+/* In the arena. A placeholder if the node is unknown. */
+CC_YIELDS static const char *node_of_main(struct kc_app *app, const char *set) {
+    const struct cc_object *pod = NULL;
+    int rc = kc_get(app, &cc_pod_resource, cc_agent_pod_name(set, 0, &app->arena), &pod, &(struct cc_err){0});
+    const char *node = cc_arena_strdup(&app->arena, cc_text_or(rc == 0 ? cc_pod_of(pod)->node_name : NULL, "NODE"));
+
+    cc_object_unref(pod);
+    return node;
+}
+
 CC_YIELDS static int write_node(struct kc_change *change, struct cc_err *err) {
     struct kc_app *app = change->app;
     struct cc_object_list hibernations cc_cleanup(cc_object_list_done) = {0};
@@ -186,8 +200,12 @@ CC_YIELDS static int write_node(struct kc_change *change, struct cc_err *err) {
 
     if (rc == 0)
         rc = kc_list_if_allowed(app, &cc_cocoonhibernation_resource, NULL, &hibernations, err);
-    if (rc == 0)
-        rc = patch_spec(change, "nodeName", json_string(app->arguments.names[1]), err);
+    if (rc != 0)
+        return rc;
+    change->outcome = cc_arena_printf(
+        &app->arena, "CocoonSet %s is still being migrated. To move it back, run `kubectl cocoon migrate -n %s %s %s`.",
+        change->name, app->namespace, change->name, node_of_main(app, change->name));
+    rc = patch_spec(change, "nodeName", json_string(app->arguments.names[1]), err);
     if (rc != 0)
         return rc;
     change->is_deferred = cc_json_bool(cc_json_member(change->object, "spec"), "suspend") ||

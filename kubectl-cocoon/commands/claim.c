@@ -2,7 +2,6 @@
 #include "commands/commands.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "aio/fiber.h"
 #include "api/cocoonclaim.h"
@@ -13,6 +12,7 @@
 #include "cluster/cluster.h"
 #include "cluster/kubectl_exec.h"
 #include "cluster/set_progress.h"
+#include "commands/own_values.h"
 #include "view/output.h"
 
 #define FIRST_POLL_MS 10
@@ -25,12 +25,6 @@ struct claim_state {
 
 static struct claim_state *state_of(const struct kc_change *change) {
     return *(struct claim_state *const *)change->ctx;
-}
-
-static struct cc_pair split_assignment(const char *text, struct cc_arena *arena) {
-    size_t length = strcspn(text, "=");
-
-    return (struct cc_pair){cc_arena_strndup(arena, text, length), text + length + 1};
 }
 
 /* New reference; NULL = none. */
@@ -46,23 +40,11 @@ static json_t *build_credentials(struct kc_app *app) {
 
 /* New reference. */
 static json_t *build_spec(struct kc_app *app) {
-    const struct kc_claim_arguments *claim = &app->arguments.claim;
-    json_t *env = json_array(), *sources = json_array(), *labels = json_object();
+    json_t *spec = json_pack("{s:{s:s}, s:o, s:o*}", "poolRef", "name", app->arguments.names[0], "podLabels",
+                             kc_own_labels(&app->arguments.claim), "credentials", build_credentials(app));
 
-    for (int i = 0; i < claim->env.count; i++) {
-        struct cc_pair pair = split_assignment(claim->env.items[i], &app->arena);
-        cc_json_append_new(env, json_pack("{s:s, s:s}", "name", pair.key, "value", pair.value));
-    }
-    for (int i = 0; i < claim->config_maps.count; i++)
-        cc_json_append_new(sources, json_pack("{s:{s:s}}", "configMapRef", "name", claim->config_maps.items[i]));
-    for (int i = 0; i < claim->secrets.count; i++)
-        cc_json_append_new(sources, json_pack("{s:{s:s}}", "secretRef", "name", claim->secrets.items[i]));
-    for (int i = 0; i < claim->pod_labels.count; i++) {
-        struct cc_pair pair = split_assignment(claim->pod_labels.items[i], &app->arena);
-        cc_json_set_text(labels, pair.key, pair.value);
-    }
-    return json_pack("{s:{s:s}, s:o, s:o, s:o, s:o*}", "poolRef", "name", app->arguments.names[0], "env", env,
-                     "envFrom", sources, "podLabels", labels, "credentials", build_credentials(app));
+    kc_own_variables_add(&app->arguments.claim, spec);
+    return spec;
 }
 
 CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
@@ -123,12 +105,14 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 }
 
 /* A failure is printed here, so that it does not hide the error that led to the deletion. */
-CC_YIELDS static void release(struct kc_app *app, const char *name) {
+CC_YIELDS static void release(struct kc_app *app, const char *name, bool is_interrupted) {
     struct cc_kube_ref ref = kc_ref(app, &cc_cocoonclaim_resource, name);
     struct cc_err why = {0};
 
     CC_SHIELD_MS(KC_CALL_MS);
     int rc = cc_kube_delete(&app->kube, &ref, &(struct cc_kube_delete_options){.grace_s = -1}, &why);
+    if (rc == 0 && is_interrupted)
+        fprintf(app->progress, "CocoonClaim %s is deleted.\n", name);
     if (rc == 0 || rc == CC_NOT_FOUND)
         return;
     fprintf(app->progress, "%s\nThe claim may be left; run `kubectl delete -n %s cocoonclaim %s`\n",
@@ -156,6 +140,6 @@ int kc_claim(struct kc_app *app, struct cc_err *err) {
     if (rc == 0 && runs_command)
         rc = kc_kubectl_exec(app, state->pod, &app->exit_code, err);
     if (state->may_exist && (rc != 0 || runs_command))
-        release(app, name);
+        release(app, name, rc == CC_CANCELED || rc == CC_TIMEOUT);
     return rc;
 }

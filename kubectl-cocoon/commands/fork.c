@@ -13,6 +13,7 @@
 #include "commands/fork_source.h"
 #include "commands/fork_spec.h"
 #include "commands/fork_template.h"
+#include "commands/own_values.h"
 #include "meta/credential_replace.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
@@ -42,13 +43,28 @@ static int check_credentials(const struct cc_cocoonset *set, struct kc_progress 
     const char *name = set->base.meta.name;
 
     if (!ready)
-        return cc_err_set(
-            err, CC_UNSUPPORTED,
-            "CocoonSet %s runs, but its credentials are not confirmed; upgrade the operator to 0.5.0 or later", name);
+        return cc_err_set(err, CC_UNSUPPORTED,
+                          "CocoonSet %s runs, but its credentials are not confirmed; run `kubectl cocoon doctor`",
+                          name);
     if (cc_credentials_lasting_error(ready->reason) != CC_OK)
         return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its credentials: %s", name, ready->message);
     progress->is_done = cc_text_equal(ready->status, "True") || cc_cocoonset_is_suspended(set);
     snprintf(progress->text, sizeof progress->text, "%s: %s", name, ready->message);
+    return 0;
+}
+
+/* For a fork that runs. A set becomes Ready also without its variables. */
+static int check_variables(const struct cc_cocoonset *set, struct kc_progress *progress, struct cc_err *err) {
+    const struct cc_condition *delivered =
+        cc_condition_find(set->status.conditions, set->status.condition_count, "EnvironmentDelivered");
+
+    if (!delivered || cc_text_equal(delivered->status, "True") || cc_cocoonset_is_suspended(set))
+        return 0;
+    if (cc_claim_reason_is_error(delivered->reason))
+        return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its variables: %s", set->base.meta.name,
+                          delivered->message);
+    progress->is_done = false;
+    snprintf(progress->text, sizeof progress->text, "%s: %s", set->base.meta.name, delivered->message);
     return 0;
 }
 
@@ -79,6 +95,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
                         change->name);
     if (rc == 0)
         rc = check_not_booted(set, err);
+    if (rc == 0 && ret->is_done)
+        rc = check_variables(set, ret, err);
     if (rc == 0 && ret->is_done && cc_egress_has_credentials(set->egress))
         rc = check_credentials(set, ret, err);
     cc_object_unref(&set->base);
@@ -97,6 +115,9 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
                                app->arguments.node));
 
     kc_mark_created_by(app, object);
+    change->outcome = cc_arena_printf(
+        &app->arena, "CocoonSet %s is still starting. To remove it, run `kubectl delete -n %s cocoonset %s`.",
+        change->name, app->namespace, change->name);
     int rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
 
     *origin->may_have_forks |= rc != CC_EXISTS && rc != CC_DENIED && rc != CC_INVALID;
@@ -104,12 +125,6 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
         return cc_err_set(
             err, CC_EXISTS,
             "CocoonSet %s already exists; give another name, or roll it back with `kubectl cocoon restore`",
-            change->name);
-    if (rc == 0 && !cc_json_path(change->object, "spec", "fromSnapshot", NULL))
-        return cc_err_set(
-            err, CC_UNSUPPORTED,
-            "the API server dropped spec.fromSnapshot of CocoonSet %s, because the CRD is older than this "
-            "plugin; delete that set, which boots new guests, and run `kubectl cocoon doctor`",
             change->name);
     if (rc == 0 && !app->arguments.dry_run)
         cc_json_append_new(origin->created, json_string(change->name));
@@ -134,12 +149,6 @@ CC_YIELDS static const char *await_warning(struct kc_app *app, const char *name,
             break;
         if (cc_json_path(set, "status", "fork", NULL))
             return cc_json_text_dup(cc_json_path(set, "status", "fork", NULL), "warning", &app->arena);
-        if (cc_text_equal(cc_json_text(cc_json_path(set, "status", "fromSnapshot", NULL), "phase"),
-                          CC_RESTORE_COMPLETED))
-            return cc_arena_printf(&app->arena,
-                                   "CocoonSet %s may be outside the NetworkPolicies and the time limit of its source, "
-                                   "because the operator or its CRDs are older than 0.5.0; upgrade them",
-                                   name);
     } while (cc_mono_is_before(cc_now_mono(), until) && cc_sleep_ms(CHECK_POLL_MS, NULL) == 0);
     return cc_arena_printf(&app->arena,
                            "the operator has not yet confirmed that CocoonSet %s has the NetworkPolicies of its "
@@ -210,7 +219,11 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
     if (rc == 0)
         rc = replace_credentials(app, origin.template, err);
     if (rc == 0)
+        rc = kc_own_values_add_to_fork(&app->arguments.claim, origin.template, err);
+    if (rc == 0)
         rc = kc_apply(app, &kind, names.items, names.count, err);
+    if (!may_have_forks && (rc == CC_CANCELED || rc == CC_TIMEOUT))
+        fputs("No fork was created.\n", app->progress);
     print_warnings(app, origin.created);
     kc_fork_source_close(app, &origin.source, rc != 0 && may_have_forks);
     return rc;

@@ -11,7 +11,7 @@ struct kc_fork_source {
     const char *temporary; /* the name of a snapshot that may have been created for the forks; NULL = none */
 };
 /* Opens the first name. That of a set or a claim is replaced by that of the new snapshot, which sets can start
- * from, and --wait is turned on. *ret must be zeroed, and closed also after an error. */
+ * from, and the command then waits even with --wait=false. *ret must be zeroed, and closed also after an error. */
 CC_YIELDS CC_MUST_USE int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err);
 /* Deletes a temporary snapshot, unless a fork may still need it. Also after an interrupt; a failure is only printed. */
 CC_YIELDS void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed);

@@ -94,6 +94,9 @@ CC_YIELDS static int write_desire(struct kc_change *change, struct cc_err *err) 
         change->result = wake ? "woken" : "hibernated";
     else
         change->result = wake ? "is being woken" : "is being hibernated";
+    change->outcome = cc_arena_printf(
+        &app->arena, "Pod %s is still being %s. To undo that, run `kubectl cocoon hibernate -n %s %s%s`.", change->name,
+        wake ? "woken" : "hibernated", app->namespace, change->name, wake ? "" : " --wake");
     if (!*existing)
         return create(app, change->name, desire, &change->object, err);
     change->name = existing;

@@ -2,6 +2,7 @@
 #include "commands/commands.h"
 
 #include "aio/fiber.h"
+#include "args/sizes.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -14,7 +15,7 @@
 
 #define RESPONSE_MS 30000 /* a standby operator takes over within this time */
 #define ATTEMPTS 20
-#define NO_RESPONSE "the operator has not responded; check that it runs, and that it is of release 0.7.0 or later"
+#define NO_RESPONSE "the operator has not responded; check that it runs"
 
 struct request {
     char id[CC_UUID_BYTES];
@@ -46,9 +47,11 @@ CC_YIELDS static int try_write(struct kc_change *change, struct request *request
 
     if (rc != 0)
         return rc;
-    json_t *fields cc_cleanup(cc_json_decref_p) = json_pack(
-        "{s:s, s:s, s:I, s:s*, s:s*, s:s*}", "id", request->id, "uid", set->base.meta.uid, "generation",
-        (json_int_t)set->base.meta.generation, "cpu", size->cpu, "memory", size->memory, "storage", size->storage);
+    json_t *fields cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:I, s:s*, s:s*, s:s*}", "id", request->id, "uid", set->base.meta.uid, "generation",
+                  (json_int_t)set->base.meta.generation, "cpu", size->cpu, "memory",
+                  kc_size_quantity(size->memory, &change->app->arena), "storage",
+                  kc_size_quantity(size->storage, &change->app->arena));
     char *text cc_cleanup(cc_free_p) = cc_json_dump(fields);
 
     request->may_be_written = true;
@@ -87,8 +90,7 @@ static int follow(struct request *request, const struct cc_cocoonset *set, struc
         return cc_err_set(err, CC_INVALID, "cannot reboot CocoonSet %s: %s", name,
                           is_in(request, set, CC_KEY_REBOOT_REQUEST)
                               ? NO_RESPONSE
-                              : "the result is unknown: another client has replaced the request, or the CRDs are "
-                                "older than 0.7.0");
+                              : "the result is unknown: another client has replaced the request");
     if (!is_ours || cc_text_equal(status->phase, CC_REBOOT_REBOOTING))
         return 0;
     if (!cc_text_equal(status->phase, CC_REBOOT_COMPLETED))
@@ -115,6 +117,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     /* The spec has changed since the request was written, so the operator has done nothing. */
     bool is_outdated = is_ours && cc_text_equal(set->reboot_status.reason, "Outdated");
     rc = is_outdated ? write_request(change, err) : follow(request, set, err);
+    if (request->is_completed)
+        change->outcome = "The guest has been rebooted, and the set is not ready yet.";
     if (rc == 0 && request->is_completed)
         rc = kc_set_has_settled(change->app, set, &ret->is_done, err);
     if (rc == 0 && is_ours && !ret->is_done)
@@ -144,7 +148,7 @@ CC_YIELDS static void cancel(struct kc_app *app, const struct request *request) 
                 fputs("The request is cancelled, and nothing was changed.\n", app->progress);
         } else if (is_ours ? cc_text_equal(set->reboot_status.phase, CC_REBOOT_REBOOTING)
                            : is_in(request, set, CC_KEY_REBOOT)) {
-            fputs("The reboot has begun, and continues.\n", app->progress);
+            fputs("The reboot has begun, and continues. It cannot be undone.\n", app->progress);
         }
         cc_object_unref(&set->base);
     }

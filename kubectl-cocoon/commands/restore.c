@@ -50,15 +50,16 @@ CC_YIELDS static int write_request(struct kc_change *change, struct cc_err *err)
                                                            snapshot, "requestID", (const char *)change->ctx);
     int rc = kc_named_snapshot_check(app, snapshot, err);
 
-    if (rc == 0)
-        rc = cc_kube_patch(&app->kube, &ref, CC_PATCH_MERGE, patch, &change->object, err);
-    if (rc == 0 && !cc_json_path(change->object, "spec", "restore", NULL))
-        return cc_err_set(err, CC_UNSUPPORTED,
-                          "cannot restore CocoonSet %s: the API server dropped spec.restore, because the CRD is older "
-                          "than this plugin; `kubectl cocoon doctor` names the remedy",
-                          change->name);
+    if (rc != 0)
+        return rc;
     change->result = cc_arena_printf(&app->arena, "is being restored from %s", snapshot);
-    return rc;
+    change->outcome = cc_arena_printf(
+        &app->arena,
+        "CocoonSet %s is still being rolled back. Until its present state is saved, this cancels the rollback:\n"
+        "  kubectl patch -n %s cocoonset %s --type=merge -p '{\"spec\":{\"restore\":null}}'\n"
+        "After that, restore the newest snapshot of the kind `replaced` in `kubectl cocoon snapshots -n %s %s`.",
+        change->name, app->namespace, change->name, app->namespace, change->name);
+    return cc_kube_patch(&app->kube, &ref, CC_PATCH_MERGE, patch, &change->object, err);
 }
 
 int kc_restore(struct kc_app *app, struct cc_err *err) {

@@ -67,7 +67,12 @@ int kc_snapshot_create(struct kc_change *change, bool is_for_fork, struct cc_err
     }
     if (arguments->ttl_s > 0)
         cc_json_set_int(cc_json_member(object, "spec"), "ttlSecondsAfterFinished", arguments->ttl_s);
-    change->result = arguments->wait ? "is ready to use" : "created";
+    change->result = arguments->wait ? "is ready to use" : "is being taken";
+    change->outcome =
+        cc_arena_printf(&app->arena,
+                        "CocoonSnapshot %s is still being taken, and may include what the guest does from "
+                        "now on. To cancel it, run `kubectl delete -n %s cocoonsnapshot %s`.",
+                        change->name, app->namespace, change->name);
     rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
     if (rc == CC_EXISTS)
         return cc_err_set(err, CC_EXISTS, "CocoonSnapshot %s already exists; give another name, or delete it first",

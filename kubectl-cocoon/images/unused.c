@@ -49,7 +49,8 @@ static int read_pod(void *ctx, const json_t *item, struct cc_err *err) {
     json_array_foreach (cc_json_path(item, "status", "conditions", NULL), i, condition) {
         if (cc_text_equal(cc_json_text(condition, "type"), CC_CONDITION_MANAGED))
             return cc_err_set(
-                err, CC_UNSUPPORTED, "pod %s/%s does not report its image; upgrade its node to 0.5.0 or later",
+                err, CC_UNSUPPORTED,
+                "pod %s/%s does not report its image, so any image may be in use; see `kubectl describe pod`",
                 cc_text_or(cc_json_text(metadata, "namespace"), "?"), cc_text_or(cc_json_text(metadata, "name"), "?"));
     }
     return 0;

@@ -21,7 +21,7 @@ static const char *state_of(const struct kc_sandbox *sandbox) {
     return cc_text_or(sandbox->set ? sandbox->set->status.phase : sandbox->claim->status.ready.reason, "Pending");
 }
 
-/* The maker and the end are also known under an operator that writes no summary. */
+/* The maker and the end are also known before the operator has written a summary. */
 static struct cc_summary summary_of(const struct kc_sandbox *sandbox, struct cc_arena *arena) {
     const struct cc_cocoonclaim *claim = sandbox->claim;
     struct cc_summary summary = sandbox->set ? sandbox->set->status.summary : claim->status.summary;

@@ -169,7 +169,7 @@ def resume(here):
     here.report.facts["the snapshot's traits"] = ", ".join(backup.traits(saved))
     require_kvm(ON_KVM & set(backup.traits(saved)), "the snapshot's guest was emulated")
     backup.restore(here, SNAPSHOT)
-    here.shell(f"kubectl cocoon wake {LARGE}")
+    here.shell(f"kubectl cocoon wake {LARGE} --wait=false")
     if (message := wait("the guest resumes or is refused", lambda: outcome(here))) == "Ready":
         here.client("await_rounds", LARGE)
         here.report.facts["the snapshot"] = "resumed with its memory intact"

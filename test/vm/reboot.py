@@ -244,7 +244,7 @@ def operator_of_0_6_changes_nothing(case):
             print("    ", raised(Unsupported, "Nothing was changed", box.reboot, **DOUBLED))
             status, _, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--memory=1Gi")
             expect("the plugin's exit status", status, 1)
-            expect_in("its error", "0.7.0 or later", errors)
+            expect_in("its error", "the operator has not responded", errors)
         raised(ConditionError, "Nothing was changed", box.reboot, storage="1Gi")  # today's operator has seen the set again
 
 

@@ -8,6 +8,7 @@
 
 #include "args/home.h"
 #include "args/usage.h"
+#include "args/sizes.h"
 #include "base/text.h"
 
 #define WORDS_MAX 16
@@ -108,7 +109,7 @@ START_TEST(arguments__values) {
     ck_assert_str_eq(a.names[0], "demo");
     ck_assert_str_eq(a.names[1], "n1");
     ck_assert_int_eq(a.timeout_ms, KC_DEFAULT_TIMEOUT_MS);
-    ck_assert(!a.wait && a.output == KC_OUTPUT_TEXT && !a.all_namespaces);
+    ck_assert(a.wait && a.output == KC_OUTPUT_TEXT && !a.all_namespaces);
     ck_assert_int_eq(parse("wake demo --wait --timeout=2h -o json", &a, NULL), 0);
     ck_assert(a.wait && a.output == KC_OUTPUT_JSON);
     ck_assert_int_eq(a.timeout_ms, 7200000);
@@ -347,6 +348,32 @@ START_TEST(arguments__errors_repeat_no_key) {
 }
 END_TEST
 
+static const struct cc_pair sizes[] = {
+    {"8Gi", "8Gi"},
+    {"8G", "8G"},
+    {"8GB", "8Gi"},
+    {"8gb", "8Gi"},
+    {"8 GiB", "8Gi"},
+    {"8g", "8Gi"},
+    {"512m", "512Mi"},
+    {"1.5GB", "1.5Gi"},
+    {"2097152B", "2097152"},
+    {"1288490188800m", "1288490188800m"},
+    {"1M", NULL},
+    {"8", NULL},
+    {"GB", NULL},
+    {"-8GB", NULL},
+    {"8GBs", NULL},
+    {"1.2.3GB", NULL},
+};
+
+START_TEST(arguments__sizes_have_the_spellings_of_the_client) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    ck_assert_pstr_eq(kc_size_quantity(sizes[_i].key, &arena), sizes[_i].value);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("arguments");
     TCase *tests = tcase_create("arguments");
@@ -361,6 +388,7 @@ int main(void) {
     tcase_add_test(tests, arguments__each_command_has_help_whose_examples_parse);
     tcase_add_test(tests, arguments__refused);
     tcase_add_test(tests, arguments__errors_repeat_no_key);
+    tcase_add_loop_test(tests, arguments__sizes_have_the_spellings_of_the_client, 0, CC_ARRAY_LENGTH(sizes));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

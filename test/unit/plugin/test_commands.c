@@ -175,11 +175,11 @@ START_TEST(commands__wake_without_waiting) {
     struct run run;
 
     open_run(&run);
-    execute(&run, "wake demo");
+    execute(&run, "wake demo --wait=false");
     ck_assert_int_eq(run.rc, 0);
     ck_assert_str_eq(run.out, "cocoonset.cocoonset.cocoonstack.io/demo is being woken\n");
     ck_assert_str_eq(run.progress, "");
-    execute(&run, "wake demo -o json");
+    execute(&run, "wake demo -o json --wait=false");
     json_t *json = json_loads(run.out, 0, NULL);
     ck_assert(!cc_json_bool(cc_json_member(json, "spec"), "suspend"));
     json_decref(json);
@@ -213,7 +213,7 @@ START_TEST(commands__wake_changes_the_spec_of_an_idle_set_only_to_clear_suspend)
 
     open_run(&run);
     fake_kube_put_text(run.kube, wake_patches[_i].set);
-    execute(&run, "wake demo");
+    execute(&run, "wake demo --wait=false");
     ck_assert_msg(run.rc == 0, "%s", run.err.msg);
     ck_assert_uint_eq(fake_kube_writes(run.kube), 1);
     const json_t *spec = cc_json_member(fake_kube_request_at(run.kube, "PATCH", NULL, 0)->body, "spec");
@@ -230,8 +230,8 @@ START_TEST(commands__each_wake_request_is_new_and_not_a_connection) {
 
     open_run(&run);
     fake_kube_put_text(run.kube, IDLE_SET("", IS_IDLE));
-    execute(&run, "wake demo");
-    execute(&run, "wake demo");
+    execute(&run, "wake demo --wait=false");
+    execute(&run, "wake demo --wait=false");
     ck_assert_str_ne(wake_request_of(run.kube, 0), wake_request_of(run.kube, 1));
     ck_assert(!cc_text_starts_with(wake_request_of(run.kube, 0), CC_WAKE_BY_CONNECTION));
     close_run(&run);
@@ -292,7 +292,7 @@ START_TEST(commands__who_may_only_patch_can_clear_suspend) {
 
     open_run(&run);
     fake_kube_fail(run.kube, &fault);
-    execute(&run, "wake demo");
+    execute(&run, "wake demo --wait=false");
     ck_assert_msg(run.rc == 0, "%s", run.err.msg);
     ck_assert_uint_eq(fake_kube_writes(run.kube), 1);
     close_run(&run);
@@ -350,7 +350,7 @@ START_TEST(commands__migrate_to_a_node_that_does_not_exist_changes_nothing) {
     struct cc_arena arena;
 
     open_run(&run);
-    execute(&run, "migrate demo n3");
+    execute(&run, "migrate demo n3 --wait=false");
     ck_assert_int_eq(run.rc, CC_NOT_FOUND);
     ck_assert_uint_eq(fake_kube_writes(run.kube), 0);
     cc_arena_init(&arena);
@@ -366,7 +366,7 @@ START_TEST(commands__who_may_not_read_nodes_can_migrate) {
 
     open_run(&run);
     fake_kube_fail(run.kube, &fault);
-    execute(&run, "migrate demo n3");
+    execute(&run, "migrate demo n3 --wait=false");
     ck_assert_msg(run.rc == 0, "%s", run.err.msg);
     close_run(&run);
 }
@@ -389,11 +389,11 @@ START_TEST(commands__hibernate_makes_one_object_and_flips_it_later) {
     ck_assert_str_eq(fake_kube_text(run.kube, "cocoonhibernations", "prod", "demo-0", "spec/desire"), "Hibernate");
     ck_assert_str_eq(fake_kube_text(run.kube, "cocoonhibernations", "prod", "demo-0", "spec/podRef/name"), "demo-0");
     run.meanwhile = NULL;
-    execute(&run, "hibernate demo-0 --wake");
+    execute(&run, "hibernate demo-0 --wake --wait=false");
     ck_assert_int_eq(run.rc, 0);
     ck_assert_str_eq(fake_kube_text(run.kube, "cocoonhibernations", "prod", "demo-0", "spec/desire"), "Wake");
     ck_assert_uint_eq(fake_kube_count(run.kube, "cocoonhibernations"), 1);
-    execute(&run, "hibernate demo-9");
+    execute(&run, "hibernate demo-9 --wait=false");
     ck_assert_int_eq(run.rc, CC_NOT_FOUND);
     ck_assert_uint_eq(fake_kube_count(run.kube, "cocoonhibernations"), 1);
     close_run(&run);
@@ -425,7 +425,7 @@ START_TEST(commands__hibernate_refuses_an_object_that_is_going) {
     open_run(&run);
     fake_kube_put_text(run.kube, CR ",'deletionTimestamp':'2026-08-30T12:00:00Z','finalizers':['x/y']},"
                                     "'spec':{'podRef':{'name':'demo-0'},'desire':'Wake'}}");
-    execute(&run, "hibernate demo-0");
+    execute(&run, "hibernate demo-0 --wait=false");
     ck_assert_int_eq(run.rc, CC_CONFLICT);
     ck_assert(cc_text_contains(run.err.msg, "CocoonHibernation demo-0 is being deleted"));
     ck_assert_uint_eq(fake_kube_writes(run.kube), 0);
@@ -451,8 +451,10 @@ START_TEST(commands__hibernate_says_what_the_operator_waits_for) {
     run.meanwhile = set_is_suspended;
     execute(&run, "hibernate demo-0 --wake --wait --timeout 5s");
     ck_assert_int_eq(run.rc, CC_TIMEOUT);
-    ck_assert_str_eq(run.progress, "demo-0: waiting for the operator\n"
-                                   "demo-0: Hibernated, waiting: CocoonSet demo is suspended\n");
+    ck_assert_str_eq(run.progress,
+                     "demo-0: waiting for the operator\n"
+                     "demo-0: Hibernated, waiting: CocoonSet demo is suspended\n"
+                     "Pod demo-0 is still being woken. To undo that, run `kubectl cocoon hibernate -n prod demo-0`.\n");
     close_run(&run);
 }
 END_TEST
@@ -642,15 +644,15 @@ START_TEST(commands__a_failure_does_not_stop_the_other_sets) {
     struct run run;
 
     open_run(&run);
-    execute(&run, "suspend first demo last -o name");
+    execute(&run, "suspend first demo last -o name --wait=false");
     ck_assert_int_eq(run.rc, CC_NOT_FOUND);
     ck_assert_str_eq(run.out, "cocoonset.cocoonset.cocoonstack.io/demo\n");
     ck_assert(cc_text_contains(run.progress, "\"first\" not found"));
     ck_assert(cc_text_contains(run.err.msg, "\"last\" not found"));
-    execute(&run, "wake -l team=none");
+    execute(&run, "wake -l team=none --wait=false");
     ck_assert_int_eq(run.rc, 0);
     ck_assert_uint_eq(fake_kube_requests(run.kube, "PATCH", "/demo"), 1);
-    execute(&run, "wake --all -o yaml");
+    execute(&run, "wake --all -o yaml --wait=false");
     ck_assert(cc_text_contains(run.out, "kind: List\nitems:\n- "));
     ck_assert_uint_eq(fake_kube_requests(run.kube, "PATCH", "/demo"), 2);
     close_run(&run);

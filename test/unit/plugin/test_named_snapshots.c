@@ -213,8 +213,8 @@ END_TEST
 
 START_TEST(snapshot__is_named_by_its_source_and_the_time) {
     fake_kube_admit(the.kube);
-    run("snapshot pod/demo-0 --ttl 30d", NULL, 0, NULL);
-    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120000 created\n");
+    run("snapshot pod/demo-0 --ttl 30d --wait=false", NULL, 0, NULL);
+    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120000 is being taken\n");
     expect_posted_spec("{'source':{'kind':'Pod','name':'demo-0'},'ttlSecondsAfterFinished':2592000}");
     run("snapshot demo demo-0-20260830-120000", NULL, CC_EXISTS, "give another name");
 }
@@ -224,7 +224,7 @@ START_TEST(snapshot__a_long_source_gives_a_valid_name) {
     const char *pod = cc_arena_printf(&the.arena, "%0236d.%016d", 0, 0);
 
     fake_kube_put_pod(the.kube, "prod", pod, "n1", NULL, NULL);
-    run(cc_arena_printf(&the.arena, "snapshot pod/%s -o name", pod), NULL, 0, NULL);
+    run(cc_arena_printf(&the.arena, "snapshot pod/%s -o name --wait=false", pod), NULL, 0, NULL);
     ck_assert_str_eq(the.out, cc_arena_printf(&the.arena, KC_SNAPSHOT_TYPE "/%0236d-20260830-120000\n", 0));
 }
 END_TEST
@@ -259,12 +259,12 @@ END_TEST
 START_TEST(restore__each_call_is_a_new_request) {
     put_snapshot("s", "", NULL, OF_ALL);
     fake_kube_admit(the.kube);
-    run("restore demo s", NULL, 0, NULL);
+    run("restore demo s --wait=false", NULL, 0, NULL);
     ck_assert_str_eq(the.out, KC_SET_TYPE "/demo is being restored from s\n");
     ck_assert_str_eq(stored("cocoonsets", "demo", "spec/restore/snapshotName"), "s");
     const char *first = cc_arena_strdup(&the.arena, stored("cocoonsets", "demo", "spec/restore/requestID"));
     refuse("/cocoonsnapshots/", 403);
-    run("restore demo s", NULL, 0, NULL);
+    run("restore demo s --wait=false", NULL, 0, NULL);
     ck_assert_str_ne(stored("cocoonsets", "demo", "spec/restore/requestID"), first);
 }
 END_TEST
@@ -281,10 +281,31 @@ START_TEST(restore_and_fork__write_nothing_for_an_unusable_snapshot) {
 }
 END_TEST
 
-START_TEST(restore_and_fork__notice_a_crd_that_drops_their_field) {
+static const struct cc_pair unfinished[] = {
+    {"suspend demo", "`kubectl cocoon wake -n prod demo`"},
+    {"wake demo", "`kubectl cocoon suspend -n prod demo`"},
+    {"migrate demo n2", "`kubectl cocoon migrate -n prod demo n1`"},
+    {"hibernate demo-0", "`kubectl cocoon hibernate -n prod demo-0 --wake`"},
+    {"hibernate demo-0 --wake", "`kubectl cocoon hibernate -n prod demo-0`"},
+    {"snapshot demo t", "`kubectl delete -n prod cocoonsnapshot t`"},
+    {"restore demo s", "`kubectl cocoon snapshots -n prod demo`"},
+    {"fork s a b", "`kubectl delete -n prod cocoonset b`"},
+};
+
+START_TEST(changes__wait_by_default_and_say_what_a_timeout_leaves) {
     put_snapshot("s", "", NULL, OF_ALL);
-    fake_kube_rewrite(the.kube, _i ? "fromSnapshot" : "restore", _i ? "droppedField" : "dropped");
-    run(_i ? "fork s a" : "restore demo s", NULL, CC_UNSUPPORTED, "the CRD is older");
+    run(unfinished[_i].key, NULL, CC_TIMEOUT, "waiting for the operator");
+    ck_assert_str_eq(the.out, "");
+    ck_assert_msg(cc_text_contains(the.progress, unfinished[_i].value), "%s", the.progress);
+}
+END_TEST
+
+START_TEST(changes__only_a_write_without_a_response_may_continue) {
+    run("suspend dmeo", NULL, CC_NOT_FOUND, NULL);
+    ck_assert_str_eq(the.progress, "");
+    fake_kube_set_latency(the.kube, 2000);
+    run("suspend cs/demo --request-timeout 1s", NULL, CC_TIMEOUT, NULL);
+    ck_assert(cc_text_contains(the.progress, "may have reached the cluster. If it has: CocoonSet demo is still"));
 }
 END_TEST
 
@@ -384,7 +405,7 @@ START_TEST(fork__the_spec_of_the_new_set) {
     if (forks[_i].set_is_gone)
         ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
     fake_kube_admit(the.kube);
-    run(forks[_i].line, NULL, 0, NULL);
+    run(cc_arena_printf(&the.arena, "%s --wait=false", forks[_i].line), NULL, 0, NULL);
     expect_posted_spec(forks[_i].spec);
 }
 END_TEST
@@ -402,20 +423,20 @@ START_TEST(fork__needs_a_spec_and_its_node) {
     put_snapshot("s", "", NULL,
                  OF_ALL ",'forkTemplate':{'spec':{'agent':{},'fromSnapshot':'s','lifecycle':{},"
                         "'fork':{'family':'f','deadline':'2020-01-01T00:00:00Z'}}}");
-    run("fork s a", NULL, 0, NULL);
+    run("fork s a --wait=false", NULL, 0, NULL);
     expect_posted_spec("{'agent':{},'fork':{'family':'f'},'fromSnapshot':'s'}");
 }
 END_TEST
 
 START_TEST(fork__leaves_an_existing_set_alone_and_creates_the_others) {
     put_snapshot("s", "", NULL, OF_ALL);
-    run("fork s demo a", NULL, CC_EXISTS, "CocoonSet demo already exists");
+    run("fork s demo a --wait=false", NULL, CC_EXISTS, "CocoonSet demo already exists");
     ck_assert_str_eq(the.out, KC_SET_TYPE "/a created from s\n");
     expect_json(cc_json_member(fake_kube_get(the.kube, "cocoonsets", "prod", "demo"), "spec"),
                 "{'agent':{'image':'live'}}");
-    run("fork s b -o yaml", NULL, 0, NULL);
+    run("fork s b -o yaml --wait=false", NULL, 0, NULL);
     ck_assert(!cc_text_contains(the.out, "kind: List") && cc_text_contains(the.out, "kind: CocoonSet"));
-    run("fork s c d -o yaml", NULL, 0, NULL);
+    run("fork s c d -o yaml --wait=false", NULL, 0, NULL);
     ck_assert(cc_text_contains(the.out, "kind: List"));
 }
 END_TEST
@@ -494,18 +515,18 @@ START_TEST(snapshot__of_a_claim_is_that_of_its_set) {
     run("snapshot late a", NULL, CC_INVALID, "CocoonClaim late has no guest yet (the pool is empty)");
     run("snapshot cs/box a", NULL, CC_NOT_FOUND, NULL);
     run("snapshot cclaim/demo a", NULL, CC_NOT_FOUND, "other");
-    run("snapshot box a", NULL, 0, NULL);
-    run("snapshot demo b", NULL, 0, NULL);
+    run("snapshot box a --wait=false", NULL, 0, NULL);
+    run("snapshot demo b --wait=false", NULL, 0, NULL);
     ck_assert_str_eq(stored("cocoonsnapshots", "a", "spec/source/name"), "demo");
     ck_assert_str_eq(stored("cocoonsnapshots", "b", "spec/source/name"), "demo");
 }
 END_TEST
 
 START_TEST(snapshot__says_what_it_does_and_does_not_wait_for) {
-    run("snapshot demo a --timeout 1m", NULL, 0, NULL);
-    ck_assert(cc_text_contains(the.progress, "--timeout limits only --wait"));
+    run("snapshot demo a --timeout 1m --wait=false", NULL, 0, NULL);
+    ck_assert(cc_text_contains(the.progress, "--timeout has no effect"));
     fake_kube_set_latency(the.kube, 9000);
-    run("snapshot demo b", NULL, 0, NULL);
+    run("snapshot demo b --wait=false", NULL, 0, NULL);
     ck_assert(cc_text_contains(the.progress, "waiting for the API server to respond to POST"));
 }
 END_TEST
@@ -630,7 +651,8 @@ int main(void) {
     tcase_add_test(tests, snapshot__wait_ends_when_it_is_ready_or_has_failed);
     tcase_add_test(tests, restore__each_call_is_a_new_request);
     tcase_add_loop_test(tests, restore_and_fork__write_nothing_for_an_unusable_snapshot, 0, 2);
-    tcase_add_loop_test(tests, restore_and_fork__notice_a_crd_that_drops_their_field, 0, 2);
+    tcase_add_loop_test(tests, changes__wait_by_default_and_say_what_a_timeout_leaves, 0, CC_ARRAY_LENGTH(unfinished));
+    tcase_add_test(tests, changes__only_a_write_without_a_response_may_continue);
     tcase_add_test(tests, restore__wait_follows_its_own_request_until_the_set_runs);
     tcase_add_loop_test(tests, restore__how_a_wait_ends, 0, CC_ARRAY_LENGTH(restore_ends));
     tcase_add_loop_test(tests, fork__the_spec_of_the_new_set, 0, CC_ARRAY_LENGTH(forks));

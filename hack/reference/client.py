@@ -79,7 +79,7 @@ def describe_class(node: ast.ClassDef, level: str) -> list[str]:
     functions = {member.name: member for member in node.body if isinstance(member, ast.FunctionDef) and member.name[0] != "_"}
     properties = [member for member in functions.values() if "property" in map(ast.unparse, member.decorator_list)]
     fields = [f"{ast.unparse(member.target)}: {ast.unparse(member.annotation)}" for member in node.body
-              if isinstance(member, ast.AnnAssign)]
+              if isinstance(member, ast.AnnAssign) and ast.unparse(member.target)[0] != "_"]
     fields += [f"{member.name}: {ast.unparse(member.returns)}" for member in properties if member.returns]
     bases = " and ".join(f"`{ast.unparse(base)}`" for base in node.bases)
     blocks = [f"{level} {node.name}", *text_of(node, node.name), bases and f"It is a subclass of {bases}.",

@@ -10,6 +10,7 @@ from typing import Any
 import urllib3
 from kubernetes import client
 
+from . import _limits
 from ._access import access_of
 from ._deadline import NO_RESPONSE, Deadline, in_background
 from ._errors import ApiError, Disturbed, excerpt
@@ -125,8 +126,11 @@ class Api:
         return response
 
     def call(self, method: str, path: str, body: Object | None = None) -> Object:
+        text = json.dumps(body) if body else None
+        _limits.check(f"{method} {path} in namespace {self.namespace}: the request", text or "", _limits.REQUEST_BYTES_MAX,
+                      "bytes", "write large data to a file in the sandbox")
         try:
-            return dict(json.loads(self._open(method, path, body=body and json.dumps(body), retries=RETRY,
+            return dict(json.loads(self._open(method, path, body=text, retries=RETRY,
                                               timeout=REQUEST_SECONDS).data))
         except (urllib3.exceptions.HTTPError, json.JSONDecodeError) as error:
             raise Disturbed(f"{method} {path} in namespace {self.namespace}: {error}; check that the API server "

@@ -2,6 +2,7 @@
 and neither the command nor a byte of its input or output is repeated."""
 import collections
 import contextlib
+import logging
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
@@ -20,6 +21,7 @@ T = TypeVar("T")
 CONGESTED_SECONDS = 0.02
 ATTEMPTS = 5
 Goal = Callable[[Channel], object]
+log = logging.getLogger(__package__)
 
 
 class Feeder:
@@ -113,10 +115,14 @@ class Call:
         try:
             with contextlib.suppress(CommandLost):
                 await complete(lambda: run_blocking(killer.run()))
+        except SandboxGone:
+            pass
         except Error as error:
-            if isinstance(cause, Error) and not isinstance(error, SandboxGone):
+            if isinstance(cause, Error):
                 limit = " until the guest enforces its timeout" if isinstance(cause, Timeout) else ""
                 cause.args = (f"{cause}; the command may still be running{limit}: {error}",)
+            else:
+                log.warning("%s: interrupted. The command may still be running: %s", self._deadline.what, error)
 
     def _lost(self, cause: str) -> CommandLost:
         return CommandLost(f"{self._deadline.what}: {cause}; the command may have run, and is not started again")

@@ -1,6 +1,7 @@
 """One command in an exec of its own, for guests without the command service. Everything here blocks.
 The scripts are constants: the caller's text reaches them only as arguments."""
 import contextlib
+import logging
 import re
 import secrets
 from collections.abc import Callable, Sequence
@@ -34,6 +35,7 @@ WRITE = """[ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit
 mode=${4:-$(stat -L -c %a "$1" 2>/dev/null || echo 644)}
 mkdir -p "${2%/*}/" && umask 077 && cat >"$2" && [ "$(wc -c <"$2")" -eq "$3" ] &&
     chmod "$mode" "$2" && mv -f "$2" "$1" || { rm -f "$2"; exit 1; }"""
+log = logging.getLogger(__package__)
 
 
 class Command:
@@ -102,3 +104,4 @@ class Command:
         except Error as error:
             if isinstance(cause, Error):
                 raise Error(f"{cause}; the command may still be running: {error}") from cause
+            log.warning("%s: interrupted. The command may still be running: %s", self._deadline.what, error)

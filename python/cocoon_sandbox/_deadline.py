@@ -32,12 +32,14 @@ def in_background(call: Callable[[], T], delays_exit: bool = False) -> Future[T]
 
 class Deadline:
     """The limit of one operation, which `what` names in messages. Inside waiting(), `state` says what it waits for.
+    `outcome` tells the user what remains if the operation is interrupted or times out now.
     One that is not `is_announced` is part of another operation, which informs the user."""
 
     def __init__(self, what: str, timeout: Duration | None, is_announced: bool = True) -> None:
         self.what, self._seconds, self._is_announced = what, duration("timeout", timeout), is_announced
         self.notices = Notices(what)
         self.state: Wait | None = None
+        self.outcome = ""
         self._end = time.monotonic() + self._seconds
 
     def left(self) -> float:
@@ -59,9 +61,17 @@ class Deadline:
         finally:
             self.state = None
 
+    @contextlib.contextmanager
+    def requesting(self, outcome: str) -> Iterator[None]:
+        """For a write that stays in force after an interrupt or a timeout, as the sentence `outcome` says."""
+        self.outcome = f"The request may have reached the cluster. If it has: {outcome}"
+        self.step()  # after a cancellation that has reported no outcome, nothing is sent
+        yield
+        self.outcome = outcome
+
     def expired(self) -> Timeout:
         cause = f": {self.state.text}" if self.state else "; if it needs longer, pass a larger timeout"
-        return Timeout(f"{self.what}: timed out after {self._seconds:g} s{cause}")
+        return Timeout(f"{self.what}: timed out after {self._seconds:g} s{cause}{self.outcome and '. '}{self.outcome}")
 
     def step(self) -> float:
         """Seconds for which the next call may block. Raises Timeout, quoting `state`, when none are left."""

@@ -24,7 +24,8 @@ def replace(objects: Objects, names: _specs.Names, deadline: Deadline) -> None:
         dropped.clear()
         dropped.update(_specs.secrets_of(present).keys() - _specs.secrets_of(egress).keys())
         return egress, {}
-    written = write(objects, decide, deadline)
+    with deadline.requesting(f"{_STAYS}; to undo that, call set_domains() with the old list"):
+        written = write(objects, decide, deadline)
     if dropped:
         log.warning("%s: the credentials for %s are removed with their names; to get them back, edit spec.egress of "
                     "CocoonSet %s", deadline.what, ", ".join(sorted(dropped)), objects.set_name)
@@ -78,4 +79,4 @@ def await_confirmation(objects: Objects, written: Object, deadline: Deadline) ->
     try:
         objects.wait(written, is_done, deadline)
     except Timeout:
-        raise Timeout(f"{deadline.what}: timed out: {waits_for}. {_STAYS}") from None
+        raise Timeout(f"{deadline.what}: timed out: {waits_for}. {deadline.outcome or _STAYS}") from None

@@ -15,11 +15,11 @@ from ._specs import CREATED_BY, FOR_FORK, RESTRICTED_CLAIM, inherited_lifecycle,
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
-CLAIM, SET = "CocoonClaim", "CocoonSet"
+CLAIM, SET, POOL = "CocoonClaim", "CocoonSet", "CocoonPool"
 TIMEOUT = 600
 RETRY_SECONDS = 0.5
 WAKE_REQUEST = f"{GROUP}/wake-request"
-# Marks the sets that are sandboxes, so that attach() and sandboxes() never return another workload.
+# Marks the sets that this client has created.
 MANAGED_BY, MANAGER = "app.kubernetes.io/managed-by", "cocoon-sandbox"
 # As in cc_claim_reason_is_error(). Any other reason means "wait".
 ERROR_REASONS = frozenset({
@@ -190,20 +190,24 @@ class Objects:
         self.bind(found)
 
     def pause(self, deadline: Deadline, awaits_upload: bool = True) -> None:
-        written = self.patch({"spec": {"suspend": True}}, deadline, self.set_path)
+        with deadline.requesting("The sandbox is still being paused; resume() undoes that"):
+            written = self.patch({"spec": {"suspend": True}}, deadline, self.set_path)
         self.await_change(written, deadline, awaits_upload=awaits_upload)
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
         self.wait(self.read(deadline), lambda found: not _is_usable(condition(found)), deadline)
 
     def resume(self, deadline: Deadline) -> None:
         is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
-        written = self.patch({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline, self.set_path)
+        with deadline.requesting("The sandbox is still being resumed; pause() undoes that"):
+            written = self.patch({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline, self.set_path)
         self.await_change(written, deadline, is_woken=is_idle)
         self.await_ready(self.read(deadline), deadline, has_state=True)
 
     def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
-                 annotations: Object | None = None, labels: Object | None = None, may_be_local: bool = False) -> Object:
-        """may_be_local: a capture that is only on the guest's host is enough."""
+                 annotations: Object | None = None, labels: Object | None = None, may_be_local: bool = False,
+                 outcome: str = "") -> Object:
+        """may_be_local: a capture that is only on the guest's host is enough.
+        outcome: as for Deadline.requesting(), from a caller that keeps an unfinished snapshot."""
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
                 self.read(deadline)
@@ -215,8 +219,9 @@ class Objects:
                 **({"allowLocalCapture": True} if may_be_local else {})}
         metadata = {"annotations": annotations or {}, "labels": labels or {}}
         self.read(deadline)  # the snapshot of a deleted sandbox would wait for its source
-        created = deadline.result(in_background(
-            lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, metadata)))
+        with deadline.requesting(outcome) if outcome else contextlib.nullcontext():
+            created = deadline.result(in_background(
+                lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, metadata)))
         with self._showing_progress(deadline):
             ended = self.api.wait(created, is_done, deadline)
         if not ended:
@@ -230,8 +235,7 @@ class Objects:
         taken = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, may_be_local=True)
         if not (template := taken["status"].get("forkTemplate")):
             raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
-                              "source's restrictions; that needs the operator and CRDs of 0.5.0 or later, and a spec "
-                              "of less than 384 KiB")
+                              "source's restrictions; that needs a spec of less than 384 KiB")
         return {**template["spec"], **inherited_lifecycle(self.read(deadline))}, template["metadata"].get("annotations", {})
 
     def history(self) -> object:
@@ -372,35 +376,50 @@ def _has_guest(claim: Object) -> bool:
     return bool(claim.get("status", {}).get("podName")) and condition(claim).get("reason") != "SetDeleted"
 
 
-def find(api: Api, name: str, deadline: Deadline) -> Objects:
-    claim, alone = Objects(api, CLAIM, name), Objects(api, SET, name)
+def _owner(found_set: Object) -> Object:
+    """The reference to the claim or pool that controls a set. Any other set is a sandbox, as in `kubectl cocoon list`."""
+    return next((owner for owner in found_set["metadata"].get("ownerReferences", [])
+                 if owner.get("controller") and owner["kind"] in (CLAIM, POOL)), {})
+
+
+def _look_up(objects: Objects, deadline: Deadline, absent: tuple[int, ...]) -> Object | None:
+    """`absent` has the HTTP statuses that mean None."""
+    try:
+        return deadline.result(in_background(lambda: objects.api.call("GET", objects.path)))
+    except ApiError as error:
+        if error.status not in absent:
+            raise
+        return None
+
+
+def kind_in(name: str) -> str | None:
+    """The kind that a valid argument of attach() begins with."""
+    prefix, slash, _ = name.lower().partition("/")
+    return None if not slash else SET if prefix.startswith(("cocoonset", "cs")) else CLAIM
+
+
+def find(api: Api, name: str, kind: str | None, deadline: Deadline) -> Objects:
+    """Without `kind`, a set comes before a claim of the same name, as in the plugin."""
+    claim, alone, hint = Objects(api, CLAIM, name), Objects(api, SET, name), ""
 
     def is_done(found: Object) -> bool:
         if not _has_guest(found) and (reason := condition(found).get("reason")) in ERROR_REASONS:
             raise ConditionError(f"{deadline.what}: {describe(found)}", reason)
         return _has_guest(found)
-    try:
-        first = deadline.result(in_background(lambda: api.call("GET", claim.path)))
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        missing = f"{deadline.what}: not found"
-    else:
-        return claim.bind(claim.wait(first, is_done, deadline))
-    with contextlib.suppress(ApiError):
-        metadata = (found := api.get(alone.path, deadline))["metadata"]
-        if metadata.get("labels", {}).get(MANAGED_BY) == MANAGER and "deletionTimestamp" not in metadata:
+    # A user of claims need not have the right to read sets.
+    found = None if kind == CLAIM else _look_up(alone, deadline, (404,) if kind else (403, 404))
+    if found and "deletionTimestamp" not in found["metadata"]:
+        if not (owner := _owner(found)):
             return alone.bind(found)
-        if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
-            missing += f"; to use the CocoonSet of that name, give it the label {MANAGED_BY}={MANAGER}"
-        for owner in metadata.get("ownerReferences", []):
-            if owner["kind"] == CLAIM:
-                missing += f"; that is the CocoonSet of sandbox {owner['name']}, so attach to that name"
-    raise SandboxGone(f"{missing}; sandboxes() lists those that exist in this namespace")
+        hint = (f"; that is the CocoonSet of sandbox {owner['name']}, so attach to that name" if owner["kind"] == CLAIM
+                else f"; that CocoonSet is an unclaimed guest of a pool, so use claim({owner['name']!r})")
+    if kind != SET and (found := _look_up(claim, deadline, (404,))):
+        return claim.bind(claim.wait(found, is_done, deadline))
+    raise SandboxGone(f"{deadline.what}: not found{hint}; sandboxes() lists those that exist in this namespace")
 
 
 def find_all(api: Api) -> list[Objects]:
     claims = filter(_has_guest, api.call("GET", "cocoonclaims")["items"])
-    sets = api.call("GET", f"cocoonsets?labelSelector={MANAGED_BY}%3D{MANAGER}")["items"]
+    sets = [found for found in api.call("GET", "cocoonsets")["items"] if not _owner(found)]
     return [Objects(api, found["kind"], found["metadata"]["name"]).bind(found)
             for found in [*claims, *sets] if "deletionTimestamp" not in found["metadata"]]

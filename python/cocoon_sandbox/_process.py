@@ -1,11 +1,15 @@
 """A background process. The guest keeps it, so this object holds no connection between calls."""
+import contextlib
+import dataclasses
+from collections.abc import Iterator
+
 from ._call import Call, Feeder
 from ._deadline import Deadline
 from ._errors import Error
 from ._guest import Guest
 from ._objects import TIMEOUT
 from ._protocol import WINDOW_BYTES, Channel, Fields
-from ._results import Output, Result
+from ._results import Output, Result, unfinished_character
 from ._streams import STDERR, STDOUT, Collector, Input, Sink, Source
 from ._values import Duration, Size, integer, signal_number
 
@@ -24,6 +28,7 @@ class Process:
 
     def __init__(self, guest: Guest, command_id: str, pid: int, command: str, exit_code: int | None = None) -> None:
         self._guest, self._positions = guest, {STDOUT: 0, STDERR: 0}
+        self._unfinished = b""  # the start of a character, at the end of the standard output that has been read
         self.id, self.pid, self.command, self.exit_code = command_id, pid, command, exit_code
 
     def __repr__(self) -> str:
@@ -34,10 +39,12 @@ class Process:
         """Its exit code, with the output that this object has not read yet. The options are those of run()."""
         deadline = self._deadline("wait for", timeout)
         collector = Collector(deadline.what, limit, truncate, on_stdout, on_stderr)
-        with collector.added_to_errors():
+        with self._reading(collector) as begun:
             ended = self._note(await self._reader(deadline, collector).follow(lambda _: False)).exit
         assert ended
-        return collector.result(ended.code, ended.errno, check, ended.out_of_memory)
+        self._unfinished = b""
+        return dataclasses.replace(collector.result(ended.code, ended.errno, check, ended.out_of_memory),
+                                   _begun=b"" if on_stdout else begun)
 
     async def read(self, *, wait: bool = True, timeout: Duration | None = TIMEOUT) -> Output:
         """The output since the last read. With `wait`, it returns only when there is some or the process has ended."""
@@ -47,10 +54,12 @@ class Process:
         def has_caught_up(channel: Channel) -> bool:
             return (not channel.had_ended and all(position >= channel.ends[stream] for stream, position in self._positions.items())
                     and (not wait or self._positions != before))
-        with collector.added_to_errors():
+        with self._reading(collector) as begun:
             ended = self._note(await self._reader(deadline, collector).follow(has_caught_up)).exit
+        if ended:
+            self._unfinished = b""
         return Output(ended.code if ended else None, *collector.kept(), collector.truncated,
-                      bool(ended and ended.out_of_memory))
+                      bool(ended and ended.out_of_memory), begun)
 
     async def poll(self, *, timeout: Duration | None = TIMEOUT) -> int | None:
         """Its exit code, or None while it runs."""
@@ -85,6 +94,18 @@ class Process:
 
     def _deadline(self, operation: str, seconds: Duration | None) -> Deadline:
         return self._guest.objects.deadline(f"{operation} process {self.id}", seconds)
+
+    @contextlib.contextmanager
+    def _reading(self, collector: Collector) -> Iterator[bytes]:
+        """Yields the unfinished character that precedes the collector's output, and keeps the one that ends it."""
+        begun, position = self._unfinished, self._positions[STDOUT]
+        try:
+            with collector.added_to_errors():
+                yield begun
+        finally:
+            kept = collector.kept()[0]
+            is_whole = self._positions[STDOUT] - position == len(kept)
+            self._unfinished = unfinished_character((begun if is_whole else b"") + kept[-3:])
 
     def _reader(self, deadline: Deadline, collector: Collector) -> Call:
         return Call(self._guest, deadline, command_id=self.id, collector=collector, positions=self._positions)

@@ -18,7 +18,7 @@ from ._objects import Objects
 REQUEST, RECORD = f"{GROUP}/reboot-request", f"{GROUP}/reboot"  # CC_KEY_REBOOT_REQUEST and CC_KEY_REBOOT
 RESPONSE_SECONDS = 30  # a standby operator takes over within this time
 _POLL_SECONDS = 0.2
-_NO_RESPONSE = "the operator has not responded; check that it runs, and that it is of release 0.7.0 or later"
+_NO_RESPONSE = "the operator has not responded; check that it runs"
 log = logging.getLogger(__package__)
 
 
@@ -93,8 +93,8 @@ class _Request:
                 if self._is_in(found, RECORD) or (self._is_in(found, REQUEST) and is_under_way(found)):
                     limit = time.monotonic() + RESPONSE_SECONDS
                 elif time.monotonic() > limit and not self._is_in(found, REQUEST):
-                    raise ConditionError(f"{deadline.what}: the result is unknown: another client has replaced the request, "
-                                         "or the CRDs are older than 0.7.0", "Superseded")
+                    raise ConditionError(f"{deadline.what}: the result is unknown: another client has replaced the request",
+                                         "Superseded")
                 elif time.monotonic() > limit and self.cancel(deadline.what):
                     raise Unsupported(f"{deadline.what}: {_NO_RESPONSE}. Nothing was changed")
                 time.sleep(min(_POLL_SECONDS, deadline.step()))
@@ -109,16 +109,17 @@ class _Request:
                 return status
 
 
-def _abandon(request: _Request, error: BaseException, objects: Objects, what: str) -> None:
+def _abandon(request: _Request, error: BaseException, objects: Objects, deadline: Deadline) -> None:
     """A request that stayed on the set would reboot the guest whenever an operator finds it."""
     try:
-        outcome = "Nothing was changed" if request.cancel(what) else "A reboot that has begun continues"
+        outcome = "Nothing was changed" if request.cancel(deadline.what) else "A reboot that has begun continues"
     except SandboxGone:
         return
     except Error as failure:
         outcome = "The guest may still be rebooted"
         log.warning("%s; to cancel the reboot, run: kubectl annotate -n %s %s %s-", failure, objects.api.namespace,
                     objects.set_path, REQUEST)
+    deadline.outcome = outcome
     if isinstance(error, Timeout):
         error.args = (f"{error}. {outcome}",)
 
@@ -129,7 +130,7 @@ def _ask(objects: Objects, wanted: dict[str, str], deadline: Deadline) -> Object
         request.write(wanted, deadline)
         return request.await_end(deadline)
     except BaseException as error:
-        _abandon(request, error, objects, deadline.what)
+        _abandon(request, error, objects, deadline)
         raise
 
 
@@ -141,6 +142,7 @@ def reboot(objects: Objects, wanted: dict[str, str], deadline: Deadline) -> Rebo
     if status.get("phase") != "Completed":
         reason, outcome = status.get("reason", ""), ". Nothing was changed" if status.get("phase") == "Refused" else ""
         raise ConditionError(f"{deadline.what}: {reason}: {status.get('message')}{outcome}", reason)
+    deadline.outcome = "The guest has been rebooted, and is not ready yet"
     if not (synced := status.get("synced", False)):
         log.warning("%s: the guest could not sync its files, and has booted as after a power cut; its latest writes may "
                     "be missing", deadline.what)

@@ -1,4 +1,5 @@
 """What calls return. All of it comes from the guest."""
+import codecs
 import dataclasses
 import re
 import stat
@@ -6,6 +7,14 @@ import stat
 from ._errors import Error
 
 ENTRY = re.compile(rb"(\d{1,5}) (\d{1,10}) (\d{1,10}) (\d{1,19}) (-?\d{1,19}) (\d{1,9}) ([^\0]*)\0([^\0]*)\0")
+_Decoder = codecs.getincrementaldecoder("utf-8")
+
+
+def unfinished_character(data: bytes) -> bytes:
+    """The bytes at the end of UTF-8 that later output may complete."""
+    decoder = _Decoder("replace")
+    decoder.decode(data[-3:])
+    return decoder.getstate()[0]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -20,11 +29,12 @@ class Result:
     truncated: bool = False
     errno: int = dataclasses.field(default=0, compare=False, repr=False)
     out_of_memory: bool = dataclasses.field(default=False, compare=False)
+    _begun: bytes = dataclasses.field(default=b"", compare=False, repr=False)  # the unfinished character of earlier reads
 
     @property
     def text(self) -> str:
         """Standard output as UTF-8, with invalid bytes replaced."""
-        return self.stdout.decode(errors="replace")
+        return (self._begun + self.stdout).decode(errors="replace")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,11 +45,13 @@ class Output:
     stderr: bytes
     truncated: bool
     out_of_memory: bool = dataclasses.field(default=False, compare=False)
+    _begun: bytes = dataclasses.field(default=b"", compare=False, repr=False)  # the unfinished character of earlier reads
 
     @property
     def text(self) -> str:
-        """Standard output as UTF-8, with invalid bytes replaced."""
-        return self.stdout.decode(errors="replace")
+        """Standard output as UTF-8, with invalid bytes replaced. A character that is split between two calls is in
+        the text of the second."""
+        return _Decoder("replace").decode(self._begun + self.stdout, final=self.exit_code is not None)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

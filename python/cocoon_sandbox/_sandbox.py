@@ -114,7 +114,8 @@ class Watch:
 
 
 class Sandbox:
-    """A microVM, from claim(), create(), attach() or fork(). The end of a `with` block deletes it.
+    """A microVM. If it is from claim(), create() or fork(), the end of a `with` block deletes it. If it is from
+    attach() or sandboxes(), that only closes the connection.
     Tasks and threads may share it. Once it is gone, its calls raise SandboxGone.
 
     `name` is that of its CocoonClaim, or else of its CocoonSet. `set_name` and `pod_name` are those of the set and
@@ -348,8 +349,7 @@ class Sandbox:
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture.
-        With an operator before 0.5.0, this raises Unsupported."""
+        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture."""
         made: Any = run_blocking(self.aio.fork(count, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
 
@@ -397,7 +397,9 @@ def create(image: str | None = None, *, cpu: float | str | None = None, memory: 
     reaches only these domains and those of `domains` or `spec`.
 
     With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
-    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials.
+    size, labels, variables and restrictions, so `cpu`, `memory` and `spec` are refused. `env`, `secrets`,
+    `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
+    credentials. See docs/reference/forks.md#values-of-its-own.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/images.md."""
@@ -432,10 +434,10 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
 
 def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
            api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
-    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing.
+    """The sandbox whose `name` that is, as `kubectl cocoon list` shows it. It need not be Ready, but for a claim
+    without a guest, the call waits for one. Neither an error nor the end of a `with` block deletes it.
 
-    A set from a manifest or from `kubectl cocoon fork` needs the label `app.kubernetes.io/managed-by:
-    cocoon-sandbox`."""
+    If a set and a claim have the same name, the set is meant, unless you write "claim/NAME"."""
     made = run_blocking(aio.attach(name, timeout=timeout, namespace=namespace, api_client=api_client,
                                    sessions=sessions))
     return Sandbox(made)
@@ -443,8 +445,8 @@ def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | No
 
 def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
               sessions: bool | None = None) -> list[Sandbox]:
-    """All of the namespace, whoever made them: claims that have a guest, and the results of create() and fork().
-    The `summary` of each has its state, maker, size, last use and end.
+    """All of the namespace, whoever made them: claims that have a guest, and every CocoonSet that is not a claim's
+    or a pool's, also one from a manifest. The `summary` of each has its state, maker, size, last use and end.
     They are all read with two requests."""
     made = run_blocking(aio.sandboxes(timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions))
     return [Sandbox(each) for each in made]

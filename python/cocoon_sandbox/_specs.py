@@ -6,9 +6,9 @@ import re
 import socket
 from collections.abc import Mapping, Sequence, Set
 
-from . import _values
+from . import _limits, _values
 from ._api import Object
-from ._errors import ConditionError, validating_fields
+from ._errors import validating_fields
 from ._values import Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
@@ -35,23 +35,26 @@ def image(value: object) -> str:
 
 @validating_fields()
 def labels(value: Variables | None) -> dict[str, str]:
-    return _values.strings("pod_labels", value)
+    _limits.check_labels(found := _values.strings("pod_labels", value))
+    return found
 
 
 @validating_fields()
 def variables(env: Variables | None, secrets: Names, config_maps: Names) -> Object:
-    return without_empty({
-        "env": [{"name": name, "value": value} for name, value in _values.strings("env", env).items()],
-        "envFrom": [*({"configMapRef": {"name": name}} for name in _values.object_names("configmap", config_maps)),
-                    *({"secretRef": {"name": name}} for name in _values.object_names("secret", secrets))]})
+    _limits.check_variables(values := _values.strings("env", env))
+    sources = [*({"configMapRef": {"name": name}} for name in _values.object_names("configmap", config_maps)),
+               *({"secretRef": {"name": name}} for name in _values.object_names("secret", secrets))]
+    _limits.check("secrets, together with config_maps,", sources, _limits.SOURCES_MAX, "names")
+    return without_empty({"env": [{"name": name, "value": value} for name, value in values.items()], "envFrom": sources})
 
 
-def credentials(value: Mapping[str, str] | None) -> dict[str, str]:
+def credentials(value: Mapping[str, str] | None, most: int = _limits.DOMAINS_MAX) -> dict[str, str]:
     """Names of Secrets by domain. Errors quote nothing, because a caller may pass the key itself by mistake."""
     form = ('credentials must map exact domain names to names of Secrets, as in {"api.example.com": "my-key"}; '
             "`kubectl cocoon credential` creates such a Secret")
     if value and not isinstance(value, Mapping):
         raise TypeError(form)
+    _limits.check("credentials", value or {}, most, "domains")
     found = {}
     for domain, secret in (value or {}).items():
         with contextlib.suppress(TypeError, ValueError):
@@ -75,6 +78,10 @@ def egress(domains: Names) -> Object:
             raise ValueError(f"{form}, without a scheme, path or address; not {given!r:.100}")
         ports.setdefault(found["name"], set()).add(
             _values.integer("a port in domains", found["port"], 1, 65535) if found["port"] else None)
+    _limits.check("domains", ports, _limits.DOMAINS_MAX, "names", 'use a wildcard such as "*.example.com"')
+    for name, numbers in ports.items():
+        _limits.check("a name in domains", name, _limits.NAME_CHARS_MAX, "characters")
+        _limits.check(f"{name} in domains", {port or 443 for port in numbers}, _limits.PORTS_MAX, "ports")
     return {"egress": {"domains": [
         {"name": name} if numbers == {None} else {"name": name, "ports": sorted({port or 443 for port in numbers})}
         for name, numbers in ports.items()]}}
@@ -110,6 +117,11 @@ def covers(pattern: str, name: str) -> bool:
     return pattern == name or (pattern.startswith("*.") and name.endswith(pattern[1:]))
 
 
+def allows_https(listed: Object, name: str) -> bool:
+    """Whether a spec.egress allows that name on port 443."""
+    return any(covers(entry["name"], name) and 443 in entry.get("ports", [443]) for entry in listed.get("domains", []))
+
+
 def secrets_of(listed: Object | None) -> dict[str, str]:
     """The Secrets that a spec.egress names, by domain."""
     return {entry["name"]: entry["credential"]["secretName"]
@@ -118,9 +130,7 @@ def secrets_of(listed: Object | None) -> dict[str, str]:
 
 def keeping_credentials(wanted: Object, present: Object | None) -> Object:
     """The spec.egress `wanted`, in which a name that stays allowed on port 443 has its credential from `present`."""
-    def is_allowed(name: str) -> bool:
-        return any(covers(entry["name"], name) and 443 in entry.get("ports", [443]) for entry in wanted["domains"])
-    kept = {name: secret for name, secret in secrets_of(present).items() if is_allowed(name)}
+    kept = {name: secret for name, secret in secrets_of(present).items() if allows_https(wanted, name)}
     domains = [{**entry, "ports": sorted({443, *entry.get("ports", [])})} if entry["name"] in kept else entry
                for entry in wanted["domains"]]
     return dict(with_credentials({"egress": {"domains": domains}}, kept)["egress"])
@@ -204,18 +214,6 @@ def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels
     if domains is not None and "egress" in (more or {}):
         raise ValueError("domains and the egress of spec say the same; pass only one of them")
     return whole
-
-
-def copy_of(snapshot: Object, env: Variables | None, domains: Names) -> tuple[Object, Object]:
-    """The spec and annotations of a set that starts from a snapshot, with the restrictions of its source."""
-    status, name = snapshot.get("status", {}), snapshot["metadata"]["name"]
-    if status.get("phase") != "Ready" or "forkTemplate" not in status:
-        raise ConditionError(f"CocoonSnapshot {name} is not ready, or has no status.forkTemplate; wait for it, or take "
-                             "a new one", "SourceNotReady")
-    spec, added = status["forkTemplate"]["spec"], variables(env, (), ()).get("env", [])
-    kept = [item for item in spec["agent"].get("env", []) if all(item["name"] != new["name"] for new in added)]
-    agent = {**spec["agent"], **without_empty({"env": kept + added})}
-    return {**spec, "agent": agent, **egress(domains)}, status["forkTemplate"]["metadata"].get("annotations", {})
 
 
 @validating_fields()

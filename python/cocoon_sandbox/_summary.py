@@ -15,10 +15,7 @@ class Summary:
     `name` is the one for attach(). `state` is `Running`, `Suspended`, or else the set's phase or the claim's reason.
     `created_by` is user@host as its maker has reported it. Any user of the namespace can forge that, so do not base
     access on it. `memory` is a quantity such as "2Gi". `last_use` is the last exec, attach or port-forward, and lags
-    by up to a minute. `end` is when its time limit is reached.
-
-    An operator before 0.5.0 reports no last use. It reports the size only of a set whose spec states it, and not of
-    a claim."""
+    by up to a minute. `end` is when its time limit is reached."""
     name: str
     state: str
     created_by: str | None
@@ -37,7 +34,7 @@ def _state(found: Object) -> str:
 
 
 def summary_of(found: Object) -> Summary:
-    """Of a claim or set. Operators before 0.5.0 write no status.summary."""
+    """Of a claim or set. Until the operator has written status.summary, the spec stands in for it."""
     metadata, reported = found["metadata"], found.get("status", {}).get("summary", {})
     maker = reported.get("createdBy") or metadata.get("annotations", {}).get(CREATED_BY)
     resources = found["spec"].get("agent", {}).get("resources", {})

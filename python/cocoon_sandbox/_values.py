@@ -200,7 +200,8 @@ def object_name(name: str, value: object, *kinds: str) -> str:
     """It may begin with one of `kinds` and a slash, as kubectl prints and takes it."""
     if isinstance(value, str):
         kind, _, rest = value.partition("/")
-        text = rest if kind.partition(".")[0].lower().removesuffix("s") in kinds and rest else value
+        kind = kind.partition(".")[0].lower()
+        text = rest if (kind in kinds or kind.removesuffix("s") in kinds) and rest else value
         if re.fullmatch(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?", text):
             return text
     raise (ValueError if isinstance(value, str) else TypeError)(

@@ -3,6 +3,7 @@ yield to the event loop; inside run_blocking() the same calls block, so callback
 import asyncio
 import concurrent.futures
 import contextlib
+import logging
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
@@ -11,6 +12,7 @@ from typing import Any, TypeVar, cast
 from ._deadline import STEP_SECONDS, Deadline, in_background
 
 T = TypeVar("T")
+log = logging.getLogger(__package__)
 
 
 class _Thread(threading.local):
@@ -70,9 +72,17 @@ async def result(future: Future[T], deadline: Deadline | None = None) -> T:
 
 
 async def offload(call: Callable[[], T], deadline: Deadline, cleans_up: bool = False) -> T:
-    """For blocking code that observes `deadline`. A cancelled task ends that deadline, and waits if the code `cleans_up`."""
-    if _loop() is None:
-        return call()
+    """For blocking code that observes `deadline`. A cancelled task ends that deadline, and waits if the code `cleans_up`.
+    An interrupt has no message of its own, so the deadline's outcome is logged."""
+    try:
+        return call() if _loop() is None else await _in_thread(call, deadline, cleans_up)
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        if deadline.outcome:
+            log.warning("%s: interrupted. %s", deadline.what, deadline.outcome)
+        raise
+
+
+async def _in_thread(call: Callable[[], T], deadline: Deadline, cleans_up: bool) -> T:
     running = in_background(call)
     try:
         return await result(running)

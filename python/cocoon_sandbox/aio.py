@@ -16,7 +16,7 @@ from typing import overload
 
 from kubernetes.client import ApiClient
 
-from . import _domains, _objects, _reboot, _specs, _values
+from . import _copies, _domains, _limits, _objects, _reboot, _specs, _values
 from ._api import Api, Object
 from ._build.builder import agent_settings
 from ._build.job import Job
@@ -45,14 +45,15 @@ _TTL_MAX = (1 << 31) - 1
 
 
 class Sandbox(Programs, Cells, Files):
-    """A microVM, from claim(), create(), attach() or fork(). The end of a `with` block deletes it.
+    """A microVM. If it is from claim(), create() or fork(), the end of a `with` block deletes it. If it is from
+    attach() or sandboxes(), that only closes the connection.
     Tasks and threads may share it. Once it is gone, its calls raise SandboxGone.
 
     `name` is that of its CocoonClaim, or else of its CocoonSet. `set_name` and `pod_name` are those of the set and
     its main pod. In paths, a leading ~ is the home directory."""
 
-    def __init__(self, objects: Objects, has_sessions: bool) -> None:
-        self._objects, self._guest = objects, Guest(objects, has_sessions)
+    def __init__(self, objects: Objects, has_sessions: bool, is_own: bool = False) -> None:
+        self._objects, self._guest, self._is_own = objects, Guest(objects, has_sessions), is_own
         self.name, self.namespace, self.set_name, self.pod_name = objects.name, objects.api.namespace, objects.set_name, objects.pod_name
 
     def __repr__(self) -> str:
@@ -67,7 +68,9 @@ class Sandbox(Programs, Cells, Files):
         return self
 
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
-        if error is None:
+        if not self._is_own:
+            self._guest.disconnect()
+        elif error is None:
             await self.delete()
         else:
             await complete(lambda: self._objects.discard(self._objects.path))
@@ -134,7 +137,9 @@ class Sandbox(Programs, Cells, Files):
             seconds = _values.duration("ttl", ttl, may_be_zero=True)
         whole = None if seconds == math.inf else min(math.ceil(seconds), _TTL_MAX)
         deadline = self._objects.deadline(f"take snapshot {chosen}", timeout)
-        await offload(lambda: self._objects.snapshot(chosen, name is None, whole, deadline), deadline)
+        outcome = ("The snapshot is still being taken, and may include what the guest does from now on; to cancel it, "
+                   f"run: kubectl delete -n {self.namespace} cocoonsnapshot {chosen}")
+        await offload(lambda: self._objects.snapshot(chosen, name is None, whole, deadline, outcome=outcome), deadline)
         return chosen
 
     @overload
@@ -152,12 +157,12 @@ class Sandbox(Programs, Cells, Files):
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture.
-        With an operator before 0.5.0, this raises Unsupported."""
+        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture."""
         source, number = self._objects, 1 if count is None else _values.integer("count", count, 1, _FORKS_MAX)
         copies = [Objects(source.api, SET, random_name("fork")) for _ in range(number)]
         name = copies[0].name
         deadline = source.deadline(f"fork into {name if count is None else f'{number} sandboxes'}", timeout)
+        deadline.outcome = "No fork is created"
         # The snapshot must outlast a long wait for a quota.
         ttl = _FORK_SNAPSHOT_SECONDS + math.ceil(min(deadline.left(), 24 * _FORK_SNAPSHOT_SECONDS))
 
@@ -174,7 +179,7 @@ class Sandbox(Programs, Cells, Files):
         except BaseException:
             await complete(discard_snapshot)
             raise
-        forks = [Sandbox(copy, self._guest.has_sessions) for copy in copies]
+        forks = [Sandbox(copy, self._guest.has_sessions, is_own=True) for copy in copies]
         return forks[0] if count is None else forks
 
     async def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
@@ -184,7 +189,8 @@ class Sandbox(Programs, Cells, Files):
         end = _values.moment("until", until)
         objects, deadline = self._objects, self._objects.deadline("extend", timeout)
         patch = {"spec": _specs.lifecycle(objects.kind, until)}
-        return _specs.end_of(await offload(lambda: objects.patch(patch, deadline), deadline)) or end
+        with deadline.requesting("The sandbox has the new end; refresh() shows it, and extend() changes it again"):
+            return _specs.end_of(await offload(lambda: objects.patch(patch, deadline), deadline)) or end
 
     async def delete(self) -> None:
         """Deletes the sandbox, if it still exists. The cluster then deletes the guest, also a paused one."""
@@ -222,6 +228,7 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, a
     def undo_all() -> None:
         for objects, creating in begun.items():
             objects.undo_create(creating)
+    deadline.outcome = "The request is cancelled, and what it has created is deleted"
     try:
         for objects in wanted:
             begun[objects] = objects.begin_create(spec, annotations)
@@ -255,12 +262,12 @@ async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (),
     spec = _specs.without_empty({
         "poolRef": {"name": pool}, "podLabels": _specs.labels(pod_labels),
         "credentials": [{"domain": domain, "secretName": name}
-                        for domain, name in _specs.credentials(credentials).items()],
+                        for domain, name in _specs.credentials(credentials, _limits.CLAIM_CREDENTIALS_MAX).items()],
         **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
     spec = _specs.guarded({**spec, **_specs.egress(domains)})
     objects = Objects(await _connect(api_client, namespace), CLAIM, random_name(pool))
     await _create([objects], spec, objects.deadline(f"claim from pool {pool}", timeout))
-    return Sandbox(objects, has_sessions)
+    return Sandbox(objects, has_sessions, is_own=True)
 
 
 async def create(image: str | None = None, *, cpu: float | str | None = None, memory: Size | None = None,
@@ -276,7 +283,9 @@ async def create(image: str | None = None, *, cpu: float | str | None = None, me
     reaches only these domains and those of `domains` or `spec`.
 
     With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
-    size, labels, variables and restrictions. `env` adds variables, and `domains` replaces the list and its credentials.
+    size, labels, variables and restrictions, so `cpu`, `memory` and `spec` are refused. `env`, `secrets`,
+    `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
+    credentials. See docs/reference/forks.md#values-of-its-own.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/images.md."""
@@ -287,15 +296,18 @@ async def create(image: str | None = None, *, cpu: float | str | None = None, me
                                spec, credentials, domains, ending)
         objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
         await _create([objects], whole, objects.deadline(f"boot {image}", timeout))
-        return Sandbox(objects, has_sessions)
-    if any((image, cpu, memory, spec, secrets, config_maps, pod_labels, credentials)):
-        raise ValueError("a snapshot has its own image, size, labels and credentials; pass those to build() instead")
+        return Sandbox(objects, has_sessions, is_own=True)
+    if any((image, cpu, memory, spec)):
+        raise ValueError("a snapshot has its own image, size and spec; pass those to build() instead, or resize the "
+                         "sandbox with reboot()")
+    added = _copies.Additions(_specs.variables(env, secrets, config_maps), _specs.labels(pod_labels),
+                              _specs.credentials(credentials), _specs.egress(domains))
     path = f"cocoonsnapshots/{_values.object_name('snapshot', snapshot, 'cocoonsnapshot', 'csnap')}"
     objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
     deadline = objects.deadline(f"start from {path}", timeout)
-    whole, annotations = _specs.copy_of(await offload(lambda: objects.api.get(path, deadline), deadline), env, domains)
+    whole, annotations = _copies.manifest_of(await offload(lambda: objects.api.get(path, deadline), deadline), added)
     await _create([objects], {**whole, **ending}, deadline, annotations)
-    return Sandbox(objects, has_sessions)
+    return Sandbox(objects, has_sessions, is_own=True)
 
 
 async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variables | None = None,
@@ -331,20 +343,20 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
 
 async def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
                  api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
-    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing.
+    """The sandbox whose `name` that is, as `kubectl cocoon list` shows it. It need not be Ready, but for a claim
+    without a guest, the call waits for one. Neither an error nor the end of a `with` block deletes it.
 
-    A set from a manifest or from `kubectl cocoon fork` needs the label `app.kubernetes.io/managed-by:
-    cocoon-sandbox`."""
-    name = _values.object_name("sandbox", name, "cocoonclaim", "cclaim", "cocoonset")
+    If a set and a claim have the same name, the set is meant, unless you write "claim/NAME"."""
+    given, name = name, _values.object_name("sandbox", name, "cocoonclaim", "cclaim", "claim", "cocoonset", "cs")
     api = await _connect(api_client, namespace)
     deadline = Deadline(f"sandbox {api.namespace}/{name}: attach", timeout)
-    return Sandbox(await offload(lambda: _objects.find(api, name, deadline), deadline), uses_sessions(sessions))
+    return Sandbox(await offload(lambda: _objects.find(api, name, _objects.kind_in(given), deadline), deadline), uses_sessions(sessions))
 
 
 async def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
                     api_client: ApiClient | None = None, sessions: bool | None = None) -> list[Sandbox]:
-    """All of the namespace, whoever made them: claims that have a guest, and the results of create() and fork().
-    The `summary` of each has its state, maker, size, last use and end.
+    """All of the namespace, whoever made them: claims that have a guest, and every CocoonSet that is not a claim's
+    or a pool's, also one from a manifest. The `summary` of each has its state, maker, size, last use and end.
     They are all read with two requests."""
     api = await _connect(api_client, namespace)
     deadline = Deadline(f"list the sandboxes of {api.namespace}", timeout)

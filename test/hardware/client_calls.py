@@ -100,9 +100,12 @@ def time_pauses(image):
 
 def time_download(name):
     """Also returns the MiB that it must have downloaded."""
-    with attach(name) as box:
+    box = attach(name)
+    try:
         seconds = resume(box)
         verify(box)
+    finally:
+        box.delete()
     return seconds, HELD_MIB
 
 

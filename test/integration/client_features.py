@@ -13,6 +13,7 @@ import socket
 import sys
 
 import client_cases
+import client_effects
 import client_hostile
 import client_mistakes
 import client_reboots
@@ -271,5 +272,6 @@ def forks_and_images(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES, sessions,
-                        replaced_program, credentials, forks_and_images], client_reboots.ALONE, prepare=prepare, cluster_class=TenantCluster))
+    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES,
+                        *client_effects.CASES, sessions, replaced_program, credentials, forks_and_images],
+                       [*client_reboots.ALONE, *client_effects.ALONE], prepare=prepare, cluster_class=TenantCluster))

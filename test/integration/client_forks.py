@@ -174,10 +174,8 @@ def older_operator(case):
     with operator_of_0_4(case.cluster):
         user = start(case, template=TEMPLATE, **POOL)
         box = user.claim(**CLAIM)
-        raised(Unsupported, "0.5.0", box.fork)
+        raised(Unsupported, "no status.forkTemplate", box.fork)
         box.snapshot("old")
-        expect_in("the plugin's warning", "older than 0.5.0", plugin(user, "fork", "old", "early", "--wait"))
-        expect("label and variable", inherited(case, "early")[:2], ("one", "secret"))
     plugin(user, "fork", "old", "late", "--wait")
     expect("a fork of the old snapshot", inherited(case, "late"), (*restrictions(case, box)[:3], None))
     box.delete()

@@ -289,9 +289,6 @@ def listed_and_gone(case):
         wait("its state", PATIENCE, lambda box=box: box.refresh().state == "Running")
     wait("its size and last use", 2 * PATIENCE, lambda: claimed.refresh().last_use and claimed.summary.memory, 1)
     expect("the size", (listed[alone.name].cpus, listed[alone.name].memory), (1, "1Gi"))
-    user.kubectl("label", "cocoonset", alone.name, "app.kubernetes.io/managed-by-")
-    label = str(raised(SandboxGone, "give it the label", attach, alone.name, **user.access)).split("label ")[1]
-    user.kubectl("label", "cocoonset", alone.name, label.partition(";")[0])
     expect("the end after extend()", claimed.extend("30m"), claimed.summary.end)
     forged = {"kind": "CocoonClaim", "spec": {}, "metadata": {
         "name": "old", "annotations": {"client.cocoonstack.io/created-by": "\x1b[2J"}}}

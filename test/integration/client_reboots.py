@@ -25,7 +25,7 @@ def reboots_that_are_refused(case):
         guests, before = case.boot_ids(), case.cocoonset(box.set_name)["spec"]
         for words, sizes in (("give a unit", {"memory": 4}), ("storage must be a size", {"storage": "much"}), ("number of CPUs", {"cpu": -1})):
             raised(ValueError, words, box.reboot, **sizes)
-        for words, flags in (("4Gi", ["--memory=4"]), ("20Gi", ["--storage=20GB"]), ("500m", ["--cpu=0"]), ("no dry run", ["--dry-run"])):
+        for words, flags in (("4Gi", ["--memory=4"]), ("20Gi", ["--storage=20Gigs"]), ("500m", ["--cpu=0"]), ("no dry run", ["--dry-run"])):
             status, _, errors = user.run("kubectl", "cocoon", "reboot", box.name, *flags)
             expect(f"the exit status of {errors!r}, and whether it says {words!r}", (status, words in errors), (2, True))
         expect_in("a size for another command", "belong to reboot", user.run("kubectl", "cocoon", "wake", box.name, "--cpu=2")[2])
@@ -68,7 +68,7 @@ def unanswered_reboots_are_cancelled(case):
     with user.claim() as box, case.cluster.operator_stopped():
         before = case.cocoonset(box.set_name)["spec"]
         with mock.patch.object(_reboot, "RESPONSE_SECONDS", 0.5):
-            raised(Unsupported, "0.7.0 or later. Nothing was changed", box.reboot, cpu=2)
+            raised(Unsupported, "check that it runs. Nothing was changed", box.reboot, cpu=2)
         expect_unchanged(case, box, before)
         raised(Timeout, "Nothing was changed", box.reboot, timeout=0.5)
         expect_unchanged(case, box, before)

@@ -69,7 +69,8 @@ NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
             "vm.cocoonstack.io/EgressConfirmed",
             "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/",
-            "vm.cocoonstack.io/CredentialsReady", "cocoonstack.io/egress-credential", "cocoonstack.io/egress-ca"}
+            "vm.cocoonstack.io/CredentialsReady", "cocoonstack.io/egress-credential", "cocoonstack.io/egress-ca",
+            "cocoonstack.io/runtime"}
 
 
 def helm(*words, check=True, env=None):

@@ -1,17 +1,18 @@
 """What an installation does when it is given only its registry and images."""
 import contextlib
 import socket
+import sys
+import tempfile
 
 from lab_machine import Listener
 from rig.services import SITE_ADDRESS
-from rig.shell import FOLDER, run, say, sh, until
+from rig.shell import FOLDER, Command, run, say, sh, until
 from scenario import expect
 
 from .common import Guest, approve_request, await_condition, create_set, created, push_images, set_spec, vm_hosts
 from .installation import ALLOW_EMULATION, publish_guest_images
 
 DATA_MIB = 64
-AGENT_METRICS_PORT = 9091
 
 
 def install():
@@ -42,7 +43,19 @@ def neighbour():
         address = f"{guest.address()}:8000"
         until("the neighbour serves", lambda: reaches(guest, address))
         yield address
-    run("kubectl", "delete", "namespace", "other", "--wait=false")
+    run("kubectl", "delete", "namespace", "other")
+
+
+@contextlib.contextmanager
+def server_on(host):
+    """Yields the address of a web server in the host's network namespace."""
+    with tempfile.TemporaryDirectory() as empty:
+        server = Command("nsenter", f"--net=/run/netns/{host.name}", sys.executable, "-m", "http.server", f"--directory={empty}", "8000")
+        try:
+            until("the host serves", lambda: run("curl", "-sSf", f"http://{host.address}:8000"))
+            yield f"{host.address}:8000"
+        finally:
+            server.process.terminate()
 
 
 def passes_a_policy(guest, is_enforced):
@@ -71,10 +84,8 @@ def second_upload_mib(guest):
 
 def expect_probes(are_safe):
     guest = Guest.of_readme()
-    metrics = f"{guest.host().address}:{AGENT_METRICS_PORT}/healthz"
-    run("curl", "-sSf", f"http://{metrics}")
-    with neighbour() as address:
-        found = {"its host": reaches(guest, metrics), "another namespace's guest": reaches(guest, address)}
+    with server_on(guest.host()) as on_host, neighbour() as on_neighbour:
+        found = {"its host": reaches(guest, on_host), "another namespace's guest": reaches(guest, on_neighbour)}
     found["a server that a policy denies"] = passes_a_policy(guest, are_safe)
     say(f"  what the guest reaches: {found}")
     expect("what the guest reaches", found, dict.fromkeys(found, not are_safe))

@@ -8,7 +8,7 @@ import shutil
 
 import documented
 from cases import expect_in
-from cluster import Mismatch
+from cluster import REPO, Mismatch
 from rig.shell import FOLDER, PATIENCE, get, run, say, sh, until
 from scenario import expect
 
@@ -119,6 +119,11 @@ def upgrade_prepared():
 
 
 def upgrade_own_host():
+    """The host gets the new cocoon-qemu first, by a rename, because the old one is running."""
+    host, = vm_hosts()
+    run("make", "build/release/cocoon-qemu-static")
+    program = host.path(f"{OWN_PROGRAMS}/tools/bin/cocoon")
+    shutil.copy(REPO / "build/release/cocoon-qemu-static", program.with_suffix(".new")).rename(program)
     follow_changelog(f"--set hosts.prepare=false --set 'node.guestNetwork.cidrs={{{OWN_RANGE}}}'", "hosts.prepare=false")
 
 

@@ -18,6 +18,7 @@ from .common import Guest, approve_request, await_condition, await_rollout, crea
 RELEASE = "0.7.0"
 CHECKOUT = FOLDER / "release"
 OWN_PROGRAMS, OWN_SUBNET, OWN_RANGE = "/opt/cocoon", "10.90.1.0/24", "10.90.0.0/16"
+WIDER_RANGE = "10.88.0.0/13"  # it contains the default
 
 
 def source():
@@ -163,9 +164,10 @@ def dropped_from_prepared():
     sh(upgrade_with(values, "hosts.prepare", "hosts.runtime", "node.guestNetwork", "activator"))
     expect("the hosts' pods", pods(), before)
     guest.expect_kept()
-    for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu"),
-                            ("node.guestNetwork.cidrs={10.100.0.0/14}", "10.92.0.0/14")):
+    for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu")):
         expect_refused(guest, f"{upgrade_with(values)} --set '{setting}'", remedy)
+    helm_upgrade(f"--set=node.guestNetwork.cidrs={{{WIDER_RANGE}}}")
+    expect_refused(guest, upgrade_with(stored_values(), "node.guestNetwork.cidrs"), f"node.guestNetwork.cidrs={{{WIDER_RANGE}}}")
 
 
 def dropped_from_own_host():

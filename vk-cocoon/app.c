@@ -502,6 +502,7 @@ static void open_provider(struct app *app) {
         .node_ip = options->node_ip,
         .snapshot_cpu_class = options->snapshot_cpu_class,
         .root_directory = options->root_directory,
+        .allows_lossy_hibernates = options->saves_only,
         .allows_foreign_clones = !options->checks_snapshot_owner,
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,

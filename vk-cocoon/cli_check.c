@@ -20,9 +20,10 @@ static struct vk_node_condition hibernate_condition(const struct vk_cli_check *c
     if (!features)
         return check_failed;
     if (features->missing & VK_FEATURE_HIBERNATE)
-        return (struct vk_node_condition){"False", "CocoonLacksHibernate",
-                                          "cocoon lacks `vm hibernate` or `vm restore`: " SAVE_CONSEQUENCE
-                                          "; upgrade cocoon"};
+        return (struct vk_node_condition){
+            "False", "CocoonLacksHibernate",
+            "cocoon lacks `vm hibernate` or `vm restore`, so no guest is hibernated; upgrade cocoon, or set "
+            "node.hibernateMethod (VK_HIBERNATE_METHOD) to save, with which " SAVE_CONSEQUENCE};
     return (struct vk_node_condition){"True", "CocoonHasHibernate", "a guest is stopped at its snapshot"};
 }
 

@@ -188,7 +188,7 @@ node:
   logFormat: json             # the format of the log: json or text
   reservePercent: 20          # the share of CPU, memory and storage that is not allocatable
   restoreMode: auto           # how memory is restored: mmap or copy. auto is mmap with cocoon-qemu, otherwise copy
-  # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
+  # auto: `vm hibernate`; without that verb, a hibernate is refused. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
   # When an incremental snapshot reads back the packs that it reuses. deferred: after a pause or fork. content: before each push.
   snapshotBaseCheck: deferred

@@ -19,6 +19,7 @@ from scenario import expect  # noqa: E402
 
 OLDER = {"COCOON_SIM_PROFILE": "older"}
 CLOUD_IMAGE = "https://images.example/debian.qcow2"
+LOSSY = {"VK_HIBERNATE_METHOD": "save"}
 IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}
 QUIET = 3  # seconds between two readings of a guest: below that threshold
 
@@ -72,7 +73,18 @@ def resumed_guest_is_measured(case, node, stops_at_snapshot):
 
 
 def older_cli_after_a_resume(case):
-    resumed_guest_is_measured(case, case.add_node(**OLDER), stops_at_snapshot=False)
+    resumed_guest_is_measured(case, case.add_node(**OLDER, **LOSSY), stops_at_snapshot=False)
+
+
+def older_cli_loses_nothing_by_default(case):
+    node = case.add_node(**OLDER)
+    guests = case.start(cocoonset())
+    case.edit(suspend=True)
+    expect_in("the Warning", "set node.hibernateMethod=save", case.await_warning("HibernateSnapshotFailed"))
+    expect("saves", node.calls("snapshot.save"), 0)
+    case.edit(suspend=False)
+    case.await_running()
+    case.expect_kept(guests)
 
 
 def newer_cli_after_a_resume(case):
@@ -117,7 +129,7 @@ def copy_tag(case, source, tag, repository, new_tag):
 
 def older_cli_clones_a_template(case):
     """It refuses `repository:tag` as the name of a snapshot."""
-    node = case.add_node(**OLDER)
+    node = case.add_node(**OLDER, **LOSSY)
     guests = case.start(cocoonset())
     case.suspend()
     copy_tag(case, case.vm_name(), "hibernate", "templates/base", "v1")
@@ -128,7 +140,7 @@ def older_cli_clones_a_template(case):
 
 
 def cli_with_only_the_essentials(case):
-    node = case.add_node(**OLDER)
+    node = case.add_node(**OLDER, **LOSSY)
     expect("exit status of vk-cocoon", node.vk.stop(), 0)
     node.faults("".join([*(f"vm.{verb} * absent\n" for verb in ("exec", "logs", "net", "status")),
                          *(f"vm.{verb} * lacks --{flag}\n" for verb in ("run", "clone")
@@ -173,6 +185,7 @@ def password_is_random_and_not_shown(case):
 
 
 SUITE = Suite([older_cli_after_a_resume, newer_cli_after_a_resume, older_cli_names_what_is_off,
+               older_cli_loses_nothing_by_default,
                older_cli_after_a_reboot, older_cli_clones_a_template, cli_with_only_the_essentials,
                long_pull_is_reported, password_is_random_and_not_shown],
               prepare=allow_kubelet_access)

@@ -254,12 +254,14 @@ class Test:
         self.delete_set("saved")
 
     def older_cli(self):
-        """Without `vm hibernate` a guest runs on during its push: it resumes at its snapshot, as in earlier releases."""
+        """Without `vm hibernate`, and with the method `save`, a guest runs on during its push, and resumes at its snapshot."""
         wait("the Node has vm hibernate", PATIENCE, lambda: self.hibernate_condition().get("status") == "True")
         self.node.faults("vm.hibernate * absent\n")
         self.restart_agent()
         wait("the Node says that it has not", PATIENCE, lambda: self.hibernate_condition().get("status") == "False")
         expect("the message names the verb", "vm hibernate" in self.hibernate_condition()["message"], True)
+        self.node.vk.env["VK_HIBERNATE_METHOD"] = "save"
+        self.restart_agent()
         self.apply_set("old", image=IMAGE)
         self.await_phase("old", "Running")
         watch, saves = GuestWatch(self.cluster), self.node.calls("snapshot.save")
@@ -272,6 +274,8 @@ class Test:
         watch.read(self.node, self.record("old-0"))
         self.delete_set("old")
         self.node.faults("")
+        del self.node.vk.env["VK_HIBERNATE_METHOD"]
+        self.restart_agent()
 
     def manifests(self):
         """Applied on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""

@@ -41,6 +41,7 @@ class NodeAgent:
             "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
             "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
             "SNAPSHOT_BASE_CHECK": "deferred",
+            "VK_HIBERNATE_METHOD": "save",  # the CLI 0.4.1 lacks `vm hibernate`
             "COCOON_CNI_CONF_DIR": "/etc/cocoon/cni",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
             "VK_GUEST_CIDRS": "10.90.0.0/16", "VK_GUEST_DNS_UPSTREAMS": CLUSTER_ADDRESS,

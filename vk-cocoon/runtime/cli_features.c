@@ -56,7 +56,7 @@ static const struct {
 } consequences[] = {
     {VK_FEATURE_GUESTS, "no guest is started"},
     {VK_FEATURE_CPU_LIMITS, "CPU limits and weights are not enforced"},
-    {VK_FEATURE_HIBERNATE, "a guest is not stopped at its snapshot"},
+    {VK_FEATURE_HIBERNATE, "a guest cannot be stopped at its snapshot"},
     {VK_FEATURE_RESTORE_MODE, "a resume copies all memory first"},
     {VK_FEATURE_RECLAIM, "a VM whose creation was interrupted must be removed with `cocoon vm rm`"},
     {VK_FEATURE_EXEC, "kubectl exec, environment variables and the setup of cloned guests fail"},

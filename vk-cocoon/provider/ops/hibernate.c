@@ -226,7 +226,19 @@ static int push_and_remove(struct vk_op *op, struct cc_err *err) {
     return remove_and_report(op, was_cleared, err);
 }
 
+/* Without that verb the guest runs on after its snapshot, and what it does during the push is lost. */
+static int check_runtime_can_stop(const struct vk_op *op, struct cc_err *err) {
+    const struct vk_provider_options *options = &op->provider->options;
+
+    if (options->allows_lossy_hibernates || vk_runtime_require(&options->runtime, VK_FEATURE_HIBERNATE, err) == 0)
+        return 0;
+    return cc_err_wrap(err, "vm %s keeps running; to accept the loss of its last writes, set node.hibernateMethod=save",
+                       op->spec.vm_name);
+}
+
 static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
+    if (check_runtime_can_stop(op, err) != 0)
+        return vk_op_fail(op, "HibernateSnapshotFailed", err->code);
     if (op->type->drop_nic && op->type->drop_nic(op->entry, err) != 0)
         return vk_op_fail(op, "HibernateNetResizeFailed", err->code);
     op->is_nic_dropped = op->type->drop_nic != NULL;

@@ -81,6 +81,7 @@ struct vk_provider_options {
     struct vk_journal capture_journal; /* zeroed: no fork starts from a local capture (host/fork_captures.h) */
     struct vk_journal owner_journal;   /* zeroed: no VM is set aside (host/vm_owners.h) */
     CC_NO_YIELD int64_t (*available_memory)(void); /* of the host, in bytes; NULL = enough */
+    bool allows_lossy_hibernates;                  /* VK_HIBERNATE_METHOD=save */
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };
 

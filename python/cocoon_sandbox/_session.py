@@ -9,12 +9,14 @@ import socket
 import ssl
 import time
 from collections.abc import Iterator, Sequence
+from typing import cast
 from urllib.parse import urlencode
 
 import websocket
 from kubernetes.stream import ws_client
 from websocket import ABNF
 
+from ._access import impersonation_of
 from ._api import Api, refusal
 from ._deadline import Deadline, in_background
 from ._errors import Disturbed
@@ -34,10 +36,18 @@ def _xor_table(key: int) -> bytes:
 
 
 def _connect(api: Api, url: str, may_renew: bool = True) -> socket.socket:
+    """ws_client.create_websocket() would drop the headers of impersonation."""
+    client = api.client
+    settings, headers = client.configuration, [*api.headers().items(), *impersonation_of(client)]
+    tls = {"cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
+           "check_hostname": bool(settings.verify_ssl) and settings.assert_hostname is not False,
+           "ca_certs": client.rest_client.pool_manager.connection_pool_kw.get("ca_certs"),
+           "certfile": settings.cert_file, "keyfile": settings.key_file, "server_hostname": settings.tls_server_name}
+    options = {"header": [f"{name}: {value}" for name, value in [*headers, ("sec-websocket-protocol", "v4.channel.k8s.io")]]}
     try:
-        connected: socket.socket = ws_client.create_websocket(
-            api.client.configuration, url, {**api.headers(), "sec-websocket-protocol": "v4.channel.k8s.io"}).sock
-        return connected
+        opened = websocket.WebSocket(sslopt={key: value for key, value in tls.items() if value is not None})
+        opened.connect(url, **ws_client.websocket_proxycare(options, settings, url, None))  # type: ignore[no-untyped-call]
+        return cast(socket.socket, opened.sock)
     except websocket.WebSocketBadStatusException as error:
         if error.status_code == 401 and may_renew and api.access.renew():
             return _connect(api, url, False)

@@ -1,5 +1,6 @@
 """Inspect's own checks of a sandbox provider, in a VM that the provider boots from an image."""
 import asyncio
+import itertools
 import os
 import shutil
 from unittest import mock
@@ -35,7 +36,7 @@ def sandbox_env(request, environment):
     return environment
 
 
-async def test_samples_share_the_build_of_a_dockerfile(tmp_path, caplog):
+async def test_samples_share_the_build_of_a_dockerfile(tmp_path):
     (tmp_path / "data").write_text("copied\n")
     (tmp_path / "Dockerfile").write_text(
         f"FROM {os.environ['GUEST_IMAGE']}\nWORKDIR /task\nCOPY data .\nRUN cat /proc/sys/kernel/random/uuid >> data\n"
@@ -46,21 +47,22 @@ async def test_samples_share_the_build_of_a_dockerfile(tmp_path, caplog):
         first, second = [await sample["default"].read_file("data") for sample in samples]
         assert first.startswith("copied\n") and len(first.split()) == 2 and first == second
         assert not (await samples[0]["default"].exec(["sh", "-c", "kill -0 $(cat pid)"])).success
-        assert caplog.text.count("have the network") == 1
     finally:
         for sample in samples:
             await CocoonEnvironment.sample_cleanup("check", config, sample, False)
 
 
-async def test_a_sample_gets_the_domain_list_and_its_build_does_not(tmp_path, caplog):
+async def test_a_sample_gets_the_domain_list_and_its_build_does_not(tmp_path):
     config = tmp_path / "cocoon.yaml"
-    for source in ("dockerfile: Dockerfile", "image: python", "pool: python"):
-        config.write_text(f"{source}\ndomains: []\n")
+    for source, (field, egress) in itertools.product(("dockerfile: Dockerfile", "image: python", "pool: python"), (
+            ("", []), ("domains:", []), ("domains: []", []), ("domains: [example.com]", [{"name": "example.com"}]), ("network: true", None))):
+        config.write_text(f"{source}\n{field}\n")
         with mock.patch.object(aio, "create") as start, mock.patch.multiple(aio, build=mock.AsyncMock(), claim=start):
             await CocoonEnvironment.sample_init("check", str(config), {})
             assert all("domains" not in call.kwargs for call in aio.build.await_args_list)
-        assert _specs.egress(start.await_args.kwargs["domains"]) == {"egress": {"domains": []}}
-    assert "have the network" not in caplog.text
+        assert _specs.egress(start.await_args.kwargs["domains"]) == ({} if egress is None else {"egress": {"domains": egress}})
+    with pytest.raises(ValueError, match="either `domains` or `network: true`"):
+        await CocoonEnvironment.sample_init("check", CocoonConfig(pool="python", domains=(), network=True), {})
 
 
 async def test_an_unclear_configuration_is_refused():

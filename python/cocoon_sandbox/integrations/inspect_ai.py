@@ -1,7 +1,6 @@
 """The Inspect sandbox type `cocoon`, with one VM for each sample."""
 import asyncio
 import errno
-import functools
 import logging
 import os
 import pathlib
@@ -21,8 +20,8 @@ log = logging.getLogger(__name__)
 
 class CocoonConfig(BaseModel):
     """One of `pool`, `image` and `dockerfile`; the last two with optional `cpu` and `memory`. A Dockerfile's directory
-    is its context. `timeout` limits the wait for a VM. With `domains`, a sample reaches only those names, and with an
-    empty list none. Without it a sample has the network, unlike with Inspect's own provider."""
+    is its context. `timeout` limits the wait for a VM. A sample has no network unless it asks: with `domains` it
+    reaches only those names, and with `network` all that its pool and namespace allow."""
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     pool: str | None = None
@@ -33,6 +32,7 @@ class CocoonConfig(BaseModel):
     timeout: float | str | None = 600
     dockerfile: str | None = None
     domains: tuple[str, ...] | None = None
+    network: bool = False
 
 
 # Samples start concurrently. With this lock one of them builds, and the others reuse that build.
@@ -50,26 +50,21 @@ def _log_build(line: str) -> None:
     log.log(logging.WARNING if line.startswith("Warning: line ") else logging.INFO, line)
 
 
-@functools.cache
-def _warn_of_network(dockerfile: str) -> None:
-    log.warning("samples of %s have the network, whereas Inspect's own provider gives them none; to close it, put "
-                "`dockerfile: %s` and `domains: []` into a cocoon.yaml beside it", dockerfile, os.path.basename(dockerfile))
-
-
 async def _build(config: CocoonConfig, dockerfile: pathlib.Path) -> str:
     async with _builds.setdefault(config, asyncio.Lock()):
         return await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
-                               namespace=config.namespace, keep_processes=False, on_log=_log_build)
+                               namespace=config.namespace, on_log=_log_build)
 
 
 async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
     if isinstance(config, str):
         config = _read(pathlib.Path(config))
     if isinstance(config, CocoonConfig) and sum(map(bool, (config.pool, config.image, config.dockerfile))) == 1:
-        options: dict[str, Any] = {"domains": config.domains, "namespace": config.namespace, "timeout": config.timeout}
+        if config.network and config.domains is not None:
+            raise ValueError("the sandbox `cocoon` takes either `domains` or `network: true`; remove one of them")
+        options: dict[str, Any] = {"domains": None if config.network else config.domains or (),
+                                   "namespace": config.namespace, "timeout": config.timeout}
         if config.dockerfile:
-            if config.domains is None:
-                _warn_of_network(config.dockerfile)
             return await aio.create(snapshot=await _build(config, pathlib.Path(config.dockerfile)), **options)
         if config.image:
             return await aio.create(config.image, cpu=config.cpu, memory=config.memory, **options)

@@ -26,6 +26,8 @@ MODULES = {"ipykernel_launcher": "ipykernel_launcher", "bash_kernel": "cocoon_ba
 DEAD_KERNEL = "DeadKernelError"
 PYTHON_OPTIONS = ["--InteractiveShell.colors=nocolor", "--HistoryManager.enabled=False"]
 IN_PYTHON = "__import__('cocoon_python')"
+# Bash cannot report an assignment to RANDOM, so the code of a cell decides.
+SEEDS_BASH = re.compile(r"(^|[;&|{])[ \t]*(export[ \t]+)?RANDOM=", re.MULTILINE)
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
@@ -90,7 +92,7 @@ class Context:
         self._variables: dict[str, str] = {}  # as the kernel last got them
         self._first_variables: dict[str, str] = {}  # the kernel's own, which each new shell of Bash inherits
         self._seeded_on = b""
-        self._is_closed = self._is_set_up = self._must_interrupt = False
+        self._is_closed = self._is_set_up = self._must_interrupt = self._has_seeded_bash = False
 
     def check_variables(self, own: dict[str, str]) -> None:
         if own and self.language not in ("python", "bash"):
@@ -132,6 +134,7 @@ class Context:
                     await self._set_up()
                 await self._update(variables | own, own)
                 if not caller.has_left():
+                    self._has_seeded_bash |= self.language == "bash" and bool(SEEDS_BASH.search(code))
                     await self._execute(code, caller, unquotes)
             except Refusal as refusal:
                 await caller.send(type="error", name=DEAD_KERNEL, value=str(refusal), traceback="")
@@ -183,7 +186,7 @@ class Context:
 
     async def _set_up(self) -> None:
         """Of a new kernel, or a new shell."""
-        self._variables, self._is_set_up = self._first_variables, True
+        self._variables, self._is_set_up, self._has_seeded_bash = self._first_variables, True, False
         if self.language == "python":
             await self._execute(f"__import__('sys').path.append({HERE!r}); {IN_PYTHON}.set_up({self.cwd!r})")
         elif self.language == "bash":
@@ -193,7 +196,7 @@ class Context:
         """Sends only differences, so the variables that cells have set stay."""
         changed = {name: value for name, value in wanted.items() if self._variables.get(name) != value} | own
         removed, machine = [name for name in self._variables if name not in wanted], _machine_id()
-        arguments = changed, removed, machine != self._seeded_on
+        arguments = changed, removed, machine != self._seeded_on and not self._has_seeded_bash
         if any(arguments) and self.language in ("python", "bash"):
             await self._execute(_bash_update(*arguments) if self.language == "bash" else
                                 f"{IN_PYTHON}.update{arguments!a}")

@@ -3,12 +3,12 @@ import contextlib
 import datetime
 import json
 import os
-import random
 import re
 import sys
 from collections.abc import Callable
 from typing import Any
 
+import cocoon_seeds
 import cocoon_streams
 from IPython import get_ipython  # type: ignore[import-not-found]
 from IPython.core.formatters import BaseFormatter  # type: ignore[import-not-found]
@@ -86,14 +86,13 @@ def set_up(cwd: str) -> None:
     ProcessHandler.read_timeout = SHELL_POLL_SECONDS
     get_ipython().events.register("post_execute", cocoon_streams.forward)
     type(get_ipython().exiter).__call__ = staticmethod(sys.exit)  # IPython's exit() lets the cell continue
+    cocoon_seeds.watch()
     os.chdir(cwd)
 
 
 def update(changed: dict[str, str], removed: list[str], reseeds: bool) -> None:
     if reseeds:
-        random.seed()
-        if numpy_random := sys.modules.get("numpy.random"):
-            numpy_random.seed()
+        cocoon_seeds.reseed()
     os.environ.update(changed)
     for name in removed:
         os.environ.pop(name, None)

@@ -5,6 +5,7 @@ needs COOKBOOK."""
 import asyncio
 import os
 import pathlib
+import secrets
 import subprocess
 import sys
 
@@ -100,12 +101,23 @@ def variables(box):
                                             for env in ({"A": value, "B": 1}, None)],
                [f"{value} 1\n", "of the claim none\n"])
     expect("a failure in bash", box.run_code("pwd; (exit 3)", language="bash").error.value, "3")
-    seeded = [box.run_code("import random, numpy; random.seed(1); numpy.random.seed(1)") and box.run_code(DRAW).stdout
-              for _ in range(2)]
-    expect("a seed stays", seeded[0], seeded[1])
-    box.run_code("random.seed(1); numpy.random.seed(1)")
-    box.write("/etc/machine-id", "another guest's")
-    expect("numbers that another guest repeats", set(box.run_code(DRAW).stdout.split()) & set(seeded[0].split()), set())
+
+
+def seeds(box):
+    """A fork has another machine id. Each case runs twice, and the two must repeat their numbers only with a seed."""
+    def draws(code, language):
+        box.run_code(code, language=language)
+        box.write("/etc/machine-id", secrets.token_hex(16))
+        return set(box.run_code(DRAW if language == "python" else "echo $RANDOM$RANDOM$RANDOM", language=language).stdout.split())
+    box.run_code("import random, numpy; states = random.getstate(), numpy.random.get_state()")
+    restore = "random.setstate(states[0]); numpy.random.set_state(states[1])"
+    for code, language, repeated in (
+            (restore, "python", 0), (f"random.seed(1); numpy.random.seed(1); {restore}", "python", 0),
+            ("random.seed(1); numpy.random.set_state(states[1])", "python", 1), ("random.seed(0); numpy.random.seed(seed=0)", "python", 2),
+            ("random.setstate(random.Random(1).getstate()); numpy.random.set_state(numpy.random.RandomState(1).get_state())", "python", 2),
+            ("random.seed(); numpy.random.seed(None); states = random.getstate(), numpy.random.get_state()", "python", 0),
+            (restore, "python", 0), ("eval RAN''DOM=1", "bash", 0), ("RANDOM=1", "bash", 1)):
+        expect(f"repeated numbers after {code}", len(draws(code, language) & draws(code, language)), repeated)
 
 
 def interrupts(box):
@@ -161,7 +173,7 @@ def deaths(box):
 def cells_of_the_client(case):
     tenant = start(case)
     with cocoon_sandbox.claim(interpreter.POOL.name, env={"A": "of the claim"}, **client_of(tenant)) as box:
-        for part in (results, variables, interrupts, contexts, deaths):
+        for part in (results, variables, seeds, interrupts, contexts, deaths):
             part(box)
         plain = cocoon_sandbox.attach(box.name, sessions=False, **client_of(tenant))
         expect("without a session", plain.run_code("1 + 2").text, "3")

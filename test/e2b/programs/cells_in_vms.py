@@ -54,7 +54,7 @@ with cocoon_sandbox.claim("code-interpreter-v1", env={"PLACE": "claim"}) as box:
     box.run_code("random.seed(1)")
     draws += asyncio.run(pause_and_fork_during_a_cell(box.aio))
     draws += box.run_code(DRAW).stdout.split()
-    assert draws[-2] == "0.13436424411240122", "a pause has lost the seed"
+    assert draws[-4] == draws[-2] == "0.13436424411240122", "a fork or pause has lost the seed"
 
 others = {each.name for each in cocoon_sandbox.sandboxes()}
 with Sandbox.create(envs={"PLACE": "sdk"}, timeout=1800, request_timeout=600) as sandbox:
@@ -75,5 +75,5 @@ with Sandbox.create(envs={"PLACE": "sdk"}, timeout=1800, request_timeout=600) as
     dead = sandbox.run_code("x = [bytearray(b'x') * (50 << 20) for _ in range(100)]")
     assert dead.error.name == "DeadKernelError" and "lack of memory" in dead.error.value, dead
     assert sandbox.run_code("1 + 1").text == "2"
-assert len(set(draws)) == 8, draws
+assert len(set(draws)) == 7, draws  # only the seeded number repeats
 print("ok")

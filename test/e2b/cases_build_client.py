@@ -76,7 +76,7 @@ def dockerfiles_are_refused_early(case):
             ("RUN --mount=src=link,dst=/a true", "outside"), ("ADD link /", "outside"), ("SHELL bash", "malformed"),
             ("ENV A='", "single-quote"), ("ENV A=xxxxxxxx\n" + "ENV A=$A$A\n" * 17 + "ENV B=$A\n" * 300, "line 16 of the "
                                           "Dockerfile: ENV: all ENV, USER and WORKDIR exceed 262144 bytes"),
-            ("ARG A=xxxxxxxx\n" + "ARG A=$A$A\n" * 12 + "RUN true\n" * 300, "exceeds 8388608 characters")):
+            ('RUN ["\\ud800"]', "an invalid character")):
         (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
@@ -85,6 +85,7 @@ def dockerfiles_are_refused_early(case):
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     raised(BuildError, "no stage 'none'", cocoon_sandbox.build, folder, target="none", **access)
     raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
+    raised(ValueError, "start a server with command=", cocoon_sandbox.build, folder, keep_processes=True, **access)
     without_parser = "import sys; sys.modules['e2b_dockerfile_utils'] = None; import cocoon_sandbox; cocoon_sandbox.build()"
     expect_in("the error without the extra", "install cocoon-sandbox[build]",
               subprocess.run([sys.executable, "-c", without_parser], capture_output=True, text=True).stderr)

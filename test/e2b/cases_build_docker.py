@@ -181,7 +181,7 @@ def builds_equal_dockers(case):
         theirs = docker(*run, "--user=0", "built", "-c", FILES) + docker(*run, "built", "-c", SETTINGS)
         expect_in("the listing", "/app/", theirs)
         try:
-            with builds.sandbox(text, args=ARGUMENTS, keep_processes=False) as box:
+            with builds.sandbox(text, args=ARGUMENTS) as box:
                 ours = box.run(["/bin/sh", "-c", FILES], user=0).text + box.run(["/bin/sh", "-c", SETTINGS]).text
         except cocoon_sandbox.BuildError as error:
             ours = str(error)

@@ -2,11 +2,8 @@
 import errno
 import gzip
 import os
-import pathlib
 import secrets
-import subprocess
 import sys
-from unittest import mock
 
 import cocoon_sandbox
 import e2b
@@ -18,12 +15,12 @@ from cases_envd import raised
 from cocoon_sandbox import BuildError
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
+from cocoon_sandbox._build.plan import Image
 
 from cases import expect, expect_in
-from cluster import IMAGE, REPO, TOOLBOX_IMAGE
+from cluster import IMAGE, TOOLBOX_IMAGE
 from oci_layout import NET_RAW, entry, hard_link, push, symlink, tar_of, write_layout
 from plain_images import busybox_entries
-from tenants import User
 
 
 class Builds:
@@ -65,10 +62,16 @@ def stages_are_planned(case):
     expect("a target", guests(text, target="one"), [("a", None, 1)])
     expect("a shared parent, and an image", guests(text + "COPY --from=0 a a\nCOPY --from=c:1 a a"),
            [("a", None, 1), ("a", "0", 1), ("c:1", None, 0), ("b", None, 3)])
-    for text, words in (("# syntax=example.com/other\nFROM a", "line 1: the directive `syntax` has no"), ("FROM a\nADD a.zst /", "not unpacked"),
+    for text, words in (("# syntax=example.com/other\nFROM a", "line 1: the directive `syntax` has no"),
                         ("FROM a\nCOPY --link a /", "line 2: --link"), ("FROM a\nRUN --mount=type=ssh true", "ssh is absent"),
                         ("FROM a\nRUN --mount=type=tmpfs,dst=/a,size=1m true", "size of a tmpfs")):
         expect_in("the warning", words, "".join(plan(text).warnings))
+    if sys.version_info < (3, 14):
+        raised(BuildError, "line 2 of the Dockerfile: ADD: a.zst has the compression Zstandard", plan, "FROM a\nADD a.zst /")
+    expect("an archive that is to stay packed", plan("FROM a\nCOPY a.zst /\nADD --unpack=false a.zst /").warnings, [])
+    triggering = Context(folder, folder / "Dockerfile"), {"a": Image(has_triggers=True)}
+    raised(BuildError, "line 1 of the Dockerfile: FROM: the ONBUILD instructions of a", Recipe, "FROM a", {}, *triggering)
+    expect("a copy from an image with ONBUILD", Recipe("FROM b\nCOPY --from=a /a /", {}, *triggering).warnings, [])
     expect("a mount with variables of its image", guests("FROM a\nRUN --mount=type=cache,dst=$CACHE,uid=$UID true"), [("a", None, 1)])
     variables = plan("FROM a AS one\nENV V=1\nARG V=2 W=2\nFROM one AS Last\nARG TARGETSTAGE\nENV SEEN=$V$W$TARGETSTAGE").stages[0].variables
     expect("in a later stage, ENV wins again", variables["SEEN"], "12last")
@@ -183,16 +186,21 @@ def _check_processes(builds, image):
 RUN (setsid env -i sh -c 'f() {{ if [ $1 = 0 ]; then sleep 1000 & echo $! >/pid; else f $(($1 - 1)) & fi; wait; }}; f 30' &); until [ -s /pid ]; do sleep 0.1; done; printf unfinished
 RUN if kill -0 $(cat /pid); then echo running; else echo ended; fi
 """
-    builds.build(text)
-    expect("the log by default", ("unfinished" in builds.log, "running" in builds.log, len(builds.warnings)), (True, True, 1))
-    for words in ("line 2: its process", "(sh) keeps running", "keep_processes=False"):
-        expect_in("the warning", words, builds.warnings[0])
-    builds.build(text, keep_processes=False)
-    expect("the log on request", ("ended" in builds.log, builds.warnings), (True, []))
+    name = builds.build(text)
+    expect("the log", ("unfinished" in builds.log, "ended" in builds.log, builds.warnings), (True, True, []))
+    expect("the build with keep_processes=False", builds.build(text, keep_processes=False), name)
 
 
 def processes_end_with_their_step(case):
     _check_processes(Builds(case), IMAGE)
+
+
+def processes_of_a_template_end_with_their_step(case):
+    tenant = start(case)
+    build_template(tenant, template().run_cmd("sleep 1000 >/dev/null 2>&1 & echo $! >pid")
+                   .run_cmd("if kill -0 $(cat pid); then echo running; else echo ended; fi >seen")
+                   .set_start_cmd("echo $$ >pid; exec sleep 1000", "sleep 1; kill -0 $(cat pid) && echo started >>seen"))
+    expect("the process of RUN, and that of the start command", output(tenant, "app", "cat seen"), "ended\nstarted\n")
 
 
 def the_log_is_bounded(case):
@@ -216,9 +224,13 @@ def one_match_is_a_file(case):
     expect("the files", output(tenant, "app", "cat app.jar texts/* lib/app-1.jar all/src/one tree/one"), "jarabjar11")
 
 
-def with_triggers(folder):
+def with_shell(folder):
     return write_layout(folder, [tar_of(busybox_entries())], {
-        "Env": ["PATH=/bin", "VERSION=image"], "Shell": ["/bin/env", "VIA=image", "/bin/sh", "-c"], "OnBuild": ["RUN false"]})
+        "Env": ["PATH=/bin", "VERSION=image"], "Shell": ["/bin/env", "VIA=image", "/bin/sh", "-c"]})
+
+
+def with_triggers(folder):
+    return write_layout(folder, [tar_of(busybox_entries())], {"OnBuild": ["RUN false"]})
 
 
 def without_programs(folder):
@@ -227,13 +239,14 @@ def without_programs(folder):
 
 
 def with_capability(folder):
-    return write_layout(folder, [tar_of([entry("ping", b"ping", xattrs={"security.capability": NET_RAW})])])
+    return write_layout(folder, [tar_of([entry("ping", b"ping", xattrs={"security.capability": NET_RAW}),
+                                         entry("noted", b"noted", xattrs={"user.note": b"a"})])])
 
 
 def images_and_mounts_take_effect(case):
     builds = Builds(case, {"a": "a", "src/b": "b"})
     (builds.folder / "a.tar").write_bytes(tar_of([entry("owned", uid=5, gid=6, uname="root", mode=0o4755)]))
-    (image, _), (bare, _) = case.cluster.publish(with_triggers), case.cluster.publish(without_programs)
+    (image, _), (bare, _) = case.cluster.publish(with_shell), case.cluster.publish(without_programs)
     with builds.sandbox(f"""FROM {image}
 ARG VERSION=argument
 WORKDIR /app
@@ -252,19 +265,25 @@ RUN --mount=source=a,target=/file,rw --mount=from={bare},source=/tool,target=/in
             "cat seen hidden/file /bound; echo $VERSION": "image argument\ncached\n9 700\nstays\nabamore\ntoolimage\n",
             "stat -c '%u:%g %a' kept given archive/owned chosen/owned": "7:8 4755\n3:4 4755\n5:6 4755\n1:2 4755\n",
             "readlink root/alias; find root -type f": "tool\nroot/tool\n", "ls -d /new /file /in inner": ""})
-    expect("warnings", [warning.replace(image, "IMAGE") for warning in builds.warnings],
-           ["Warning: line 1: the ONBUILD instructions of IMAGE do not run; write them into the Dockerfile",
-            "Warning: line 7: this also copies the empty directories that a guest adds, such as /var/lib/docker"])
+    expect("warnings", builds.warnings, ["Warning: line 7: this also copies the empty directories that a guest adds, such as /var/lib/docker"])
     # The shell of some busybox has all its programs built in.
     raised(BuildError, "line 6: COPY --from", builds.build, f"""FROM {case.cluster.base_image}
 USER root
 RUN cd /usr/bin; rm grep sed wc cut sleep tail cat
 RUN echo without them
 RUN rm /usr/bin/tar
-COPY --from={case.cluster.publish(with_capability)[0]} /ping /""")
+COPY --from={bare} /tool /""")
     expect("the log", ("without them" in builds.log, "tar: not found" in builds.log[-1]), (True, True))
-    expect_in("the warning", "capabilities, are not copied. This affects '/ping', of 1", builds.warnings[0])
     raised(BuildError, "need an image with /bin/sh", builds.build, f"FROM {bare}")
+
+
+def losses_fail_the_build(case):
+    builds = Builds(case)
+    image, capable, triggering = (case.cluster.publish(each)[0] for each in (with_shell, with_capability, with_triggers))
+    raised(BuildError, "FROM: the ONBUILD instructions of", builds.build, f"FROM {triggering}")
+    raised(BuildError, "'/ping' would lose its extended attributes, such as file capabilities", builds.build,
+           f"FROM {image}\nCOPY --from={capable} /noted /\nCOPY --from={capable} /ping /")
+    expect_in("the warning", "extended attributes are not copied. This affects '/noted', of 1", builds.warnings[0])
 
 
 def processes_end_in_real_guests(case):
@@ -325,30 +344,6 @@ def steps_stay_off_the_disk(case):
     check(*live(case, case.snapshots), log)
 
 
-OLD_BUILD = """import sys, cocoon_sandbox
-print(cocoon_sandbox.build(sys.argv[1], memory="512Mi", spec={"nodePool": sys.argv[2]}, namespace=sys.argv[3]))"""
-
-
-def builds_work_beside_0_6_0(case):
-    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
-    with mock.patch.object(case.cluster, "build", release):
-        builds = Builds(case, {"a": "a"})
-    (image, _), user = case.cluster.publish(accounts), User(case.cluster, case.namespace, "earlier")
-    (builds.folder / "Dockerfile").write_text(text := f"FROM {image}\nCOPY a /\nRUN echo answer-7391\nUSER web\n")
-    earlier = subprocess.check_output([sys.executable, "-c", OLD_BUILD, builds.folder, case.pool, case.namespace], text=True, env={
-        **os.environ, "PYTHONPATH": str(release / "source/python"), "KUBECONFIG": str(user.kubeconfig)}).strip()
-    search = "cat /a; cat /.cocoon/builds/*/* /dev/.cocoon-*/* | grep -c answer-7391"
-    with cocoon_sandbox.create(snapshot=earlier, **builds.access) as box:
-        expect("a build of 0.6.0 starts, with its log", box.shell(search).text, "a2\n")
-    with builds.sandbox(text) as box:
-        expect("the same Dockerfile, built again", (box.shell(search).text, len(live(case, case.snapshots))), ("a0\n", 2))
-    with builds.sandbox(f"FROM {image}\nRUN sleep 1000 & echo built > /out\nFROM {image}\nCOPY --from=0 /out /", keep_processes=False) as box:
-        expect("stages on a node of 0.6.0", (box.read("/out"), builds.warnings), (b"built\n", []))
-    raised(BuildError, "RUN --mount needs a node of 0.7.0", builds.build, f"FROM {image}\nRUN --mount=type=tmpfs,target=/a true")
-    raised(BuildError, "needs a node of 0.7.0 or later, unless that image has `sleep`", builds.build,
-           f"FROM {image}\nCOPY --from={case.cluster.publish(without_programs)[0]} /tool /", timeout=300)
-
-
 UNIT = """[Service]
 ExecStart=/bin/sh -c 'cat /proc/sys/kernel/random/uuid > /run/started; exec sleep 1000'
 [Install]
@@ -385,6 +380,6 @@ USER nobody
 
 QUICK = [stages_are_planned]
 CASES = [*QUICK, instructions_mean_the_same, stages_pass_their_files, processes_end_with_their_step, the_log_is_bounded,
-         one_match_is_a_file]
+         one_match_is_a_file, processes_of_a_template_end_with_their_step]
 REAL = [images_and_mounts_take_effect, processes_end_in_real_guests, steps_stay_off_the_disk, builds_end_with_systemd,
-        builds_work_beside_0_6_0]
+        losses_fail_the_build]

@@ -7,11 +7,12 @@ import pathlib
 import re
 import sys
 from collections.abc import Sequence
+from unittest import mock
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "python"))
 from cocoon_sandbox import BuildError  # noqa: E402
+from cocoon_sandbox._build import budget, planning  # noqa: E402
 from cocoon_sandbox._build.context import Context  # noqa: E402
-from cocoon_sandbox._build.dockerfile import Recipe  # noqa: E402
 
 NAME = re.compile(r"(.+\.)?dockerfile|dockerfile\.(?!dockerignore$).+", re.IGNORECASE)
 
@@ -23,7 +24,10 @@ class Complete(Context):
 
 def refusal_of(path: pathlib.Path) -> str | None:
     try:
-        Recipe(path.read_text("utf-8-sig"), {}, Complete(path.parent, path), {})
+        with budget.enforced(budget.SECONDS), mock.patch.object(planning, "Context", Complete):
+            planning.plan(path.parent, path, None, {}, {}, None)
+    except (budget.Exceeded, MemoryError) as error:
+        return budget.refusal(isinstance(error, budget.Exceeded))
     except BuildError as error:
         return str(error)
     return None

@@ -18,6 +18,7 @@ from .._programs import Programs
 from .._relay import NarrowCall
 from .._streams import Collector
 from .._waiting import offload, wait
+from .plan import Image
 from .script import FILE_LINES, IMAGE_RECORD, LINE_BYTES, LOG_FILES, PATH, PROGRESS
 from .steps import Step, script
 
@@ -27,16 +28,6 @@ LINES_AT_ONCE = FILE_LINES
 UNFINISHED_SECONDS = 3600  # for which a snapshot stays if its build is abandoned just before the end
 Chunks = Iterator[bytes] | AsyncIterator[bytes]
 _HEAD = re.compile(r"(absent|new|running|lost|\d{1,3}) (\d{1,9}) (\d{1,12})")
-
-
-@dataclasses.dataclass(frozen=True)
-class Image:
-    """What an image sets. As in Docker, a Dockerfile can expand its variables and PATH, but not HOME."""
-    variables: dict[str, str] = dataclasses.field(default_factory=lambda: {"PATH": PATH})
-    shell: Sequence[str] = ()
-    has_triggers: bool = False  # the image has ONBUILD instructions
-    user: str = ""
-    workdir: str = ""  # absolute, or empty if only the guest knows it
 
 
 @dataclasses.dataclass(frozen=True)

@@ -1,4 +1,5 @@
 """The files that COPY takes from a build's directory on this machine. Nothing outside that directory is read."""
+import contextlib
 import fnmatch
 import hashlib
 import os
@@ -7,14 +8,17 @@ import posixpath
 import re
 import shutil
 import stat
+import sys
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from typing import IO, BinaryIO, cast
 
 from e2b_dockerfile_utils import PatternMatcher
 
 from .._streams import CHUNK_BYTES
-from . import unpacking
+from . import budget, unpacking
+from .plan import Omit
 from .steps import path_in_archive
 
 BYTES_MAX = 32 << 30  # the most that one instruction copies from a stage, or unpacks
@@ -29,9 +33,9 @@ def has_wildcard(pattern: str) -> bool:
     return bool(re.search(r"[*?[]", pattern))
 
 
-def is_match(name: str, pattern: str) -> bool:
+def matcher(pattern: str) -> Callable[[str], object]:
     """For one component of a path. As in Go, only ^ negates a class."""
-    return fnmatch.fnmatchcase(name, pattern.replace("[!", "[\0!").replace("[^", "[!"))
+    return re.compile(fnmatch.translate(pattern.replace("[!", "[\0!").replace("[^", "[!"))).match
 
 
 def chunks_of(path: pathlib.Path) -> Iterator[bytes]:
@@ -53,14 +57,21 @@ class Context:
             raise ValueError(f"{name} leads outside {self._root}; copy it into that directory")
         return path.relative_to(self._root).as_posix()
 
-    def _tree(self, name: str) -> list[str]:
+    def _tree(self, name: str) -> Iterator[str]:
         """It and all below it, without what is ignored. An ignored directory stays if something in it does."""
-        path, is_ignored = self._root / name, name != "." and self._ignored.matches(name)
-        below = []
-        if path.is_dir() and not path.is_symlink() and (not is_ignored or self._ignored.may_match_under(name)):
+        try:
+            budget.note_entry(status := os.lstat(path := os.path.join(self._root, name)))
+        except (FileNotFoundError, NotADirectoryError):
+            return
+        if not (is_hidden := name != "." and self._ignored.matches(name)):
+            yield name
+        if stat.S_ISDIR(status.st_mode) and (not is_hidden or self._ignored.may_match_under(name)):
             for child in sorted(os.listdir(path)):
-                below += self._tree(posixpath.normpath(f"{name}/{child}"))
-        return [name, *below] if below or (not is_ignored and os.path.lexists(path)) else []
+                for below in self._tree(child if name == "." else f"{name}/{child}"):
+                    if is_hidden:
+                        is_hidden = False
+                        yield name
+                    yield below
 
     def _matches(self, pattern: str) -> list[str]:
         if posixpath.normpath(pattern).split("/")[0] == "..":
@@ -68,12 +79,12 @@ class Context:
         names = ["."]
         for part in filter(None, posixpath.normpath(pattern).split("/")):
             if has_wildcard(part):
+                is_match = matcher(part)
                 names = [f"{name}/{child}" for name in names if (self._root / name).is_dir()
-                         for child in sorted(os.listdir(self._root / self._resolved(name)))
-                         if is_match(child, part)]
+                         for child in sorted(os.listdir(self._root / self._resolved(name))) if is_match(child)]
             else:
                 names = [f"{name}/{part}" for name in names]
-        return [name for name in map(posixpath.normpath, names) if self._tree(name) and self._tree(self._resolved(name))]
+        return [name for name in map(posixpath.normpath, names) if any(self._tree(name)) and any(self._tree(self._resolved(name)))]
 
     def sources(self, patterns: Sequence[str]) -> list[str]:
         """As in Docker, a wildcard may match nothing."""
@@ -87,44 +98,78 @@ class Context:
     def is_unreadable_archive(self, name: str) -> bool:
         return unpacking.is_unreadable(self._root / name)
 
-    def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path, omit: Callable[[str], None]) -> str:
-        """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` is called with the
-        name of each file that is left out, or loses its extended attributes.
+    def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path, omit: Omit) -> str:
+        """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` is called for each
+        file that is left out, or loses its extended attributes.
 
         Returns a digest of the archive's names, modes and contents, without the times."""
-        with tarfile.open(target, "w", format=tarfile.GNU_FORMAT) as archive:
+        with open(target, "wb") as file:
+            archive = _Writer(file)
             for number, source in enumerate(sources):
                 place = path_in_archive(number, source)
-                if unpacks and unpacking.is_archive(self._root / source):
-                    _add_for_unpacking(archive, self._root / source, place, target.parent, omit)
+                if unpacks and unpacking.is_archive(path := self._root / source):
+                    _add_for_unpacking(archive, path, place, target.parent, omit)
                     continue
                 top = self._resolved(source)
                 linked: dict[tuple[int, int], str] = {}
                 for name in self._tree(top):
-                    inner = posixpath.normpath(posixpath.join(place, posixpath.relpath(name, top)))
-                    if not _add(archive, self._root / name, inner, linked):
-                        omit(name)
-        digest = hashlib.sha256()
-        with tarfile.open(target) as archive:
-            for entry in archive:
-                digest.update(ascii((entry.name, entry.type, entry.mode, entry.linkname, entry.size)).encode())
-                content = archive.extractfile(entry) if entry.isfile() else None
-                while content and (data := content.read(CHUNK_BYTES)):
-                    digest.update(data)
-        return digest.hexdigest()
+                    inner = place if name == top else f"{place}/{name.removeprefix(f'{top}/')}"
+                    if not _add(archive, path := self._root / name, inner, linked):
+                        omit(name, False)
+                    elif _has_capabilities(path):
+                        omit(name, True)
+            return archive.end()
 
 
-def _add_for_unpacking(archive: tarfile.TarFile, path: pathlib.Path, name: str, folder: pathlib.Path,
-                       omit: Callable[[str], None]) -> None:
-    with tempfile.TemporaryFile(dir=folder) as plain, tempfile.TemporaryFile(dir=folder) as script:
-        unpacking.rewrite(path, plain, script, space_in(folder), omit)
-        for file, entry in ((plain, tarfile.TarInfo(name)), (script, tarfile.TarInfo(f"{posixpath.dirname(name)}.unpack"))):
-            entry.size = file.tell()
-            file.seek(0)
-            archive.addfile(entry, file)
+class _Writer:
+    """Unlike a TarFile, it keeps no entry in memory, and it computes the digest in the same pass."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file, self._size, self._headers, self._contents = file, 0, hashlib.sha256(), hashlib.sha256()
+
+    @contextlib.contextmanager
+    def entry(self, entry: tarfile.TarInfo) -> Iterator[None]:
+        """The block writes the content, which decides the size."""
+        start = self._file.tell()
+        self._file.write(entry.tobuf(tarfile.GNU_FORMAT))
+        self._size = 0
+        yield
+        if self._size != entry.size:
+            entry.size = self._size
+            self._file.seek(start)
+            self._file.write(entry.tobuf(tarfile.GNU_FORMAT))
+            self._file.seek(0, os.SEEK_END)
+        self._file.write(bytes(-entry.size % tarfile.BLOCKSIZE))
+        self._headers.update(ascii((entry.name, entry.type, entry.mode, entry.linkname, entry.size)).encode())
+
+    def write(self, data: bytes) -> None:
+        self._contents.update(data)
+        self._size += self._file.write(data)
+
+    def tell(self) -> int:
+        return self._size
+
+    def end(self) -> str:
+        self._file.write(bytes(2 * tarfile.BLOCKSIZE))
+        return self._headers.hexdigest() + self._contents.hexdigest()
 
 
-def _add(archive: tarfile.TarFile, path: pathlib.Path, name: str, linked: dict[tuple[int, int], str]) -> bool:
+def _has_capabilities(path: pathlib.Path) -> bool:
+    with contextlib.suppress(OSError):  # the file system may have no extended attributes
+        return sys.platform == "linux" and "security.capability" in os.listxattr(path, follow_symlinks=False)
+    return False
+
+
+def _add_for_unpacking(archive: _Writer, path: pathlib.Path, name: str, folder: pathlib.Path, omit: Omit) -> None:
+    with tempfile.TemporaryFile(dir=folder) as script:
+        with archive.entry(tarfile.TarInfo(name)):
+            unpacking.rewrite(path, cast(BinaryIO, archive), script, space_in(folder), omit)
+        script.seek(0)
+        with archive.entry(tarfile.TarInfo(f"{posixpath.dirname(name)}.unpack")):
+            shutil.copyfileobj(script, archive, CHUNK_BYTES)
+
+
+def _add(archive: _Writer, path: pathlib.Path, name: str, linked: dict[tuple[int, int], str]) -> bool:
     """`linked` has the first name of each file with several hard links. Returns False for a socket, pipe or device,
     which is not added."""
     status, entry = path.lstat(), tarfile.TarInfo(name)
@@ -139,8 +184,8 @@ def _add(archive: tarfile.TarFile, path: pathlib.Path, name: str, linked: dict[t
         entry.type, entry.linkname = tarfile.LNKTYPE, first
     else:
         entry.size = status.st_size
-        with open(path, "rb") as file:
-            archive.addfile(entry, file)
+        with archive.entry(entry), budget.open_for_copy(path) as file:
+            shutil.copyfileobj(file, archive, CHUNK_BYTES)
         return True
-    archive.addfile(entry)
-    return True
+    with archive.entry(entry):
+        return True

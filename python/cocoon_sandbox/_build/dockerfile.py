@@ -3,24 +3,21 @@ import collections
 import contextlib
 import dataclasses
 import hashlib
-import pathlib
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from e2b_dockerfile_utils import (DockerfileInstruction, ShellLex, chomp_heredoc_content, parse_dockerfile_ast,
                                   parse_heredoc)
 
 from .._errors import BuildError
-from . import steps
-from .builder import Image
-from .context import Context, has_wildcard
+from . import budget, steps
+from .context import Context, has_wildcard, matcher
+from .plan import Archive, Image, Stage
 from .script import RECORD_BYTES
 from .steps import Mount, Step, Word, literal
 
 TEXT_MAX = 1 << 20  # characters of a Dockerfile
-EXPANSION_MAX = 8 << 20  # characters that all variables add to it
-REPLACEMENT_MAX = 1 << 28  # characters that the ${NAME//OLD/NEW} of one word could give at worst
 STAGES_MAX = 100
 _FLAGS = {"FROM": ["platform"], "COPY": ["chown", "chmod", "link", "from"], "ADD": ["chown", "chmod", "link", "unpack"],
           "RUN": ["mount", "network", "security"]}
@@ -37,74 +34,32 @@ _OTHER_SYNTAX = re.compile(r"(#[^=\n]*=.*\n)*?#\s*syntax\s*=\s*(?!\s|(docker\.io
 _INSTEAD = "build the image with Docker or buildah, and name it in FROM"
 
 
-@dataclasses.dataclass(eq=False)
-class Stage:
-    """The work of one guest, which boots `image` or is a copy of `parent`. `key` is the same each time the Dockerfile
-    is parsed. The other fields describe the stage after its last step. `arguments` override `variables` during the
-    build."""
-    key: str
-    image: str
-    parent: "Stage | None" = None
-    steps: list[Step] = dataclasses.field(default_factory=list)
-    shell: Sequence[str] = ()
-    variables: dict[str, str] = dataclasses.field(default_factory=dict)
-    arguments: dict[str, str] = dataclasses.field(default_factory=dict)
-    recorded_bytes: int = 0
-    has_triggers: bool = False
-    user: str = ""
-    workdir: str = ""  # as in Image
-
-
-@dataclasses.dataclass(frozen=True)
-class Archive:
-    """`sources` are names in the context, or patterns in the stage whose key is `origin`."""
-    title: str
-    origin: str | None
-    sources: Sequence[str]
-    unpacks: bool
-
-
-class Omissions:
-    """Counts the files that an archive lacks, or has without their extended attributes."""
-
-    def __init__(self, archive: Archive) -> None:
-        self._archive, self._first, self._count = archive, "", 0
-
-    def add(self, name: str) -> None:
-        self._first, self._count = self._first or name, self._count + 1
-
-    @property
-    def warnings(self) -> list[str]:
-        return [f"{self._archive.title}: sockets, pipes, devices and extended attributes, such as capabilities, are not copied. "
-                f"This affects {self._first!r}, of {self._count} in all; create them with RUN"] if self._count else []
-
-
 @contextlib.contextmanager
 def _reading(instruction: DockerfileInstruction) -> Iterator[None]:
+    budget.at(place := f"line {instruction.start_line} of the Dockerfile: {instruction.name}")
     try:
         yield
     except (ValueError, OSError, RecursionError) as error:
-        raise BuildError(f"line {instruction.start_line} of the Dockerfile: {instruction.name}: {error}") from None
+        raise BuildError(f"{place}: {error}") from None
 
 
 class Recipe:
-    """`stages` are those that `target` needs, in an order in which they can run, with the target last.
-    `archives` are those that their steps name. `images` has what is known of the images, and `images_to_read` those
-    that must be known before the first stage runs. Raises BuildError."""
+    """Its public fields are those of a Plan. `images` has what is known of the images. Raises BuildError.
+    It does not limit its own time or memory; Planner does."""
 
     def __init__(self, text: str, arguments: Mapping[str, str], context: Context, images: Mapping[str, Image],
-                 target: str | None = None, keeps_processes: bool = True) -> None:
+                 target: str | None = None) -> None:
+        budget.at("the Dockerfile")
         try:
             if len(text) > TEXT_MAX or "\0" in text:
                 raise ValueError(f"a Dockerfile must have at most {TEXT_MAX} characters, and no NUL")
             tree = parse_dockerfile_ast(text)
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             raise BuildError(str(error)) from None
         self.archives: dict[str, Archive] = {}
         self.warnings: list[str] = []
         self.images_to_read: set[str] = set()
         self._given, self._context, self._images, self._escape = arguments, context, images, tree.escape_token
-        self._keeps_processes, self._expanded = keeps_processes, 0
         self._proxies = {spelling(name): value for name, value in sorted(arguments.items()) if value and _PROXY.fullmatch(name)
                          for spelling in (str.lower, str.upper)}
         self._sections: list[list[DockerfileInstruction]] = []
@@ -124,18 +79,6 @@ class Recipe:
             self.warnings.append(f"line {line}: the directive `syntax` has no effect; this file is read as a Dockerfile")
         self._stage(number)
         self.stages = self._joined()
-
-    def pack(self, folder: pathlib.Path) -> list[str]:
-        """Writes the archives of the context into `folder`, and returns their digests. It may add warnings."""
-        digests = []
-        for name, archive in self.archives.items():
-            omissions = Omissions(archive)
-            try:
-                digests += [] if archive.origin else [self._context.pack(archive.sources, archive.unpacks, folder / name, omissions.add)]
-            except (ValueError, OSError, RecursionError) as error:
-                raise BuildError(f"{archive.title}: {error}") from None
-            self.warnings += omissions.warnings
-        return digests
 
     def _sort(self, instruction: DockerfileInstruction) -> None:
         if instruction.name == "FROM":
@@ -187,7 +130,8 @@ class Recipe:
             elif _AMD64.fullmatch(platform := self._flags(self._global, first).get("platform", "linux")):
                 stage = self._booting(key, name)
                 if self._images.get(name, Image()).has_triggers:
-                    self._warn(first, f"the ONBUILD instructions of {name} do not run; write them into the Dockerfile")
+                    raise ValueError(f"the ONBUILD instructions of {name} are not supported; run them by building an image "
+                                     "from it with Docker or buildah, and name that in FROM")
             else:
                 raise ValueError(f"--platform must be linux/amd64, not {platform!r}")
         for instruction in others:
@@ -209,25 +153,10 @@ class Recipe:
     def _warn(self, instruction: DockerfileInstruction, text: str) -> None:
         self.warnings.append(f"line {instruction.start_line}: {text}")
 
-    def _count(self, text: str) -> str:
-        self._expanded += len(text)
-        if self._expanded > EXPANSION_MAX:
-            raise ValueError(f"the text of the variables exceeds {EXPANSION_MAX} characters")
-        return text
-
     def _expand(self, stage: Stage, word: str, is_document: bool = False) -> str:
-        count, worst, replaced = self._count, len(word), set(re.findall(r"\$\{(\w+)//", word))
-
-        class Counted(collections.ChainMap[str, str]):
-            def __getitem__(self, name: str) -> str:
-                nonlocal worst
-                value = count(super().__getitem__(name))
-                if (worst := worst * (len(value) + 1) if name in replaced else worst + len(value)) > REPLACEMENT_MAX:
-                    raise ValueError(f"its replacements could exceed {REPLACEMENT_MAX} characters; split them over several ARG")
-                return value
-        text = str(ShellLex("\\" if is_document else self._escape, env=Counted(stage.arguments, stage.variables),
-                            skip_unset_env=False, skip_process_quotes=is_document).process_word(word))
-        return count(text) if replaced else text
+        variables = collections.ChainMap(stage.arguments, stage.variables)
+        return str(ShellLex("\\" if is_document else self._escape, env=variables, skip_unset_env=False,
+                            skip_process_quotes=is_document).process_word(word))
 
     def _flags(self, stage: Stage, instruction: DockerfileInstruction) -> dict[str, str]:
         flags = dict(flag[2:].partition("=")[::2] for flag in instruction.flags)
@@ -289,15 +218,19 @@ class Recipe:
             if stage.image not in self._images and "$" in "".join(instruction.flags if instruction.name == "RUN" else instruction.args[:-1]):
                 self.images_to_read.add(stage.image)
             origin, sources = self._origin(stage, origin), [posixpath.normpath("/" + each.lstrip("/")) for each in patterns]
+            for part in filter(has_wildcard, (part for source in sources for part in source.split("/"))):
+                matcher(part)  # the client compiles it again, without a limit
             if instruction.name == "COPY" and stage.image in self._images and {"/", "/var", "/var/lib"} & set(sources):
                 self._warn(instruction, "this also copies the empty directories that a guest adds, such as /var/lib/docker")
         else:
             origin, sources = None, self._context.sources(patterns)
         for source in filter(self._context.is_unreadable_archive, sources if unpacks else ()):
-            self._warn(instruction, f"{source} is not unpacked: Zstandard needs a client with Python 3.14")
-        name = hashlib.sha256(ascii([origin, sources, unpacks]).encode()).hexdigest()
+            raise ValueError(f"{source} has the compression Zstandard, which needs a client with Python 3.14; use gzip or "
+                             "xz, or COPY it and unpack it with RUN")
+        is_mounted = instruction.name == "RUN"
+        name = hashlib.sha256(ascii([origin, sources, unpacks, is_mounted]).encode()).hexdigest()
         self.archives.setdefault(name, Archive(f"line {instruction.start_line} of the Dockerfile: {instruction.name}",
-                                               origin, sources, unpacks))
+                                               origin, sources, unpacks, is_mounted))
         return name
 
     def _run(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], archives: list[str]) -> str:
@@ -306,14 +239,14 @@ class Recipe:
         found = [self._mount(stage, instruction, flag.removeprefix("--mount="), archives)
                  for flag in instruction.flags if flag.startswith("--mount")]
         mounts = sorted(filter(None, found), key=lambda mount: (mount.target.count("/") if mount.target != "." else -1))
-        variables = {name: self._count(value) for name, value in {**stage.arguments, **self._proxies}.items()}
+        variables = {**stage.arguments, **self._proxies}
         line, documents, program = " ".join(instruction.args), instruction.heredocs, ""
         if len(documents) != 1 or not parse_heredoc(line):
             line += "".join(f"\n{document.content}{document.name}" for document in documents)
         elif (line := _text_of(instruction, 0)).startswith("#!"):
             program, line = line, "/dev/pipes/" + posixpath.basename(documents[0].name)
         code = steps.run(instruction.args if instruction.json else [*stage.shell, line], "", variables, mounts)
-        return f"{steps.with_program(line, program, code) if program else code}\n{steps.after_run(self._keeps_processes)}"
+        return f"{steps.with_program(line, program, code) if program else code}\n{steps.END_PROCESSES}"
 
     def _mount(self, stage: Stage, instruction: DockerfileInstruction, text: str, archives: list[str]) -> Mount | None:
         options = {}

@@ -7,7 +7,7 @@ import re
 import shutil
 import tarfile
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import BinaryIO
 
 from .._archive import BLOCK, NAME_BYTES_MAX
@@ -15,11 +15,14 @@ from .._deadline import Deadline
 from .._streams import CHUNK_BYTES
 from .._waiting import complete
 from .builder import Builder
-from .context import BYTES_MAX, has_wildcard, is_match, space_in
+from .context import BYTES_MAX, has_wildcard, matcher, space_in
+from .plan import Omit
 from .steps import LINKS, own_link, path_in_archive
 
 MATCHES_MAX = 10_000  # the most paths that one wildcard may match
 _OMISSION = b"O"  # the type of an entry that only names what the guest has left out
+# The link target of an omission that precedes a file with other extended attributes. A guest of 0.7.0 does not tell.
+_NO_CAPABILITIES = "no-capabilities"
 _TYPES = (tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE, _OMISSION)
 _MALFORMED = "the guest sent a malformed archive"
 # The paths that a guest has in addition to those of its image.
@@ -30,13 +33,13 @@ _ADDED = re.compile(r"/(\.cocoon|dev|proc|sys|run/cocoon[^/]*|boot/[^/]+-cocoon|
 async def _matches(builder: Builder, pattern: str, deadline: Deadline) -> list[str]:
     paths = ["/"]
     for part in filter(None, pattern.split("/")):
-        parents, paths = paths, []
+        parents, paths, is_match = paths, [], has_wildcard(part) and matcher(part)
         for parent in parents:
             deadline.step()
             with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-                if has_wildcard(part):
+                if is_match:
                     found = [posixpath.join(parent, entry.name) for entry in await builder.list(parent, user=0)
-                             if is_match(entry.name, part)]
+                             if is_match(entry.name)]
                     paths += [path for path in found if not _ADDED.fullmatch(path)]
                 else:
                     await builder.stat(path := posixpath.join(parent, part), user=0)
@@ -57,13 +60,14 @@ def _inner(name: str) -> str:
 
 
 def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: BinaryIO, limit: int,
-            omit: Callable[[str], None]) -> None:
+            omit: Omit) -> None:
     """Appends `packed`, the guest's archive of `path`, under `name`. The headers are parsed here, because tarfile's
     reader accepts extended headers of any size. Each entry must follow its directory, so that a hostile image cannot
     write elsewhere in the guest that gets the files."""
     packed.seek(0)
     long: dict[bytes, str] = {}
     directory = ""  # the innermost directory that may still get entries, with a final slash
+    suspect = None  # the last omission, which is about capabilities if the file itself follows
     while (header := packed.read(BLOCK)).strip(b"\0"):
         entry = tarfile.TarInfo.frombuf(header, "utf-8", "surrogateescape")
         left = entry.size + -entry.size % BLOCK
@@ -83,8 +87,11 @@ def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: Bi
             raise ValueError(f"the copy exceeds {limit} bytes; copy less, or free space in the temporary directory")
         is_wanted = _ADDED.fullmatch(path) or not _ADDED.fullmatch(path + inner)
         if is_wanted and entry.type == _OMISSION:
-            omit(path + inner)
+            omit(path + inner, False)
+            suspect = None if target == _NO_CAPABILITIES else inner
         elif is_wanted:
+            if inner == suspect:
+                omit(path + inner, True)
             archive.write(entry.tobuf(tarfile.GNU_FORMAT, "utf-8"))
             links.write(own_link(entry.name, entry.uid, entry.gid) if entry.issym() else b"")
         while left:
@@ -95,7 +102,7 @@ def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: Bi
 
 
 async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path, deadline: Deadline,
-                 omit: Callable[[str], None]) -> None:
+                 omit: Omit) -> None:
     """Writes an archive for steps.from_archive(). The patterns are absolute. `omit` is as for Context.pack().
     Raises ValueError, OSError and TarError."""
     async def add(path: str, name: str) -> None:

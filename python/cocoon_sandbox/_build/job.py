@@ -10,14 +10,14 @@ from collections.abc import Callable, Mapping
 
 from .._api import Api, Object
 from .._deadline import Deadline
-from .._errors import BuildError, Unsupported
+from .._errors import Unsupported
 from .._objects import Objects, random_name
 from .._waiting import complete, offload
 from . import steps
 from .builder import BUILT, Builder, is_capture_of
 
 DIGEST = "build.cocoonstack.io/digest"  # a label of the snapshot, by which an equal build finds it
-_FORMAT = 2  # raise it when equal inputs give a different result
+_FORMAT = 3  # raise it when equal inputs give a different result
 LogSink = Callable[[str], object]
 
 
@@ -30,30 +30,19 @@ class Job:
     """Reads the Dockerfile, and raises BuildError for what it does not support. Nothing starts before run()."""
 
     def __init__(self, directory: pathlib.Path, dockerfile: pathlib.Path, arguments: Mapping[str, str], *,
-                 target: str | None, has_systemd: bool, command: str | None, ready: str | None, keeps_processes: bool = False,
-                 deadline: Deadline | None = None) -> None:
+                 target: str | None, has_systemd: bool, command: str | None, ready: str | None, deadline: Deadline) -> None:
         try:
-            from .context import Context
-            from .dockerfile import Recipe
+            from .planner import Planner
             from .stages import Stages
         except ModuleNotFoundError as error:
             raise Unsupported(f"build: {error}; install cocoon-sandbox[build], which needs Python 3.11") from None
-        try:
-            text, self._context = dockerfile.read_text("utf-8-sig"), Context(directory, dockerfile)
-        except (OSError, ValueError) as error:
-            raise BuildError(f"build {directory}: {error}") from None
-        recipe_for = functools.partial(Recipe, text, arguments, self._context, target=target, keeps_processes=keeps_processes)
-        self._draft = recipe_for({})
-        self._stages = functools.partial(Stages, recipe_for=recipe_for, recipe=self._draft)
+        self._planner = Planner(directory, dockerfile, arguments, target, deadline)
+        self._draft = self._planner.plan({})
+        self._stages = functools.partial(Stages, plan_for=self._planner.plan, plan=self._draft)
         self._last_steps = lambda stage: [*([steps.systemd(is_required=True)] if has_systemd else []),
                                           *([steps.start(stage.shell, command, ready)] if command or ready else [])]
-        self._inputs = [_FORMAT, text, dict(arguments), target, keeps_processes, has_systemd, command, ready]
+        self._inputs = [_FORMAT, self._planner.text, dict(arguments), target, has_systemd, command, ready]
         self.image = self._draft.stages[-1].image
-
-    def _digest(self, spec: Object, folder: pathlib.Path) -> str:
-        """Also writes the archives of the context into `folder`."""
-        contents = self._draft.pack(folder)
-        return hashlib.sha224(json.dumps([self._inputs, spec, contents], sort_keys=True).encode()).hexdigest()
 
     async def run(self, api: Api, spec_for: Callable[[str], Object], force: bool, on_log: LogSink | None,
                   deadline: Deadline) -> str:
@@ -63,8 +52,9 @@ class Job:
                 await pending
         with tempfile.TemporaryDirectory(prefix="cocoon-build-") as path:
             folder = pathlib.Path(path)
-            digest = await complete(lambda: self._digest(spec_for(self.image), folder))
-            for warning in self._draft.warnings:
+            contents, warnings = await offload(lambda: self._planner.pack(self._draft, folder), deadline, cleans_up=True)
+            digest = hashlib.sha224(json.dumps([self._inputs, spec_for(self.image), contents], sort_keys=True).encode()).hexdigest()
+            for warning in self._draft.warnings + warnings:
                 await log(f"Warning: {warning}")
             if not force and (found := await offload(lambda: _find(api, digest, deadline), deadline)):
                 await log(f"Reusing the snapshot {found}")

@@ -75,15 +75,6 @@ end_processes() {
         [ -z "$orphans" ] || { before=none; kill -9 $orphans 2>/dev/null || :; }
     done
 }
-report_processes() {
-    find_orphans
-    [ -z "$orphans" ] || { sleep 1 || :; find_orphans; }
-    for child in $orphans; do
-        read -r program 2>/dev/null </proc/$child/comm || continue
-        warn "its process $child ($program) keeps running, in later steps and in each sandbox. Docker would end it, as keep_processes=False does; start servers with command="
-    done
-    known="$known $orphans"
-}
 start() { /bin/sh -c '"$@" || { echo >"$0"; } 2>/dev/null' "$memory/start-failed" $enter "$guest" hosted run '' "$@" & }
 await() {
     for _ in $(seq @READY_ATTEMPTS@); do

@@ -12,10 +12,10 @@ from .._deadline import Deadline
 from .._errors import ApiError, BuildError, Timeout, printable
 from .._objects import SET, Objects, credentials_ignored, random_name
 from .._waiting import complete, offload
-from .builder import LINES_AT_ONCE, Builder, Image, pause
+from .builder import LINES_AT_ONCE, Builder, pause
 from .context import chunks_of
-from .dockerfile import Omissions, Recipe, Stage
 from .export import export
+from .plan import Image, Omissions, Plan, Stage
 from .steps import NOTHING, Step
 
 _LONGEST_SECONDS = 24 * 3600
@@ -28,8 +28,8 @@ class Stages:
     are added to it."""
     api: Api
     spec_for: Callable[[str], Object]
-    recipe_for: Callable[[Mapping[str, Image]], Recipe]
-    recipe: Recipe
+    plan_for: Callable[[Mapping[str, Image]], Plan]
+    plan: Plan
     folder: pathlib.Path
     log: Callable[[str], Awaitable[None]]
     deadline: Deadline
@@ -43,18 +43,18 @@ class Stages:
     async def run(self, last_steps: Callable[[Stage], Sequence[Step]],
                   keep: Callable[[Builder, Objects], Awaitable[None]]) -> None:
         """`keep` gets the guest of the last stage. No guest and no snapshot of another stage outlasts this call."""
-        for image in sorted(self.recipe.images_to_read - {self.recipe.stages[0].image}):
+        for image in sorted(self.plan.images_to_read - {self.plan.stages[0].image}):
             async with self._guest(Stage(image, image)) as (builder, _):
                 await self._read_image(image, builder)
         async with contextlib.AsyncExitStack() as snapshots:
-            for number in range(len(self.recipe.stages)):
-                async with self._guest(self.recipe.stages[number]) as (builder, objects):
-                    await self._read_image(self.recipe.stages[number].image, builder)
-                    self._check_archives(stage := self.recipe.stages[number])
-                    if stage is self.recipe.stages[-1]:
+            for number in range(len(self.plan.stages)):
+                async with self._guest(self.plan.stages[number]) as (builder, objects):
+                    await self._read_image(self.plan.stages[number].image, builder)
+                    self._check_archives(stage := self.plan.stages[number])
+                    if stage is self.plan.stages[-1]:
                         await self._follow(builder, [*stage.steps, *last_steps(stage)])
                         return await keep(builder, objects)
-                    is_parent = any(other.parent is stage for other in self.recipe.stages)
+                    is_parent = any(other.parent is stage for other in self.plan.stages)
                     if is_parent or any(step.code != NOTHING for step in stage.steps):
                         await self._follow(builder, stage.steps)
                     await self._export(builder, stage)
@@ -75,7 +75,7 @@ class Stages:
             created = await offload(lambda: deadline.result(creating), deadline)
             if _specs.names_credentials(spec) and not _specs.names_credentials(created["spec"]):
                 raise credentials_ignored(deadline)
-            is_only_read = not stage.steps and stage is not self.recipe.stages[-1]
+            is_only_read = not stage.steps and stage is not self.plan.stages[-1]
             check = functools.partial(self._check_command, stage.image) if is_only_read else None
             await offload(lambda: objects.await_ready(created, deadline, bool(parent), check), deadline)
             if parent:  # a user who may write snapshots could have put another in its place
@@ -99,19 +99,19 @@ class Stages:
     async def _read_image(self, image: str, builder: Builder) -> None:
         """Only a guest knows the settings of its image."""
         if image not in self._images:
-            self._images[image], known = await builder.image(), self.recipe.warnings
-            self.recipe = await offload(lambda: self.recipe_for(self._images), self.deadline)
-            for warning in self.recipe.warnings:
+            self._images[image], known = await builder.image(), set(self.plan.warnings)
+            self.plan = await offload(lambda: self.plan_for(self._images), self.deadline)
+            for warning in self.plan.warnings:
                 if warning not in known:
                     await self.log(f"Warning: {warning}")
 
     def _check_archives(self, stage: Stage) -> None:
         for name in (name for step in stage.steps for name in step.archives if not (self.folder / name).exists()):
-            raise BuildError(f"{self.recipe.archives[name].title}: its sources have changed, or depend on a variable of "
+            raise BuildError(f"{self.plan.archives[name].title}: its sources have changed, or depend on a variable of "
                              "the image; set that variable with ARG or ENV")
 
     async def _export(self, builder: Builder, stage: Stage) -> None:
-        for name, archive in self.recipe.archives.items():
+        for name, archive in self.plan.archives.items():
             if archive.origin == stage.key:
                 omissions = Omissions(archive)
                 try:
@@ -121,9 +121,9 @@ class Stages:
                 for warning in omissions.warnings:
                     await self.log(f"Warning: {warning}")
 
-    async def _follow(self, builder: Builder, plan: Sequence[Step]) -> None:
+    async def _follow(self, builder: Builder, steps: Sequence[Step]) -> None:
         deadline, position = self.deadline, 0
-        await builder.begin(plan, lambda name: chunks_of(self.folder / name), deadline)
+        await builder.begin(steps, lambda name: chunks_of(self.folder / name), deadline)
         while True:
             progress = await builder.progress(position)
             if progress.first > position:
@@ -134,8 +134,8 @@ class Stages:
             position = progress.first + len(progress.lines)
             if not is_behind:
                 if progress.has_ended:
-                    return (await builder.progress(None)).check(deadline.what, plan)
+                    return (await builder.progress(None)).check(deadline.what, steps)
                 await pause(0.5)
             if deadline.left() <= 0:
-                title = plan[progress.step - 1].short_title if 0 < progress.step <= len(plan) else "its start"
+                title = steps[progress.step - 1].short_title if 0 < progress.step <= len(steps) else "its start"
                 raise Timeout(f"{deadline.expired()}. It was at {title}")

@@ -13,6 +13,7 @@ from .script import around
 Word = NewType("Word", str)  # one word of the script, already quoted
 KEPT_OWNER, USER_AS_OWNER = Word(":"), Word("''")
 NOTHING = ":"
+END_PROCESSES = "end_processes"  # follows each RUN. It spares those that ran before the first step
 LINKS = "links"
 _TITLE_MAX = 200
 
@@ -83,10 +84,6 @@ def cache_mount(target: str, is_writable: bool, name: str, owner: str, mode: str
     directory = Word(f'"$work"/caches/{name}')
     return Mount(target, directory, is_writable, f"[ -d {directory} ] || {{ mkdir -p {directory}; "
                  f"chown {literal(owner)} {directory}; chmod {literal(mode)} {directory}; }}")
-
-
-def after_run(keeps_processes: bool) -> str:
-    return "report_processes" if keeps_processes else "end_processes"
 
 
 def variable(name: str, value: Word) -> str:

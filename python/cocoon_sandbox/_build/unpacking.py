@@ -12,29 +12,17 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import IO, Any, BinaryIO, cast
 
+from . import budget
+from .plan import Omit
 from .steps import own_link
 
-HEADER_BYTES_MAX = 128 << 10  # of one entry, with its extensions
 _ZSTANDARD = b"\x28\xb5\x2f\xfd"
 _NAMES_AT_ONCE = 20  # so many names fit into one command line
 _DAMAGE: tuple[type[Exception], ...] = (tarfile.TarError, EOFError, zlib.error, lzma.LZMAError, OSError)
-_OPENERS: dict[bytes, Callable[[pathlib.Path], Any]] = {b"\x1f\x8b\x08": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open}
+_OPENERS: dict[bytes, Callable[[BinaryIO], Any]] = {b"\x1f\x8b\x08": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open}
 with contextlib.suppress(ImportError):  # before Python 3.14
     _zstd = importlib.import_module("compression.zstd")
     _OPENERS[_ZSTANDARD], _DAMAGE = _zstd.open, (*_DAMAGE, _zstd.ZstdError)
-
-
-class _Limited:
-    """A file of which only `left` bytes can be read. tarfile would keep extensions of any size in memory."""
-
-    def __init__(self, file: BinaryIO) -> None:
-        self.left, self.seek, self.tell, self._read = HEADER_BYTES_MAX, file.seek, file.tell, file.read
-
-    def read(self, size: int) -> bytes:
-        if not 0 <= size <= self.left:
-            raise ValueError(f"the header of an entry in the archive exceeds {HEADER_BYTES_MAX} bytes")
-        self.left -= size
-        return self._read(size)
 
 
 def _start_of(path: pathlib.Path) -> bytes:
@@ -44,22 +32,24 @@ def _start_of(path: pathlib.Path) -> bytes:
         return file.read(8)
 
 
-def _entries(path: pathlib.Path) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | None]]:
-    start = _start_of(path)
-    opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), lambda path: open(path, "rb"))
-    with opener(path) as file, tarfile.TarFile(fileobj=cast(BinaryIO, limited := _Limited(file))) as archive:
+def _entries(packed: BinaryIO) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | None]]:
+    start = packed.read(8)
+    packed.seek(0)
+    opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), contextlib.nullcontext)
+    with opener(packed) as file, tarfile.TarFile(fileobj=file) as archive:
         while entry := archive.next():
-            limited.left = entry.size
             yield entry, archive.extractfile(entry) if entry.isfile() else None
-            limited.left = HEADER_BYTES_MAX
             cast(Any, archive).members.clear()
             archive.pax_headers = {}
 
 
 def is_archive(path: pathlib.Path) -> bool:
-    """As in Docker, the content decides, and not the file's name. Raises ValueError."""
+    """As in Docker, the content decides, and not the file's name."""
+    if not path.is_file():
+        return False
     try:
-        return path.is_file() and any(_entries(path))
+        with open(path, "rb") as packed:
+            return any(_entries(packed))
     except _DAMAGE:
         return False
 
@@ -72,7 +62,7 @@ def _confined(name: str) -> str:
     return "." + posixpath.normpath("/" + name.partition("\0")[0].lstrip("/"))
 
 
-def rewrite(path: pathlib.Path, plain: BinaryIO, script: BinaryIO, limit: int, omit: Callable[[str], None]) -> None:
+def rewrite(path: pathlib.Path, plain: BinaryIO, script: BinaryIO, limit: int, omit: Omit) -> None:
     """Writes the archive to `plain` without compression, which the guest's tar may not support. `script` gets commands
     that give the entries to $owner, if that is set. As in Docker, owners are numbers, no name leaves the destination,
     and the destination keeps its own mode and owner. `omit` gets the entries that lose extended attributes. Raises
@@ -84,8 +74,9 @@ def rewrite(path: pathlib.Path, plain: BinaryIO, script: BinaryIO, limit: int, o
         batch.clear()
     batch: list[tuple[str, int]] = []
     try:
-        with tarfile.open(fileobj=plain, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8") as written:
-            for entry, content in _entries(path):
+        with (budget.open_for_copy(path) as packed,
+              tarfile.open(fileobj=plain, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8") as written):
+            for entry, content in _entries(packed):
                 entry.name, entry.uname, entry.gname = _confined(entry.name), "", ""
                 entry.linkname = _confined(entry.linkname) if entry.islnk() else entry.linkname
                 entry.type, entry.size = (tarfile.REGTYPE, entry.size) if content else (entry.type, 0)
@@ -94,8 +85,9 @@ def rewrite(path: pathlib.Path, plain: BinaryIO, script: BinaryIO, limit: int, o
                                      "directory, or use COPY and RUN tar")
                 if entry.name == "./":
                     continue
-                if any(key.startswith(("SCHILY.xattr.security.capability", "SCHILY.xattr.user.")) for key in entry.pax_headers):
-                    omit(entry.name)
+                has_capabilities = "SCHILY.xattr.security.capability" in entry.pax_headers
+                if has_capabilities or any(key.startswith("SCHILY.xattr.user.") for key in entry.pax_headers):
+                    omit(entry.name, has_capabilities)
                 written.addfile(entry, content)
                 cast(Any, written).members.clear()
                 script.write(own_link(entry.name, entry.uid, entry.gid) if entry.issym() else b"")

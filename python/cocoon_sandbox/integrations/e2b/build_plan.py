@@ -111,7 +111,7 @@ def _source(pattern: str) -> str:
 def _code(instruction: Instruction) -> str | None:
     match instruction.type, instruction.args:
         case "RUN", [script, *user] if len(user) <= 1:
-            return steps.run([*_SHELL, script], "".join(user))
+            return f"{steps.run([*_SHELL, script], ''.join(user))}\n{steps.END_PROCESSES}"
         case "ENV", pairs if pairs and len(pairs) % 2 == 0 and all(name and "=" not in name for name in pairs[::2]):
             return "\n".join(steps.variable(name, expanded(value))
                              for name, value in zip(pairs[::2], pairs[1::2], strict=True))

@@ -28,7 +28,7 @@ from .tokens import Purpose
 
 UPLOAD_PATH = re.compile(f"/uploads/({build_store.BUILD_ID.pattern})/(?P<hash>{build_plan.FILES_HASH})")
 _DEFAULT_IMAGES = ("e2bdev/base", "e2bdev/base:latest")  # what the SDKs send for the template `base`
-_FORMAT = 2  # raise it when equal inputs give a different result
+_FORMAT = 3  # raise it when equal inputs give a different result
 
 
 def _create(call: Call, kind: str, name: str, spec: Object, seconds: int) -> Object:

@@ -298,7 +298,6 @@ static int open_peers(struct app *app, struct cc_err *err) {
         .runtime = vk_cocoon_cli_port(app->cli),
         .store_directory = app->options.snapshot_directory,
         .port = app->options.peer_port,
-        .allows_plaintext = app->options.peer_allows_plaintext,
         .prefetch = {serve_prefetch, app},
     };
     int rc = vk_peers_new(app->loop, &options, &app->peers, err);
@@ -347,10 +346,8 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .registry = app->http_registry ? &app->registry : NULL,
         .node_name = app->options.node_name,
         .spool_directory = spool_directory(app),
-        .knobs = {.zstd_level = app->options.zstd_level,
-                  .chunk_mib = app->options.chunk_size_mib,
-                  .concurrency = app->options.transfer_concurrency,
-                  .budget_mib = app->options.memory_budget_mib},
+        .chunk_mib = app->options.chunk_size_mib,
+        .pull_concurrency = app->options.transfer_concurrency,
         .pull_budget_mib = app->options.pull_budget_mib,
         .pushes_at_once = (size_t)app->options.pushes_at_once,
         /* The spools of any two guests fit into as much as the host has memory. */
@@ -362,7 +359,6 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .store_directory = app->options.snapshot_directory,
         .peers = vk_peers_port(app->peers),
         .keys = {app->options.encryption, &app->kube, app->options.key_namespace},
-        .writes_v3 = app->options.writes_v3,
         .base_check = app->options.base_check,
         .checkpoints_read_daily = app->options.checkpoints_read_daily,
         .cache_directory = cc_arena_printf(&app->arena, "%s/packs", app->options.staging_directory),

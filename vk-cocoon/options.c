@@ -222,16 +222,10 @@ static int read_base_check(const struct reader *reader, struct cc_err *err) {
     reader->options->checkpoints_read_daily = cc_text_equal_fold(read_back, "daily");
     if (!reader->options->checkpoints_read_daily && !cc_text_equal_fold(read_back, "always"))
         return cc_err_set(err, CC_INVALID, "SNAPSHOT_CHECKPOINT_READ_BACK=\"%s\": must be always or daily", read_back);
-    const char *value = text_of(reader, "SNAPSHOT_BASE_CHECK", "content");
-    if (cc_text_equal_fold(value, "content"))
-        reader->options->base_check = CC_BASE_CHECK_CONTENT;
-    else if (cc_text_equal_fold(value, "deferred"))
-        reader->options->base_check = CC_BASE_CHECK_DEFERRED;
-    else if (cc_text_equal_fold(value, "size"))
-        reader->options->base_check = CC_BASE_CHECK_SIZE;
-    else
-        return cc_err_set(err, CC_INVALID, "SNAPSHOT_BASE_CHECK=\"%s\": must be content, deferred or size", value);
-    return CC_OK;
+    bool reads_at_once;
+    int rc = read_choice(reader, "SNAPSHOT_BASE_CHECK", "deferred", "content", &reads_at_once, err);
+    reader->options->base_check = reads_at_once ? CC_BASE_CHECK_CONTENT : CC_BASE_CHECK_DEFERRED;
+    return rc;
 }
 
 static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
@@ -260,10 +254,8 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         bool zero_is_default;
         int64_t *ret;
     } numbers[] = {
-        {"SNAPSHOT_ZSTD_LEVEL", 0, VK_ZSTD_LEVEL_MAX, false, &options->zstd_level},
         {"SNAPSHOT_CHUNK_SIZE_MIB", 0, VK_CHUNK_SIZE_MIB_MAX, false, &options->chunk_size_mib},
         {"SNAPSHOT_TRANSFER_CONCURRENCY", 8, VK_TRANSFER_CONCURRENCY_MAX, true, &options->transfer_concurrency},
-        {"SNAPSHOT_MEMORY_BUDGET_MIB", 9216, VK_BUDGET_MIB_MAX, true, &options->memory_budget_mib},
         {"SNAPSHOT_PULL_BUDGET_MIB", 2048, VK_BUDGET_MIB_MAX, true, &options->pull_budget_mib},
         {"SNAPSHOT_CACHE_MIB", VK_PACK_CACHE_MIB, VK_BUDGET_MIB_MAX, false, &options->cache_mib},
         {"SNAPSHOT_CACHE_FREE_PERCENT", CC_PACK_CACHE_FREE_PERCENT, 100, true, &options->cache_free_percent},
@@ -284,8 +276,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         if (numbers[i].zero_is_default && *numbers[i].ret == 0)
             *numbers[i].ret = numbers[i].fallback;
     }
-    int rc = read_choice(reader, "SNAPSHOT_FORMAT", "auto", "v3", &options->writes_v3, err);
-    return rc ? rc : read_base_check(reader, err);
+    return read_base_check(reader, err);
 }
 
 static void read_paths(const struct reader *reader) {
@@ -312,7 +303,6 @@ static void read_paths(const struct reader *reader) {
     options->hibernates_on_any_stop = cc_text_equal(text_of(reader, "VK_HIBERNATE_ON_SHUTDOWN", ""), "always");
     options->hibernates_on_shutdown =
         options->hibernates_on_any_stop || read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", true);
-    options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);
     options->requires_kvm = read_bool(reader, "VK_REQUIRE_KVM", true);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }
@@ -344,8 +334,6 @@ static int read_encryption(const struct reader *reader, struct cc_err *err) {
                           options->key_namespace);
     if (options->registry_less)
         return cc_err_set(err, CC_INVALID, "SNAPSHOT_ENCRYPTION needs a registry: local snapshots are not encrypted");
-    if (options->encryption == CC_ENCRYPTION_ENCRYPT && options->peer_allows_plaintext)
-        return cc_err_set(err, CC_INVALID, "SNAPSHOT_ENCRYPTION=Encrypt excludes VK_PEER_ALLOW_PLAINTEXT; unset one");
     return CC_OK;
 }
 

@@ -24,7 +24,6 @@
 #define VK_DEFAULT_NODE_NAME "cocoon-pool"
 #define VK_DEFAULT_KUBELET_PORT 10250
 #define VK_VNC_PASSWORD_BYTES_MAX 8
-#define VK_ZSTD_LEVEL_MAX 22
 #define VK_CHUNK_SIZE_MIB_MAX 4096
 #define VK_TRANSFER_CONCURRENCY_MAX 256
 #define VK_BUDGET_MIB_MAX (1024 * 1024)
@@ -70,8 +69,7 @@ struct vk_options {
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */
     struct cc_registry_base registry_base;
-    int64_t zstd_level, chunk_size_mib, transfer_concurrency, memory_budget_mib, pull_budget_mib;
-    bool writes_v3;                /* SNAPSHOT_FORMAT=v3 */
+    int64_t chunk_size_mib, transfer_concurrency, pull_budget_mib;
     enum cc_base_check base_check; /* SNAPSHOT_BASE_CHECK */
     bool checkpoints_read_daily;   /* SNAPSHOT_CHECKPOINT_READ_BACK */
     int64_t cache_mib, cache_free_percent, local_copies_mib;
@@ -86,9 +84,8 @@ struct vk_options {
     bool hibernates_on_any_stop; /* its value `always` */
     enum cc_encryption_mode encryption;
     const char *key_namespace;
-    bool requires_kvm;          /* VK_REQUIRE_KVM */
-    bool peer_allows_plaintext; /* VK_PEER_ALLOW_PLAINTEXT */
-    bool serving_request;       /* VK_SERVING_CSR: ask the cluster for the serving certificate */
+    bool requires_kvm;    /* VK_REQUIRE_KVM */
+    bool serving_request; /* VK_SERVING_CSR: ask the cluster for the serving certificate */
 };
 
 /* Up to and including the texts of the node's identity. options: zeroed. */

@@ -7,12 +7,16 @@ static const struct {
 } removed[] = {
     {"COCOON_K8S_BURST", "the limit is fixed"},
     {"COCOON_K8S_QPS", "the limit is fixed"},
+    {"SNAPSHOT_FORMAT", "snapshots are always incremental"},
+    {"SNAPSHOT_MEMORY_BUDGET_MIB", "a push spools only a few packs"},
+    {"SNAPSHOT_ZSTD_LEVEL", "snapshots are always compressed"},
     {"VK_CLOUD_IMAGE_PASSWORD", "root always gets a random password in a cloud image"},
     {"VK_GUEST_DNS_NXDOMAIN", "a denied name always gets NXDOMAIN"},
     {"VK_GUEST_ISOLATE_NAMESPACES", "VK_GUEST_NETWORK=Enforce always isolates namespaces"},
     {"VK_GUEST_PROTECT_HOST", "VK_GUEST_NETWORK=Enforce always protects the host, apart from VK_GUEST_ALLOW"},
     {"VK_NFT_BIN", "rules are always sent to the kernel directly"},
     {"VK_ORPHAN_POLICY", "a VM without a pod is always kept and reported"},
+    {"VK_PEER_ALLOW_PLAINTEXT", "transfers between nodes always use mutual TLS"},
 };
 
 int vk_refuse_removed_options(const struct vk_environment *environment, struct cc_err *err) {

@@ -11,15 +11,6 @@ typedef CC_YIELDS int (*cc_page_batch_fn)(void *ctx, const struct cc_page_batch 
 struct cc_page_scan;
 /* hasher is borrowed until cc_page_scan_free. NULL: every page is hashed. */
 struct cc_page_scan *cc_page_scan_new(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx);
-static inline struct cc_page_scan *cc_page_scan_new_without_hasher(cc_page_batch_fn receiver, void *ctx) {
-    return cc_page_scan_new(NULL, receiver, ctx);
-}
-/* Both cc_page_scan_new(hasher, receiver, ctx) and cc_page_scan_new(receiver, ctx) are released forms. The first
- * argument's type selects one, because a count of macro arguments would include the commas of a compound literal. */
-#define cc_page_scan_new(first, ...)                                                                                   \
-    _Generic((first), cc_page_batch_fn                                                                                 \
-             : cc_page_scan_new_without_hasher, default                                                                \
-             : cc_page_scan_new)(first, __VA_ARGS__)
 CC_YIELDS void cc_page_scan_free(struct cc_page_scan *scan); /* NULL is fine */
 CC_DEFINE_CLEANUP(struct cc_page_scan, cc_page_scan_free)
 /* name is borrowed until cc_page_scan_finish, the layout's segments until cc_page_scan_end_file. */

@@ -36,7 +36,7 @@ CC_YIELDS CC_MUST_USE int cc_base_tag_release(const struct cc_registry *registry
 
 enum cc_base_check {
     CC_BASE_CHECK_CONTENT,  /* every pack is read back and hashed */
-    CC_BASE_CHECK_SIZE,     /* for storage that finds damage itself: packs must be there, with their size */
+    CC_BASE_CHECK_SIZE,     /* for a base that was just pushed: packs must be there, with their size */
     CC_BASE_CHECK_DEFERRED, /* as CONTENT, but as SIZE for trusted packs, which the caller reads back later */
 };
 struct cc_base_options {
@@ -86,17 +86,11 @@ CC_YIELDS CC_MUST_USE int cc_pages_push(const struct cc_registry *registry, cons
                                         const struct cc_archive_source *archive, struct cc_page_table *take_base,
                                         struct cc_snapshot_push_result *ret, struct cc_err *err);
 
-/* --- from one format to another, without a local copy ------------------------------------------------------------- */
-
-/* cc_pages_push of a snapshot that is in the registry. source->counts->on_fetch hears of each part of its archive. */
+/* cc_pages_push of a snapshot that is in the registry, in any format and without a local copy. source->counts->on_fetch
+ * hears of each part of its archive. */
 CC_YIELDS CC_MUST_USE int cc_pages_convert(const struct cc_registry *registry,
                                            const struct cc_snapshot_pull_options *source,
                                            const struct cc_pages_push_options *options, struct cc_page_table *take_base,
                                            struct cc_snapshot_push_result *ret, struct cc_err *err);
-/* cc_snapshot_push of the snapshot `reference` of options->repository. With chunks, the spool holds a few packs and
- * chunks at a time. */
-CC_YIELDS CC_MUST_USE int cc_snapshot_convert(const struct cc_registry *registry, const char *reference,
-                                              const struct cc_snapshot_push_options *options,
-                                              struct cc_snapshot_push_result *ret, struct cc_err *err);
 
 #endif

@@ -95,7 +95,7 @@ def bytes_of_next_checkpoints(case: Case, images: pathlib.Path) -> dict[str, int
 
 
 def measure(case: Case, images: pathlib.Path) -> None:
-    node = case.add_node(SNAPSHOT_FORMAT="v3")
+    node = case.add_node()
     names = ["working", *(f"counting-{number}" for number in range(1, GUESTS))]
     for name in [*names, "suspended"]:
         case.api.must("POST", case.sets, cocoonset(name, nodePool=case.pool))

@@ -1,4 +1,4 @@
-"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside the baseline, in formats v1 and v3.
+"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside the baseline.
 Half of each page is random and new in each round, so the registry has none of it."""
 import os
 import pathlib
@@ -13,7 +13,6 @@ from cluster import enter_namespace, wait
 from contenders import ROUNDS, BuildCluster, both_builds, finish, ratio_rows, spread_row
 
 GUESTS, GUEST_MIB, PAGE = 8, 128, 4096
-FORMATS = {"v1": "", "v3": "v3"}
 
 
 def busy_seconds() -> float:
@@ -25,7 +24,7 @@ def busy_seconds() -> float:
 class Hibernates:
     def __init__(self, cluster: BuildCluster) -> None:
         self.cluster, self.sets, self.rounds = cluster, History(cluster.api, SET_PATH), 0
-        self.nodes = {name: cluster.add_node(VK_NODE_POOL=name, SNAPSHOT_FORMAT=value, COCOON_SIM_MEMORY_MIB="1") for name, value in FORMATS.items()}
+        self.node = cluster.add_node(COCOON_SIM_MEMORY_MIB="1")
         self.pages = bytearray(b"".join(os.urandom(PAGE // 2) + bytes(PAGE // 2) for _ in range((GUEST_MIB << 20) // PAGE - 1)))
 
     def await_phase(self, names: list[str], phase: str) -> None:
@@ -39,11 +38,11 @@ class Hibernates:
             file.seek(PAGE)
             file.write(self.pages)
 
-    def measure(self, format_name: str) -> dict[str, float]:
+    def measure(self) -> dict[str, float]:
         self.rounds += 1
-        api, node, names = self.cluster.api, self.nodes[format_name], [f"round{self.rounds}-{number}" for number in range(GUESTS)]
+        api, node, names = self.cluster.api, self.node, [f"round{self.rounds}-{number}" for number in range(GUESTS)]
         for name in names:
-            api.must("POST", SET_PATH, cocoonset(name, nodePool=format_name))
+            api.must("POST", SET_PATH, cocoonset(name))
         self.await_phase(names, "Running")
         for vm in node.records("vms"):
             self.fill_memory(node.root / "run/cloudhypervisor" / vm["id"] / "memory-ranges")
@@ -65,17 +64,16 @@ class Hibernates:
 
 def main() -> None:
     with both_builds(Hibernates) as both:
-        for name in FORMATS:
-            runs = {contender: [] for contender in both}
-            for contender in in_turns(ROUNDS, both):
-                runs[contender].append(contender.call("measure", name))
-            before, after = ({key: [run[key] for run in each] for key in each[0]} for each in runs.values())
-            ratio_rows(f"{name}: {GUESTS} guests of {GUEST_MIB} MiB hibernate", before["time"], after["time"], "s")
-            for label, figures in (("", after), (f", {BASELINE}", before)):
-                spread_row(f"  busy cores{label}", figures["busy"], "")
-                spread_row(f"  CPU of vk-cocoon{label}", figures["cpu"], "s")
-            row("  uploaded in a round", round(min(after["uploaded"])), "MiB")
-            row("  peak memory of vk-cocoon", max(after["memory"]), "MiB", 48)
+        runs = {contender: [] for contender in both}
+        for contender in in_turns(ROUNDS, both):
+            runs[contender].append(contender.call("measure"))
+        before, after = ({key: [run[key] for run in each] for key in each[0]} for each in runs.values())
+        ratio_rows(f"{GUESTS} guests of {GUEST_MIB} MiB hibernate", before["time"], after["time"], "s")
+        for label, figures in (("", after), (f", {BASELINE}", before)):
+            spread_row(f"  busy cores{label}", figures["busy"], "")
+            spread_row(f"  CPU of vk-cocoon{label}", figures["cpu"], "s")
+        row("  uploaded in a round", round(min(after["uploaded"])), "MiB")
+        row("  peak memory of vk-cocoon", max(after["memory"]), "MiB", 48)
     finish("bench_hibernates")
 
 

@@ -166,7 +166,7 @@ def measure_time(registry: Registry, archives: dict[str, pathlib.Path]) -> None:
     faster("second hibernate, v2", median("v2"), "v1")
     faster("second hibernate, guest stopped", median("content", "stopped_s"), "v1", 8)
     faster("second hibernate, with the base read back", median("content"), "v1", 3.7)
-    faster("second hibernate, SNAPSHOT_BASE_CHECK=size", median("size"), "v1", 8)
+    faster("second hibernate, with the read-back deferred", median("size"), "v1", 8)
     faster("cold wake, v2", median("v2 wake"), "v1 wake")
     faster("cold wake", median("content wake"), "v1 wake", 3)
     for what, name, most in (("v2", "v2", None), ("base read back", "content", 0.75), ("size check", "size", 0.75)):
@@ -221,7 +221,7 @@ def overwrite_memory(case: Case, image: pathlib.Path, offsets: range) -> None:
 def move_large_guest(cluster: SharedCluster, images: pathlib.Path, gib: int, copies: int, most: int) -> None:
     """A full push, a cold wake, an incremental push and a wake from the cache."""
     with Case(cluster, f"large-{gib}", interval=1) as case:
-        home, away = (case.add_node(SNAPSHOT_FORMAT="v3") for _ in range(2))
+        home, away = (case.add_node() for _ in range(2))
         guests = case.start(cocoonset(nodeName=home.name))
         for image, target in (("warm", away), ("heavy", home)):
             overwrite_memory(case, images / image, range(0, gib << 30, (gib << 30) // copies))

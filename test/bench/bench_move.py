@@ -48,8 +48,8 @@ def cli_seconds(node: Node, verb: str) -> float:
     return float(end) - float(begin)
 
 
-def move_once(case: Case, images: pathlib.Path, snapshot_format: str, is_drain: bool) -> Seconds:
-    settings = {"SNAPSHOT_FORMAT": snapshot_format, "VK_COCOON_BIN": str(case.cluster.build / "timed-cli")}
+def move_once(case: Case, images: pathlib.Path, is_drain: bool) -> Seconds:
+    settings = {"VK_COCOON_BIN": str(case.cluster.build / "timed-cli")}
     home = case.add_node(**settings)
     guests = case.start(cocoonset())
     away = case.add_node(**settings)
@@ -84,24 +84,26 @@ def move_once(case: Case, images: pathlib.Path, snapshot_format: str, is_drain: 
     return result
 
 
-def measure(images: pathlib.Path, release: pathlib.Path | None, formats: list[str]) -> dict[tuple[str, str], Seconds]:
-    """By (format, "move" or "drain"). release: the folder of its daemons; None = this build."""
+def measure(images: pathlib.Path, release: pathlib.Path | None) -> dict[str, Seconds]:
+    """By "move" or "drain". release: the folder of its daemons; None = this build."""
     cluster = SharedCluster(tempfile.mkdtemp(prefix="cocoon-bench-", dir=os.environ.get("BENCH_DIRECTORY", "/var/tmp")))
     own, cluster.build = cluster.build, cluster.dir / "bin"
     cluster.build.mkdir()
+    if release:
+        cluster.env.update(SNAPSHOT_FORMAT="v3")
     for name, folder in (("cocoon-sim", own), ("vk-cocoon", release or own), ("cocoon-operator", release or own)):
         (cluster.build / name).symlink_to(folder / name)
     (cluster.build / "timed-cli").write_text(TIMED_CLI.format(cli=shlex.quote(str(own / "cocoon-sim"))))
     (cluster.build / "timed-cli").chmod(0o755)
-    runs: dict[tuple[str, str], list[Seconds]] = {(name, kind): [] for name in formats for kind in ("move", "drain")}
+    runs: dict[str, list[Seconds]] = {"move": [], "drain": []}
     try:
         cluster.start_servers()
         cluster.start_daemons()
         for number in range(RUNS):
-            for (name, kind), results in runs.items():
-                with Case(cluster, f"{kind}-{name}-{number}", interval=0.02) as case:
-                    results.append(move_once(case, images, name, kind == "drain"))
-                print(f"  {kind} in format {name}: silent for {results[-1].silence:.2f} s,"
+            for kind, results in runs.items():
+                with Case(cluster, f"{kind}-{number}", interval=0.02) as case:
+                    results.append(move_once(case, images, kind == "drain"))
+                print(f"  {kind}: silent for {results[-1].silence:.2f} s,"
                       f" {results[-1].without_cli:.2f} s without the CLI", flush=True)
     finally:
         cluster.stop()
@@ -113,15 +115,15 @@ def main() -> None:
     release = bench.baseline()
     enter_namespace()
     print(f"load average {os.getloadavg()[0]:.1f} on {len(os.sched_getaffinity(0))} cores", flush=True)
-    now = measure(images, None, ["v3"])
-    for (name, kind), old in measure(images, release, ["v3"]).items():
-        new = now["v3", kind]
-        print(f"a {kind}, against {bench.BASELINE} with format {name}")
+    now = measure(images, None)
+    for kind, old in measure(images, release).items():
+        new = now[kind]
+        print(f"a {kind}, against {bench.BASELINE}")
         for what, ours, theirs, bar in (("silence without the CLI", new.without_cli, old.without_cli, bench.REGRESSION),
                                         ("with its save and clone", new.silence, old.silence, None),
                                         ("from the request", new.whole, old.whole, None)):
             row(f"  {what}: {ours:.2f} s, before {theirs:.2f} s", ours / theirs, "ratio", bar)
-    row("earlier pause for the pre-copy, in the simulated CLI's save", now["v3", "move"].pause, "s")
+    row("earlier pause for the pre-copy, in the simulated CLI's save", now["move"].pause, "s")
     print(f"bench_move: {bench.missed} bars missed")
     sys.exit(1 if bench.missed else 0)
 

@@ -1,6 +1,6 @@
-"""make bench, the rows for transfers between nodes: mutual TLS beside plain HTTP, which releases before 0.3.0 use.
+"""make bench, the rows for transfers between nodes.
 
-The two take turns in a network namespace of their own: on loopback, then with that link limited to 1 Gbit/s and an MTU of 1500.
+It runs in a network namespace of their own: on loopback, then with that link limited to 1 Gbit/s and an MTU of 1500.
 BENCH_PEER_MIB sets the size of the snapshot, BENCH_PEER_RUNS the number of rounds."""
 import filecmp
 import json
@@ -27,25 +27,21 @@ def children_cpu():
     return usage.ru_utime + usage.ru_stime
 
 
-def transfer(store, transport):
+def transfer(store):
     """MiB/s, and the CPU seconds of both sides for each GiB."""
     staging, before = store / "staging", children_cpu()
-    seconds = float(subprocess.run([TOOL, transport, store, staging], check=True, stdout=subprocess.PIPE, timeout=300).stdout)
+    seconds = float(subprocess.run([TOOL, store, staging], check=True, stdout=subprocess.PIPE, timeout=300).stdout)
     cpu = children_cpu() - before
     if not filecmp.cmp(store / "snapshot/memory", next(staging.glob("*/memory")), shallow=False):
-        sys.exit(f"{transport}: the file that arrived differs from the one that was sent")
+        sys.exit("the file that arrived differs from the one that was sent")
     shutil.rmtree(staging)
     return MIB / seconds, cpu * 1024 / MIB
 
 
-def compare(store, link, least=None):
-    rounds = [{transport: transfer(store, transport) for transport in ("plain", "tls")} for _ in range(RUNS)]
-    rates = {}
-    for transport, name in (("plain", "plain HTTP"), ("tls", "mutual TLS")):
-        rates[transport] = statistics.median(found[transport][0] for found in rounds)
-        bench.row(f"between nodes, {link}: {name}", round(rates[transport]), "MiB/s")
-        bench.row("  CPU of both sides", statistics.median(found[transport][1] for found in rounds), "s/GiB")
-    bench.row(f"between nodes, {link}: TLS relative to plain", rates["tls"] / rates["plain"], "", least=least)
+def measure(store, link, least=None):
+    rates, cpu = zip(*(transfer(store) for _ in range(RUNS)), strict=True)
+    bench.row(f"between nodes, {link}", round(statistics.median(rates)), "MiB/s", least=least)
+    bench.row("  CPU of both sides", statistics.median(cpu), "s/GiB")
 
 
 def main():
@@ -57,10 +53,10 @@ def main():
             for _ in range(MIB):
                 memory.write(os.urandom(1 << 20))
             os.fsync(memory)
-        compare(store, "loopback")
+        measure(store, "loopback")
         subprocess.run(["ip", "link", "set", "lo", "mtu", "1500"], check=True)
         subprocess.run(["tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "1gbit", "burst", "1mb", "latency", "20ms"], check=True)
-        compare(store, "1 Gbit/s", least=0.9)
+        measure(store, "1 Gbit/s", least=102)  # 90 % of what TCP carries on that link
     (REPO / "build/bench_peers.json").write_text(json.dumps(bench.rows))
     print(f"bench_peers: {bench.missed} bars missed")
     return int(bench.missed > 0)

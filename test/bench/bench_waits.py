@@ -47,7 +47,7 @@ class Waits:
         self.measure(False)  # opens the connections
 
     def add_pool(self, name, template=None, **environment):
-        self.pool, self.node = name, self.cluster.add_node(VK_NODE_POOL=name, SNAPSHOT_FORMAT="v3", **ENFORCE, **environment)
+        self.pool, self.node = name, self.cluster.add_node(VK_NODE_POOL=name, **ENFORCE, **environment)
         self.api.must("POST", pools_of(DEFAULT), cocoonpool(types.SimpleNamespace(pool=name), name, template))
         self.await_only_warm_guest()
 
@@ -68,7 +68,7 @@ class Waits:
         self.timeline.time_registry()
         image = push(default_layout(), f"{self.cluster.oci_registry}/default:latest")
         self.cluster.node_class, self.has_vms = QemuNode, True
-        self.add_pool("vms", {"agent": agent_of(image)}, SNAPSHOT_BASE_CHECK="deferred",
+        self.add_pool("vms", {"agent": agent_of(image)},
                       VK_COCOON_BIN=self.timeline.timed_cli(self.cluster.build / "cocoon-qemu"))
         return b"kvm" not in pathlib.Path(f"/proc/{self.node.records('vms')[0]['pid']}/cmdline").read_bytes()
 

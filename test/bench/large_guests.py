@@ -51,7 +51,7 @@ class LargeGuests:
         self.seed = 0
 
     def add_node(self) -> Node:
-        return self.cluster.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+        return self.cluster.add_node()
 
     def start_agent(self) -> None:
         self.node.vk.start()

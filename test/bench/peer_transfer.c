@@ -1,6 +1,6 @@
 /* One transfer between two processes on loopback, with vk-cocoon's own server and client. For bench_peers.py.
  *
- *     peer-bench tls|plain STORE STAGING
+ *     peer-bench STORE STAGING
  *
  * Fetches the files in STORE/snapshot into a directory below STAGING, and prints the seconds that it took. */
 #include <signal.h>
@@ -21,7 +21,6 @@
 #include "snapshots/peer_server.h"
 
 static struct {
-    bool uses_tls;
     const char *store, *staging;
     struct cc_tls_pinned *server, *client;
     int port_pipe[2];
@@ -50,19 +49,18 @@ static bool is_loopback(void *ctx CC_UNUSED, const char *address) {
     return strcmp(address, "127.0.0.1") == 0;
 }
 
-static bool has_chosen_transport(void *ctx CC_UNUSED, const struct cc_http_server_request *request) {
-    return (request->client != NULL) == bench.uses_tls;
+static bool has_client_key(void *ctx CC_UNUSED, const struct cc_http_server_request *request) {
+    return request->client != NULL;
 }
 
 /* The server runs until the process is killed. */
 static void serve(void *arg CC_UNUSED) {
     static const struct vk_runtime_ops runtime = {.snapshot_inspect = inspect};
-    struct vk_peer_accept_options accepting = {
-        .tls = cc_tls_pinned_port(bench.server), .is_node = is_loopback, .allows_plaintext = is_loopback};
+    struct vk_peer_accept_options accepting = {.tls = cc_tls_pinned_port(bench.server), .is_node = is_loopback};
     struct vk_peer_server_options options = {.runtime = {&runtime, NULL},
                                              .store_directory = bench.store,
                                              .security = vk_peer_accept_port(vk_peer_accept_new(&accepting)),
-                                             .allows = has_chosen_transport};
+                                             .allows = has_client_key};
     struct vk_peer_server *server = vk_peer_server_new(cc_loop_current(), &options);
 
     require(vk_peer_server_listen(server, "127.0.0.1:0", &bench.err));
@@ -83,11 +81,9 @@ static void fetch(void *arg CC_UNUSED) {
         require(cc_err_set(&bench.err, CC_IO, "the server did not start"));
     require(cc_snapshot_config_parse(blob, strlen(blob), &arena, &config, &bench.err));
     struct vk_peer_request request = {
-        .base_url = cc_arena_printf(&arena, "%s://127.0.0.1:%d", bench.uses_tls ? "https" : "http", port),
-        .server_key = bench.uses_tls ? cc_tls_pinned_fingerprint(bench.server) : NULL,
-        .vm_name = "vm",
-        .config = &config,
-        .staging_root = bench.staging,
+        .base_url = cc_arena_printf(&arena, "https://127.0.0.1:%d", port),
+        .server_key = cc_tls_pinned_fingerprint(bench.server),
+        .fetch = {.vm_name = "vm", .config = &config, .staging_root = bench.staging},
     };
     struct cc_mono begin = cc_now_mono();
     require(vk_peer_client_restore(client, &request, &arena, &directory, &bench.err));
@@ -96,13 +92,12 @@ static void fetch(void *arg CC_UNUSED) {
 }
 
 int main(int argc, char **argv) {
-    if (argc != 4 || (strcmp(argv[1], "tls") != 0 && strcmp(argv[1], "plain") != 0)) {
-        fputs("usage: peer-bench tls|plain STORE STAGING\n", stderr);
+    if (argc != 3) {
+        fputs("usage: peer-bench STORE STAGING\n", stderr);
         return 2;
     }
-    bench.uses_tls = strcmp(argv[1], "tls") == 0;
-    bench.store = argv[2];
-    bench.staging = argv[3];
+    bench.store = argv[1];
+    bench.staging = argv[2];
     require(cc_tls_pinned_new(is_client_key, NULL, &bench.server, &bench.err));
     require(cc_tls_pinned_new(is_client_key, NULL, &bench.client, &bench.err));
     pid_t server = pipe(bench.port_pipe) == 0 ? fork() : -1;

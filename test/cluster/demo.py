@@ -97,7 +97,6 @@ def main():
     os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
     if real:
         os.environ["ACTIVATOR_NAMESPACE"] = SYSTEM
-    os.environ.setdefault("SNAPSHOT_FORMAT", "v3")
     cluster = ApiCluster(directory, variant, nodes=2 if real else 1)
     failed = None
     try:

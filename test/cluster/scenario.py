@@ -31,7 +31,6 @@ class Scenario:
     def __init__(self, cluster, say=print, patience=60, may_leave_leases=False):
         self.cluster, self.say, self.patience = cluster, say, patience
         self.may_leave_leases = may_leave_leases
-        self.format = "v3" if cluster.env.get("SNAPSHOT_FORMAT") == "v3" else "v1"
         self.replicas = 2
         self.toolboxes = ["shell"]
         self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/internals/lifecycle.md)
@@ -98,8 +97,8 @@ class Scenario:
         return {repository: tags for repository, tags in found.items() if tags}
 
     def await_reclaim(self):
-        """Only the bases of format v3 stay while the guests run."""
-        bases = {"base", "base-for-forks"} if self.format == "v3" else set()
+        """Only the bases stay while the guests run."""
+        bases = {"base", "base-for-forks"}
 
         def are_reclaimed():
             expect("tags", [f"{vm}:{tag}" for vm, tags in self.stored_tags().items() for tag in tags if tag not in bases], [])
@@ -202,7 +201,7 @@ class Scenario:
         expect("hibernate tags", sorted(r for r, t in tags.items() if "hibernate" in t), sorted(names.values()))
         for pod, vm in sorted(names.items()):
             expect(f"artifactType of {vm}:hibernate", self.cluster.manifest(vm, "hibernate")[0]["artifactType"],
-                   f"application/vnd.cocoonstack.snapshot.{self.format}+json")
+                   "application/vnd.cocoonstack.snapshot.v3+json")
             self.say(f"  {self.describe_tag(vm)} (last counter {self.watch.history(vm).highest})")
         expect("pods still there", sorted(self.cluster.pods(NAMESPACE)), sorted(self.pod_names()))
 

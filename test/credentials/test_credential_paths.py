@@ -40,7 +40,7 @@ def add_forge(lab, user, name, *flags):
 
 def start_real_guest(lab, user, domains):
     case, cluster = lab.case, lab.cluster
-    lab.add_host(host_class=Host, SNAPSHOT_FORMAT="v3")
+    lab.add_host(host_class=Host)
     image = push(guest_image.layout(cluster.dir / "git-layout", cluster.authority.roots), f"{cluster.oci_registry}/git:latest")
     case.apply(cocoonset(egress=domains, agent={"image": image, "guestAgentTimeoutSeconds": SLOW,
                                                 "resources": {"limits": {"cpu": "1", "memory": "512Mi"}}}))

@@ -52,7 +52,7 @@ class Story:
         self.mark, self.variable, self.identity = secrets.token_hex(24), secrets.token_hex(24), None
         self.search = Search(key=self.mark, variable=self.variable)
         for _ in range(2):
-            self.lab.add_host(host_class=Host, SNAPSHOT_FORMAT="v3", VK_LOG_LEVEL="debug")
+            self.lab.add_host(host_class=Host, VK_LOG_LEVEL="debug")
         self.pools_key, self.key = self.store("pools", API), self.store("own", API)
         self.rotated, self.removed = self.store("rotated", ROTATED), self.store("removed", REMOVED, "--header=X-Api-Key")
         site = self.lab.site

@@ -35,7 +35,7 @@ class Reader:
 
     def __init__(self, case, layout):
         self.case, self.lab, self.user, self.folder = case, Lab(case), Tenant(case), case.cluster.dir / f"reader-{case.namespace}"
-        host = self.lab.add_host(host_class=Host, VK_NODE_POOL="default", SNAPSHOT_FORMAT="v3", COCOON_DNS=RESOLVER)
+        host = self.lab.add_host(host_class=Host, VK_NODE_POOL="default", COCOON_DNS=RESOLVER)
         case.stack.callback(case.kubectl, "cordon", host.name)  # the next case's guest needs its own lab
         self.image = push(guest_image.layout(self.folder / "layout", case.cluster.authority.roots, layout),
                           f"{case.cluster.oci_registry}/{case.namespace}:latest")

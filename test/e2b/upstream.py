@@ -193,7 +193,7 @@ def fill_from_snapshot(case, name, replicas, annotations):
 
 def start_pools(case, names):
     """Those that the suites of these names need, with boot snapshots and the snapshot settings of make up."""
-    case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    case.add_node()
     if any(name.endswith("-cells") for name in names):
         interpreter.create_pool(case)
         fill_from_snapshot(case, interpreter.POOL.name, 1, {})

@@ -33,10 +33,9 @@ static void check_rest(const struct vk_options *options) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(quantities); i++)
         check_quantity(quantities[i]);
     fuzz_require(*options->node_pods && options->reserve_percent >= 0 && options->reserve_percent <= 100);
-    fuzz_require(options->zstd_level >= 0 && options->zstd_level <= VK_ZSTD_LEVEL_MAX);
     fuzz_require(options->transfer_concurrency >= 1 && options->transfer_concurrency <= VK_TRANSFER_CONCURRENCY_MAX);
     fuzz_require(options->pushes_at_once >= 1 && options->pulls_at_once >= 1 && options->peer_restores_at_once >= 1);
-    fuzz_require(options->memory_budget_mib >= 1 && options->pull_budget_mib >= 1);
+    fuzz_require(options->pull_budget_mib >= 1);
     fuzz_require(options->registry_less || *options->registry_base.host);
     fuzz_require(strcmp(options->restore_mode, "copy") == 0 || strcmp(options->restore_mode, "auto") == 0 ||
                  strcmp(options->restore_mode, "mmap") == 0);

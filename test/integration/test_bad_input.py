@@ -842,6 +842,8 @@ def blob_torn_in_the_registry(lane):
     vm_name, before = asleep(lane, "tamper")
     for snapshot in list(lane.node.snapshots()):
         lane.node.cocoon("snapshot", "rm", snapshot)
+    for cached in (lane.node.dir / "staging/packs").glob("*"):
+        cached.unlink()
     manifest, _ = lane.world.manifest(vm_name, "hibernate")
     digest = max(manifest["layers"], key=lambda layer: layer["size"])["digest"].split(":")[1]
     blob = lane.world.dir / f"registry/docker/registry/v2/blobs/sha256/{digest[:2]}/{digest}/data"
@@ -1224,7 +1226,7 @@ BAD_VARIABLES = [
     ("vk-cocoon", {"VK_ORPHAN_POLICY": "destroy"}, 1, ["VK_ORPHAN_POLICY has been removed", "unset"]),
     ("vk-cocoon", {"VK_RESTORE_MODE": "fast"}, 1, ["VK_RESTORE_MODE", "fast", "mmap"]),
     ("vk-cocoon", {"COCOON_K8S_QPS": "a"}, 1, ["COCOON_K8S_QPS"]),
-    ("vk-cocoon", {"SNAPSHOT_ZSTD_LEVEL": "23"}, 1, ["SNAPSHOT_ZSTD_LEVEL", "22"]),
+    ("vk-cocoon", {"SNAPSHOT_BASE_CHECK": "size"}, 1, ["SNAPSHOT_BASE_CHECK", "deferred or content"]),
     ("vk-cocoon", {"SNAPSHOT_CHUNK_SIZE_MIB": "x"}, 1, ["SNAPSHOT_CHUNK_SIZE_MIB"]),
     ("vk-cocoon", {"SNAPSHOT_TRANSFER_CONCURRENCY": "257"}, 1, ["SNAPSHOT_TRANSFER_CONCURRENCY", "256"]),
     ("vk-cocoon", {"SNAPSHOT_PUSH_CONCURRENCY": "65"}, 1, ["SNAPSHOT_PUSH_CONCURRENCY", "64"]),

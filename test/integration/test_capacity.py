@@ -30,7 +30,7 @@ class CapacityCluster(TenantCluster):
         self.env["KUBE_CONTROLLER_FLAGS"] = "--node-monitor-grace-period=1h"  # no kubelet renews the hosts' Leases
         super().start_servers()
         self.api.merge(f"/api/v1/namespaces/{SYSTEM}", {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
-        self.apply(render(["host-guard", "autoscaling"], "registry.url=x.example", "admission.policies=on", "node.pool=autoscaler",
+        self.apply(render(["host-guard", "autoscaling"], "registry.url=x.example", "node.pool=autoscaler",
                           "autoscaling.nodePools[0].name=autoscaler"))
 
 
@@ -126,7 +126,7 @@ class Cloud:
         for name in names - set(self.hosts):
             case.api.merge(f"{NODES}/{name}", {"metadata": {"labels": {"kubernetes.io/hostname": name}}})
             self.hosts[name] = case.add_node(VK_HOST_NODE_NAME=name, VK_NODE_NAME=f"{name}-cocoon", VK_NODE_MEM="3Gi",
-                                             VK_AUTOSCALING="true", SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+                                             VK_AUTOSCALING="true")
             self.added += 1
         for name in set(self.hosts) - names:
             node = self.hosts.pop(name)

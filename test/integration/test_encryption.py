@@ -147,7 +147,7 @@ def rights_to_keys(case):
 
 
 def turning_it_on(case):
-    node = case.add_node(SNAPSHOT_ENCRYPTION="DecryptOnly", SNAPSHOT_FORMAT="v3")
+    node = case.add_node(SNAPSHOT_ENCRYPTION="DecryptOnly")
     case.start(cocoonset("template", snapshotPolicy="always"))
     case.delete(name="template")
     guests, plain = start_with_data(case, cocoonset(agent={"mode": "clone", "image": case.vm_name("template-0")}))

@@ -116,7 +116,7 @@ def turning_it_off(case):
     case.edit(suspend=True)
     await_message(case, "encryption is off on its node")
     expect("stops, and plain pages", (node.calls("vm.hibernate"), is_in_registry(case, data)), (0, False))
-    restart(node, SNAPSHOT_ENCRYPTION="DecryptOnly", SNAPSHOT_FORMAT="v3")
+    restart(node, SNAPSHOT_ENCRYPTION="DecryptOnly")
     case.suspend()
     expect("key, and plain pages", (listed(case).get("key"), is_in_registry(case, data)), (None, True))
     resume(case, node)

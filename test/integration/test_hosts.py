@@ -263,9 +263,6 @@ class Suite:
         def change(suspend, phase):
             c.patch("cocoonset", "paused", {"spec": {"suspend": suspend}}, "default")
             wait(f"the set is {phase}", PATIENCE, lambda: c.cocoonset("paused").get("status", {}).get("phase") == phase)
-        expect("exit status", node.vk.stop(), 0)
-        node.vk.env.update(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
-        node.vk.start()
         c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
                  "metadata": {"name": "paused", "namespace": "default"},
                  "spec": {"snapshotPolicy": "never", "hibernatePolicy": "release", "nodeName": node.name,
@@ -282,9 +279,6 @@ class Suite:
         c.kubectl("delete", "cocoonset", "paused")
         c.kubectl("uncordon", host_of(node))
         wait("the virtual Node is uncordoned", PATIENCE, lambda: not self.is_cordoned(node))
-        expect("exit status", node.vk.stop(), 0)
-        del node.vk.env["SNAPSHOT_FORMAT"], node.vk.env["SNAPSHOT_BASE_CHECK"]
-        node.vk.start()
 
     def set_ready(self, name, status):
         self.api.merge(f"/api/v1/nodes/{name}/status", {"status": {"conditions": [{"type": "Ready", "status": status}]}})
@@ -334,22 +328,6 @@ class Suite:
         expect("VMs on the other host", len(self.other.vms()), 3)
         self.home, self.other = self.other, self.home
         self.run_guards(self.home)
-
-    def test_sets_are_served_without_the_permissions_for_hosts(self):
-        c, path = self.cluster, "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
-        c.expected_refusals.append(r"cocoon-operator \w+ /api/v1/(nodes|namespaces(/kube-system)?)$")
-        rules = self.api.must("GET", path)["rules"]
-        self.api.merge(path, {"rules": [r for r in rules if r["resources"][0] not in ("nodes", "namespaces", "pods/eviction")]})
-        wait("the permission is gone", PATIENCE, lambda: "no" in subprocess.run(
-            ["kubectl", "auth", "can-i", "list", "nodes", "-A", "--as", OPERATOR], env=c.env, check=False,
-            capture_output=True, text=True).stdout)
-        expect("exit status", c.operator.stop(), 0)
-        c.operator.start()
-        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
-                 "metadata": {"name": "plain", "namespace": "default"},
-                 "spec": {"snapshotPolicy": "never", "agent": {"image": IMAGE, "mode": "run"}}})
-        wait("the set runs", PATIENCE, lambda: c.cocoonset("plain").get("status", {}).get("phase") == "Running")
-        expect("a warning", "the cluster id is unknown" in c.operator.log.read_text(), True)
 
     def test_an_uninstall_leaves_no_guard(self):
         c = self.cluster

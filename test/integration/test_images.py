@@ -16,7 +16,7 @@ from cluster import REPO, Daemon, enter_namespace, free_ports, http_get, wait
 from oci_layout import MEDIA, entry, push, tar_of, write_layout
 from tenants import TenantCluster, User
 from test_manual import block, user_shell
-from test_named_snapshots import V3, take
+from test_named_snapshots import take
 
 KERNEL = [entry("boot/"), entry("boot/vmlinuz-1", b"kernel"), entry("boot/initrd.img-1", b"initrd")]
 
@@ -147,7 +147,7 @@ def lost_image(case):
 
 
 def backup(case):
-    scene = Scene(case, **V3)
+    scene = Scene(case)
     image = scene.publish("app")
     digits = scene.boot("demo", image)[-64:]
     guests = case.boot_ids()

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Snapshot format v3 on real servers: what moves, what is shared, and what damage costs. Words on the command line choose
 cases."""
+import contextlib
 import json
+import re
 import pathlib
 import subprocess
 import sys
@@ -10,7 +12,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites  # noqa: E402
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
 
-LABEL = "cocoonstack.io/snapshot-v3"
 PENDING = "cocoonstack.io/pending-checks"
 DATA = 2 << 20
 DELTA = DATA // 10
@@ -18,7 +19,7 @@ RELEASING = cocoonset(hibernatePolicy="release")
 
 
 def add_nodes(case, count):
-    return [case.add_node(SNAPSHOT_FORMAT="v3") for _ in range(count)]
+    return [case.add_node() for _ in range(count)]
 
 
 def memory_of(case, pod="demo-0"):
@@ -59,16 +60,26 @@ def moved(case, node, kind):
     return sum(float(line.split()[1]) for line in case.cluster.metrics(node).splitlines() if line.startswith(prefix))
 
 
+def peer_restores(case, node):
+    """By result."""
+    found = re.findall(r'cocoon_vk_snapshot_peer_restore_total\{result="(\w+)"\} (\d+)', case.cluster.metrics(node))
+    return {result: int(count) for result, count in found if int(count)}
+
+
 def resume(case, node):
     case.edit(suspend=False, nodeName=node.name)
     case.await_running_on(node)
     wait("the tag is reclaimed", PATIENCE, lambda: not case.snapshot_digest())
 
 
+def blob_path(case, digest):
+    return case.cluster.dir / "registry/docker/registry/v2/blobs/sha256" / digest[7:9] / digest[7:] / "data"
+
+
 def damage_first_pack(case, tag):
     """Returns its digest, and a function that repairs it."""
     digest = case.cluster.manifest(case.vm_name(), tag)[0]["layers"][2]["digest"]
-    path = case.cluster.dir / "registry/docker/registry/v2/blobs/sha256" / digest[7:9] / digest[7:] / "data"
+    path = blob_path(case, digest)
     intact = path.read_bytes()
     path.write_bytes(intact[:DATA // 2] + bytes(16) + intact[DATA // 2 + 16:])
     return digest, lambda: path.write_bytes(intact)
@@ -81,12 +92,14 @@ def only_changes_move(case):
     first = listed(case)
     expect("format", first["format"], "v3")
     assert first["logicalBytes"] > first["storedBytes"] > first["uploadedBytes"] > DATA, first
+    home.cocoon("snapshot", "rm", case.vm_name())
     resume(case, away)
     assert moved(case, away, "downloaded") > DATA
     case.suspend()
     assert 0 < listed(case)["uploadedBytes"] < DELTA
     resume(case, home)
     assert 0 < moved(case, home, "downloaded") < DELTA and moved(case, home, "cached") > DATA
+    expect("transfers from a peer, although the packs were cached", peer_restores(case, home), {})
     case.expect_kept(guests)
     expect_data(case, data)
     case.delete()
@@ -109,7 +122,7 @@ def outdated_packs_are_dropped(case):
 
 
 def damaged_base_is_not_used(case):
-    home, away = add_nodes(case, 2)
+    home, away = case.add_node(SNAPSHOT_BASE_CHECK="content"), case.add_node()
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
     case.suspend()
     resume(case, home)
@@ -123,7 +136,7 @@ def damaged_base_is_not_used(case):
 
 
 def drain_waits_for_the_repair(case):
-    home = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    home = case.add_node()
     guests, data = start_with_data(case, cocoonset())
     [away] = add_nodes(case, 1)
 
@@ -157,7 +170,7 @@ def drain_waits_for_the_repair(case):
 
 
 def discard_waits_only_while_a_repair_can_come(case):
-    home = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    home = case.add_node()
     start_with_data(case, RELEASING)
     case.suspend()
     resume(case, home)
@@ -192,32 +205,67 @@ def damaged_snapshot_is_kept(case):
 
 
 def peer_stands_in_for_a_damaged_snapshot(case):
+    """`home` has cached most of the packs, so it pulls first."""
     home, away = add_nodes(case, 2)
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
     case.suspend()
-    damage_first_pack(case, "hibernate")
     resume(case, away)
+    case.suspend()
+    for layer in case.cluster.manifest(case.vm_name(), "hibernate")[0]["layers"][-2:]:
+        blob_path(case, layer["digest"]).write_bytes(bytes(layer["size"]))
+    resume(case, home)
+    expect_in("metrics", 'cocoon_vk_snapshot_pull_total{result="failed"} 1\n', case.cluster.metrics(home))
+    expect("transfers from a peer", peer_restores(case, home), {"ok": 1})
     case.expect_kept(guests)
     expect_data(case, data)
 
 
-def older_node_does_not_get_it(case):
-    [home] = add_nodes(case, 1)
-    guests = case.start(RELEASING)
+def resume_elsewhere(case, meanwhile=contextlib.nullcontext):
+    """Suspends a guest on one host, and resumes it on another within meanwhile(first host).
+    Returns whether a pack came from the registry, and the other host's transfers from a peer."""
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
     case.suspend()
-    usual = case.api.must("GET", f"/api/v1/nodes/{home.name}")
-    labels = {**{key: value for key, value in usual["metadata"]["labels"].items() if key != LABEL},
-              "kubernetes.io/hostname": "older"}
-    case.api.must("POST", "/api/v1/nodes", {"metadata": {"name": "older", "labels": labels}, "status": usual["status"]})
-    case.api.merge("/api/v1/nodes/older", {"spec": {"taints": None}})
-    case.kubectl("cordon", home.name)
-    case.edit(suspend=False)
-    expect_in("the Warning", "didn't match Pod's node affinity/selector", case.await_warning("WakeNoCapacity"))
-    expect("selector", case.pods()["demo-0"]["spec"]["nodeSelector"][LABEL], "true")
-    case.kubectl("delete", "node", "older")
-    case.kubectl("uncordon", home.name)
-    case.await_running_on(home)
+    packs = case.cluster.manifest(case.vm_name(), "hibernate")[0]["layers"][2::2]
+    with meanwhile(home):
+        resume(case, away)
+    log = pathlib.Path(case.cluster.registry.log).read_text(errors="replace")
+    # A response of 206 is the check of a blob's first byte.
+    downloaded = any(f'"GET /v2/cocoon/{case.vm_name()}/blobs/{pack["digest"]} HTTP/1.1" 200 ' in log for pack in packs)
     case.expect_kept(guests)
+    expect_data(case, data)
+    expect("staged directories", list((away.dir / "staging").glob("vk-*")), [])
+    case.suspend()
+    assert 0 < listed(case)["uploadedBytes"] < DELTA
+    return downloaded, peer_restores(case, away)
+
+
+def peer_sends_its_copy(case):
+    expect("packs downloaded, and transfers", resume_elsewhere(case), (False, {"ok": 1}))
+
+
+def peer_is_dead(case):
+    @contextlib.contextmanager
+    def dead(node):
+        node.vk.kill()
+        yield
+        node.vk.start()
+    expect("packs downloaded, and transfers", resume_elsewhere(case, dead), (True, {"failed": 1}))
+
+
+def peer_does_not_respond(case):
+    expect("packs downloaded, and transfers", resume_elsewhere(case, lambda node: node.vk.held()), (True, {"failed": 1}))
+
+
+def peer_has_a_damaged_copy(case):
+    def damage(node):
+        snapshot = node.root / "snapshot/localfile" / node.snapshots()[case.vm_name()]["id"]
+        with (snapshot / "memory-ranges").open("r+b") as memory:
+            memory.seek(DATA)
+            memory.write(bytes(16))
+        return contextlib.nullcontext()
+    expect("packs downloaded, and transfers", resume_elsewhere(case, damage), (True, {"failed": 1}))
+    expect_in("the log", "file memory-ranges: its pages are not those", case.nodes[1].vk.log.read_text())
 
 
 def forks_share_their_baseline(case):
@@ -242,7 +290,7 @@ def latest_is_a_template(case):
     case.delete()
     template = case.vm_name()
     expect("tags", case.cluster.tags()[template], ["latest"])
-    expect_in("artifactType", "snapshot.v2+json", case.cluster.manifest(template, "latest")[0]["artifactType"])
+    expect_in("artifactType", "snapshot.v3+json", case.cluster.manifest(template, "latest")[0]["artifactType"])
     for name in ("one", "two"):
         case.apply(cocoonset(name, agent={"mode": "clone", "image": template}, nodeName=away.name))
         case.await_running(name)
@@ -263,9 +311,10 @@ def wait_shows_progress(case):
 
 
 SUITE = Suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
-               peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
+               peer_stands_in_for_a_damaged_snapshot, forks_share_their_baseline,
                latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair,
-               discard_waits_only_while_a_repair_can_come])
+               discard_waits_only_while_a_repair_can_come, peer_sends_its_copy, peer_is_dead, peer_does_not_respond,
+               peer_has_a_damaged_copy])
 
 if __name__ == "__main__":
     enter_namespace()

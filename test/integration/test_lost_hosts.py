@@ -105,9 +105,9 @@ def tainted(case):
 
 def drained_then_lost(case):
     """Without checkpoints, the guest returns to the snapshot of its drain. No user can choose another one."""
-    first = case.add_node(SNAPSHOT_FORMAT="v3")
+    first = case.add_node()
     guests = case.start(cocoonset())
-    home = add_host(case, SNAPSHOT_FORMAT="v3")
+    home = add_host(case)
     case.drain(first)
     case.await_running_on(home)
     wait("only the base is left", PATIENCE, lambda: not case.snapshot_digest())

@@ -12,7 +12,7 @@ from cases import PATIENCE, Case, SharedCluster, all_roles, cocoonset, expect, e
 from cluster import REPO, Node, enter_namespace, wait
 from encryption import ENCRYPT, ClusterWithKeys
 from tenants import SYSTEM, User, helm_program
-from test_named_snapshots import V2, V3, await_snapshot, steps, tags, take, work
+from test_named_snapshots import await_snapshot, steps, tags, take, work
 
 SETS = ("demo", "released", "fork")
 
@@ -78,8 +78,8 @@ def restore(case, backup, guests, newer=()):
     expect("a fork of the restored snapshot", (case.boot_ids()["late-0"], steps(case, "late")), (guests["released-0"], {"late-0": 0}))
 
 
-def new_cluster(case, settings=V3, number=100):
-    case.add_node(**settings)
+def new_cluster(case, settings=None, number=100):
+    case.add_node(**settings or {})
     backup = case.cluster.dir / f"backup of {case.namespace}"
     _, guests = back_up(case, backup)
     with another_cluster(case, ClusterWithKeys) as cluster:
@@ -102,7 +102,7 @@ def new_cluster_encrypted(case):
 
 def deleted_namespace(case):
     """The guests work on after the backup, so the registry and the host are left with other states than the backup's."""
-    case.add_node(**V2)
+    case.add_node()
     backup = case.cluster.dir / "backup"
     shell, guests = back_up(case, backup)
     shell("kubectl cocoon wake --all --wait")
@@ -122,7 +122,7 @@ def deleted_namespace(case):
 
 def overwritten_tag(case):
     """The restore replaces a tag that is newer than the backup. That memory can still be forked."""
-    case.add_node(**V3)
+    case.add_node()
     guests = case.start(cocoonset("released", hibernatePolicy="release"))
     shell = user_shell(case, case.cluster.dir / "older backup")
     shell(block("reference/backup.md", "Back up"))
@@ -139,7 +139,7 @@ def overwritten_tag(case):
 
 
 def golden_snapshot(case):
-    case.add_node(**V3)
+    case.add_node()
     guests = case.start(cocoonset("builder"))
     work(case, "builder")
     user_shell(case)(block("reference/images.md", "A golden snapshot"))

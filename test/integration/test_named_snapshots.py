@@ -12,9 +12,9 @@ import urllib.request
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites  # noqa: E402
 from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, pin_of, wait  # noqa: E402
+from old_agents import V1, V2, old_agent, run_current_agent, run_old_agent
 
 STEP = 1_000_000  # more than a guest counts in five hours
-V1, V2, V3 = {}, {"SNAPSHOT_ZSTD_LEVEL": "1"}, {"SNAPSHOT_FORMAT": "v3"}
 EVERY_10S = {"interval": "10s", "keep": 2}
 
 
@@ -111,8 +111,10 @@ def delete_layer(case, vm, tag):
 
 
 # --- snapshots, rollback and forks ------------------------------------------------------------------------------------
-def rollback(case, environment, version):
-    node = case.add_node(**environment)
+def rollback(case, version):
+    node = case.add_node()
+    if version == "v1":
+        run_old_agent(node, V1)
     guests = case.start(cocoonset(replicas=1))
     work(case)
     pids = node.guest_pids()
@@ -128,6 +130,8 @@ def rollback(case, environment, version):
     await_metric(case, node, 'cocoon_vk_capture_total{kind="snapshot",result="ok"}')
     await_metric(case, node, "cocoon_vk_capture_pause_seconds_count")
     await_metric(case, None, 'cocoon_operator_snapshot_total{kind="snapshot",result="ready"}')
+    if version == "v1":
+        run_current_agent(node)
 
     work(case)
     replaced = roll_back(case, "before")
@@ -154,15 +158,17 @@ def rollback(case, environment, version):
 
 
 def rollback_v1(case):
-    rollback(case, V1, "v1")
+    rollback(case, "v1")
 
 
 def rollback_v3(case):
-    rollback(case, V3, "v3")
+    rollback(case, "v3")
 
 
-def fork(case, environment):
-    home, away = case.add_node(**environment), case.add_node(**environment)
+def fork(case, version):
+    home, away = case.add_node(), case.add_node()
+    if version == "v2":
+        run_old_agent(home, V2)
     guests = case.start(cocoonset(nodeName=home.name))
     work(case)
     tag = take(case, "template")["tag"]
@@ -185,9 +191,9 @@ def fork(case, environment):
 
 
 def forks_clone_the_capture(case):
-    home = case.add_node(**V3, SNAPSHOT_BASE_CHECK="deferred")
+    home = case.add_node()
     guests = case.start(cocoonset())
-    away = case.add_node(**V3)
+    away = case.add_node()
     take(case, "first")
     work(case)
     marked = cocoonsnapshot("template")
@@ -218,9 +224,9 @@ def capture_locally(case, name):
 
 
 def forks_of_a_local_capture(case):
-    home = case.add_node(**V3, VK_NODE_PODS="2")
+    home = case.add_node(VK_NODE_PODS="2")
     guests = case.start(cocoonset())
-    away = case.add_node(**V3)
+    away = case.add_node()
     work(case)
     status = capture_locally(case, "template")
     expect("its node and template", (status["localCapture"]["nodeName"], "forkTemplate" in status), (home.name, True))
@@ -240,7 +246,7 @@ def forks_of_a_local_capture(case):
 def fork_beside_stalled_uploads(case):
     """The upload of another guest's named snapshot is stalled, and the source's own snapshot waits behind it. Pod
     deletions are stalled too, or wait to upload: as many as the node has workers for pods, with up to 16 processors."""
-    node = case.add_node(**V3)
+    node = case.add_node()
     guests = case.start(cocoonset(), cocoonset("other"), cocoonset("crowd", toolboxes=[f"t{i}" for i in range(15)], snapshotPolicy="always"))
     work(case)
     exports = node.calls("snapshot.export")
@@ -265,15 +271,15 @@ def fork_beside_stalled_uploads(case):
 
 
 def fork_v2(case):
-    fork(case, V2)
+    fork(case, "v2")
 
 
 def fork_v3(case):
-    fork(case, V3)
+    fork(case, "v3")
 
 
 def hibernated_source(case):
-    node = case.add_node(**V3)
+    node = case.add_node()
     guests = case.start(cocoonset())
     work(case)
     case.suspend()
@@ -290,7 +296,7 @@ def hibernated_source(case):
 
 def restored_from_a_backup(case):
     """As after the loss of a cluster: the object goes without its clean-up, and returns without its UID and status."""
-    case.add_node(**V3)
+    case.add_node()
     guests = case.start(cocoonset())
     work(case)
     first = take(case, "kept")
@@ -392,7 +398,7 @@ def edit_image(case):
 
 
 def undo_image_edit(case):
-    case.add_node(**V3)
+    case.add_node()
     guests = case.start(cocoonset())
     work(case)
     case.suspend()
@@ -457,7 +463,7 @@ def await_new_checkpoint(case):
 
 
 def checkpoints_rotate(case):
-    node = case.add_node(**V3)
+    node = case.add_node()
     guests = case.start(cocoonset(checkpoints=EVERY_10S))
     pids = node.guest_pids()
     await_checkpoint(case, 3)
@@ -492,9 +498,9 @@ def mark_unreachable(case, node):
 
 
 def failover(case):
-    home = case.add_node(**V3)
+    home = case.add_node()
     guests = case.start(cocoonset(checkpoints=EVERY_10S))
-    away = case.add_node(**V3)
+    away = case.add_node()
     work(case)
     await_new_checkpoint(case)
     uids = case.uids()
@@ -522,10 +528,10 @@ def failover(case):
 def deleted_on_a_dead_host(case):
     """Its checkpoint stands in for :latest. That of a guest which its node does save goes with the set."""
     kept = {"snapshotPolicy": "always", "checkpoints": {"interval": "1h"}}
-    home = case.add_node(**V3)
+    home = case.add_node()
     guests = case.start(cocoonset(**kept))
     await_checkpoint(case, 1)
-    case.add_node(**V3)
+    case.add_node()
     home.power_off()
     try:
         case.kubectl("delete", "cocoonset", "demo", "--wait=false")
@@ -631,26 +637,21 @@ def backup_repeats_no_rollback(case):
     case.expect_kept(guests)
 
 
-def without_the_crd(case):
+def outdated_crd(case):
+    """The API server would drop the field from every write, so the operator does not start. A field more is fine."""
     crd = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsnapshots.{SET[:-1]}"
+    status = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/"
+
+    def edit(operation, source, target):
+        case.api.must("PATCH", crd, [{"op": operation, "from": status + source, "path": status + target}], "application/json-patch+json")
     case.cluster.observe()  # the operator's counters start again
     with case.cluster.operator_stopped():
-        # Without its finalizer the definition goes at once, whatever the other cases have left.
-        case.api.must("DELETE", crd)
-        case.api.call("PATCH", crd, {"metadata": {"finalizers": None}}, "application/merge-patch+json")
-        wait("CocoonSnapshots are not served", PATIENCE, lambda: case.api.call("GET", case.snapshots)[0] == 404)
+        edit("move", "tag", "novelty")
+        expect("exit status", case.cluster.operator.start().process.wait(PATIENCE), 1)
+        expect_in("the operator's log", "is outdated: it lacks the field status.tag; apply", case.cluster.operator.log.read_text())
+        edit("copy", "novelty", "tag")
     case.add_node()
-    guests = case.start(cocoonset(checkpoints=EVERY_10S))
-    case.edit(restore={"snapshotName": "any"})
-    case.await_condition("SnapshotNotFound", "without that CRD")
-    case.suspend()
-    case.edit(suspend=False)
-    case.await_running()
-    case.expect_kept(guests)
-    case.suspend()
-    edit_image(case)
-    case.delete()
-    expect("tags", tags(case), {})
+    case.start(cocoonset())
 
 
 SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
@@ -658,8 +659,9 @@ SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback
                undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
                checkpoints_with_a_full_quota, forks_clone_the_capture, forks_of_a_local_capture,
                fork_beside_stalled_uploads],
-              alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd])
+              alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, outdated_crd])
 
 if __name__ == "__main__":
+    old_agent()
     enter_namespace()
     sys.exit(run_suites(SUITE))

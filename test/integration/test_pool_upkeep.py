@@ -102,7 +102,7 @@ def too_large_for_the_quota(case):
 
 
 def drain_saves_only_the_claimed(case):
-    first = case.add_node(SNAPSHOT_FORMAT="v3")
+    first = case.add_node()
     fill_pool(case, cocoonpool(case, replicas=3))
     status = take(case, "one")
     wait("the refill", PATIENCE, lambda: len(case.boot_ids()) == 4, 0.5)
@@ -111,7 +111,7 @@ def drain_saves_only_the_claimed(case):
     case.api.must("POST", f"{case.core}/pods/{evicted}-0/eviction", {"apiVersion": "policy/v1", "kind": "Eviction",
                                                                      "metadata": {"name": f"{evicted}-0"}})
     case.await_deleted(evicted)
-    second = case.add_node(SNAPSHOT_FORMAT="v3")
+    second = case.add_node()
     case.drain(first)
     case.await_running_on(second, status["setName"])
     await_pool(case, "Full", 3)

@@ -18,7 +18,7 @@ from claims import (
 from cluster import enter_namespace, wait
 from tenants import TenantCluster, User, attempt, render
 from test_manual import block, user_shell
-from test_named_snapshots import V3, tags
+from test_named_snapshots import tags
 from test_named_snapshots import take as take_snapshot
 
 COLLECTOR = PATIENCE + 30  # the garbage collector learns of new CRDs only every 30 s
@@ -132,8 +132,8 @@ def template_changes(case):
 
 
 def from_a_snapshot(case):
-    source = case.add_node(**V3, VK_NODE_POOL="builders")
-    node = case.add_node(**V3)
+    source = case.add_node(VK_NODE_POOL="builders")
+    node = case.add_node()
     boot_id = case.start(cocoonset(nodePool="builders", agent={"env": [{"name": "A", "value": "b"}]}))["demo-0"]
     take_snapshot(case, "template")
     fill_pool(case, cocoonpool(case, template={"fromSnapshot": "template"}))

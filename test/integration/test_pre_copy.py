@@ -16,9 +16,9 @@ class Move:
 
     def __init__(self, case, **environment):
         self.case = case
-        self.home = case.add_node(SNAPSHOT_FORMAT="v3", **environment)
+        self.home = case.add_node(**environment)
         self.guests, self.data = start_with_data(case, cocoonset())
-        self.away = case.add_node(SNAPSHOT_FORMAT="v3", **environment)
+        self.away = case.add_node(**environment)
 
     def request(self):
         self.case.edit(nodeName=self.away.name)

@@ -95,7 +95,7 @@ def late_write_released(case):
 
 
 def late_write_retained(case):
-    with late_write(case, cocoonset(), SNAPSHOT_FORMAT="v3") as node:
+    with late_write(case, cocoonset()) as node:
         node.cocoon("snapshot", "rm", case.vm_name())
         resume(case)
 
@@ -135,7 +135,7 @@ def many_layers(case):
     """A guest has written more than fits into 500 layers of the smallest packs, and the registry takes no more."""
     written, mib = hashlib.sha256(), 4300
     with gateway(case, layers_max=500) as address:
-        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", SNAPSHOT_FORMAT="v3", SNAPSHOT_CHUNK_SIZE_MIB="16")
+        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", SNAPSHOT_CHUNK_SIZE_MIB="16")
         guests = case.start(cocoonset())
         with free_memory(case) as memory:
             for data in map(os.urandom, [1 << 20] * mib):
@@ -177,7 +177,7 @@ def backup_retained(case):
 
 
 def backup_released(case):
-    case.add_node(SNAPSHOT_FORMAT="v3")
+    case.add_node()
     guests = case.start(cocoonset(snapshotPolicy="always", hibernatePolicy="release"))
     case.suspend()
     restore_after_namespace_deletion(case)
@@ -205,7 +205,7 @@ def host_is_down(case):
 
 
 def clone_leaves_no_base(case):
-    case.add_node(SNAPSHOT_FORMAT="v3")
+    case.add_node()
     case.start(cocoonset())
     vm, tag = case.vm_name(), take(case, "template")
     case.start(cocoonset("clone", agent={"mode": "clone", "image": f"{vm}:{tag}"}))

@@ -122,7 +122,7 @@ class Story:
 
 
 class IncrementalStory(Story):
-    """Format v3: a main and its fork share a base by blob mounts, resume from the registry, and leave no base behind."""
+    """A main and its fork share a base by blob mounts, resume from the registry, and leave no base behind."""
 
     def __init__(self, cluster, front, name):
         super().__init__(cluster, front, name)
@@ -314,19 +314,19 @@ def main():
         front = Front(cluster, NODE_ADDRESS)
         configure(cluster, front)
         cluster.start_daemons()
-        for story, snapshot_format, chunk_mib, names in (
-                (Story, "auto", "0", REGISTRIES), (IncrementalStory, "v3", "0", REGISTRIES),
-                (ForkStory, "v3", "0", [*REGISTRIES, "no-ranges"]), (PacksStory, "v3", "0", ["ecr", "small-uploads"]),
-                (LimitsStory, "auto", "1", ["ecr"]), (NewAccountStory, "v3", "0", ["ecr"])):
+        for story, chunk_mib, names in (
+                (Story, "0", REGISTRIES), (IncrementalStory, "0", REGISTRIES),
+                (ForkStory, "0", [*REGISTRIES, "no-ranges"]), (PacksStory, "0", ["ecr", "small-uploads"]),
+                (LimitsStory, "1", ["ecr"]), (NewAccountStory, "0", ["ecr"])):
             if story.__name__ not in os.environ.get("STORIES", story.__name__).split():
                 continue
             node = cluster.nodes[0]
             expect("exit status of vk-cocoon", node.vk.stop(), 0)
-            node.vk.env.update(SNAPSHOT_FORMAT=snapshot_format, SNAPSHOT_CACHE_MIB="0", SNAPSHOT_CHUNK_SIZE_MIB=chunk_mib)
+            node.vk.env.update(SNAPSHOT_CACHE_MIB="0", SNAPSHOT_CHUNK_SIZE_MIB=chunk_mib)
             node.vk.start()
             for name in filter(chosen.__contains__, names):
                 if not results.failed:  # a failed story leaves its sets behind
-                    results.run(story(cluster, front, name).run, name=f"{name} {snapshot_format} {story.__name__}",
+                    results.run(story(cluster, front, name).run, name=f"{name} {story.__name__}",
                                 describe=cluster.logs_tail)
     except Mismatch as problem:
         results.fail("set-up", f"{problem}\n{cluster.logs_tail()}")

@@ -62,9 +62,9 @@ class MeteredCluster(SharedCluster):
 
 
 def throttled_drain(case):
-    meter, home = case.cluster.meter, case.add_node(SNAPSHOT_FORMAT="v3", VK_PRE_COPY_SECONDS="0")
+    meter, home = case.cluster.meter, case.add_node(VK_PRE_COPY_SECONDS="0")
     guests = case.start(*(cocoonset(f"guest{number}") for number in range(20)))
-    away = case.add_node(SNAPSHOT_FORMAT="v3")
+    away = case.add_node()
     meter.prefix, meter.uploads_left, began = f"/vk-{case.namespace}-", 20, time.monotonic()
     waits = []
 
@@ -96,7 +96,7 @@ def throttled_drain(case):
 
 def throttled_shutdown(case):
     """The hibernate waits for the registry before it has saved its guest."""
-    meter, node = case.cluster.meter, case.add_node(SNAPSHOT_FORMAT="v3", VK_HIBERNATE_ON_SHUTDOWN="always")
+    meter, node = case.cluster.meter, case.add_node(VK_HIBERNATE_ON_SHUTDOWN="always")
     guests, refused = case.start(cocoonset()), meter.refused
     meter.stalls_agents = True
     try:
@@ -115,7 +115,7 @@ def throttled_shutdown(case):
 def downloads_of_three_checkpoints(case, setting):
     """Measures the downloads as a multiple of the snapshot's size. The agent is restarted first, so it has not read the
     base yet."""
-    node, meter = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_CHECKPOINT_READ_BACK=setting), case.cluster.meter
+    node, meter = case.add_node(SNAPSHOT_CHECKPOINT_READ_BACK=setting), case.cluster.meter
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release"))
     with memory_of(case).open("ab") as memory:
         memory.write(os.urandom(32 << 20))
@@ -143,7 +143,7 @@ def checkpoints_read_daily(case):
     damage_first_pack(case, "base")
     case.suspend()
     node.cocoon("snapshot", "rm", case.vm_name())
-    resume(case, case.add_node(SNAPSHOT_FORMAT="v3"))
+    resume(case, case.add_node())
     case.expect_kept(guests)
     expect_data(case, data)
 

@@ -13,7 +13,7 @@ from claims import take as claim
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
 from test_manual import block, user_shell
-from test_named_snapshots import V3, await_restore, roll_back, steps, tags, take, work
+from test_named_snapshots import await_restore, roll_back, steps, tags, take, work
 
 
 def clone_after_a_drain(case):
@@ -75,10 +75,11 @@ def corrupt_memory(case):
     node = case.add_node()
 
     def spoil(tag):
-        corrupt(case, tag, lambda manifest: next(
-            layer for layer in manifest["layers"] if "memory-ranges" in json.dumps(layer)))
+        corrupt(case, tag, lambda manifest: manifest["layers"][2])
         for name in node.snapshots():  # the rollback would succeed from the node's cache
             node.cocoon("snapshot", "rm", name)
+        for cached in (node.dir / "staging/packs").glob("*"):
+            cached.unlink()
     undo_a_bad_rollback(case, spoil)
 
 
@@ -197,9 +198,9 @@ def encryption_turned_on(case):
     def plain_tags():
         return [f"{vm}:{tag}" for vm, found in tags(case).items() for tag in found
                 if "encrypted" not in json.dumps(case.cluster.manifest(vm, tag)[0])]
-    first = case.add_node(**V3)
+    first = case.add_node()
     guests = case.start(cocoonset(replicas=1))
-    second = case.add_node(**V3)
+    second = case.add_node()
     case.drain(first)
     case.await_running_on(second)
     case.suspend()

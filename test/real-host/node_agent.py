@@ -14,7 +14,7 @@ NODE = "real-host"
 class NodeAgent:
     def __init__(self, host: Host, registry: str):
         self.host, self.registry = host, registry
-        self.pid = self.snapshot_format = None
+        self.pid = None
         self.peak_kib = 0
 
     def install_program(self, program: pathlib.Path) -> None:
@@ -34,13 +34,9 @@ class NodeAgent:
         self.host.write("/etc/systemd/system/vk-cocoon.service", (REPO / "packaging/vk-cocoon.service").read_bytes(), "644")
         self.host.run("systemctl daemon-reload")
 
-    def run_with(self, snapshot_format: str) -> None:
-        if snapshot_format == self.snapshot_format:
-            return
+    def run(self) -> None:
         settings = {
             "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
-            "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
-            "SNAPSHOT_BASE_CHECK": "deferred",
             "VK_HIBERNATE_METHOD": "save",  # the CLI 0.4.1 lacks `vm hibernate`
             "COCOON_CNI_CONF_DIR": "/etc/cocoon/cni",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
@@ -48,7 +44,6 @@ class NodeAgent:
             "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share a processor, and their disks are sparse
         }
         self.host.write("/etc/cocoon/vk-cocoon.env", "".join(f"{k}={v}\n" for k, v in settings.items()).encode())
-        self.snapshot_format = snapshot_format
         self.restart()
 
     def restart(self, meanwhile: str = "") -> None:

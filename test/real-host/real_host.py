@@ -72,7 +72,7 @@ def stays_within_its_memory(session: Session) -> None:
 
 def start_agent(session: Session) -> None:
     session.agent.install(session.cluster.build)
-    session.agent.run_with("v3")
+    session.agent.run()
 
 
 def run_stages(state: dict, names: list[str]) -> bool:

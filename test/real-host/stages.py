@@ -136,13 +136,12 @@ def remove_images(s: Session) -> None:
     expect("images and their disks", (s.host.records("image"), image_disks(s)), ([], []))
 
 
-def resume_from_registry(s: Session, snapshot_format: str, loses_image: bool = False) -> None:
-    s.agent.run_with(snapshot_format)
+def resume_from_registry(s: Session, loses_image: bool = False) -> None:
     before = {pod: guest_state.read(s, pod) for pod in s.cluster.pods()}
     s.suspend()
     for pod in before:
         manifest = s.cluster.manifest(s.vm_name(pod), "hibernate")[0]
-        expect(f"snapshot of {pod}", manifest["artifactType"], f"application/vnd.cocoonstack.snapshot.{snapshot_format}+json")
+        expect(f"snapshot of {pod}", manifest["artifactType"], "application/vnd.cocoonstack.snapshot.v3+json")
         say(f"  {pod} is hibernated: {sum(layer['size'] for layer in manifest['layers']) / MIB:.0f} MiB in the registry")
     for name in s.host.snapshots():
         s.host.cocoon("snapshot", "rm", name)
@@ -158,9 +157,9 @@ def resume_from_registry(s: Session, snapshot_format: str, loses_image: bool = F
     expect_metrics(s, MAIN)
 
 
-def v1(s: Session) -> None:
-    """suspend in format v1, remove the local copies, resume from the registry"""
-    resume_from_registry(s, "v1")
+def resume(s: Session) -> None:
+    """suspend, remove the local copies, resume from the registry"""
+    resume_from_registry(s)
 
 
 def shrink(s: Session) -> None:
@@ -172,9 +171,9 @@ def shrink(s: Session) -> None:
 
 
 def v3(s: Session) -> None:
-    """suspend in format v3, remove the local copies and the image, resume from the registry"""
+    """suspend, remove the local copies and the image, resume from the registry"""
     before = image_disks(s)
-    resume_from_registry(s, "v3", loses_image=True)
+    resume_from_registry(s, loses_image=True)
     # The guest has them mounted, so the same files at other offsets would not do.
     after = image_disks(s)
     expect("the image's disks are back, and those that differ", (bool(after), set(after) - set(before)), (True, set()))
@@ -286,4 +285,4 @@ def compare(s: Session) -> None:
 
 
 STAGES = {stage.__name__: stage for stage in (
-    node, boot, kubelet, v1, shrink, v3, incremental, files, rollback, idle, egress, kill, pool, delete, startup, compare)}
+    node, boot, kubelet, resume, shrink, v3, incremental, files, rollback, idle, egress, kill, pool, delete, startup, compare)}

@@ -72,7 +72,7 @@ uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const j
         *sim_annotation(pod, CC_KEY_STATE_LOSS))
         return 0;
     uint64_t captured = newest_capture(world, vm, uid_of(pod), vm_id);
-    uint64_t base = world->writes_v3 && is_base_of_last_snapshot(world, vm, pod)
+    uint64_t base = world->has_registry && is_base_of_last_snapshot(world, vm, pod)
                         ? sim_ledger_value_at(world, vm->name, CC_TAG_BASE)
                         : 0;
 

@@ -140,7 +140,7 @@ static uint64_t read_manifest(struct sim_world *world, const char *repository, c
     json_t *layer;
     char page[64];
 
-    if (world->writes_v3 && sim_packs_read(world, repository, digest, page, sizeof page))
+    if (sim_packs_read(world, repository, digest, page, sizeof page))
         return number_after(page, "memory=");
     if (!text || cc_json_parse(text, bytes, MANIFEST_BYTES_MAX, &manifest, NULL) != 0)
         return 0;

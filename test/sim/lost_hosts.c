@@ -92,7 +92,7 @@ static void prepare_base(struct sim_world *world) {
 /* Few of the other users' guests have a base to fail over to. So with format v3, a user suspends and resumes a set of
  * their own until it has one. */
 CC_YIELDS static size_t choose_host(struct sim_world *world) {
-    for (int seconds = 0; seconds < BASE_PATIENCE_S && world->writes_v3 && world->faults_on; seconds++) {
+    for (int seconds = 0; seconds < BASE_PATIENCE_S && world->has_registry && world->faults_on; seconds++) {
         const json_t *pod = sim_pod(world, BASE_SET "-0");
 
         for (size_t i = 0; i < world->node_count; i++)

@@ -107,10 +107,9 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .metrics = core->metrics,
         .node_name = daemon->name,
         .spool_directory = daemon->spool,
-        .pushes_at_once = daemon->world->writes_v3 ? 2 : 1, /* a real node has either, by its free space */
+        .pushes_at_once = daemon->world->stresses_packs ? 2 : 1, /* a real node has either, by its free space */
         .peers = sim_peer_port(daemon),
         .keys = {daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &daemon->kube, SIM_KEY_NAMESPACE},
-        .writes_v3 = daemon->world->writes_v3,
         .base_check = daemon->world->defers_checks ? CC_BASE_CHECK_DEFERRED : CC_BASE_CHECK_CONTENT,
         .cache_mib = VK_PACK_CACHE_MIB, /* without a directory: a prefetch downloads, and every pull does so again */
     };

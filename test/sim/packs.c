@@ -103,24 +103,17 @@ void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const
     if (daemon->world->encrypts && is_of_guest && strstr(text, CC_TYPE_SNAPSHOT_CONFIG) &&
         !strstr(text, CC_TYPE_ENCRYPTED_SUFFIX))
         sim_violation(daemon->world, "i", "%s writes %s:%s in plain text", daemon->name, repository, reference);
-    if (!daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 &&
-        !sim_is_pin(reference) && !cc_text_starts_with(reference, "discarded-") &&
-        !cc_text_starts_with(reference, "lost-") && !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
-        !cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX))
-        sim_violation(daemon->world, "i", "%s writes %s:%s in a format that older readers refuse", daemon->name,
-                      repository, reference);
 }
 
 void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
     const char *vm_name = sim_annotation(pod, CC_KEY_VM_NAME);
 
     sim_runtimes_check_new_pod(daemon, pod);
-    if (*sim_annotation(pod, CC_KEY_RESTORE) &&
+    if (daemon->world->encrypts && *sim_annotation(pod, CC_KEY_RESTORE) &&
         has_type(daemon->world, vm_name, CC_TAG_HIBERNATE, CC_TYPE_SNAPSHOT_V3) &&
-        !cc_json_path(pod, "spec", "nodeSelector",
-                      daemon->world->encrypts ? CC_KEY_SNAPSHOT_ENCRYPTION : CC_KEY_SNAPSHOT_V3, NULL))
-        sim_violation(daemon->world, "i", "%s lets any node take the pod of %s, whose snapshot is v3", daemon->name,
-                      vm_name);
+        !cc_json_path(pod, "spec", "nodeSelector", CC_KEY_SNAPSHOT_ENCRYPTION, NULL))
+        sim_violation(daemon->world, "i", "%s lets any node take the pod of %s, whose snapshot is encrypted",
+                      daemon->name, vm_name);
 }
 
 bool sim_is_base_tag(const struct sim_world *world, const char *vm_name, const char *tag) {
@@ -201,7 +194,7 @@ void sim_packs_tick(struct sim_world *world) {
         return;
     sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
-    for (const struct sim_vm *vm = world->vms; vm && world->writes_v3; vm = vm->next) {
+    for (const struct sim_vm *vm = world->vms; vm && world->has_registry; vm = vm->next) {
         if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set) || may_be_failing_over(world, vm))
             continue;
         tally[SIM_DAMAGE_BASE][0]++;

@@ -27,6 +27,8 @@ const char *story_pin_away_from(struct sim_world *world, const char *node);
 /* Fails the run unless the pod's VM still has what it had. */
 void story_expect_memory(struct sim_world *world, const char *pod, uint64_t at_least);
 uint64_t story_memory(const struct sim_world *world, const char *pod);
+/* Fails a run without faults unless the pod's :hibernate has reused packs. */
+void story_expect_delta(struct sim_world *world, const char *pod);
 
 /* The manifest that the :hibernate tag of a VM names, NULL when there is none; the caller frees it. */
 char *story_tagged_manifest(const struct sim_world *world, const char *vm_name);
@@ -42,6 +44,10 @@ CC_YIELDS void story_prepared_image(struct sim_world *world);
 CC_YIELDS void story_prepared_image_lost(struct sim_world *world);
 CC_YIELDS void story_prepared_disk_lost(struct sim_world *world);
 CC_YIELDS void story_slow_image(struct sim_world *world);
+
+/* scenarios_peers.c */
+CC_YIELDS void story_peer_sends(struct sim_world *world);
+CC_YIELDS void story_peer_damaged(struct sim_world *world);
 
 /* scenarios_saves.c */
 CC_YIELDS void story_push_refused(struct sim_world *world);

@@ -63,7 +63,7 @@ CC_YIELDS static void end(struct sim_world *world) {
 }
 
 void story_restore_snapshot(struct sim_world *world) {
-    story_create(world, &(struct sim_set_spec){.replicas = !world->writes_v3, .policy = "never"});
+    story_create(world, &(struct sim_set_spec){.replicas = !world->stresses_packs, .policy = "never"});
     take_snapshot(world, "CocoonSet", "a");
     sim_user_restore(world, "a", "s");
     expect_restored(world, "a", "restore");
@@ -82,7 +82,7 @@ void story_fork_from_snapshot(struct sim_world *world) {
     story_settle(world);
     take_snapshot(world, "CocoonSet", "a");
     story_delete_set(world);
-    world->blob_losses = world->writes_v3;
+    world->blob_losses = world->stresses_packs;
     sim_ledger_add_set(world, "b");
     sim_user_create_set(world, "b",
                         &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'fromSnapshot':'s',"});

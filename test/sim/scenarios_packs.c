@@ -1,4 +1,4 @@
-/* Stories of incremental snapshots. Nodes write format v3 in every story whose name begins with "v3-". */
+/* Stories of incremental snapshots. */
 #include <string.h>
 
 #include "aio/fiber.h"
@@ -38,7 +38,7 @@ static struct sizes sizes_of(struct sim_world *world, const char *pod) {
     return sizes;
 }
 
-static void expect_delta(struct sim_world *world, const char *pod) {
+void story_expect_delta(struct sim_world *world, const char *pod) {
     struct sizes sizes = sizes_of(world, pod);
 
     if (is_plain(world) && (sizes.uploaded == 0 || sizes.uploaded >= sizes.stored))
@@ -70,7 +70,7 @@ void story_v3_delta(struct sim_world *world) {
     hibernate_once(world, "always");
     sim_registry_collect(world);
     suspend(world, true);
-    expect_delta(world, "a-0");
+    story_expect_delta(world, "a-0");
     uint64_t memory = story_memory(world, "a-0");
 
     sim_sleep(world, 120000); /* past the node's own check of its base, so that the operator has to delete it */
@@ -173,8 +173,8 @@ void story_v3_shared(struct sim_world *world) {
                         &(struct sim_set_spec){.replicas = 1, .image = STORY_BASE_IMAGE, .policy = "never"});
     story_settle(world);
     suspend(world, true);
-    expect_delta(world, "a-0");
-    expect_delta(world, "a-1");
+    story_expect_delta(world, "a-0");
+    story_expect_delta(world, "a-1");
     if (is_plain(world) && (!cc_memory_registry_tag(world->store, "r/base", CC_TAG_BASE_OF "1") ||
                             !cc_memory_registry_tag(world->store, vm_of(world, "a-0"), CC_TAG_FORK_BASE)))
         sim_violation(world, "i", "the template or the forks have no base");

@@ -130,7 +130,7 @@ void story_clocks_differ(struct sim_world *world) {
 }
 
 void story_late_write_collected(struct sim_world *world) {
-    uint64_t memory = displace(world, &(struct sim_set_spec){.releases = !world->writes_v3});
+    uint64_t memory = displace(world, &(struct sim_set_spec){.releases = !world->stresses_packs});
 
     sim_registry_collect(world);
     remove_local_copies(world);

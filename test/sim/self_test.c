@@ -53,8 +53,9 @@ static void one_main_asleep(struct sim_world *world) {
     story_settle(world);
 }
 
-static void latest_in_the_new_format(struct sim_world *world) {
-    sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_V3);
+static void latest_in_plain_text(struct sim_world *world) {
+    world->encrypts = true;
+    sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_CONFIG);
 }
 
 static void lost_vm_removed_unsaved(struct sim_world *world) {
@@ -132,6 +133,7 @@ static void spec_is_written(struct sim_world *world) {
 static void guest_for_any_node(struct sim_world *world) {
     json_t *pod = sim_json("{'metadata':{'annotations':{'" CC_KEY_VM_NAME "':'vm','" CC_KEY_RESTORE "':'true'}}}");
 
+    world->encrypts = true;
     cc_memory_registry_put_tag(world->store, "vm", CC_TAG_HIBERNATE, "{\"artifactType\":\"" CC_TYPE_SNAPSHOT_V3 "\"}");
     sim_check_new_pod(&world->operators[0], pod);
     json_decref(pod);
@@ -536,8 +538,8 @@ static const struct {
     {"h", {"a sleeper is deleted while its tag is in doubt", "which sleeps", 2, sleeper_deleted_in_doubt}},
     {"h", {"a tag is deleted while it is in doubt", "deletes the :hibernate tag", 2, tag_deleted_in_doubt}},
     {"h", {"a copy is removed while its tag is in doubt", "removes the local snapshot", 2, copy_removed_in_doubt}},
-    {"i", {":latest is written as v3", "older readers refuse", 2, latest_in_the_new_format}},
-    {"i", {"a v3 guest may land on an older node", "lets any node", 2, guest_for_any_node}},
+    {"i", {":latest is written without encryption", "in plain text", 2, latest_in_plain_text}},
+    {"i", {"an encrypted guest may land on any node", "lets any node", 2, guest_for_any_node}},
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
     {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},

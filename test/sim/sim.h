@@ -421,7 +421,9 @@ struct sim_world {
     struct fake_kube *api;
     struct cc_memory_registry *store;
     struct cc_memory_registry *image_source; /* NULL = nodes prepare no images */
-    bool has_registry, has_clones, writes_v3, encrypts;
+    bool has_registry, has_clones, encrypts;
+    bool stresses_packs;       /* the run may have drafts, encryption, deferred checks, lost blobs and noisy memory */
+    bool peers_send_damage;    /* every transfer between nodes brings other memory than was pushed */
     bool defers_checks;        /* SNAPSHOT_BASE_CHECK=deferred */
     json_t *cached_names;      /* local_copies.c: its keys are the names that caches have used; NULL = none */
     bool collects_garbage;     /* the registry does, at any moment */

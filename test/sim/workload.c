@@ -303,7 +303,7 @@ static bool do_something(struct sim_world *world, const struct habits *habits, c
     if (habits->pin && is_moving(world, name) && draw(world, 3))
         return edit_pin(world, name, ret);
     /* Only a guest that runs gets a pre-copy. */
-    if (habits->pin && world->writes_v3 &&
+    if (habits->pin && world->has_registry &&
         cc_text_equal(cc_json_text(cc_json_member(sim_set(world, name), "status"), "phase"), "Running") &&
         draw(world, 2))
         return edit_pin(world, name, ret);

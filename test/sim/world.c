@@ -60,11 +60,11 @@ static void draw_manners(struct sim_world *world) {
     world->has_registry = (sim_random_below(draw, 8) != 0 || world->options->is_dense) && !world->options->is_local;
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
-    world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
-    world->encrypts = world->writes_v3 && world->options->seed % 4 == 0;
-    world->defers_checks = world->writes_v3 && world->options->seed % 3 != 0;
+    world->stresses_packs = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
+    world->encrypts = world->stresses_packs && world->options->seed % 4 == 0;
+    world->defers_checks = world->stresses_packs && world->options->seed % 3 != 0;
     world->collects_garbage =
-        world->writes_v3 || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
+        world->stresses_packs || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
     world->has_named =
         world->has_registry && sim_random_below(&world->named_random, 3) < (world->options->is_dense ? 2 : 1);
     world->has_idle = sim_random_below(&world->idle_random, 3) == 0;
@@ -114,11 +114,11 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->packs_random, seed, "packs");
     sim_random_init(&world->named_random, seed, "named");
     sim_random_init(&world->idle_random, seed, "idle");
-    world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
+    world->stresses_packs = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
     if (scenario && strstr(scenario->name, "prepared-image"))
         world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
-    world->defers_checks = scenario && world->writes_v3 && strstr(scenario->name, "-deferred-");
+    world->defers_checks = scenario && world->stresses_packs && strstr(scenario->name, "-deferred-");
     world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
@@ -148,10 +148,10 @@ static void build(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count; i++) {
         world->hosts[i] = fake_host_new((unsigned)i + 1);
         /* With noise most of a pack is outdated by each hibernate, so that pushes repack. */
-        if (!scenario && world->writes_v3 && sim_random_below(&world->packs_random, 2) == 0)
+        if (!scenario && world->stresses_packs && sim_random_below(&world->packs_random, 2) == 0)
             fake_host_set_memory_noise(world->hosts[i], NOISE_BYTES);
         world->hosts[i]->has_drafts =
-            scenario ? strstr(scenario->name, "-draft") != NULL : seed % 5 != 0 && world->writes_v3;
+            scenario ? strstr(scenario->name, "-draft") != NULL : seed % 5 != 0 && world->stresses_packs;
         fake_host_set_neighbour(world->hosts[i], SIM_STATIC_IP);
         world->macos[i] = fake_macos_new();
         fake_macos_attach(world->macos[i], world->hosts[i], (unsigned)i + 1);

@@ -100,7 +100,7 @@ def expect_nothing_left(case, node):
 
 
 def soak(case):
-    node = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    node = case.add_node()
     agent = agent_of(case.cluster.image_of(plain_images.busybox))
     fill_pool(case, cocoonpool(case, template={"agent": agent, "snapshotPolicy": "never"}))
     user, is_over = Tenant(case), threading.Event()

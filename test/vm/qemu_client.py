@@ -118,7 +118,7 @@ def clocks_are_right_after_a_fork(case):
     def await_clock(sandbox):
         wait(f"the clock of {sandbox.name} is right", PATIENCE, lambda: time.time() - 3 < int(sandbox.run(["date", "+%s"]).text))
 
-    with booted(case, SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred") as (_, box), contextlib.ExitStack() as stack:
+    with booted(case) as (_, box), contextlib.ExitStack() as stack:
         # As if the capture had stopped the guest for an hour.
         box.run(["date", "-u", "-s", f"@{int(time.time()) - 3600}"], check=True)
         expect("the clock is behind", int(box.run(["date", "+%s"]).text) < time.time() - 3000, True)

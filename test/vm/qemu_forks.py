@@ -17,7 +17,6 @@ import plain_images
 from cases import run_suite
 from cluster import enter_namespace
 
-V3 = {"SNAPSHOT_FORMAT": "v3", "SNAPSHOT_BASE_CHECK": "deferred"}
 FILL = "head -c 8000000 /dev/urandom | tee /dev/shm/data > /data; sync"
 CHECKSUM = "cat /proc/sys/kernel/random/boot_id /dev/shm/data /data /dev/shm/stamp | md5sum"
 
@@ -59,7 +58,7 @@ def changing(box):
 
 
 def no_blob_is_sent(case):
-    node, user = case.add_node(**V3), Tenant(case)
+    node, user = case.add_node(), Tenant(case)
     with start_source(case, user) as box:
         before, wanted = blobs(case), checksum(box)
         with box.fork() as fork, fork.fork() as second:
@@ -72,9 +71,9 @@ def no_blob_is_sent(case):
 
 
 def more_forks_than_fit(case):
-    first, user = case.add_node(VK_NODE_MEM="2Gi", **V3), Tenant(case)
+    first, user = case.add_node(VK_NODE_MEM="2Gi"), Tenant(case)
     with start_source(case, user) as box:
-        second = case.add_node(**V3)
+        second = case.add_node()
         with changing(box):
             forks = box.fork(count=4)
     places, sums = [node_of(case, fork) for fork in forks], {checksum(fork) for fork in forks}
@@ -88,7 +87,7 @@ def more_forks_than_fit(case):
         if fork is not moved:
             fork.delete()
             case.await_deleted(fork.name)
-    empty = case.add_node(**V3)
+    empty = case.add_node()
     for node in (first, second):
         case.kubectl("cordon", node.name)
         expect(f"exit status of {node.name}", node.vk.stop(), 0)

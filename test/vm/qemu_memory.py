@@ -78,7 +78,7 @@ def forks_outgrow_their_host(case):
     def waiting():
         return [name for name in FORKS if "MiB are missing" in str(case.cocoonset(name)["status"]["conditions"])]
 
-    node, image = case.add_node(SNAPSHOT_FORMAT="v3"), case.cluster.publish(plain_images.busybox)[0]
+    node, image = case.add_node(), case.cluster.publish(plain_images.busybox)[0]
     with Case(case.cluster, "neighbour") as other:
         other.apply(cocoonset(agent=agent_of(image), nodePool=case.pool))
         case.apply(cocoonset(agent=agent_of(image)))
@@ -102,7 +102,7 @@ def forks_outgrow_their_host(case):
                 node.vk.start()
                 wait("the agent is back", PATIENCE, check)
             evicted = wait("an evicted fork waits for memory", 5 * PATIENCE, lambda: check() and waiting(), 1)
-            second = case.add_node(SNAPSHOT_FORMAT="v3")
+            second = case.add_node()
             wait("it resumes on a host that has memory", 5 * PATIENCE, lambda: check() and second.vms(), 1)
             case.await_running_on(second, evicted[0])
         expect(f"the host has kept some memory: {min(figures)} MiB", min(figures) > 0, True)

@@ -13,8 +13,6 @@ from cluster import Mismatch, QemuNode, enter_namespace, wait
 from oci_layout import push
 from real_guests import answers_ping
 
-FORMATS = {"v1": {}, "v2": {"SNAPSHOT_ZSTD_LEVEL": "1"}, "v3": {"SNAPSHOT_FORMAT": "v3"}}
-
 
 class Host(network_lab.Host, QemuNode):
     pass
@@ -47,7 +45,7 @@ def moves_between_hosts_that_enforce(case):
                (answers_ping(network_lab.METADATA), reaches(network_lab.METADATA)), (True, False))
 
     image = push(plain_images.busybox(case.cluster.dir / "layout"), f"{case.cluster.oci_registry}/busybox:latest")
-    nodes = [case.add_node(**settings) for settings in FORMATS.values()]
+    nodes = [case.add_node() for _ in range(3)]
     case.kubectl("cordon", nodes[1].name, nodes[2].name)
     case.apply(cocoonset(agent={"image": image, "resources": {"limits": {"cpu": "1", "memory": "512Mi"}}}, hibernatePolicy="release"))
     case.await_running()
@@ -56,10 +54,10 @@ def moves_between_hosts_that_enforce(case):
     for name in ("cpu_seconds_total", "memory_rss_bytes", "disk_cow_bytes", "network_rx_bytes_total"):
         wait(name, PATIENCE, lambda name=name: metric(nodes[0], f"vm_{name}") > 0)
 
-    for step, version in enumerate([*FORMATS, "v1"]):
-        source, target, from_peer = nodes[step % 3], nodes[(step + 1) % 3], step == 3
+    for step in range(2):
+        source, target, from_peer = nodes[step], nodes[step + 1], step == 1
         case.suspend()
-        expect_in("artifactType", f"snapshot.{version}+json", case.cluster.manifest(case.vm_name(), "hibernate")[0]["artifactType"])
+        expect_in("artifactType", "snapshot.v3+json", case.cluster.manifest(case.vm_name(), "hibernate")[0]["artifactType"])
         for snapshot in [] if from_peer else source.snapshots():
             source.cocoon("snapshot", "rm", snapshot)
         case.kubectl("cordon", source.name)

@@ -54,7 +54,7 @@ def files_come_back(case):
     held, cli = case.cluster.dir / "held", case.cluster.dir / "cocoon-qemu"
     cli.write_text(CLI.format(held=held, cli=case.cluster.build / "cocoon-qemu"))
     cli.chmod(0o755)
-    settings = {"VK_COCOON_BIN": str(cli), "VK_GUEST_NETWORK": "Audit", "SNAPSHOT_FORMAT": "v3"}
+    settings = {"VK_COCOON_BIN": str(cli), "VK_GUEST_NETWORK": "Audit"}
     image = push(plain_images.busybox(case.cluster.dir / "layout"), f"{case.cluster.oci_registry}/busybox:latest")
     first = case.add_node(**settings)
     case.apply(cocoonset(agent=agent_of(image, command=["sh", "-c", "echo started >> /starts; exec sleep 9999"]), snapshotPolicy="never"))

@@ -52,8 +52,7 @@ class Oracle:
     def __init__(self, case: Case, agent: pathlib.Path | None = None) -> None:
         self.case, self.random = case, random.Random(SEED)
         self.dumps = Dumps(case.cluster, case.namespace, BUILD / "cocoon-qemu")
-        self.node = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred",
-                                  VK_COCOON_BIN=str(self.dumps.runtime))
+        self.node = case.add_node(VK_COCOON_BIN=str(self.dumps.runtime))
         if agent:
             self.node.vk.argv = [str(agent)]
             self.restart_agent()

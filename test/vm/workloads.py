@@ -39,7 +39,7 @@ class Cluster(Lab):
         self.dns.zone.update(ZONE)
         self.images = {}
         for _ in range(2):
-            self.add_node(VK_NODE_POOL=POOL, SNAPSHOT_FORMAT="v3")
+            self.add_node(VK_NODE_POOL=POOL)
 
 
 def use_host(case, number):

@@ -53,15 +53,26 @@ static void put(struct vk_snapshots *snapshots, struct vk_draft *draft) {
     cc_event_set(&snapshots->drafts.is_due);
 }
 
+/* The link to the VM's draft, or the NULL at the end of the list. */
+static struct vk_draft **find(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name) {
+    struct vk_draft **link = &snapshots->drafts.first;
+
+    while (*link && ((*link)->is_spent || !cc_text_equal((*link)->pod->base.meta.namespace, namespace) ||
+                     !cc_text_equal(cc_pod_annotation((*link)->pod, CC_KEY_VM_NAME), vm_name)))
+        link = &(*link)->next;
+    return link;
+}
+
+bool vk_draft_exists(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name) {
+    return *find(snapshots, namespace, vm_name) != NULL;
+}
+
 struct vk_draft *vk_draft_take(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name) {
-    for (struct vk_draft **link = &snapshots->drafts.first, *draft; (draft = *link); link = &draft->next) {
-        if (!draft->is_spent && cc_text_equal(draft->pod->base.meta.namespace, namespace) &&
-            cc_text_equal(cc_pod_annotation(draft->pod, CC_KEY_VM_NAME), vm_name)) {
-            *link = draft->next;
-            return draft;
-        }
-    }
-    return NULL;
+    struct vk_draft **link = find(snapshots, namespace, vm_name), *draft = *link;
+
+    if (draft)
+        *link = draft->next;
+    return draft;
 }
 
 int vk_draft_check(const struct vk_draft *draft, const struct cc_manifest *snapshot, struct cc_err *err) {

@@ -36,6 +36,7 @@ bool vk_manifest_belongs_to(const struct cc_manifest *manifest, const struct cc_
  * may come to this node. LIMIT if the host cannot spare the space. */
 CC_YIELDS CC_MUST_USE int vk_draft_create(struct vk_snapshots *snapshots, const struct cc_pod *pod,
                                           const struct cc_manifest *base, struct cc_err *err);
+bool vk_draft_exists(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name);
 /* Takes the VM's draft off the list; NULL if there is none. The caller passes it to vk_draft_spend. */
 struct vk_draft *vk_draft_take(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name);
 /* CONFLICT unless the snapshot is of the draft's set, and has the same key. */

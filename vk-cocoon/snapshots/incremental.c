@@ -13,10 +13,6 @@
 
 #define SMALL_PACK_MIB 16
 
-bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots) {
-    return snapshots->writes_v3 && snapshots->has_registry;
-}
-
 void vk_snapshots_forget_packs(struct vk_snapshots *snapshots, const char *vm_name) {
     cc_pack_cache_forget(&snapshots->cache, vm_name);
 }
@@ -140,7 +136,7 @@ static int push_pages(struct vk_snapshots *snapshots, const struct cc_snapshot_p
         .key = *push->key.name ? &push->key : NULL,
         .store_directory = export.snapshot ? snapshots->store_directory : NULL,
         .store_progress = &export.meter.counts,
-        .blob_bytes_max = (snapshots->needs_small_packs ? SMALL_PACK_MIB : snapshots->knobs.chunk_mib) << 20};
+        .blob_bytes_max = (snapshots->needs_small_packs ? SMALL_PACK_MIB : snapshots->chunk_mib) << 20};
     const struct cc_archive_source archive = {vk_export_open, vk_export_close, &export};
     const struct cc_snapshot_pull_options source = {.repository = snapshot->repository,
                                                     .tag = push->content.digest,
@@ -251,10 +247,17 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
         return rc;
     if (target->ret_digest)
         snprintf(target->ret_digest, CC_DIGEST_BYTES, "%s", result.digest);
-    snapshots->progress.pushes += cc_text_equal(target->tag, CC_TAG_HIBERNATE);
+    snapshots->progress.pushes +=
+        cc_text_equal(target->tag, CC_TAG_HIBERNATE) || cc_text_equal(target->tag, CC_TAG_LATEST);
     if (own_base && cc_base_tag_write(&snapshots->registry, vm_name, own_base->tag, result.digest, &why) != 0)
         note_failed_write(own_base, "base not written, the next hibernate uploads more", &why);
     else if (own_base)
         release(snapshots, own_base);
     return 0;
+}
+
+int vk_snapshots_push(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
+    if (!snapshots->has_registry)
+        return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", target->vm_name);
+    return vk_snapshots_push_pages(snapshots, target, NULL, NULL, err);
 }

@@ -1,12 +1,9 @@
-/* Pushes in format v3, and the bases that they refer to. The caller holds a push slot, and decides whose bases may be
+/* Incremental pushes, and the bases that they refer to. The caller holds a push slot, and decides whose bases may be
  * used. A base only saves bytes: what fails about one is logged, and is no error of the push. */
 #ifndef VK_SNAPSHOTS_INCREMENTAL_H
 #define VK_SNAPSHOTS_INCREMENTAL_H
 
 #include "snapshots/snapshots.h"
-
-/* Whether this node is set to write v3. */
-bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots);
 
 /* A base as it was read from the registry. */
 struct vk_base {
@@ -50,7 +47,7 @@ struct vk_base_content {
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);
 
-/* As vk_snapshots_push_as. take_pages: of vk_base_open; NULL = a full upload. When the
+/* As vk_snapshots_push. take_pages: of vk_base_open; NULL = a full upload. When the
  * registry lacks a blob afterwards, everything is uploaded. own_base: the VM's :base, which then gets the same layers;
  * NULL = it is left alone. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,

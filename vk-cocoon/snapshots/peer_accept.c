@@ -119,18 +119,6 @@ static int peek_byte(int fd, unsigned char *ret, struct cc_err *err) {
     return rc;
 }
 
-/* An older node logs this response and pulls from the registry. */
-static int refuse_plaintext(int fd, struct cc_err *err) {
-    static const char response[] = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n"
-                                   "mutual TLS is required; VK_PEER_ALLOW_PLAINTEXT admits older nodes\n";
-    char request[4096];
-
-    /* Closing a socket with unread data resets the connection, and the response would be lost. */
-    (void)!recv(fd, request, sizeof request, MSG_DONTWAIT);
-    (void)!send(fd, response, sizeof response - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
-    return cc_err_set(err, CC_DENIED, "the client does not use TLS; VK_PEER_ALLOW_PLAINTEXT admits older nodes");
-}
-
 static int authenticate(struct vk_peer_accept *acceptor, struct connection *connection,
                         const struct cc_tls_peer **ret_peer, struct cc_err *err) {
     const struct vk_peer_accept_options *options = &acceptor->options;
@@ -142,7 +130,7 @@ static int authenticate(struct vk_peer_accept *acceptor, struct connection *conn
     if (rc != 0)
         return rc;
     if (first != TLS_HANDSHAKE_RECORD)
-        return options->allows_plaintext(options->ctx, connection->address) ? 0 : refuse_plaintext(connection->fd, err);
+        return cc_err_set(err, CC_DENIED, "the client does not use TLS");
     rc = await_turn(acceptor, err);
     return rc != 0 ? rc : options->tls.open(options->tls.ctx, connection->fd, &connection->tls_stream, ret_peer, err);
 }

@@ -1,5 +1,5 @@
 /* Connections to the peer port until they are authenticated. A guest reaches that port with its host's address, so all
- * that happens here is bounded, and no byte reaches the HTTP parser unless plaintext is allowed for its sender. */
+ * that happens here is bounded, and no byte reaches the HTTP parser before the TLS handshake has ended. */
 #ifndef VK_SNAPSHOTS_PEER_ACCEPT_H
 #define VK_SNAPSHOTS_PEER_ACCEPT_H
 
@@ -16,8 +16,7 @@
 /* The port and ctx are borrowed. */
 struct vk_peer_accept_options {
     struct cc_http_security tls;
-    CC_NO_YIELD bool (*is_node)(void *ctx, const char *address);          /* others are disconnected at once */
-    CC_NO_YIELD bool (*allows_plaintext)(void *ctx, const char *address); /* others get 403 unless they use TLS */
+    CC_NO_YIELD bool (*is_node)(void *ctx, const char *address); /* others are disconnected at once */
     void *ctx;
 };
 
@@ -25,7 +24,7 @@ struct vk_peer_accept;
 struct vk_peer_accept *vk_peer_accept_new(const struct vk_peer_accept_options *options);
 /* All connections must have ended. NULL is fine. */
 void vk_peer_accept_free(struct vk_peer_accept *acceptor);
-/* For cc_http_server_secure. Requests on a plaintext connection have no `client`. */
+/* For cc_http_server_secure. */
 struct cc_http_security vk_peer_accept_port(struct vk_peer_accept *acceptor);
 
 #endif

@@ -117,6 +117,15 @@ static int check_whole(const struct vk_peer_plan *plan, const struct cc_snapshot
     return 0;
 }
 
+static void drop_unlisted(struct vk_peer_plan *plan, const struct cc_snapshot_config *config) {
+    size_t count = 0;
+
+    for (size_t i = 0; i < plan->file_count; i++)
+        if (cc_snapshot_config_file(config, plan->files[i].name))
+            plan->files[count++] = plan->files[i];
+    plan->file_count = count;
+}
+
 static int get_plan(struct cc_http_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
                     struct vk_peer_plan *ret, struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
@@ -125,7 +134,7 @@ static int get_plan(struct cc_http_client *client, const struct vk_peer_request 
 
     cc_buf_init(&body, VK_PEER_PLAN_BYTES_MAX);
     url_init(&url, request->base_url, "/v1/snapshot-plan");
-    cc_url_add_query(&url.text, &url.first, "name", request->vm_name);
+    cc_url_add_query(&url.text, &url.first, "name", request->fetch.vm_name);
     int rc = get(client, &url, &response, err);
     cc_buf_done(&url.text);
     if (rc == 0) {
@@ -134,10 +143,12 @@ static int get_plan(struct cc_http_client *client, const struct vk_peer_request 
     }
     if (rc == 0)
         rc = vk_peer_plan_parse(body.data, body.len, arena, ret, err);
-    if (rc == 0 && !cc_text_equal(ret->snapshot_id, request->config->snapshot_id))
+    if (rc == 0 && !cc_text_equal(ret->snapshot_id, request->fetch.config->snapshot_id))
         rc = cc_err_set(err, CC_CONFLICT, "peer has snapshot %.64s, registry says %.64s", ret->snapshot_id,
-                        request->config->snapshot_id);
-    return rc == 0 ? check_whole(ret, request->config, err) : rc;
+                        request->fetch.config->snapshot_id);
+    if (rc == 0 && request->fetch.verify)
+        drop_unlisted(ret, request->fetch.config);
+    return rc == 0 ? check_whole(ret, request->fetch.config, err) : rc;
 }
 
 /* --- one slice -----------------------------------------------------------------------------------------------------
@@ -361,10 +372,10 @@ static int fill_directory(struct transfer *transfer, struct cc_err *err) {
 static int write_envelope(const struct transfer *transfer, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_buf text cc_cleanup(cc_buf_done);
-    struct cc_snapshot_config config = *transfer->request->config;
+    struct cc_snapshot_config config = *transfer->request->fetch.config;
 
     cc_buf_init(&text, CC_SNAPSHOT_ENVELOPE_BYTES_MAX);
-    config.name = transfer->request->vm_name;
+    config.name = transfer->request->fetch.vm_name;
     config.listed_files = (struct cc_strlist){0};
     for (size_t i = 0; i < transfer->plan->file_count; i++)
         if (strcmp(transfer->plan->files[i].name, CC_SNAPSHOT_ENVELOPE) != 0)
@@ -386,11 +397,13 @@ static int restore(struct cc_http_client *client, const struct vk_peer_request *
 
     /* Nothing has been made yet. */
     if (rc == 0)
-        rc = vk_staging_make(request->staging_root, vk_staging_prefix(request->vm_name, &scratch), arena,
+        rc = vk_staging_make(request->fetch.staging_root, vk_staging_prefix(request->fetch.vm_name, &scratch), arena,
                              &transfer.directory, err);
     if (rc != 0)
         return cc_err_wrap(err, "peer %s", request->base_url), rc;
     rc = fill_directory(&transfer, err);
+    if (rc == 0 && request->fetch.verify)
+        rc = request->fetch.verify(request->fetch.verify_ctx, transfer.directory, err);
     if (rc == 0)
         rc = write_envelope(&transfer, err);
     if (rc != 0) {

@@ -11,7 +11,7 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "http/tls_server.h"
-#include "oci/snapshot_config.h"
+#include "snapshots/peer_fetch.h"
 #include "snapshots/prefetch_request.h"
 
 #define VK_PEER_STREAMS_AT_ONCE 16 /* of a restore, over all files; contract/05 13.3 allows 32 */
@@ -27,9 +27,7 @@ void vk_peer_client_free(struct vk_peer_client *client); /* NULL is fine */
 struct vk_peer_request {
     const char *base_url;   /* "https://10.0.0.1:12501" */
     const char *server_key; /* the fingerprint that an https server must have; NULL for http */
-    const char *vm_name;
-    const struct cc_snapshot_config *config; /* of the registry */
-    const char *staging_root;                /* absolute; made 0750 */
+    struct vk_peer_fetch fetch;
 };
 /* The directory has snapshot.json, written last, and is the caller's to remove; *ret_directory in the arena. Any error
  * leaves nothing behind. */

@@ -84,12 +84,9 @@ static bool has_address(const struct cc_node *node, const char *address) {
     return false;
 }
 
-/* "" when there is none. After a rollback the annotation stays, but the older agent does not have that key. */
+/* "" when there is none. */
 static const char *key_of(const struct cc_node *node) {
-    const struct cc_strmap *annotations = &node->base.meta.annotations;
-    bool is_current = cc_text_equal(cc_strmap_text(annotations, CC_KEY_PEER_KEY_AGENT), node->kubelet_version);
-
-    return is_current ? cc_strmap_text(annotations, CC_KEY_PEER_KEY) : "";
+    return cc_strmap_text(&node->base.meta.annotations, CC_KEY_PEER_KEY);
 }
 
 /* NULL matches any address, or any key. */
@@ -109,10 +106,6 @@ static bool any_node_has(const struct vk_peer_nodes *nodes, const char *address,
 
 bool vk_peer_nodes_have_address(const struct vk_peer_nodes *nodes, const char *address) {
     return any_node_has(nodes, address, NULL);
-}
-
-bool vk_peer_nodes_have_keyless(const struct vk_peer_nodes *nodes, const char *address) {
-    return any_node_has(nodes, address, "");
 }
 
 bool vk_peer_nodes_have_key(const struct vk_peer_nodes *nodes, const char *fingerprint) {
@@ -140,8 +133,9 @@ int vk_peer_nodes_find(const struct vk_peer_nodes *nodes, const char *node_name,
     cc_object_unref(object);
     if (!address_bytes(ip, bytes))
         return cc_err_set(err, CC_NOT_FOUND, "node %.64s has no InternalIP", node_name);
-    if (*key && !cc_tls_fingerprint_is_valid(key))
-        return cc_err_set(err, CC_INVALID, "annotation " CC_KEY_PEER_KEY " of node %.64s is malformed", node_name);
-    *ret = (struct vk_peer_node){.address = ip, .key = *key ? key : NULL};
+    if (!cc_tls_fingerprint_is_valid(key))
+        return cc_err_set(err, CC_INVALID, "annotation " CC_KEY_PEER_KEY " of node %.64s is missing or malformed",
+                          node_name);
+    *ret = (struct vk_peer_node){.address = ip, .key = key};
     return 0;
 }

@@ -17,18 +17,17 @@ const struct cc_cache *vk_peer_nodes_cache(const struct vk_peer_nodes *nodes); /
 /* fn is called when a Node comes, goes or changes an address. NULL ends that. */
 void vk_peer_nodes_on_addresses(struct vk_peer_nodes *nodes, CC_NO_YIELD void (*fn)(void *ctx), void *ctx);
 
-/* Whether a Node with the cocoon role label has that InternalIP; has it and publishes no key; publishes that key. All
- * are false until the first list. */
+/* Whether a Node with the cocoon role label has that InternalIP, or publishes that key. Both are false until the first
+ * list. */
 bool vk_peer_nodes_have_address(const struct vk_peer_nodes *nodes, const char *address);
-bool vk_peer_nodes_have_keyless(const struct vk_peer_nodes *nodes, const char *address);
 bool vk_peer_nodes_have_key(const struct vk_peer_nodes *nodes, const char *fingerprint);
 
 struct vk_peer_node {
     const char *address; /* the first InternalIP */
-    const char *key;     /* a fingerprint; NULL when the node's agent publishes none */
+    const char *key;     /* a fingerprint */
 };
-/* The strings are in the arena. NOT_FOUND: no such cocoon node, or it has no address; INVALID: its key is malformed;
- * UNAVAILABLE: not known yet. */
+/* The strings are in the arena. NOT_FOUND: no such cocoon node, or it has no address; INVALID: its key is missing or
+ * malformed; UNAVAILABLE: not known yet. */
 CC_MUST_USE int vk_peer_nodes_find(const struct vk_peer_nodes *nodes, const char *node_name, struct cc_arena *arena,
                                    struct vk_peer_node *ret, struct cc_err *err);
 

@@ -3,8 +3,10 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "oci/media_types.h"
 #include "oci/reference.h"
-#include "oci/snapshot_config.h"
+#include "oci/snapshot_internal.h"
+#include "snapshots/peer_check.h"
 #include "snapshots/snapshots_internal.h"
 
 static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *config, const char *vm_name) {
@@ -21,64 +23,111 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
     return record;
 }
 
-/* Whom to ask; UNSUPPORTED when there is nobody. */
-static int find_peer(struct vk_snapshots *snapshots, const char *vm_name, struct cc_arena *arena, const char **ret_node,
-                     const char **ret_url, struct cc_snapshot_config *ret_config, struct vk_peer_source *source,
-                     struct cc_err *err) {
-    struct cc_snapshot_identity identity;
-    int rc = cc_snapshot_describe(&snapshots->registry, vm_name, cc_text_or(source->reference, CC_TAG_HIBERNATE), arena,
-                                  &identity, ret_config, err);
+struct restore {
+    struct vk_snapshots *snapshots;
+    const char *namespace, *vm_name, *reference;
+    struct cc_manifest *manifest;
+    struct cc_snapshot_config config;
+    struct vk_peer_check check; /* has no table for the formats v1 and v2 */
+    struct cc_pull_counts counts;
+    const char *node;
+    struct vk_download_guard guard;
+    void *ticket; /* of that guard */
+};
+
+static void restore_done(struct restore *restore) {
+    if (restore->ticket)
+        restore->guard.end(restore->ticket);
+    vk_meter_count(restore->snapshots->moved_bytes, "downloaded", restore->counts.fetched_bytes);
+    vk_peer_check_done(&restore->check);
+    cc_manifest_free(restore->manifest);
+}
+
+/* The peer's files are not encrypted, so this demands what a pull would: the namespace's own key, which must exist.
+ * UNSUPPORTED when there is no peer to ask. */
+CC_YIELDS static int read_snapshot(struct restore *restore, struct cc_arena *arena, struct cc_err *err) {
+    struct vk_snapshots *snapshots = restore->snapshots;
+    int rc = cc_snapshot_fetch_manifest(&snapshots->registry, restore->vm_name, restore->reference, &(bool){false},
+                                        NULL, &restore->manifest, err);
 
     if (rc != 0)
         return rc;
-    if (identity.is_incremental && !source->is_incremental) {
-        source->is_incremental = true;
-        return cc_err_set(err, CC_UNSUPPORTED, "the registry sends less");
-    }
-    if (cc_text_is_empty(identity.from_node) || cc_text_equal(identity.from_node, snapshots->node_name))
+    const struct cc_manifest *manifest = restore->manifest;
+    const char *key = cc_manifest_key(manifest);
+
+    restore->node = cc_arena_strdup(arena, cc_strmap_text(&manifest->annotations, CC_ANNOTATION_FROM_NODE));
+    if (cc_text_is_empty(restore->node) || cc_text_equal(restore->node, snapshots->node_name))
         return cc_err_set(err, CC_UNSUPPORTED, "no other node pushed the snapshot");
+    if (key && !cc_snapshot_key_belongs_to(key, restore->namespace))
+        return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
+    rc = cc_snapshot_open_config(&snapshots->registry, restore->vm_name, manifest, arena, &restore->config, err);
+    if (rc != 0)
+        return rc;
     /* Without an id nothing would tie the peer's files to the tag. */
-    if (cc_text_is_empty(identity.snapshot_id))
+    if (cc_text_is_empty(restore->config.snapshot_id))
         return cc_err_set(err, CC_UNSUPPORTED, "the snapshot at the registry has no id");
-    *ret_node = identity.from_node;
-    return snapshots->peers.locate(snapshots->peers.ctx, identity.from_node, arena, ret_url, err);
+    if (!cc_text_equal(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3))
+        return 0;
+    restore->check = (struct vk_peer_check){.source = {&snapshots->registry, restore->vm_name,
+                                                       snapshots->spool_directory, snapshots->cache, &restore->counts},
+                                            .config = &restore->config};
+    return vk_peer_check_open(&restore->check, manifest, err);
 }
 
-struct ticket {
-    const struct vk_download_guard *guard;
-    void *held;
-};
+/* The node that pushed the original of a copied manifest seldom has it under this VM's name. */
+CC_YIELDS static bool prefers_pull(const struct restore *restore) {
+    return restore->check.table && (cc_strmap_has(&restore->manifest->annotations, CC_ANNOTATION_COPIED_FROM) ||
+                                    vk_draft_exists(restore->snapshots, restore->namespace, restore->vm_name) ||
+                                    vk_peer_check_is_mostly_cached(&restore->check));
+}
 
-static void ticket_done(struct ticket *ticket) {
-    if (ticket->held)
-        ticket->guard->end(ticket->held);
+CC_YIELDS static int transfer(struct restore *restore, const char *location, struct cc_arena *arena,
+                              const char **ret_directory, struct cc_err *err) {
+    const struct vk_peer_port *peers = &restore->snapshots->peers;
+    const struct vk_peer_fetch wanted = {.vm_name = restore->vm_name,
+                                         .config = &restore->config,
+                                         .staging_root = restore->snapshots->staging_directory,
+                                         .verify = restore->check.table ? vk_peer_check_files : NULL,
+                                         .verify_ctx = &restore->check};
+    int rc = restore->check.table ? vk_peer_check_load(&restore->check, err) : 0;
+
+    return rc != 0 ? rc : peers->fetch(peers->ctx, location, &wanted, arena, ret_directory, err);
 }
 
 int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name,
                               struct cc_arena *arena, struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err) {
-    struct cc_snapshot_config config;
-    struct ticket ticket cc_cleanup(ticket_done) = {.guard = &snapshots->guard};
+    struct restore restore cc_cleanup(restore_done) = {.snapshots = snapshots,
+                                                       .guard = snapshots->guard,
+                                                       .namespace = namespace,
+                                                       .vm_name = vm_name,
+                                                       .reference = cc_text_or(ret->reference, CC_TAG_HIBERNATE)};
     const struct vk_download download = {
-        .repository = vm_name, .reference = cc_text_or(ret->reference, CC_TAG_HIBERNATE), .config = &config};
-    const char *node = "", *url = "", *directory;
+        .repository = vm_name, .reference = restore.reference, .config = &restore.config};
+    const char *location = "";
 
     *ret_tried = false;
     if (!snapshots->has_registry || !snapshots->peers.fetch)
         return cc_err_set(err, CC_UNSUPPORTED, "snapshots are not fetched from peers");
-    int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, ret, err);
-    if (rc == 0 && ticket.guard->begin)
-        rc = ticket.guard->begin(ticket.guard->ctx, &download, &ticket.held, err);
+    int rc = read_snapshot(&restore, arena, err);
+
+    ret->is_skipped = rc == 0 && !ret->has_pull_failed && prefers_pull(&restore);
+    if (ret->is_skipped)
+        return cc_err_set(err, CC_UNSUPPORTED, "the registry sends less");
+    if (rc == 0)
+        rc = snapshots->peers.locate(snapshots->peers.ctx, restore.node, arena, &location, err);
+    if (rc == 0 && restore.guard.begin)
+        rc = restore.guard.begin(restore.guard.ctx, &download, &restore.ticket, err);
     if (rc == 0)
         rc = vk_gate_enter(&snapshots->peer_gate, namespace, err);
     if (rc != 0)
         return cc_err_wrap(err, "restore %s from a peer", vm_name), rc;
     *ret_tried = true;
-    rc = snapshots->peers.fetch(snapshots->peers.ctx, url, vm_name, &config, snapshots->staging_directory, arena,
-                                &directory, err);
+    rc = transfer(&restore, location, arena, &ret->directory, err);
     vk_gate_leave(&snapshots->peer_gate, namespace);
     if (rc != 0)
-        return cc_err_wrap(err, "restore %s from node %s", vm_name, node), rc;
-    *ret = (struct vk_peer_source){.directory = directory, .node = node, .record = record_of(&config, vm_name)};
+        return cc_err_wrap(err, "restore %s from node %s", vm_name, restore.node), rc;
+    ret->node = restore.node;
+    ret->record = record_of(&restore.config, vm_name);
     return 0;
 }
 

@@ -215,8 +215,6 @@ static void serve_prefetch(void *ctx, const struct cc_http_server_request *reque
 
     if (!is_allowed(server, request, response))
         return;
-    if (!request->client)
-        return answer(response, 403, "a prefetch needs TLS");
     cc_ignore(cc_parse_int64(query(request, "timeout-ms", &arena), 1, INT64_MAX, &prefetch.timeout_ms), "0 is refused");
     int rc = server->options.prefetch.serve(server->options.prefetch.ctx, &prefetch, &err);
 

@@ -17,7 +17,6 @@ struct vk_peers {
     struct vk_peer_accept *acceptor;
     struct vk_peer_server *server;
     int port;
-    bool allows_plaintext;
 };
 
 static CC_NO_YIELD bool is_node(void *ctx, const char *address) {
@@ -32,15 +31,9 @@ static CC_NO_YIELD bool trusts_key(void *ctx, const char *fingerprint) {
     return vk_peer_nodes_have_key(peers->nodes, fingerprint);
 }
 
-static CC_NO_YIELD bool allows_plaintext(void *ctx, const char *address) {
-    const struct vk_peers *peers = ctx;
-
-    return peers->allows_plaintext && vk_peer_nodes_have_keyless(peers->nodes, address);
-}
-
 /* Checked again for each request, because a connection can outlive its Node. */
 static CC_NO_YIELD bool allows_request(void *ctx, const struct cc_http_server_request *request) {
-    return request->client ? trusts_key(ctx, request->client->common_name) : allows_plaintext(ctx, request->peer);
+    return request->client && trusts_key(ctx, request->client->common_name);
 }
 
 int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, struct vk_peers **ret,
@@ -53,11 +46,10 @@ int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, s
         return cc_err_wrap(err, "generate the key for transfers between nodes"), rc;
     }
     peers->port = options->port;
-    peers->allows_plaintext = options->allows_plaintext;
     peers->nodes = vk_peer_nodes_new(loop, options->kube);
     peers->client = vk_peer_client_new(loop, cc_tls_pinned_pair(peers->tls));
-    peers->acceptor = vk_peer_accept_new(&(struct vk_peer_accept_options){
-        .tls = cc_tls_pinned_port(peers->tls), .is_node = is_node, .allows_plaintext = allows_plaintext, .ctx = peers});
+    peers->acceptor = vk_peer_accept_new(
+        &(struct vk_peer_accept_options){.tls = cc_tls_pinned_port(peers->tls), .is_node = is_node, .ctx = peers});
     struct vk_peer_server_options server = {
         .runtime = options->runtime,
         .store_directory = options->store_directory,
@@ -83,7 +75,6 @@ int vk_peers_listen(struct vk_peers *peers, const char *address, struct cc_err *
     return vk_peer_server_listen(peers->server, address, err);
 }
 
-/* The Node alone decides between TLS and plaintext, so nothing on the network can cause a downgrade. */
 static int address_request(const struct vk_peers *peers, const char *node_name, struct cc_arena *arena,
                            struct vk_peer_request *request, struct cc_err *err) {
     struct vk_peer_node node;
@@ -91,12 +82,8 @@ static int address_request(const struct vk_peers *peers, const char *node_name, 
 
     if (rc != 0)
         return rc;
-    if (!node.key && !peers->allows_plaintext)
-        return cc_err_set(err, CC_DENIED,
-                          "node %.64s publishes no peer key; upgrade it, or set VK_PEER_ALLOW_PLAINTEXT", node_name);
     request->server_key = node.key;
-    request->base_url = cc_arena_printf(arena, "%s://%s", node.key ? "https" : "http",
-                                        cc_url_host_port(node.address, peers->port, arena));
+    request->base_url = cc_arena_printf(arena, "https://%s", cc_url_host_port(node.address, peers->port, arena));
     return 0;
 }
 
@@ -107,10 +94,10 @@ static CC_NO_YIELD int locate(void *ctx, const char *node_name, struct cc_arena 
     return address_request(ctx, node_name, arena, &(struct vk_peer_request){0}, err);
 }
 
-static int fetch(void *ctx, const char *location, const char *vm_name, const struct cc_snapshot_config *config,
-                 const char *staging_root, struct cc_arena *arena, const char **ret_directory, struct cc_err *err) {
+static int fetch(void *ctx, const char *location, const struct vk_peer_fetch *wanted, struct cc_arena *arena,
+                 const char **ret_directory, struct cc_err *err) {
     const struct vk_peers *peers = ctx;
-    struct vk_peer_request request = {.vm_name = vm_name, .config = config, .staging_root = staging_root};
+    struct vk_peer_request request = {.fetch = *wanted};
     int rc = address_request(peers, location, arena, &request, err);
 
     return rc != 0 ? rc : vk_peer_client_restore(peers->client, &request, arena, ret_directory, err);
@@ -122,8 +109,6 @@ static int prefetch(void *ctx, const char *node_name, const struct vk_prefetch_r
     struct vk_peer_request peer = {0};
     int rc = address_request(peers, node_name, &arena, &peer, err);
 
-    if (rc == CC_DENIED || (rc == 0 && !peer.server_key))
-        return cc_err_set(err, CC_UNSUPPORTED, "it publishes no peer key; upgrade it");
     return rc != 0 ? rc : vk_peer_client_prefetch(peers->client, &peer, request, err);
 }
 

@@ -8,8 +8,8 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "kube/client.h"
-#include "oci/snapshot_config.h"
 #include "runtime/runtime.h"
+#include "snapshots/peer_fetch.h"
 #include "snapshots/prefetch_request.h"
 
 /* The port to other nodes; a simulated cluster has its own. */
@@ -18,8 +18,7 @@ struct vk_peer_port {
     CC_YIELDS int (*locate)(void *ctx, const char *node_name, struct cc_arena *arena, const char **ret_location,
                             struct cc_err *err);
     /* vk_peer_client_restore. */
-    CC_YIELDS int (*fetch)(void *ctx, const char *location, const char *vm_name,
-                           const struct cc_snapshot_config *config, const char *staging_root, struct cc_arena *arena,
+    CC_YIELDS int (*fetch)(void *ctx, const char *location, const struct vk_peer_fetch *wanted, struct cc_arena *arena,
                            const char **ret_directory, struct cc_err *err);
     void *ctx;
     /* vk_peer_client_prefetch; may be NULL. */
@@ -33,7 +32,6 @@ struct vk_peers_options {
     struct vk_runtime runtime;
     const char *store_directory;
     int port;                            /* of every peer */
-    bool allows_plaintext;               /* with nodes that publish no key, in both directions */
     struct vk_prefetch_handler prefetch; /* zeroed = such requests get 404 */
 };
 /* Generates this node's key, and watches the nodes from now on. Errors: those of cc_tls_pinned_new. */

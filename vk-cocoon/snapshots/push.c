@@ -1,12 +1,8 @@
 /* The push of a local snapshot, read back until it is durable, and the slots that pushes wait for. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "obs/log.h"
-#include "oci/reference.h"
 #include "oci/spool.h"
-#include "snapshots/incremental.h"
 #include "snapshots/snapshots_internal.h"
 
 #define READ_BACK_FIRST_PAUSE_MS 500
@@ -29,36 +25,13 @@ int vk_export_open(void *ctx, struct cc_reader *ret, struct cc_err *err) {
     return runtime->ops->snapshot_export(runtime->ctx, export->snapshot, &export->transfer, &export->archive, err);
 }
 
-static int finish_export(void *ctx, struct cc_err *err) {
-    struct vk_export *export = ctx;
-    const struct vk_runtime *runtime = &export->meter.snapshots->runtime;
-
-    return runtime->ops->transfer_finish(runtime->ctx, export->transfer, err);
-}
-
 int vk_export_close(void *ctx, int rc, struct cc_err *err) {
     struct vk_export *export = ctx;
     const struct vk_runtime *runtime = &export->meter.snapshots->runtime;
 
     if (rc == 0)
-        rc = finish_export(export, err);
+        rc = runtime->ops->transfer_finish(runtime->ctx, export->transfer, err);
     runtime->ops->transfer_free(runtime->ctx, export->transfer);
-    return rc;
-}
-
-/* Format v1 or v2. */
-static int push_whole(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options, void *ctx,
-                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
-    const char *vm_name = strcmp(options->tag, CC_TAG_HIBERNATE) == 0 ? options->repository : NULL;
-    struct vk_export export = {.snapshot = ((const struct vk_push_target *)ctx)->snapshot,
-                               .meter = vk_meter_begin(snapshots, vm_name, "uploading", true)};
-    struct cc_reader archive;
-    int rc = vk_export_open(&export, &archive, err);
-
-    if (rc != 0)
-        return rc;
-    rc = cc_snapshot_push(&snapshots->registry, options, &archive, finish_export, &export, ret, err);
-    snapshots->runtime.ops->transfer_free(snapshots->runtime.ctx, export.transfer);
     return rc;
 }
 
@@ -155,80 +128,4 @@ bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots) {
 
 struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
     return snapshots->progress;
-}
-
-int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
-                      const struct cc_push_fence *fence, struct cc_err *err) {
-    int rc = vk_snapshots_slot_acquire(snapshots, "", err);
-
-    if (rc != 0)
-        return cc_err_wrap(err, "push snapshot %s", vm_name), rc;
-    rc = vk_snapshots_push_in_slot(snapshots, vm_name, tag, base_image, fence, NULL, err);
-    vk_snapshots_slot_release(snapshots, "");
-    return rc;
-}
-
-int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
-                              const char *base_image, const struct cc_push_fence *fence,
-                              const struct cc_strmap *annotations, struct cc_err *err) {
-    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL, NULL, NULL};
-
-    return vk_snapshots_push_counted(snapshots, &target, err);
-}
-
-int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
-    int rc = vk_snapshots_push_as(snapshots, target, err);
-    bool is_counted = snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT && strcmp(target->tag, CC_TAG_HIBERNATE) == 0;
-
-    snapshots->progress.pushes += rc == 0 && !is_counted;
-    return rc;
-}
-
-/* A garbage collection may have taken a blob before the manifest named it, and a registry's cache hides that. */
-static int check_blobs(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
-                       struct cc_err *err) {
-    for (int64_t pause_ms = READ_BACK_FIRST_PAUSE_MS;; pause_ms *= 2) {
-        int rc = cc_snapshot_check_blobs(&snapshots->registry, options->repository, options->tag, err);
-
-        if (rc != CC_NOT_FOUND)
-            return rc;
-        if (pause_ms > READ_BACK_LONGEST_PAUSE_MS)
-            return cc_err_set(err, CC_PROTOCOL, "the tag is gone since it was read back");
-        rc = cc_sleep_ms(pause_ms, err); /* another replica has responded */
-        if (rc != 0)
-            return rc;
-    }
-}
-
-int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
-    struct vk_push_target source = *target;
-    const char *vm_name = target->vm_name, *tag = target->tag;
-    struct cc_snapshot_push_options options = {
-        .repository = vm_name,
-        .tag = tag,
-        .base_image = target->base_image,
-        .from_node = snapshots->node_name,
-        .spool_directory = snapshots->spool_directory,
-        .knobs = snapshots->knobs,
-        .fence = target->fence,
-        .annotations = target->annotations,
-    };
-    struct cc_snapshot_push_result result = {0};
-    char bytes[32];
-
-    if (!snapshots->has_registry)
-        return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
-    if (snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT)
-        return vk_snapshots_push_pages(snapshots, target, NULL, NULL, err);
-    int rc = vk_push_verified(snapshots, &options, push_whole, &source, target->before_repeat, &result, err);
-    if (rc == 0)
-        rc = check_blobs(snapshots, &options, err);
-    if (rc != 0)
-        return rc;
-    if (target->ret_digest)
-        snprintf(target->ret_digest, CC_DIGEST_BYTES, "%s", result.digest);
-    snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
-    cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
-                CC_KV("bytes", bytes));
-    return 0;
 }

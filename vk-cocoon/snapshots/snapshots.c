@@ -20,11 +20,8 @@
 
 int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *options, struct vk_snapshots **ret,
                      struct cc_err *err) {
-    struct cc_push_plan plan;
-    int rc = cc_push_plan_make(&options->knobs, &plan, err);
+    int rc = vk_spool_prepare(options->spool_directory, err);
 
-    if (rc == 0)
-        rc = vk_spool_prepare(options->spool_directory, err);
     if (rc != 0)
         return rc;
     /* Before any pod is served: a restore of the last life must not be taken for one of this (contract/05 13.3). */
@@ -45,12 +42,12 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->spool_directory = cc_xstrdup(options->spool_directory);
     snapshots->staging_directory = cc_xstrdup(cc_text_or(options->staging_directory, ""));
     snapshots->store_directory = options->store_directory ? cc_xstrdup(options->store_directory) : NULL;
-    snapshots->knobs = options->knobs;
+    snapshots->chunk_mib = options->chunk_mib;
+    snapshots->pull_concurrency = options->pull_concurrency;
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
-    snapshots->writes_v3 = options->writes_v3 || options->keys.mode == CC_ENCRYPTION_ENCRYPT;
     snapshots->base_check = options->base_check;
-    snapshots->checkpoints_read_daily = options->checkpoints_read_daily && options->base_check != CC_BASE_CHECK_SIZE;
+    snapshots->checkpoints_read_daily = options->checkpoints_read_daily;
     if (options->base_check == CC_BASE_CHECK_DEFERRED || snapshots->checkpoints_read_daily)
         snapshots->checked_packs = cc_checked_packs_new();
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
@@ -182,7 +179,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .repository = pull->repository,
         .tag = pull->tag,
         .spool_directory = pull->snapshots->spool_directory,
-        .concurrency = pull->snapshots->knobs.concurrency,
+        .concurrency = pull->snapshots->pull_concurrency,
         .budget_mib = pull->snapshots->pull_budget_mib,
         .gate = &pull->snapshots->pull_gate.slots,
         .share = vk_gate_share_ref(&pull->snapshots->pull_gate, pull->namespace),

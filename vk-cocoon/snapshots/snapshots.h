@@ -21,13 +21,13 @@ struct vk_snapshots_options {
     const char *spool_directory;        /* created 0700 and swept here (decision 70) */
     /* Of this node at once, the others wait (decision 58); 0 = the defaults below. */
     size_t pushes_at_once, pulls_at_once, peer_restores_at_once;
-    int64_t spare_push_bytes;       /* one more push may begin while the spool has so much space; 0 = never */
-    struct cc_transfer_knobs knobs; /* how snapshots are written; zeroed: v1 */
-    int64_t pull_budget_mib;        /* <= 0 = 2048 */
-    const char *staging_directory;  /* of peer restores, which are swept here; "" or NULL = none */
-    const char *store_directory;    /* the runtime's snapshots, for pushes of v3; NULL = they read the export */
-    struct vk_peer_port peers;      /* zeroed = none */
-    bool writes_v3;                 /* for hibernates (snapshots/incremental.h) */
+    int64_t spare_push_bytes;      /* one more push may begin while the spool has so much space; 0 = never */
+    int64_t chunk_mib;             /* the largest blob that a push uploads; 0 = no limit */
+    int64_t pull_concurrency;      /* chunks of a v2 snapshot that a pull fetches at once; <= 0 = 8 */
+    int64_t pull_budget_mib;       /* <= 0 = 2048 */
+    const char *staging_directory; /* of peer restores, which are swept here; "" or NULL = none */
+    const char *store_directory;   /* the runtime's snapshots, for pushes; NULL = they read the export */
+    struct vk_peer_port peers;     /* zeroed = none */
     enum cc_base_check base_check;
     bool checkpoints_read_daily; /* a checkpoint skips the packs that were intact within a day */
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
@@ -39,7 +39,6 @@ struct vk_snapshots_options {
 #define VK_PULLS_AT_ONCE 2 /* of v2 and v3 artifacts; those of plain v1 do not wait */
 #define VK_PEER_RESTORES_AT_ONCE 2
 #define VK_PACK_CACHE_MIB 4096
-/* INVALID also for knobs that no push could work with. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *options,
                                            struct vk_snapshots **ret, struct cc_err *err);
 CC_YIELDS void vk_snapshots_free(struct vk_snapshots *snapshots);
@@ -63,32 +62,20 @@ struct vk_push_target {
     const struct cc_push_fence *before_repeat;
 };
 
-/* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with
- * all blobs forced when the tag is not there (decision 42). Returns 0 only when the pushed tag has been seen at the
- * registry. fence: NULL = none. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
-                                            const char *base_image, const struct cc_push_fence *fence,
-                                            struct cc_err *err);
-/* The same in steps, for a caller that must hold one of the node's push slots before it saves. Namespaces take turns
- * (snapshots/gate.h); acquire fails with CANCELED or TIMEOUT only. annotations: further ones of the manifest; NULL =
- * none. */
+/* A push that saves a guest holds one of the node's push slots from before the save. Namespaces take turns
+ * (snapshots/gate.h); acquire fails with CANCELED or TIMEOUT only. */
 bool vk_snapshots_slot_try(struct vk_snapshots *snapshots, const char *namespace);
 CC_YIELDS CC_MUST_USE int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, const char *namespace,
                                                     struct cc_err *err);
 void vk_snapshots_slot_release(struct vk_snapshots *snapshots, const char *namespace);
-CC_YIELDS CC_MUST_USE int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name,
-                                                    const char *tag, const char *base_image,
-                                                    const struct cc_push_fence *fence,
-                                                    const struct cc_strmap *annotations, struct cc_err *err);
-/* The same with a target. Both count as progress of the push queue. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_push_target *target,
-                                                    struct cc_err *err);
-/* The same for a local snapshot of another name, and without a slot. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target,
-                                               struct cc_err *err);
+/* Uploads all pages of a local snapshot to repository <vm_name>, and reads the tag back. If the tag is not there, it
+ * uploads them once more (decision 42). Returns 0 only when the registry has named the pushed manifest. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_push(struct vk_snapshots *snapshots, const struct vk_push_target *target,
+                                            struct cc_err *err);
 /* Some push slot is held. */
 bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots);
-/* Totals of this process: pushes that succeeded, and bytes that all pushes have read from their exports and bases. */
+/* Totals of this process: pushes of :hibernate and :latest that succeeded, and bytes that all pushes have read from
+ * their exports and bases. */
 struct vk_push_progress {
     uint64_t pushes, bytes;
 };
@@ -124,15 +111,17 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_pull(struct vk_snapshots *snapshots, cons
                                             const char *repository, const char *tag, const char *local,
                                             bool skip_if_local, struct cc_err *err);
 
-/* The hibernated snapshot of the VM from the node that pushed it, checked against the tag: a directory to clone from,
- * with what the registry records of it. *ret_tried: a transfer was begun (it is counted). An error means: pull it
- * instead. UNSUPPORTED: there is no peer to ask. A peer sends whole files, so a v3 snapshot is left to the pull, with
- * UNSUPPORTED and ret->is_incremental, unless the caller has set that field because the pull has failed. */
+/* The hibernated snapshot of the VM from the node that pushed it, checked against the manifest: a directory to clone
+ * from, with what the registry records of it. *ret_tried: a transfer was begun (it is counted). An error means: pull it
+ * instead. UNSUPPORTED: there is no peer to ask, or it was skipped. DENIED: it is encrypted for another namespace. */
 struct vk_peer_source {
+    /* Set by the caller: */
+    const char *reference; /* the manifest to restore; NULL = :hibernate */
+    bool has_pull_failed;  /* so the peer is not skipped */
+    /* Results: */
+    bool is_skipped;                   /* a peer sends whole files, and this node has a draft or most of the packs */
     const char *directory, *node;      /* in the arena; the directory ends with vk_snapshots_drop_staged */
     struct vk_snapshot_record *record; /* the caller's */
-    bool is_incremental;
-    const char *reference; /* set by the caller: the manifest to restore; NULL = :hibernate */
 };
 CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace,
                                                     const char *vm_name, struct cc_arena *arena,

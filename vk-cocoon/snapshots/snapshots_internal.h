@@ -26,14 +26,12 @@ struct vk_snapshots {
     struct cc_key_source key_source;
     char *node_name, *spool_directory, *staging_directory;
     char *store_directory; /* NULL = none */
-    struct cc_transfer_knobs knobs;
-    int64_t pull_budget_mib;
+    int64_t chunk_mib, pull_concurrency, pull_budget_mib;
     struct vk_peer_port peers;
     struct vk_gate push_gate, pull_gate, peer_gate, prefetch_gate;
     struct vk_gate base_gate; /* one slot for each shared base */
     int64_t spare_push_bytes;
     struct vk_push_progress progress;
-    bool writes_v3;
     bool needs_small_packs; /* the registry or its proxy has refused an upload as too large */
     enum cc_base_check base_check;
     bool checkpoints_read_daily;

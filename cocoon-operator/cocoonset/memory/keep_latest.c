@@ -13,8 +13,8 @@
 #include "meta/pod_origin.h"
 #include "oci/kept_tags.h"
 #include "oci/media_types.h"
-#include "oci/pages.h"
 #include "oci/reference.h"
+#include "oci/snapshot.h"
 #include "oci/tombstone.h"
 #include "store/copies.h"
 #include "store/newest_pin.h"
@@ -22,10 +22,6 @@
 #include "store/tags.h"
 
 #define EVENT_CHECKPOINT_KEPT "CheckpointKept"
-
-/* Each chunk is spooled until it is sent. */
-#define CONVERTED_CHUNK_MIB 128
-#define CONVERTED_CHUNKS_AT_ONCE 2
 
 struct tagged {
     struct cc_manifest *parsed; /* NULL when absent or malformed */
@@ -132,42 +128,11 @@ static bool is_of_late_pod(const struct tagged *hibernate, const struct tagged *
            cc_succession_of(&hibernate->parsed->annotations, &latest->parsed->annotations) == CC_SUCCESSION_LATE_POD;
 }
 
-/* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
-CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const struct tagged *source,
-                             struct cc_err *err) {
-    struct op_cocoonset *controller = pass->controller;
-    struct cc_strmap annotations = {0};
-    struct cc_snapshot_push_result result;
-    const struct cc_snapshot_push_options options = {
-        .repository = vm_name,
-        .tag = CC_TAG_LATEST,
-        .spool_directory = controller->options.spool_directory,
-        .knobs = {.zstd_level = 1, .chunk_mib = CONVERTED_CHUNK_MIB, .concurrency = CONVERTED_CHUNKS_AT_ONCE},
-        .annotations = &annotations};
-    struct op_slot slot cc_cleanup(op_slot_release) = {0};
-    int rc = op_pass_begin_transfer(pass, &controller->conversions, &slot, err);
-    /* The wait may have been long, and a user may have removed the finalizer and created the set again. */
-    if (rc == 0)
-        rc = op_pass_confirm_set(pass, err);
-    if (rc != 0)
-        return rc;
-    cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
-    cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
-    cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
-    cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
-    cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->id.digest);
-    rc = cc_snapshot_convert(op_pass_registry(pass), source->id.digest, &options, &result, err);
-    if (rc == 0)
-        rc = op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
-    return rc != 0 ? rc : cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, result.digest, err);
-}
-
-/* A node repairs only :hibernate, so that tag stays until it is intact. A conversion reads all packs anyway. */
+/* A node repairs only :hibernate, so that tag stays until it is intact. */
 CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                struct cc_err *err) {
     struct op_stored borrowed = {.manifest = hibernate->parsed};
-    if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM) ||
-        cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+    if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM))
         return 0;
     return op_pass_read_back(pass, vm_name, NULL, &borrowed, err);
 }
@@ -232,11 +197,7 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     rc = is_damaged || is_in_doubt || may_be_newer(latest, deleted) || is_of_late_pod(hibernate, latest)
              ? keep_as_previous(pass, vm_name, latest, err)
              : 0;
-    if (rc != 0)
-        return rc;
-    return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)
-               ? convert(pass, vm_name, hibernate, err)
-               : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
+    return rc != 0 ? rc : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
 }
 
 /* A late write can arrive at any time, so the very manifest that is to be kept is judged. Where the record names no

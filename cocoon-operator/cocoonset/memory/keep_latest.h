@@ -8,12 +8,11 @@
 
 #define OP_CLOCK_MARGIN_MS 300000 /* by which the clocks of nodes and API server may differ */
 
-/* Puts the snapshot of `<vm_name>:hibernate` under `:latest`, and reads the tag back. That is the same manifest, or for
- * format v3 a conversion to v2, which takes as long as a download and an upload. Writes nothing when `:hibernate` is
- * absent or an incomplete copy, or when `:latest` has it already or is clearly a later save made for this deletion.
+/* Puts the manifest of `<vm_name>:hibernate` under `:latest`, and reads the tag back. Writes nothing when `:hibernate`
+ * is absent or an incomplete copy, or when `:latest` has it already or is clearly a later save made for this deletion.
  *
  * After 0, `:hibernate` may be deleted while it names *ret_digest, which is in the pass's arena; after an error it must
- * stay. CONFLICT: the set changed during the wait for a conversion. Idempotent. */
+ * stay. CONFLICT: the set changed while the snapshot was read back. Idempotent. */
 CC_YIELDS CC_MUST_USE int op_keep_as_latest(struct op_pass *pass, const char *vm_name, const char **ret_digest,
                                             struct cc_err *err);
 /* For the newest ready checkpoint of a VM whose pod has gone for good. Unless `:latest` or `:hibernate` is at least as

@@ -413,7 +413,7 @@ static CC_YIELDS int put_manifest_once(struct cc_registry_session *session, stru
         return 0;
     if (status == CC_REGISTRY_TOO_LARGE)
         what = cc_arena_printf(&session->arena,
-                               "%s of %zu bytes (too large: raise SNAPSHOT_CHUNK_SIZE_MIB for fewer layers)", what,
+                               "%s of %zu bytes (too large: raise the size limit of the registry or its proxy)", what,
                                fetch->body_bytes);
     struct cc_err refusal = {0};
     rc = cc_registry_status_error(session->registry, response, what, false, ret_temporary, &refusal);

@@ -335,7 +335,9 @@ static CC_YIELDS int publish(struct push *push, struct cc_err *err) {
 static CC_YIELDS int commit(struct push *push, struct cc_snapshot_push_result *ret, struct cc_err *err) {
     const struct cc_snapshot_draft *draft = &push->draft;
     if (push->table->pack_count > push->packs_max)
-        return cc_err_set(err, CC_LIMIT, "more than %u packs; unset SNAPSHOT_FORMAT for a guest of this size",
+        return cc_err_set(err, CC_LIMIT,
+                          "the guest needs more than %u packs, which exceeds the registry's layer limit; use a smaller "
+                          "guest or another registry",
                           push->packs_max);
     int rc = send_map(push, err);
     if (rc == 0)

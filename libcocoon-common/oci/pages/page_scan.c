@@ -29,7 +29,7 @@ struct cc_page_scan {
     int64_t partial; /* the page that is being put together after the last of the batch; -1 = none */
 };
 
-struct cc_page_scan *(cc_page_scan_new)(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx) {
+struct cc_page_scan *cc_page_scan_new(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx) {
     struct cc_page_scan *scan = CC_NEW(struct cc_page_scan);
     *scan = (struct cc_page_scan){.receiver = receiver, .ctx = ctx, .lane_count = cc_page_job_lanes(), .partial = -1};
     scan->lanes = cc_xcalloc(scan->lane_count, sizeof *scan->lanes);

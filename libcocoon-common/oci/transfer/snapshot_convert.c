@@ -77,17 +77,6 @@ static CC_YIELDS int close_pull(void *ctx, int rc, struct cc_err *err CC_UNUSED)
     return rc;
 }
 
-int cc_snapshot_convert(const struct cc_registry *registry, const char *reference,
-                        const struct cc_snapshot_push_options *options, struct cc_snapshot_push_result *ret,
-                        struct cc_err *err) {
-    struct conversion conversion = {
-        .registry = registry,
-        .pull = {.repository = options->repository, .tag = reference, .spool_directory = options->spool_directory}};
-    struct cc_reader archive;
-    int rc = open_pull(&conversion, &archive, err);
-    return rc ? rc : close_pull(&conversion, cc_snapshot_push(registry, options, &archive, NULL, NULL, ret, err), err);
-}
-
 int cc_pages_convert(const struct cc_registry *registry, const struct cc_snapshot_pull_options *source,
                      const struct cc_pages_push_options *options, struct cc_page_table *take_base,
                      struct cc_snapshot_push_result *ret, struct cc_err *err) {

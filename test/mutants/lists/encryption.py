@@ -11,6 +11,7 @@ MUTANTS = [
         "name": "encryption-skips-latest",
         "scenario": "v3-encrypted",
         "why": "the save for a pod's deletion is pushed in plain text",
-        "edits": [("vk-cocoon/snapshots/push.c", "if (snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT)", "if (!*tag)")],
+        "edits": [("vk-cocoon/snapshots/incremental.c", "CC_ENCRYPTION_ENCRYPT && push->content.snapshot;",
+                   "CC_ENCRYPTION_ENCRYPT && push->content.snapshot && !cc_text_equal(options->tag, CC_TAG_LATEST);")],
     },
 ]

@@ -13,6 +13,18 @@ MUTANTS = [
         "edits": [(OCI + "pages/page_diff.c", "memcmp(old_hash, batch->hashes[i], CC_SHA256_BYTES) != 0", "false")],
     },
     {
+        "name": "peer-not-verified",
+        "scenario": "v3-peer-damaged",
+        "why": "a guest resumes with memory that was damaged on the node that pushed it",
+        "edits": [("vk-cocoon/snapshots/peer_check.c", "memcmp(digest, paged->digest, sizeof digest) != 0", "false")],
+    },
+    {
+        "name": "peer-never-asked",
+        "scenario": "v3-peer",
+        "why": "every resume on another host downloads the guest from the registry",
+        "edits": [("vk-cocoon/snapshots/peer_check.c", "return cached >= missing;", "return true;")],
+    },
+    {
         "name": "base-not-read-back",
         "scenario": "v3-damaged",
         "why": "a snapshot refers to a damaged pack, and its VM is removed",
@@ -60,13 +72,6 @@ MUTANTS = [
         "edits": [(OP + "requests/deletion.c", "int rc = op_collect_base(&of, CC_TAG_BASE, err);", "int rc = 0;"), NO_SWEEP],
     },
     {
-        "name": "latest-stays-v3",
-        "scenario": "v3-delta",
-        "why": "older nodes and the Go implementation cannot clone what a deleted set has left",
-        "edits": [(OP + "memory/keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)\n               ?",
-                   "CC_ANNOTATION_FORMAT), vm_name)\n               ?")],
-    },
-    {
         "name": "base-of-a-deleted-set",
         "scenario": "v3-late-base",
         "why": "a node writes the base of the forks after the set has gone, and it stays for good",
@@ -98,11 +103,5 @@ MUTANTS = [
         "scenario": "v3-late-base-lost",
         "why": "only the journal on the lost host named that base",
         "edits": [NO_SWEEP],
-    },
-    {
-        "name": "v3-guest-for-any-node",
-        "scenario": "v3-drain",
-        "why": "a guest is given to a node that cannot read its snapshot",
-        "edits": [(OP + "act/create.c", "job->snapshot && job->snapshot->is_incremental;", "false;")],
     },
 ]

@@ -3,13 +3,6 @@ from edits import OP, VK
 
 MUTANTS = [
     {
-        "name": "whole-push-unchecked",
-        "scenario": "blobs-lost",
-        "why": "a VM is removed although the registry has lost the blobs of its snapshot",
-        "edits": [("vk-cocoon/snapshots/push.c", "rc = check_blobs(snapshots, &options, err);",
-                   "(void)check_blobs(snapshots, &options, err);")],
-    },
-    {
         "name": "clone-source-takes-the-vm-name",
         "scenario": "clone-beside-copy",
         "why": "a guest's local copy passes for the tag that a clone asks for",

@@ -183,7 +183,6 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
             .registry = bench->options.no_registry ? NULL : &bench->registry,
             .node_name = "n1",
             .spool_directory = bench->spool,
-            .writes_v3 = bench->options.writes_v3,
             .base_check = bench->options.check_journal.store ? CC_BASE_CHECK_DEFERRED : CC_BASE_CHECK_CONTENT,
             .keys = {bench->options.encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &bench->kube, "keys"},
             .peers = bench->options.peers},
@@ -408,7 +407,7 @@ const char *provider_bench_publish(struct provider_bench *bench, const char *rep
     snprintf(id, sizeof id, "%s",
              fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){
                                                      .name = repository, .image = image, .memory = memory, .nics = 1}));
-    ck_assert_msg(vk_snapshots_push(bench->snapshots, repository, tag, base_image, NULL, &err) == 0, "%s", err.msg);
+    ck_assert_msg(push_in_slot(bench->snapshots, repository, tag, base_image, &err) == 0, "%s", err.msg);
     if (!keep_local)
         provider_bench_drop_local(bench, repository);
     fake_host_log_clear(bench->host);

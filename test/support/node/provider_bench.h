@@ -18,6 +18,7 @@
 #include "support/node/fake_console.h"
 #include "support/node/fake_host.h"
 #include "support/node/fake_macos.h"
+#include "support/node/pushes.h"
 
 #define N "vk-ns-demo-0-505043"
 #define POD_ANNOTATIONS                                                                                                \
@@ -46,8 +47,7 @@ struct provider_bench_options {
     bool no_registry, allows_foreign_clones;
     bool macos, vnc;  /* the node has macOS guests, with VNC */
     bool has_console; /* of windows guests */
-    bool writes_v3;
-    bool encrypts; /* with keys in the namespace "keys" */
+    bool encrypts;    /* with keys in the namespace "keys" */
     size_t cached_snapshots_max;
     const char *cpu_class;
     const char *disk; /* a directory that stands for the snapshot store; NULL: local copies have no limit */

@@ -81,14 +81,12 @@ START_TEST(options__rest_has_the_defaults_of_the_table) {
     ck_assert(!options.registry_less);
     ck_assert_str_eq(options.registry_base.host, "registry.example.com");
     ck_assert_str_eq(options.registry_base.path, "team");
-    ck_assert_int_eq(options.zstd_level, 0);
     ck_assert_int_eq(options.chunk_size_mib, 0);
     ck_assert_int_eq(options.transfer_concurrency, 8);
     ck_assert_int_eq(options.pushes_at_once, 1); /* decision 58 */
     ck_assert(options.has_default_pushes);
     ck_assert_int_eq(options.pulls_at_once, 2);
     ck_assert_int_eq(options.peer_restores_at_once, 2);
-    ck_assert_int_eq(options.memory_budget_mib, 9216);
     ck_assert_int_eq(options.pull_budget_mib, 2048);
     ck_assert_str_eq(options.cocoon_binary, "/usr/local/bin/cocoon");
     ck_assert_str_eq(options.cocoon_macos_binary, "/usr/local/bin/cocoon-macos");
@@ -190,6 +188,10 @@ START_TEST(options__a_removed_variable_is_refused_by_name) {
         {"VK_GUEST_ISOLATE_NAMESPACES", "false"},
         {"VK_GUEST_PROTECT_HOST", "true"},
         {"VK_NFT_BIN", "nft"},
+        {"SNAPSHOT_FORMAT", "auto"},
+        {"SNAPSHOT_MEMORY_BUDGET_MIB", "9216"},
+        {"SNAPSHOT_ZSTD_LEVEL", "3"},
+        {"VK_PEER_ALLOW_PLAINTEXT", "true"},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
         char *text cc_cleanup(cc_free_p) = cc_xasprintf("%s has been removed", rows[i][0]);
@@ -230,10 +232,9 @@ START_TEST(options__registry_is_required_and_none_is_explicit) {
 END_TEST
 
 START_TEST(options__malformed_numbers_are_fatal_with_their_range) {
-    static const char *const names[] = {"SNAPSHOT_ZSTD_LEVEL",           "SNAPSHOT_CHUNK_SIZE_MIB",
-                                        "SNAPSHOT_TRANSFER_CONCURRENCY", "SNAPSHOT_MEMORY_BUDGET_MIB",
-                                        "SNAPSHOT_PULL_BUDGET_MIB",      "SNAPSHOT_PUSH_CONCURRENCY",
-                                        "SNAPSHOT_PULL_CONCURRENCY",     "SNAPSHOT_PEER_CONCURRENCY"};
+    static const char *const names[] = {"SNAPSHOT_CHUNK_SIZE_MIB",   "SNAPSHOT_TRANSFER_CONCURRENCY",
+                                        "SNAPSHOT_PULL_BUDGET_MIB",  "SNAPSHOT_PUSH_CONCURRENCY",
+                                        "SNAPSHOT_PULL_CONCURRENCY", "SNAPSHOT_PEER_CONCURRENCY"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
         expect_rest_error(VARIABLES("OCI_REGISTRY", "none", names[i], "many"), names[i]);
         expect_rest_error(VARIABLES("OCI_REGISTRY", "none", names[i], "-1"), "from 0 to ");
@@ -242,45 +243,39 @@ START_TEST(options__malformed_numbers_are_fatal_with_their_range) {
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "VK_NODE_CPU", "-2"), "VK_NODE_CPU=\"-2\"");
     struct vk_options options;
     struct cc_err err;
-    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_TRANSFER_CONCURRENCY", "0",
-                                         "SNAPSHOT_ZSTD_LEVEL", "3", "SNAPSHOT_PUSH_CONCURRENCY", "3",
-                                         "SNAPSHOT_PULL_CONCURRENCY", "0", "SNAPSHOT_PEER_CONCURRENCY", "64"),
-                               &options, &err),
-                     CC_OK);
+    ck_assert_int_eq(
+        read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_TRANSFER_CONCURRENCY", "0", "SNAPSHOT_PUSH_CONCURRENCY",
+                            "3", "SNAPSHOT_PULL_CONCURRENCY", "0", "SNAPSHOT_PEER_CONCURRENCY", "64"),
+                  &options, &err),
+        CC_OK);
     ck_assert_int_eq(options.pushes_at_once, 3);
     ck_assert(!options.has_default_pushes);
     ck_assert_int_eq(options.pulls_at_once, 2);
     ck_assert_int_eq(options.peer_restores_at_once, 64);
     ck_assert_int_eq(options.transfer_concurrency, 8);
-    ck_assert_int_eq(options.zstd_level, 3);
     vk_options_done(&options);
 }
 END_TEST
 
-START_TEST(options__incremental_snapshots_are_off_and_check_content_by_default) {
+START_TEST(options__the_read_back_of_a_base_is_deferred_by_default) {
     struct vk_options options;
     struct cc_err err;
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
-    ck_assert(!options.writes_v3 && options.base_check == CC_BASE_CHECK_CONTENT && options.cache_mib == 4096);
+    ck_assert(options.base_check == CC_BASE_CHECK_DEFERRED && options.cache_mib == 4096);
     ck_assert_int_eq(options.cache_free_percent, 20);
     ck_assert(!options.checkpoints_read_daily);
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_CHECKPOINT_READ_BACK", "never"),
                       "must be always or daily");
     vk_options_done(&options);
-    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "V3", "SNAPSHOT_BASE_CHECK", "size",
-                                         "SNAPSHOT_CACHE_MIB", "0"),
-                               &options, &err),
-                     CC_OK);
-    ck_assert(options.writes_v3 && options.base_check == CC_BASE_CHECK_SIZE && options.cache_mib == 0);
+    ck_assert_int_eq(
+        read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "Content", "SNAPSHOT_CACHE_MIB", "0"),
+                  &options, &err),
+        CC_OK);
+    ck_assert(options.base_check == CC_BASE_CHECK_CONTENT && options.cache_mib == 0);
     vk_options_done(&options);
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "v4"), "must be auto or v3");
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "off"),
-                      "must be content, deferred or size");
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "size"), "must be deferred or content");
     expect_rest_error(VARIABLES("OCI_REGISTRY", "r.example", "SNAPSHOT_ENCRYPTION", "true"), "must be Off, Encrypt or");
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_ENCRYPTION", "Encrypt"), "needs a registry");
-    expect_rest_error(
-        VARIABLES("OCI_REGISTRY", "r.example", "SNAPSHOT_ENCRYPTION", "Encrypt", "VK_PEER_ALLOW_PLAINTEXT", "true"),
-        "excludes");
 }
 END_TEST
 
@@ -360,7 +355,7 @@ int main(void) {
     tcase_add_test(tests, options__reserve_percent_is_a_whole_number_from_0_to_100);
     tcase_add_test(tests, options__registry_is_required_and_none_is_explicit);
     tcase_add_test(tests, options__malformed_numbers_are_fatal_with_their_range);
-    tcase_add_test(tests, options__incremental_snapshots_are_off_and_check_content_by_default);
+    tcase_add_test(tests, options__the_read_back_of_a_base_is_deferred_by_default);
     tcase_add_test(tests, options__staging_is_not_where_the_guests_are);
     tcase_add_test(tests, options__booleans_and_the_control_socket);
     tcase_add_test(tests, options__host_node_shutdown_and_owner_check);

@@ -21,7 +21,6 @@
 #include "snapshots/staging.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
-#include "support/raw_http.h"
 
 #define MEMORY_BYTES ((size_t)3 * 1024 * 1024 + 17)
 #define PLAN "/v1/snapshot-plan?name=vm"
@@ -55,14 +54,13 @@ static bool allows_any_request(void *ctx CC_UNUSED, const struct cc_http_server_
     return true;
 }
 
-static void put_node(const char *name, const char *address, const char *key, const char *version) {
-    fake_kube_put_text(
-        scene.fake,
-        cc_arena_printf(&scene.arena,
-                        "{'apiVersion':'v1','kind':'Node','metadata':{'name':'%s','labels':{'%s':''},"
-                        "'annotations':{'%s':'%s','%s':'new'}},'status':{'nodeInfo':{'kubeletVersion':'%s'},"
-                        "'addresses':[{'type':'InternalIP','address':'%s'}]}}",
-                        name, CC_KEY_NODE_ROLE, CC_KEY_PEER_KEY, key, CC_KEY_PEER_KEY_AGENT, version, address));
+static void put_node(const char *name, const char *address, const char *key) {
+    fake_kube_put_text(scene.fake,
+                       cc_arena_printf(&scene.arena,
+                                       "{'apiVersion':'v1','kind':'Node','metadata':{'name':'%s','labels':{'%s':''},"
+                                       "'annotations':{'%s':'%s'}},'status':{"
+                                       "'addresses':[{'type':'InternalIP','address':'%s'}]}}",
+                                       name, CC_KEY_NODE_ROLE, CC_KEY_PEER_KEY, key, address));
 }
 
 /* A watch delivers in order, so an agent that knows a new Node has seen every change before it. */
@@ -70,14 +68,14 @@ static void await_watches(void) {
     const char *marker = cc_arena_printf(&scene.arena, "marker-%d", scene.markers++), *location;
     struct vk_peers *agents[] = {scene.source, scene.target};
 
-    put_node(marker, "127.0.0.9", "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=", "new");
+    put_node(marker, "127.0.0.9", "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=");
     for (size_t i = 0; i < CC_ARRAY_LENGTH(agents); i++)
         while (agents[i] && vk_peers_port(agents[i]).locate(agents[i], marker, &scene.arena, &location, NULL) != 0)
             ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
 }
 
-static void publish(const char *name, const char *key, const char *version) {
-    put_node(name, LOCAL, key, version);
+static void publish(const char *name, const char *key) {
+    put_node(name, LOCAL, key);
     await_watches();
 }
 
@@ -93,7 +91,7 @@ static struct vk_peer_server *open_server(struct cc_http_security security) {
     return server;
 }
 
-static void open_scene(bool allows_plaintext) {
+static void open_scene(void) {
     scene.folder = mkdtemp(cc_arena_strdup(&scene.arena, "/tmp/vk-peer-auth-XXXXXX"));
     ck_assert_int_eq(mkdir(cc_arena_printf(&scene.arena, "%s/ID", scene.folder), 0700), 0);
     scene.memory = CC_ARENA_ARRAY(&scene.arena, char, MEMORY_BYTES);
@@ -106,18 +104,15 @@ static void open_scene(bool allows_plaintext) {
 
     struct vk_peer_server *placeholder = open_server((struct cc_http_security){0});
     scene.port = vk_peer_server_port(placeholder);
-    struct vk_peers_options options = {.kube = &scene.kube,
-                                       .runtime = {&runtime_ops, NULL},
-                                       .store_directory = scene.folder,
-                                       .port = scene.port,
-                                       .allows_plaintext = allows_plaintext};
+    struct vk_peers_options options = {
+        .kube = &scene.kube, .runtime = {&runtime_ops, NULL}, .store_directory = scene.folder, .port = scene.port};
     ck_assert_int_eq(vk_peers_new(cc_loop_current(), &options, &scene.source, NULL), 0);
     ck_assert_int_eq(vk_peers_new(cc_loop_current(), &options, &scene.target, NULL), 0);
     ck_assert_int_eq(cc_tls_pinned_new(trusts_any_key, NULL, &scene.stranger, NULL), 0);
     vk_peer_server_free(placeholder);
     ck_assert_int_eq(vk_peers_listen(scene.source, cc_arena_printf(&scene.arena, LOCAL ":%d", scene.port), NULL), 0);
-    publish("source", vk_peers_key(scene.source), "new");
-    publish("target", vk_peers_key(scene.target), "new");
+    publish("source", vk_peers_key(scene.source));
+    publish("target", vk_peers_key(scene.target));
 }
 
 static void close_scene(void) {
@@ -136,13 +131,14 @@ static bool transfers(void) {
     struct vk_peer_port port = vk_peers_port(scene.target);
     struct cc_snapshot_config config;
     struct cc_buf received cc_cleanup(cc_buf_done);
+    const struct vk_peer_fetch wanted = {.vm_name = "vm", .config = &config, .staging_root = scene.folder};
     const char *location, *directory;
     int plans = scene.plans;
 
     cc_buf_init(&received, 2 * MEMORY_BYTES);
     ck_assert_int_eq(cc_snapshot_config_parse(blob, strlen(blob), &scene.arena, &config, NULL), 0);
     if (port.locate(port.ctx, "source", &scene.arena, &location, &scene.err) != 0 ||
-        port.fetch(port.ctx, location, "vm", &config, scene.folder, &scene.arena, &directory, &scene.err) != 0) {
+        port.fetch(port.ctx, location, &wanted, &scene.arena, &directory, &scene.err) != 0) {
         ck_assert_msg(scene.plans == plans && scene.err.code != CC_TIMEOUT, "%s", scene.err.msg);
         return false;
     }
@@ -167,67 +163,6 @@ static int tls_status(struct cc_http_client *client) {
     return cc_http_open(client, &request, &response, NULL) == 0 ? cc_http_status(response) : 0;
 }
 
-static int plaintext_status(void) {
-    char *response = cc_raw_exchange(scene.port, "GET " PLAN " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    int status = cc_raw_status(response);
-
-    free(response);
-    return status;
-}
-
-static void client_needs_a_published_key(bool allows_plaintext CC_UNUSED) {
-    struct cc_http_client *anonymous = new_client(&(struct cc_tls_pair){0});
-    struct cc_http_client *stranger = new_client(cc_tls_pinned_pair(scene.stranger));
-
-    ck_assert_msg(transfers(), "%s", scene.err.msg);
-    ck_assert_int_eq(plaintext_status(), 403);
-    ck_assert_int_eq(tls_status(anonymous), 0);
-    ck_assert_int_eq(tls_status(stranger), 0);
-    publish("target", cc_tls_pinned_fingerprint(scene.stranger), "new");
-    ck_assert(!transfers());
-    ck_assert_int_eq(tls_status(stranger), 200);
-    /* The connection is still open when its Node goes. */
-    ck_assert(fake_kube_drop(scene.fake, "nodes", "", "target"));
-    await_watches();
-    ck_assert_int_eq(tls_status(stranger), 403);
-    cc_http_client_free(anonymous);
-    cc_http_client_free(stranger);
-}
-
-static void server_needs_the_key_of_its_own_node(bool allows_plaintext CC_UNUSED) {
-    const char *key = cc_tls_pinned_fingerprint(scene.stranger);
-
-    vk_peers_free(cc_take(scene.source));
-    struct vk_peer_server *server = open_server(cc_tls_pinned_port(scene.stranger));
-    publish("third", key, "new");
-    ck_assert(!transfers());
-    /* libcurl would read this as a list. */
-    publish("source", cc_arena_printf(&scene.arena, "x;sha256//%s", key), "new");
-    ck_assert(!transfers());
-    ck_assert_ptr_nonnull(strstr(scene.err.msg, CC_KEY_PEER_KEY));
-    publish("source", key, "new");
-    ck_assert_msg(transfers(), "%s", scene.err.msg);
-    vk_peer_server_free(server);
-}
-
-static void older_client_needs_the_switch(bool allows_plaintext) {
-    publish("target", "", "old");
-    ck_assert_int_eq(plaintext_status(), allows_plaintext ? 200 : 403);
-    put_node("target", "127.0.0.2", "", "old");
-    await_watches();
-    ck_assert_int_eq(plaintext_status(), 403);
-}
-
-/* A rollback leaves the annotation on the Node. */
-static void older_server_needs_the_switch(bool allows_plaintext) {
-    publish("source", vk_peers_key(scene.source), "old");
-    vk_peers_free(cc_take(scene.source));
-    struct vk_peer_server *server = open_server((struct cc_http_security){0});
-    ck_assert(transfers() == allows_plaintext);
-    ck_assert(allows_plaintext || strstr(scene.err.msg, "VK_PEER_ALLOW_PLAINTEXT"));
-    vk_peer_server_free(server);
-}
-
 static int connect_from(const char *source) {
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr = {inet_addr(source)}};
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr = {inet_addr(LOCAL)}, .sin_port = htons(scene.port)};
@@ -239,13 +174,71 @@ static int connect_from(const char *source) {
     return fd;
 }
 
+/* The server closes the connection, or resets it because of the unread request. */
+static bool responds_to_plain_http(void) {
+    static const char request[] = "GET " PLAN " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    int fd = connect_from(LOCAL);
+    char byte;
+
+    ck_assert_int_eq(send(fd, request, sizeof request - 1, MSG_NOSIGNAL), sizeof request - 1);
+    ck_assert_int_eq(cc_io_wait(fd, CC_IO_READ, NULL), 0);
+    bool responds = recv(fd, &byte, 1, MSG_DONTWAIT) > 0;
+
+    close(fd);
+    return responds;
+}
+
+static void client_needs_a_published_key(void) {
+    struct cc_http_client *anonymous = new_client(&(struct cc_tls_pair){0});
+    struct cc_http_client *stranger = new_client(cc_tls_pinned_pair(scene.stranger));
+
+    ck_assert_msg(transfers(), "%s", scene.err.msg);
+    ck_assert(!responds_to_plain_http());
+    ck_assert_int_eq(tls_status(anonymous), 0);
+    ck_assert_int_eq(tls_status(stranger), 0);
+    publish("target", cc_tls_pinned_fingerprint(scene.stranger));
+    ck_assert(!transfers());
+    ck_assert_int_eq(tls_status(stranger), 200);
+    /* The connection is still open when its Node goes. */
+    ck_assert(fake_kube_drop(scene.fake, "nodes", "", "target"));
+    await_watches();
+    ck_assert_int_eq(tls_status(stranger), 403);
+    cc_http_client_free(anonymous);
+    cc_http_client_free(stranger);
+}
+
+static void server_needs_the_key_of_its_own_node(void) {
+    const char *key = cc_tls_pinned_fingerprint(scene.stranger);
+
+    vk_peers_free(cc_take(scene.source));
+    struct vk_peer_server *server = open_server(cc_tls_pinned_port(scene.stranger));
+    publish("third", key);
+    ck_assert(!transfers());
+    /* libcurl would read this as a list. */
+    publish("source", cc_arena_printf(&scene.arena, "x;sha256//%s", key));
+    ck_assert(!transfers());
+    ck_assert_ptr_nonnull(strstr(scene.err.msg, CC_KEY_PEER_KEY));
+    publish("source", key);
+    ck_assert_msg(transfers(), "%s", scene.err.msg);
+    vk_peer_server_free(server);
+}
+
+static void node_without_a_key_is_not_asked(void) {
+    publish("source", "");
+    vk_peers_free(cc_take(scene.source));
+    struct vk_peer_server *server = open_server((struct cc_http_security){0});
+    ck_assert(!transfers());
+    ck_assert_ptr_nonnull(strstr(scene.err.msg, CC_KEY_PEER_KEY));
+    vk_peer_server_free(server);
+}
+
 static bool is_open(int fd) {
     char byte;
 
     return recv(fd, &byte, 1, MSG_DONTWAIT) != 0;
 }
 
-static void idle_connections_lock_no_node_out(bool allows_plaintext CC_UNUSED) {
+static void idle_connections_lock_no_node_out(void) {
     int idle[VK_PEER_PENDING_MAX + 8], other_node = connect_from("127.0.0.9"), no_node = connect_from("127.0.0.8");
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(idle); i++)
@@ -264,28 +257,18 @@ static void idle_connections_lock_no_node_out(bool allows_plaintext CC_UNUSED) {
     close(no_node);
 }
 
-static struct peer_case {
-    void (*run)(bool allows_plaintext);
-    bool allows_plaintext;
-} cases[] = {
-    {client_needs_a_published_key, false},         {client_needs_a_published_key, true},
-    {server_needs_the_key_of_its_own_node, false}, {server_needs_the_key_of_its_own_node, true},
-    {older_client_needs_the_switch, false},        {older_client_needs_the_switch, true},
-    {older_server_needs_the_switch, false},        {older_server_needs_the_switch, true},
-    {idle_connections_lock_no_node_out, false},
-};
+static void (*const cases[])(void) = {client_needs_a_published_key, server_needs_the_key_of_its_own_node,
+                                      node_without_a_key_is_not_asked, idle_connections_lock_no_node_out};
 
 static void run_case(void *arg) {
-    const struct peer_case *chosen = arg;
-
-    open_scene(chosen->allows_plaintext);
-    chosen->run(chosen->allows_plaintext);
+    open_scene();
+    cases[*(const int *)arg]();
     close_scene();
 }
 
 START_TEST(peer_auth__cases) {
     cc_signal_setup();
-    cc_test_run(run_case, &cases[_i]);
+    cc_test_run(run_case, &_i);
 }
 END_TEST
 

@@ -533,10 +533,9 @@ static void crash_in_an_import(struct provider_bench *bench) {
 
 static const struct {
     void (*body)(struct provider_bench *bench);
-    bool is_v1, encrypts;
+    bool encrypts;
 } cases[] = {
     {.body = forks_clone_the_capture},
-    {.body = forks_clone_the_capture, .is_v1 = true},
     {.body = forks_clone_the_capture, .encrypts = true},
     {.body = each_fork_gets_its_own_snapshot},
     {.body = forks_share_one_import},
@@ -566,9 +565,9 @@ static const struct {
     {.body = capture_for_forks_leaves_the_whole_reserve},
 };
 
-static void run(void (*body)(struct provider_bench *bench), bool is_v1, bool encrypts) {
+static void run(void (*body)(struct provider_bench *bench), bool encrypts) {
     const struct provider_bench_options options = {
-        .writes_v3 = !is_v1, .encrypts = encrypts, .cached_snapshots_max = 2, .disk_space.ops = &disk_ops};
+        .encrypts = encrypts, .cached_snapshots_max = 2, .disk_space.ops = &disk_ops};
 
     free_bytes = 50 * GIB;
     guest_disk_bytes = 0;
@@ -580,14 +579,14 @@ static void run(void (*body)(struct provider_bench *bench), bool is_v1, bool enc
 }
 
 START_TEST(cache__holds) {
-    run(cases[_i].body, cases[_i].is_v1, cases[_i].encrypts);
+    run(cases[_i].body, cases[_i].encrypts);
 }
 END_TEST
 
 START_TEST(cache__survives_a_crash_at_each_call) {
     die_after = _i % 2 == 1;
     for (die_at = 1, has_died = true; has_died; die_at++)
-        run(_i < 2 ? crash_in_a_capture : crash_in_an_import, false, false);
+        run(_i < 2 ? crash_in_a_capture : crash_in_an_import, false);
     ck_assert_uint_gt(die_at, 10);
 }
 END_TEST

@@ -154,8 +154,7 @@ static void guest_keeps_running(struct provider_bench *bench) {
     ck_assert_str_eq(result(bench), TAG);
     ck_assert_str_eq(provider_bench_tag_annotation(bench, N, TAG, CC_ANNOTATION_KEPT_AS), TAG);
     ck_assert_str_eq(provider_bench_tag_annotation(bench, N, TAG, CC_ANNOTATION_OWNER_NAMESPACE), "ns");
-    ck_assert_str_eq(provider_bench_tag_annotation(bench, N, TAG, CC_ANNOTATION_FORMAT),
-                     bench->options.writes_v3 ? "v3" : "");
+    ck_assert_str_eq(provider_bench_tag_annotation(bench, N, TAG, CC_ANNOTATION_FORMAT), "v3");
     ck_assert_ptr_null(tagged(bench, "hibernate"));
     ck_assert_uint_eq(provider_bench_tag_memory(bench, TAG), 77);
     ck_assert_double_eq(counted(bench, "snapshot", "ok"), 1);
@@ -511,12 +510,7 @@ static const struct {
     {.body = capture_under_way_is_not_collected},
     {.body = another_namespace_cannot_clone_a_capture},
     {request_without_a_registry_is_ignored, {.no_registry = true}},
-    {late_bases_are_deleted, {.writes_v3 = true}},
-    {guest_keeps_running, {.writes_v3 = true}},
-    {hibernate_tag_and_local_copy_are_untouched, {.writes_v3 = true}},
-    {withdrawal_that_the_watch_missed_writes_no_manifest, {.writes_v3 = true}},
-    {hibernate_of_the_same_pod_interrupts, {.writes_v3 = true}},
-    {rollback_wins_over_the_later_local_copy, {.writes_v3 = true}},
+    {.body = late_bases_are_deleted},
 };
 
 START_TEST(capture__holds) {

@@ -423,8 +423,7 @@ static void run_current(struct provider_bench *started) {
 }
 
 static void run(void (*body)(void), bool encrypts) {
-    const struct provider_bench_options options = {.writes_v3 = true,
-                                                   .encrypts = encrypts,
+    const struct provider_bench_options options = {.encrypts = encrypts,
                                                    .cached_snapshots_max = 2,
                                                    .tag_journal = {load_journal, store_journal, &tag_writes},
                                                    .check_journal = {load_journal, store_journal, &checks}};

@@ -199,7 +199,7 @@ static void undescribed_save_is_not_taken_for_an_import(struct provider_bench *b
                                &(struct fake_snapshot_spec){
                                    .name = N, .memory = 11 + i, .created_unix_s = cc_now_wall().ns / CC_NS_PER_S});
         if (i < CC_ARRAY_LENGTH(tags))
-            ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, tags[i], "", NULL, NULL), 0);
+            ck_assert_int_eq(push_in_slot(bench->snapshots, N, tags[i], "", NULL), 0);
     }
     request(bench, false);
     ck_assert(!fake_host_has_vm(bench->host, N));
@@ -434,7 +434,7 @@ START_TEST(commit__holds) {
 END_TEST
 
 START_TEST(commit__repeated_v3_push) {
-    provider_bench_run(&(struct provider_bench_options){.writes_v3 = true}, repeated_push_has_the_next_epoch);
+    provider_bench_run(&(struct provider_bench_options){0}, repeated_push_has_the_next_epoch);
 }
 END_TEST
 

@@ -418,7 +418,7 @@ static void reclaims_by_the_tag(struct provider_bench *bench) {
     ck_assert(!has(bench, N) && !has(bench, "fork-" N)); /* the tag names another */
 
     add(bench, N, OLD);
-    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, N, "latest", NULL, NULL, NULL, NULL), 0);
+    ck_assert_int_eq(push_annotated(bench->snapshots, N, "latest", NULL, NULL, NULL), 0);
     fake_kube_put_pod(
         bench->server, "ns", "user", "n1", NULL,
         "vm.cocoonstack.io/name=vk-user,cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/image=" N);

@@ -330,8 +330,8 @@ static const struct {
 };
 
 START_TEST(fork_captures__hold) {
-    const struct provider_bench_options options = {
-        .writes_v3 = true, .encrypts = cases[_i].encrypts, .capture_journal = {load_journal, store_journal, NULL}};
+    const struct provider_bench_options options = {.encrypts = cases[_i].encrypts,
+                                                   .capture_journal = {load_journal, store_journal, NULL}};
 
     is_disk_full = false;
     provider_bench_run(&options, cases[_i].body);

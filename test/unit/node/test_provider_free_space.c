@@ -349,11 +349,8 @@ START_TEST(free_space__stories) {
     disk = (struct vk_guest_disk){.memory_bytes = 200 * MIB};
     is_of_cli = false;
     neighbour_id = "";
-    provider_bench_run(
-        &(struct provider_bench_options){.disk_space = {&ops, NULL},
-                                         .has_disk_pressure = &has_pressure,
-                                         .writes_v3 = STORIES[_i] == push_counts_the_bases_that_it_uploads},
-        STORIES[_i]);
+    provider_bench_run(&(struct provider_bench_options){.disk_space = {&ops, NULL}, .has_disk_pressure = &has_pressure},
+                       STORIES[_i]);
 }
 END_TEST
 

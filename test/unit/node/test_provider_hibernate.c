@@ -1124,14 +1124,12 @@ static int peer_locate(void *ctx, const char *node, struct cc_arena *arena, cons
 
 static struct fake_host *peer_host; /* whose clone finds the directory */
 
-static int peer_fetch(void *ctx, const char *url, const char *vm_name, const struct cc_snapshot_config *config,
-                      const char *staging_root, struct cc_arena *arena, const char **ret_directory,
-                      struct cc_err *err) {
+static int peer_fetch(void *ctx, const char *url, const struct vk_peer_fetch *wanted, struct cc_arena *arena,
+                      const char **ret_directory, struct cc_err *err) {
     struct peer *peer = ctx;
-    (void)staging_root;
     ck_assert_str_eq(url, "http://10.0.0.2:12501");
-    ck_assert_str_eq(vm_name, N);
-    ck_assert_str_eq(config->snapshot_id, "PEERID");
+    ck_assert_str_eq(wanted->vm_name, N);
+    ck_assert_str_eq(wanted->config->snapshot_id, "PEERID");
     peer->fetched++;
     if (peer->is_down)
         return cc_err_set(err, CC_UNAVAILABLE, "connection refused");
@@ -1347,7 +1345,7 @@ static void cut_off_remove(struct provider_bench *bench) {
     make(bench, RUN_POD);
     struct vk_runtime runtime = fake_host_runtime(bench->host);
     ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, N, fake_host_vm_id(bench->host, N), "", NULL), 0);
-    ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, "hibernate", "r/y:1", NULL, NULL), 0);
+    ck_assert_int_eq(push_in_slot(bench->snapshots, N, "hibernate", "r/y:1", NULL), 0);
     provider_bench_annotate(bench, "demo-0", SLEEP);
     provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);
     provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernating");

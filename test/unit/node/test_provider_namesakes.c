@@ -182,8 +182,7 @@ static void golden_snapshots_go_by_name(struct provider_bench *bench) {
 
     cc_snapshot_owner_apply(&owner, &annotations, &arena);
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = "golden", .memory = 5, .nics = 1});
-    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, "golden", "latest", NULL, NULL, &annotations, NULL),
-                     0);
+    ck_assert_int_eq(push_annotated(bench->snapshots, "golden", "latest", NULL, &annotations, NULL), 0);
     provider_bench_drop_local(bench, "golden");
     put_namespace(bench, "ns", "new", "");
     ck_assert_int_eq(create(bench, "clone", CLONE("golden") "," CC_KEY_FORCE_PULL "=true" NEW), 0);

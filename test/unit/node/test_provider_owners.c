@@ -33,7 +33,7 @@ static void push_for(struct provider_bench *bench, const char *repository, const
     cc_snapshot_owner_apply(&owner, &annotations, &arena);
     provider_bench_drop_local(bench, repository);
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = repository, .memory = 5, .nics = 1});
-    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, repository, tag, NULL, NULL, &annotations, NULL), 0);
+    ck_assert_int_eq(push_annotated(bench->snapshots, repository, tag, NULL, &annotations, NULL), 0);
     provider_bench_drop_local(bench, repository);
 }
 

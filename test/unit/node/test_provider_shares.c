@@ -208,9 +208,8 @@ START_TEST(shares__hold) {
 
     ck_assert_ptr_nonnull(mkdtemp(disk));
     chosen = (size_t)_i;
-    provider_bench_run(
-        &(struct provider_bench_options){.writes_v3 = true, .disk = disk, .copy_limit_bytes = COPY_BYTES * 5 / 4},
-        run_and_clean);
+    provider_bench_run(&(struct provider_bench_options){.disk = disk, .copy_limit_bytes = COPY_BYTES * 5 / 4},
+                       run_and_clean);
     cc_arena_done(&arena);
 }
 END_TEST

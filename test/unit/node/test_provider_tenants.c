@@ -252,7 +252,7 @@ static void copied_guest_keeps_its_owner(struct provider_bench *bench) {
 
     cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = "other"}, &owner, &arena);
     ck_assert_int_eq(runtime->ops->snapshot_save(runtime->ctx, repository, id, "vk-cocoon x", NULL), 0);
-    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, repository, tag, NULL, NULL, &owner, NULL), 0);
+    ck_assert_int_eq(push_annotated(bench->snapshots, repository, tag, NULL, &owner, NULL), 0);
     provider_bench_drop_local(bench, repository);
     ck_assert_int_eq(create(bench, "ns", "demo-0", pod), CC_DENIED);
     ck_assert_int_eq(create(bench, "other", "c", TEXT("%s," CC_KEY_VM_NAME "=vk-other-c", pod)), 0);
@@ -279,7 +279,7 @@ static void local_copy_belongs_to_the_owner_of_its_tag(struct provider_bench *be
     for (int is_own = 0; is_own <= 1; is_own++) {
         cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = is_own ? "ns" : "ns-demo"},
                                 &owner, &arena);
-        ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, N, "hibernate", NULL, NULL, &owner, NULL), 0);
+        ck_assert_int_eq(push_annotated(bench->snapshots, N, "hibernate", NULL, &owner, NULL), 0);
         ck_assert_int_eq(create(bench, "ns", "c", pod), is_own ? 0 : CC_DENIED);
     }
 }
@@ -312,7 +312,7 @@ static void push_for(struct provider_bench *bench, const char *namespace, const 
     struct cc_strmap owner = {0};
 
     cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = namespace}, &owner, &arena);
-    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, name, tag, NULL, NULL, &owner, NULL), 0);
+    ck_assert_int_eq(push_annotated(bench->snapshots, name, tag, NULL, &owner, NULL), 0);
 }
 
 static void copy_of_unknown_owner_is_refused(struct provider_bench *bench) {

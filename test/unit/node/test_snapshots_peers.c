@@ -268,8 +268,8 @@ static int restore_files(struct scene *scene, const char *id, struct cc_snapshot
                                         .cpu = 2,
                                         .files = files,
                                         .file_count = count};
-    struct vk_peer_request request = {
-        .base_url = scene->base_url, .vm_name = VM, .config = &config, .staging_root = scene->staging};
+    struct vk_peer_request request = {.base_url = scene->base_url,
+                                      .fetch = {.vm_name = VM, .config = &config, .staging_root = scene->staging}};
     return vk_peer_client_restore(scene->client, &request, &scene->arena, ret, err);
 }
 
@@ -579,7 +579,7 @@ SCENE_TEST(peers__restore_has_the_whole_config_object) {
                                "\",\"name\":\"other\",\"description\":\"d\",\"nic_mtus\":[1460]}}";
     struct cc_snapshot_config config;
     const struct vk_peer_request request = {
-        .base_url = scene->base_url, .vm_name = VM, .config = &config, .staging_root = scene->staging};
+        .base_url = scene->base_url, .fetch = {.vm_name = VM, .config = &config, .staging_root = scene->staging}};
     const char *directory;
     size_t count;
 

@@ -17,6 +17,7 @@
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/node/fake_host.h"
+#include "support/node/pushes.h"
 
 #define NAME "vk-ns-demo-0-505043"
 
@@ -89,7 +90,7 @@ static void pushes_and_pulls(void *arg) {
 
     (void)arg;
     start(77);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
     ck_assert_str_eq(fake_host_log(host), "snapshot export " NAME "\n");
     ck_assert_uint_eq(spool_entries(), 0);
     ck_assert_int_eq(cc_snapshot_identify(&registry, NAME, "hibernate", &arena, &identity, &err), 0);
@@ -113,21 +114,30 @@ START_TEST(push__carries_the_memory_to_another_host) {
 }
 END_TEST
 
-/* The knobs reach the artifact, and a node without them reads it. */
-static void writes_v2(void *arg) {
+/* As earlier releases did, and as a push does for a guest beyond the registry's layer limit. */
+static void push_whole_files(const char *tag, struct cc_transfer_knobs knobs) {
+    const struct vk_runtime runtime = fake_host_runtime(host);
+    const struct cc_snapshot_push_options options = {
+        .repository = NAME, .tag = tag, .from_node = "node-a", .spool_directory = spool, .knobs = knobs};
+    struct cc_snapshot_push_result result;
+    struct vk_transfer *transfer;
+    struct cc_reader archive;
+    struct cc_err err;
+
+    ck_assert_int_eq(runtime.ops->snapshot_export(runtime.ctx, NAME, &transfer, &archive, &err), 0);
+    ck_assert_msg(cc_snapshot_push(&registry, &options, &archive, NULL, NULL, &result, &err) == 0, "%s", err.msg);
+    runtime.ops->transfer_free(runtime.ctx, transfer);
+}
+
+static void reads_v2(void *arg) {
     struct fake_host *other = fake_host_new(2);
-    struct vk_snapshots_options options = {.runtime = fake_host_runtime(host),
-                                           .registry = &registry,
-                                           .node_name = "node-a",
-                                           .spool_directory = spool,
-                                           .knobs = {.zstd_level = 3, .chunk_mib = 1}};
     struct cc_err err;
 
     (void)arg;
-    ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &snapshots, &err), 0);
+    snapshots = open_on(host, true);
     fake_host_set_memory_padding(host, (size_t)3 * 1024 * 1024);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = NAME, .memory = 77});
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    push_whole_files("hibernate", (struct cc_transfer_knobs){.zstd_level = 3, .chunk_mib = 1});
     const char *manifest =
         cc_memory_registry_manifest(memory, NAME, cc_memory_registry_tag(memory, NAME, "hibernate"), NULL);
     ck_assert_ptr_nonnull(strstr(manifest, "snapshot.v2+json"));
@@ -150,23 +160,8 @@ static void writes_v2(void *arg) {
     fake_host_free(other);
 }
 
-START_TEST(push__v2_is_read_by_every_node) {
-    cc_test_run_virtual(writes_v2, NULL);
-}
-END_TEST
-
-static void refuses_knobs(void *arg) {
-    struct vk_snapshots_options options = {.runtime = fake_host_runtime(host), .spool_directory = spool};
-    struct cc_err err;
-
-    (void)arg;
-    options.knobs = (struct cc_transfer_knobs){.chunk_mib = 1024, .budget_mib = 4095};
-    ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &snapshots, &err), CC_INVALID);
-    ck_assert_ptr_nonnull(strstr(err.msg, "memory budget of at least 4096 MiB"));
-}
-
-START_TEST(push__knobs_that_no_push_could_use_are_refused_at_start) {
-    cc_test_run_virtual(refuses_knobs, NULL);
+START_TEST(pull__v2_is_read_by_every_node) {
+    cc_test_run_virtual(reads_v2, NULL);
 }
 END_TEST
 
@@ -180,16 +175,16 @@ static void fails_to_export(void *arg) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++) {
         fake_host_fail_nth(host, "snapshot export", 1,
                            (struct fake_fault){.kind = kinds[i], .message = "exit status 1"});
-        ck_assert_int_ne(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), 0);
+        ck_assert_int_ne(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), 0);
         ck_assert_int_ne(err.code, CC_NOT_FOUND);
         ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
         ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 0);
         ck_assert_uint_eq(spool_entries(), 0);
     }
-    ck_assert_int_ne(vk_snapshots_push(snapshots, "vk-unknown", "hibernate", "", NULL, &err), 0);
+    ck_assert_int_ne(push_in_slot(snapshots, "vk-unknown", "hibernate", "", &err), 0);
     ck_assert_int_ne(err.code, CC_NOT_FOUND);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 0);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), 0);
     vk_snapshots_free(snapshots);
 }
 
@@ -233,17 +228,17 @@ static void reads_back(void *arg) {
     registry.ops = &counting;
     start(77);
     cc_memory_registry_set_hook(memory, forget_tag, &times);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
     ck_assert_ptr_nonnull(cc_memory_registry_tag(memory, NAME, "hibernate"));
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 2);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
-    /* Three files and the config, twice; the second time all of them without asking. */
+    /* A pack, its index, the map and the config, twice, and each without asking. */
     ck_assert_uint_eq(sent, 8);
-    ck_assert_uint_eq(forced, 4);
+    ck_assert_uint_eq(forced, 8);
 
     cc_memory_registry_forget_calls(memory);
     times = 1000; /* for good */
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_PROTOCOL);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), CC_PROTOCOL);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 2);
     ck_assert_ptr_nonnull(strstr(err.msg, "does not name it"));
     vk_snapshots_free(snapshots);
@@ -254,8 +249,7 @@ START_TEST(push__is_read_back_and_repeated_once) {
 }
 END_TEST
 
-/* F26 of more blobs than the push has kept: each attempt would be told that they are there, and be refused in the end.
- */
+/* The registry loses the last blob before the manifest arrives, so many times. */
 static int forget_config(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
                          struct cc_err *err) {
     static char last[CC_DIGEST_BYTES];
@@ -271,15 +265,15 @@ static int forget_config(void *ctx, enum cc_registry_op op, const char *reposito
 
 static void is_lied_to(void *arg) {
     struct cc_err err;
-    int times = 2;
+    int times = 1;
 
     (void)arg;
     start(77);
     cc_memory_registry_set_hook(memory, forget_config, &times);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
-    times = 4;
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_INVALID);
+    times = 2;
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), CC_INVALID);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 4);
     vk_snapshots_free(snapshots);
 }
@@ -291,14 +285,14 @@ END_TEST
 
 static void loses_a_blob(void *arg) {
     struct cc_err err;
-    int times = 1;
+    int times = 2; /* the push is repeated once */
 
     (void)arg;
     start(77);
     cc_memory_registry_manner(memory)->accept_dangling = true;
     cc_memory_registry_set_hook(memory, forget_config, &times);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_PROTOCOL);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), CC_PROTOCOL);
+    ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
     vk_snapshots_free(snapshots);
 }
 
@@ -314,7 +308,7 @@ static void cannot_read_back(void *arg) {
     (void)arg;
     start(77);
     cc_memory_registry_fail(memory, CC_REGISTRY_HAS_MANIFEST, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_UNAVAILABLE);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), CC_UNAVAILABLE);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 1);
     vk_snapshots_free(snapshots);
 }
@@ -394,11 +388,11 @@ static void moves_through_pipes(void *arg) {
 
     /* A whole archive from an exporter that says that it failed. */
     write_file("code", "3", 1, 0644);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), CC_IO);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), CC_IO);
     ck_assert_ptr_nonnull(strstr(err.msg, "exit status 3"));
     ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
     write_file("code", "0", 1, 0644);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err) == 0, "%s", err.msg);
+    ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "", &err) == 0, "%s", err.msg);
     ck_assert_msg(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
     snprintf(path, sizeof path, "%s/imported", directory);
     ck_assert_int_eq(cc_file_read(path, &back, NULL), 0);
@@ -444,7 +438,7 @@ struct pusher {
 static void push_one(void *arg) {
     struct pusher *pusher = arg;
 
-    pusher->rc = vk_snapshots_push(snapshots, pusher->name, "hibernate", "", NULL, NULL);
+    pusher->rc = push_in_slot(snapshots, pusher->name, "hibernate", "", NULL);
 }
 
 static void takes_turns(void *arg) {
@@ -468,7 +462,7 @@ static void takes_turns(void *arg) {
     ck_assert_int_eq(pushers[1].rc, CC_CANCELED);
     ck_assert_int_eq(pushers[2].rc, 0);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
-    ck_assert_uint_eq(most_transfers, 1);
+    ck_assert_uint_eq(most_transfers, 4); /* the blobs of one push */
     vk_snapshots_free(snapshots);
 }
 
@@ -527,13 +521,13 @@ static void is_cancelled(void *arg) {
     start(1);
     cc_memory_registry_set_hook(memory, slow_registry, NULL);
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "push", push_one, &pusher);
-    ck_assert_int_eq(cc_sleep_ms(1500, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
     cc_fiber_cancel(fiber);
     cc_fiber_join(fiber);
     ck_assert_int_eq(pusher.rc, CC_CANCELED);
     ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
     ck_assert_uint_eq(spool_entries(), 0);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, NULL), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", NULL), 0);
     vk_snapshots_free(snapshots);
 }
 
@@ -631,7 +625,7 @@ static void breaks_off(void *arg) {
 
     (void)arg;
     start(5);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     for (int k = 1; k <= 4; k++) {
         fake_host_log_clear(host);
         cc_memory_registry_fail(memory, CC_REGISTRY_GET_BLOB, k, 1, CC_PROTOCOL, 0, NULL, false);
@@ -658,7 +652,7 @@ static void is_refused_by_the_importer(void *arg) {
 
     (void)arg;
     start(5);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     fake_host_log_clear(host);
     /* The second kind registers the snapshot and fails all the same. */
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_FAIL, .message = "exit status 1"});
@@ -694,7 +688,7 @@ static void shares(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "latest", "", &err), 0);
     cc_memory_registry_forget_calls(memory);
     fake_host_log_clear(host);
     fake_host_set_latency(host, "snapshot import", 1000);
@@ -740,12 +734,12 @@ static int wait_before_blob(void *ctx, enum cc_registry_op op, const char *repos
 }
 
 static void pulls_slowly(void *arg) {
-    int64_t minutes = 20;
+    int64_t minutes = 9; /* for each of four blobs */
     struct cc_err err;
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     cc_memory_registry_set_hook(memory, wait_before_blob, &minutes);
     int rc = vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
@@ -775,7 +769,7 @@ static void moves_on(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     fake_host_set_latency(host, "snapshot import", 60000);
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "wake", wake_here, &rc);
     ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
@@ -791,7 +785,7 @@ static void moves_on(void *arg) {
 
     struct vk_snapshots *there = open_on(other, true);
     fake_host_add_snapshot(other, &(struct fake_snapshot_spec){.name = NAME, .image = "r:1", .nics = 1, .memory = 10});
-    ck_assert_int_eq(vk_snapshots_push(there, NAME, "hibernate", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(there, NAME, "hibernate", "", &err), 0);
     ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, "import"), 10);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot import"), 2);
@@ -814,7 +808,7 @@ static void stops(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", NULL, &err), 0);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "latest", "", &err), 0);
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_HANG});
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "pull", pull_one, &puller);
     ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
@@ -834,7 +828,7 @@ static void has_no_registry(void *arg) {
 
     (void)arg;
     snapshots = open_on(host, false);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), CC_UNSUPPORTED);
+    ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), CC_UNSUPPORTED);
     ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_UNSUPPORTED);
     ck_assert_str_eq(fake_host_log(host), "");
     vk_snapshots_free(snapshots);
@@ -851,8 +845,7 @@ int main(void) {
 
     tcase_add_checked_fixture(cases, set_up, tear_down);
     tcase_add_test(cases, push__carries_the_memory_to_another_host);
-    tcase_add_test(cases, push__v2_is_read_by_every_node);
-    tcase_add_test(cases, push__knobs_that_no_push_could_use_are_refused_at_start);
+    tcase_add_test(cases, pull__v2_is_read_by_every_node);
     tcase_add_test(cases, push__failed_export_writes_no_tag);
     tcase_add_test(cases, push__is_read_back_and_repeated_once);
     tcase_add_test(cases, push__sends_all_when_the_registry_forgot_too_much);

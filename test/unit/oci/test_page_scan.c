@@ -1,4 +1,4 @@
-/* Both released forms of cc_page_scan_new give the same pages and hashes. */
+/* A scan gives the same pages and hashes with a hasher and without one. */
 #include "oci/page_scan.h"
 
 #include "base/codec.h"
@@ -42,19 +42,13 @@ static void scan_file(struct cc_page_scan *scan) {
     CHECK_OK(cc_page_scan_finish(scan, &err));
 }
 
-static void every_form(void *arg CC_UNUSED) {
+static void both_ways(void *arg CC_UNUSED) {
     const struct cc_page_table empty = {0};
     struct cc_page_hasher *hasher cc_cleanup(cc_free_p) = cc_page_hasher_new(&empty, NULL);
-    const cc_page_batch_fn pointer = receive;
     uint32_t pages, files;
     struct received received = {&pages, &files};
-    struct cc_page_scan *scans[] = {
-        cc_page_scan_new(receive, &received),
-        cc_page_scan_new(pointer, &(struct received){&pages, &files}),
-        cc_page_scan_new(hasher, receive, &received),
-        cc_page_scan_new(NULL, pointer, &(struct received){&pages, &files}),
-        (cc_page_scan_new)(hasher, receive, &received),
-    };
+    struct cc_page_scan *scans[] = {cc_page_scan_new(hasher, receive, &received),
+                                    cc_page_scan_new(NULL, receive, &received)};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(scans); i++) {
         pages = files = 0;
         scan_file(scans[i]);
@@ -65,7 +59,7 @@ static void every_form(void *arg CC_UNUSED) {
 }
 
 START_TEST(page_scan__works_with_and_without_a_hasher) {
-    cc_test_run(every_form, NULL);
+    cc_test_run(both_ways, NULL);
 }
 END_TEST
 

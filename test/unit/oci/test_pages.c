@@ -139,17 +139,13 @@ static void converts(void *arg CC_UNUSED) {
     struct cc_snapshot_identity identity;
     scene_open(&scene, 6, 1000);
     hibernate(&scene);
-    const struct cc_snapshot_push_options v2 = {
-        .repository = VM, .tag = CC_TAG_LATEST, .spool_directory = scene.spool, .knobs = {1, 1, 2, 0}};
-    CHECK_OK(cc_snapshot_convert(&scene.port, CC_TAG_HIBERNATE, &v2, &scene.pushed, &err));
-    CHECK_OK(wake(&scene, VM, CC_TAG_LATEST, &err));
-    CHECK_OK(cc_snapshot_identify(&scene.port, VM, CC_TAG_LATEST, &arena, &identity, &err));
-    ck_assert(!identity.is_incremental && cc_text_equal(identity.snapshot_id, FIXTURE_ID));
-    const struct cc_snapshot_pull_options source = {.repository = VM, .tag = CC_TAG_LATEST};
+    const struct cc_snapshot_pull_options source = {.repository = VM, .tag = CC_TAG_HIBERNATE};
     const struct cc_pages_push_options v3 = {
         .snapshot = {.repository = VM, .tag = "v3", .spool_directory = scene.spool}};
     CHECK_OK(cc_pages_convert(&scene.port, &source, &v3, NULL, &scene.pushed, &err));
     CHECK_OK(wake(&scene, VM, "v3", &err));
+    CHECK_OK(cc_snapshot_identify(&scene.port, VM, "v3", &arena, &identity, &err));
+    ck_assert(identity.is_incremental && cc_text_equal(identity.snapshot_id, FIXTURE_ID));
     scene_close(&scene);
 }
 

@@ -124,7 +124,7 @@ static void upload_too_large(void *arg CC_UNUSED) {
     fake_http_stop(server);
     ck_assert_int_eq(refused, 2);
     ck_assert_msg(strstr(blob.msg, "SNAPSHOT_CHUNK_SIZE_MIB below") && strstr(blob.msg, "413"), "%s", blob.msg);
-    ck_assert_msg(strstr(manifest.msg, "raise SNAPSHOT_CHUNK_SIZE_MIB") != NULL, "%s", manifest.msg);
+    ck_assert_msg(strstr(manifest.msg, "raise the size limit") != NULL, "%s", manifest.msg);
 }
 
 START_TEST(registry_upload__413_is_final_and_names_the_setting) {

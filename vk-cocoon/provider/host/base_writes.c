@@ -162,8 +162,7 @@ void vk_base_writes_load(struct vk_provider *provider) {
 }
 
 void vk_base_writes_start(struct vk_provider *provider) {
-    if (!vk_registry(provider) ||
-        (!vk_snapshots_writes_v3(provider->options.snapshots) && json_object_size(provider->base_writes) == 0))
+    if (!vk_registry(provider))
         return;
     vk_task_start(provider, "base checks", check_loop, provider, NULL);
     if (provider->options.base_journal.store)

@@ -111,21 +111,18 @@ static int pull(struct vk_provider *provider, const char *namespace, const char 
     return 0;
 }
 
-/* Best effort: false leads to the pull. is_incremental: as in vk_snapshots_peer_restore. */
+/* Best effort: false leads to the pull. */
 static bool fetch_from_peer(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                            const char *reference, bool *is_incremental, struct cc_arena *arena,
-                            struct vk_wake_source *ret) {
+                            struct vk_peer_source *source, struct cc_arena *arena, struct vk_wake_source *ret) {
     struct cc_mono start = cc_now_mono();
-    struct vk_peer_source source = {.is_incremental = *is_incremental, .reference = reference};
     struct cc_err err = {0};
     bool was_tried = false;
 
     if (vk_runtime_require(&provider->options.runtime, VK_FEATURE_FROM_DIR, NULL) != 0)
         return false;
     int rc =
-        vk_snapshots_peer_restore(provider->options.snapshots, namespace, vm_name, arena, &source, &was_tried, &err);
+        vk_snapshots_peer_restore(provider->options.snapshots, namespace, vm_name, arena, source, &was_tried, &err);
 
-    *is_incremental = source.is_incremental;
     if (was_tried)
         vk_count1(provider->metrics.peer_restore, rc == 0 ? "ok" : "failed");
     if (rc != 0) {
@@ -134,9 +131,9 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
         return false;
     }
     vk_observe_since(provider->metrics.peer_seconds, start, namespace);
-    ret->directory = source.directory;
-    ret->record = source.record;
-    ret->label = cc_arena_printf(arena, "peer %s", source.node);
+    ret->directory = source->directory;
+    ret->record = source->record;
+    ret->label = cc_arena_printf(arena, "peer %s", source->node);
     ret->release = true;
     return true;
 }
@@ -144,7 +141,7 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
 static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
                  struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
     struct vk_cached_source cached;
-    bool is_incremental = false;
+    struct vk_peer_source peer = {.reference = reference};
 
     if (vk_cached_source_find(provider, namespace, vm_name, reference, &cached, err) != 0)
         return err->code;
@@ -157,18 +154,19 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
         ret->label = cached.is_hit ? "the node's snapshot cache" : "registry";
         return 0;
     }
-    if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
+    if (fetch_from_peer(provider, namespace, vm_name, &peer, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
     int rc = pull(provider, namespace, vm_name, reference, arena, ret, err);
 
-    if (rc == 0 || !is_incremental || cc_fiber_is_canceled() || vk_space_is_refusal(err))
+    if (rc == 0 || !peer.is_skipped || cc_fiber_is_canceled() || vk_space_is_refusal(err))
         return rc;
     cc_log_warn("snapshot not pulled, the node that pushed it is asked", CC_KV("vm", vm_name),
                 CC_KV("error", err->msg));
     *ret = (struct vk_wake_source){.snapshot = "", .directory = "", .is_fork = cached.is_fork};
-    return fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret) ? 0 : rc;
+    peer.has_pull_failed = true;
+    return fetch_from_peer(provider, namespace, vm_name, &peer, arena, ret) ? 0 : rc;
 }
 
 int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, const char *vm_name,

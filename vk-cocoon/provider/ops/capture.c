@@ -346,7 +346,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     if (vk_push_confirm_image(op, name, &annotations, err) != 0)
         return err->code;
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
-                                      : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);
+                                      : vk_snapshots_push(op->provider->options.snapshots, &target, err);
 }
 
 void vk_capture_remove(struct vk_op *op) {

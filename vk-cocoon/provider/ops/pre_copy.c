@@ -42,7 +42,7 @@ static bool is_wanted(const struct vk_entry *entry) {
 
 static bool is_possible(const struct vk_op *op) {
     return op->entry->state.vm == VK_VM_UP && op->entry->state.phase == VK_PHASE_READY &&
-           op->type->control == VK_CONTROL_FULL && vk_registry(op->provider) && vk_push_is_incremental(op);
+           op->type->control == VK_CONTROL_FULL && vk_push_is_incremental(op);
 }
 
 static int64_t left_ms(const struct vk_op *op) {

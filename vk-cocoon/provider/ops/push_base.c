@@ -22,9 +22,9 @@ static struct vk_snapshots *snapshots_of(const struct vk_op *op) {
     return op->provider->options.snapshots;
 }
 
-/* An operator that names the cluster also keeps v3 guests off older nodes, and deletes their bases with the set. */
+/* A base needs an owner, because the operator deletes it with the set. */
 bool vk_push_is_incremental(const struct vk_op *op) {
-    return vk_snapshots_writes_v3(snapshots_of(op)) && !cc_text_is_empty(cc_pod_annotation(op->pod, CC_KEY_CLUSTER)) &&
+    return vk_registry(op->provider) && !cc_text_is_empty(cc_pod_annotation(op->pod, CC_KEY_CLUSTER)) &&
            !cc_text_is_empty(cc_owner_set(&op->pod->base.meta));
 }
 

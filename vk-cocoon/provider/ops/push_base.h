@@ -1,4 +1,4 @@
-/* Which base a hibernate in format v3 refers to: the VM's own last one, else the one that its main shares with its
+/* Which base a hibernate refers to: the VM's own last one, else the one that its main shares with its
  * forks, else that of the source of its local capture, else that of its template. The shared ones are pushed by the
  * first VM that needs them. */
 #ifndef VK_PROVIDER_OPS_PUSH_BASE_H
@@ -6,7 +6,7 @@
 
 #include "provider/ops/op.h"
 
-/* Whether the pod's hibernate is written as v3. */
+/* Whether the pod's pushes use and write bases. Those of a pod without a set upload all pages. */
 bool vk_push_is_incremental(const struct vk_op *op);
 /* Finds and checks the base, once for each operation, and keeps it in op->base. That may take as long as a download of
  * the guest, so it is best done while the guest runs. The caller holds a push slot. A failure leaves no base. */

@@ -158,7 +158,7 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
     }
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
         return vk_push_incremental(op, &target, err);
-    return vk_snapshots_push_counted(op->provider->options.snapshots, &target, err);
+    return vk_snapshots_push(op->provider->options.snapshots, &target, err);
 }
 
 /* The write of the manifest follows. If that were interrupted, it could still arrive after the tag's deletion. */

@@ -79,9 +79,9 @@ CC_YIELDS static int push(struct upload *upload, const struct vk_snapshot_record
     cc_snapshot_owner_parse(&of->annotations, &owner);
     if (vk_pushed_image_confirm(capture->provider, &image, &annotations, &arena, err) != 0)
         return err->code;
-    return vk_snapshots_writes_v3(snapshots) && *owner.cluster && *owner.set
+    return *owner.cluster && *owner.set
                ? vk_snapshots_push_pages(snapshots, &target, open_base(snapshots, of, &owner, &arena), NULL, err)
-               : vk_snapshots_push_as(snapshots, &target, err);
+               : vk_snapshots_push(snapshots, &target, err);
 }
 
 int vk_fork_capture_upload(struct vk_fork_capture *capture, bool *ret_may_arrive, struct cc_err *err) {

@@ -12,7 +12,6 @@
 #include "provider/host/vms.h"
 #include "provider/ops/push_image.h"
 #include "runtime/resumable.h"
-#include "snapshots/incremental.h"
 
 #define BOOT_MS 120000
 #define AGENT_CALL_MS 20000
@@ -168,9 +167,7 @@ CC_YIELDS static int push(struct upload *upload, struct cc_err *err) {
                       cc_guest_size_encode(cc_guest_size_make(vm->memory_bytes, vm->cpus), &upload->arena));
     if (vk_pushed_image_confirm(upload->provider, &image, &annotations, &upload->arena, err) != 0)
         return err->code;
-    return vk_snapshots_writes_v3(snapshots) && *lost->cluster
-               ? vk_snapshots_push_pages(snapshots, &target, NULL, NULL, err)
-               : vk_snapshots_push_as(snapshots, &target, err);
+    return vk_snapshots_push(snapshots, &target, err);
 }
 
 CC_YIELDS static int check_can_push(const struct upload *upload, struct cc_err *err) {

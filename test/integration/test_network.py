@@ -5,7 +5,6 @@ import contextlib
 import json
 import pathlib
 import re
-import shutil
 import socket
 import struct
 import sys
@@ -82,7 +81,7 @@ def expect_paths(opened=(), closed=()):
 
 def expect_no_failed_update(*hosts):
     for host in hosts:
-        expect("rejected transactions", re.findall(".*(?:nft exited|nftables refused|encode nftables|send to nftables).*", host.vk.log.read_text()), [])
+        expect("rejected transactions", re.findall(".*(?:nftables refused|encode nftables|send to nftables).*", host.vk.log.read_text()), [])
 
 
 def listen(case, machine, port, protocol="TCP", address=""):
@@ -151,33 +150,32 @@ def forgery(case):
 
 
 def ipv6_forgery(case):
-    """Without a policy. Frames are captured at the victim's interface, so they need no checksum."""
+    """In Audit, where guests have IPv6. Frames are captured at the victim's interface, so they need no checksum."""
     def packet(source, kind=None, target="::"):
         source, everyone, target = (socket.inet_pton(socket.AF_INET6, address) for address in (source, "ff02::1", target))
         body = (struct.pack("!B7x", kind) if kind else struct.pack("!4H", 1, 7000, 24, 0)) + target
         return struct.pack("!IHBB", 6 << 28, len(body), socket.IPPROTO_ICMPV6 if kind else socket.IPPROTO_UDP, 255) + source + everyone + body
 
     solicit, advertise = 135, 136
-    for mode in ("Enforce", "Audit"):
-        host = add_host(case, VK_GUEST_NETWORK=mode)
-        case.start(cocoonset(mode.lower(), nodeName=host.name))
-        (guest,), victim = guests(case, mode.lower()), Machine.create(f"{host.subnet}.201")
-        plug(host, victim)
-        expect_paths([(victim, INTERNET, 80)])
-        own = ipv6_of(guest)
-        forged, static, honest = ([packet(address), packet(own, advertise, address), packet("::", solicit, address)]
-                                  for address in (ipv6_of(victim), "fd77::1", own))
-        forged += [packet("::"), packet(ipv6_of(victim, "fe80::"))]
-        honest += [packet(own, solicit, "fd77::1"), packet(ipv6_of(guest, "fe80::"))]
-        sent, arrived = forged + static + honest, set()
-        with victim.socket(socket.SOCK_DGRAM, socket.AF_PACKET, socket.htons(0x86DD)) as capture:
-            capture.settimeout(PATIENCE)
-            for each in sent:
-                guest.send_frame(victim.mac, 0x86DD, each)
-            while not arrived.issuperset(honest):
-                arrived.add(capture.recv(2000))
-        expect(f"packets that arrived in {mode}", [each for each in sent if each in arrived], honest if mode == "Enforce" else static + honest)
-        expect_no_failed_update(host)
+    host = add_host(case, VK_GUEST_NETWORK="Audit")
+    case.start(cocoonset())
+    (guest,), victim = guests(case, "demo"), Machine.create(f"{host.subnet}.201")
+    plug(host, victim)
+    expect_paths([(victim, INTERNET, 80)])
+    own = ipv6_of(guest)
+    forged, static, honest = ([packet(address), packet(own, advertise, address), packet("::", solicit, address)]
+                              for address in (ipv6_of(victim), "fd77::1", own))
+    forged += [packet("::"), packet(ipv6_of(victim, "fe80::"))]
+    honest += [packet(own, solicit, "fd77::1"), packet(ipv6_of(guest, "fe80::"))]
+    sent, arrived = forged + static + honest, set()
+    with victim.socket(socket.SOCK_DGRAM, socket.AF_PACKET, socket.htons(0x86DD)) as capture:
+        capture.settimeout(PATIENCE)
+        for each in sent:
+            guest.send_frame(victim.mac, 0x86DD, each)
+        while not arrived.issuperset(honest):
+            arrived.add(capture.recv(2000))
+    expect("packets that arrived", [each for each in sent if each in arrived], static + honest)
+    expect_no_failed_update(host)
 
 
 def audit_and_fixed_rules(case):
@@ -213,7 +211,7 @@ def audit_and_fixed_rules(case):
 
 
 def policies(case):
-    host, far_host = add_host(case), add_host(case)
+    host, far_host = add_host(case, VK_GUEST_ALLOW="10.88.0.0/16:9080"), add_host(case)
     case.start(cocoonset(nodeName=host.name), cocoonset("near", nodeName=host.name), cocoonset("far", nodeName=far_host.name))
     guest, near, far, stranger = *guests(case, "demo", "near", "far"), *guests(other_namespace(case), "demo")
     pod = case.cluster.add_pod(case.namespace, "client", {"role": "client"})
@@ -222,8 +220,9 @@ def policies(case):
     add_ipv6(guest, ipv6_of(guest))
     add_ipv6(stranger, ipv6_of(stranger))
     inward = [(client, guest.address, 80) for client in (near, far, pod)]
-    others = [(stranger, guest.address, 80), (stranger, ipv6_of(guest), 80), (near, guest.address, 81)]
-    expect_paths(inward + others)
+    strangers = [(stranger, guest.address, 80), (stranger, ipv6_of(guest), 80)]
+    others = [(near, guest.address, 81), *strangers]
+    expect_paths(inward + others[:1], strangers)
 
     set_policy(case, of_set("demo"), ingress=[])
     await_enforcement(case, ("True", "Enforced"))
@@ -256,7 +255,7 @@ def policies(case):
     expect_paths(closed=inward)
     case.kubectl("delete", "networkpolicy", "policy")
     await_enforcement(case, None)
-    expect_paths(inward + others)
+    expect_paths(inward + others[:1], strangers)
 
 
 def around_the_forward_hook(case):
@@ -475,8 +474,6 @@ def flushed_tables(case):
         connection.send(b"still")
         expect("an allowed connection afterwards", connection.recv(5), b"still")
     case.await_running("starting")
-    expect("sets that would crash an older nft", re.findall(r"(?:set|map) (\w+) {\s+type ", "".join(
-        host.machine.run("nft", "list", "table", family, "cocoon") for family in ("inet", "bridge"))), [])
     host.machine.run("nft", "--check", "-f", "-", input=host.machine.run("nft", "list", "ruleset").replace("cocoon", "copy"))
     case.kubectl("delete", "networkpolicy", "policy")
     expect_paths([(pod, guest.address, 7003, "UDP"),
@@ -723,7 +720,7 @@ def refusal(case):
     host.vk.start()
     wait("the Node says so", PATIENCE, lambda: node_report(case, host) == ("False", "NftablesUnavailable", None), 0.2)
     expect("VMs and the snapshot", (list(host.vms()), case.snapshot_digest()), ([case.vm_name("running-0")], digest))
-    expect_paths([(*guests(other_namespace(case), "demo"), INTERNET, 80)], [(*guests(case, "running"), INTERNET, 80)])
+    expect_paths(closed=[(*guests(case, "running"), INTERNET, 80)])
     broken.unlink()
     case.await_running()
     case.expect_kept(before)

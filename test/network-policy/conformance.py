@@ -91,6 +91,7 @@ class Grid:
                     listener.listen(128)
         expect("hosts with guests", len({guest.host.name for guest in self.guests.values()}), 2)
         self.probes = {(*pair, *port) for pair in itertools.permutations(self.guests, 2) for port in PORTS}
+        self.past_baseline = {probe for probe in self.probes if probe[0].split("/")[0] == probe[1].split("/")[0]}
 
     def relabel(self, path, labels, as_patch):
         if labels != self.labels.get(path):
@@ -158,20 +159,20 @@ def allowed_probes(step):
 
 
 def packets(case):
-    """Leaves out the cases that add pods, and those that deny no probe: they would pass without a firewall."""
+    """Leaves out the cases that add pods, and those that deny no probe that the baseline allows."""
     grid, count = Grid(case, read_steps()[0]), 0
     all_steps = read_steps(*(f"{key}={guest.address}" for key, guest in grid.guests.items()))
     for _, group in itertools.groupby(all_steps, lambda step: step["case"]):
         steps = list(group)
         if (any(set(map(key_of, step["pods"])) != set(grid.guests) for step in steps)
-                or all(grid.probes <= allowed_probes(step) for step in steps)):
+                or all(grid.past_baseline <= allowed_probes(step) for step in steps)):
             continue
         grid.set_policies([])
-        grid.await_verdicts("no policy", grid.probes)
+        grid.await_verdicts("no policy", grid.past_baseline)
         for step in steps:
             grid.set_labels(step)
             grid.set_policies(step["policies"])
-            grid.await_verdicts(title_of(step), allowed_probes(step) & grid.probes)
+            grid.await_verdicts(title_of(step), allowed_probes(step) & grid.past_baseline)
         count += 1
     print(f"packets: {count} cases agree, with {len(grid.probes)} probes a step")
     expect(f"at least {DENYING_CASES_MIN} cases", count >= DENYING_CASES_MIN, True)

@@ -62,8 +62,8 @@ static void render_output(struct vk_render *render) {
     chain(render, "output", "type filter hook output priority -310");
 }
 
-/* Nothing assigns IPv6 addresses, so a guest owns those whose interface identifier derives from its MAC (EUI-64). Audit
- * lets identifiers of other forms pass, which running guests may depend on. */
+/* Nothing assigns IPv6 addresses, so a guest owns those whose interface identifier derives from its MAC (EUI-64). Only
+ * Audit leaves a guest IPv6. It lets identifiers of other forms pass, which running guests may depend on. */
 static void write_ipv6_source_rules(struct vk_render *render, const char *mac) {
     static const struct {
         const char *match, *header; /* in either header, the identifier starts at bit 128 */
@@ -75,13 +75,10 @@ static void write_ipv6_source_rules(struct vk_render *render, const char *mac) {
     struct ether_addr bytes = {0};
 
     ether_aton_r(mac, &bytes);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(claims); i++) {
-        cc_buf_printf(&render->rules, "%s ", claims[i].match);
-        if (!vk_model_enforces(render->model))
-            cc_buf_printf(&render->rules, "@%s,152,16 0xfffe ", claims[i].header);
-        VK_RULE(render, "@%s,128,64 != 0x%02x%.2s%.2sfffe%.2s%.2s%.2s goto forged", claims[i].header,
-                bytes.ether_addr_octet[0] ^ 2U, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
-    }
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(claims); i++)
+        VK_RULE(render, "%s @%s,152,16 0xfffe @%s,128,64 != 0x%02x%.2s%.2sfffe%.2s%.2s%.2s goto forged",
+                claims[i].match, claims[i].header, claims[i].header, bytes.ether_addr_octet[0] ^ 2U, mac + 3, mac + 6,
+                mac + 9, mac + 12, mac + 15);
 }
 
 static void write_source_rules(struct vk_render *render, const char *mac, const char *address, bool is_sealed) {

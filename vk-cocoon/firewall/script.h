@@ -29,8 +29,7 @@ char *vk_script_finish(struct vk_script *script);
 void vk_script_chain(struct vk_script *script, enum vk_table table, const char *name, const char *hook,
                      const char *rules);
 /* A verdict map or a set whose elements are described one by one. type: an expression of its key's type, such as
- * "ip daddr", with any further statements. A set that nft 1.1.2 or later declares by a type's name crashes every older
- * nft on the host, such as that of kube-proxy. */
+ * "ip daddr", with any further statements. */
 void vk_script_map(struct vk_script *script, enum vk_table table, const char *name, const char *type);
 /* True when the set is empty, because it is new or its version has changed. */
 bool vk_script_set(struct vk_script *script, enum vk_table table, const char *name, const char *type, uint64_t version);

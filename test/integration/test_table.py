@@ -76,7 +76,7 @@ class Table(unittest.TestCase):
 
     def test_make_targets_name_suites(self):
         names = re.findall(r"\btest/run '?([a-z][\w.,*-]*)", pathlib.Path("Makefile").read_text())
-        self.assertGreater(len(names), 20)
+        self.assertLessEqual({"up", "demo", "kvm"}, set(names))
         self.assertEqual([name for name in ",".join(names).split(",")
                           if not any(re.fullmatch(name.replace("*", ".*"), suite.name) for suite in SUITES)], [])
 

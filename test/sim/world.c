@@ -135,6 +135,7 @@ static void build(struct sim_world *world) {
     world->api = fake_kube_new(world->loop);
     fake_kube_admit(world->api);
     fake_kube_add_resource(world->api, "apps/v1", "ControllerRevision", "controllerrevisions", true);
+    fake_kube_add_resource(world->api, "networking.k8s.io/v1", "NetworkPolicy", "networkpolicies", true);
     if (sim_is_autoscaled(world))
         sim_autoscaler_install(world);
     fake_kube_keep_no_history(world->api, "leases");

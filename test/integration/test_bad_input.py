@@ -222,6 +222,12 @@ FAULTS = {"fail": "injected fault", "garbage": "JSON|output|archive", "skip": ".
 NEEDS_NO_MESSAGE = {("vm.rm", "lie"), ("vm.rm", "die"), ("snapshot.import", "garbage")}
 
 
+def snapshot_tags(world):
+    """By repository, without the bases, which stay while their set exists."""
+    found = {name: [tag for tag in tags if tag not in ("base", "base-for-forks")] for name, tags in world.tags().items()}
+    return {name: tags for name, tags in found.items() if tags}
+
+
 def fault_name(action):
     return action.split()[0]
 
@@ -286,7 +292,7 @@ def round_case(verb, action, stage):
         if lane.count(vm_name) < before:
             raise Mismatch("the guest went back")
         expect_one_vm(lane, name)
-        wait("the tag is reclaimed", 30, lambda: vm_name not in lane.world.tags())
+        wait("the tag is reclaimed", 30, lambda: vm_name not in snapshot_tags(lane.world))
     run.__name__ = f"{verb.replace('.', '_')}_{fault_name(action)}_in_{stage}"
     return run
 
@@ -741,7 +747,7 @@ def scaled_and_suspended_at_once(lane):
     lane.settled("toggle", "Running")
     wait("two pods", 30, lambda: len(lane.pods_of("toggle")) == 2)
     wait("two VMs", 30, lambda: len([v for v in lane.node.vms() if "toggle" in v]) == 2)
-    wait("no tag", 30, lambda: not [t for t in lane.world.tags() if "toggle" in t])
+    wait("no tag", 30, lambda: not [t for t in snapshot_tags(lane.world) if "toggle" in t])
 
 
 @case("haste")
@@ -782,9 +788,9 @@ def image_edited_while_suspended(lane):
     lane.said("snapshot of another image|image", "edit-0")
     snapshots = SETS.replace("cocoonsets", "cocoonsnapshots")
     [kept] = lane.api.get(f"{snapshots}?labelSelector=cocoonset.cocoonstack.io/name%3Dedit")["items"]
-    wait("only the copy for the undo is left", 20, lambda: lane.world.tags().get(vm_name) == [kept["status"]["tag"]])
+    wait("only the copy for the undo is left", 20, lambda: snapshot_tags(lane.world).get(vm_name) == [kept["status"]["tag"]])
     lane.api.must("DELETE", f"{snapshots}/{kept['metadata']['name']}")
-    wait("the tag is dropped", 20, lambda: vm_name not in lane.world.tags())
+    wait("the tag is dropped", 20, lambda: vm_name not in snapshot_tags(lane.world))
     lane.delete("edit", [vm_name])
 
 
@@ -1021,7 +1027,7 @@ def set_annotation_case(key, value, says=None):
         # Any other value is the operator's own record, which it needs until it has deleted the tags.
         if lane.set("marked")["metadata"].get("annotations", {}).get(SET + key) == value:
             lane.annotate(f"{SETS}/marked", **{SET + key: None})
-        wait("no tag", 40, lambda: not [t for t in lane.world.tags() if "marked" in t])
+        wait("no tag", 40, lambda: not [t for t in snapshot_tags(lane.world) if "marked" in t])
     run.__name__ = "set_annotation_" + key.replace("-", "_") + "_malformed"
     return run
 
@@ -1434,7 +1440,7 @@ def registry_stopped_in_wake(lane):
     if "hibernate" not in world.tags().get(vm_name, []):
         raise Mismatch("the tag is gone")
     lane.settled("served", "Running")
-    wait("no tag", 60, lambda: vm_name not in world.tags())
+    wait("no tag", 60, lambda: vm_name not in snapshot_tags(world))
 
 
 @case("servers")
@@ -1466,7 +1472,7 @@ def registry_deletes_disabled(lane):
     lane.settled("served", "Running")
     lane.suspend("served", True, "Suspended")
     lane.suspend("served", False, "Running")
-    wait("no tag", 60, lambda: vm_name not in world.tags())
+    wait("no tag", 60, lambda: vm_name not in snapshot_tags(world))
 
 
 @case("servers")

@@ -214,7 +214,7 @@ def wake_through(lane, name, *patterns, **fake):
     lane.settled(name, "Running", 120)
     if lane.count(vm_name) < before:
         raise Mismatch("the guest went back")
-    wait("no tag", 60, lambda: vm_name not in lane.world.tags())
+    wait("no tag", 60, lambda: vm_name not in bad.snapshot_tags(lane.world))
     lane.delete(name)
 
 

@@ -81,7 +81,7 @@ def kubectl_waits_for_suspended(cluster):
     kubectl_wait(cluster, "waited", "Suspended")
     vm_name = cluster.cocoonset("waited")["status"]["agents"][0]["vmName"]
     assert vm_name not in cluster.nodes[0].vms()
-    assert cluster.tags()[vm_name] == ["hibernate", pin_of(cluster.manifest(vm_name, "hibernate")[1])]
+    assert cluster.tags()[vm_name] == ["base", "hibernate", pin_of(cluster.manifest(vm_name, "hibernate")[1])]
     assert conditions(cluster, "waited")["Ready"]["status"] == "False"
 
 

@@ -161,7 +161,7 @@ def foreign_names(case):
         wait("the set has a pod", PATIENCE, other.pods)
         user.api.must("DELETE", f"{other.sets}/names")
         other.await_deleted("names")
-    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["hibernate", pin], digest))
+    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["base", "hibernate", pin], digest))
     case.edit(suspend=False)
     case.await_running()
     case.expect_kept(guests)

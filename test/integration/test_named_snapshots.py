@@ -422,7 +422,7 @@ def undo_deleted_tag(case):
     vm, digest = case.vm_name(), case.snapshot_digest()
     request = urllib.request.Request(f"{case.cluster.registry_url}/v2/cocoon/{vm}/manifests/{digest}", method="DELETE")
     urllib.request.urlopen(request, timeout=PATIENCE).close()
-    expect("tags", tags(case), {vm: [pin_of(digest)]})
+    expect("tags", tags(case), {vm: ["base", pin_of(digest)]})
     case.watch.ignore(vm)
     case.edit(suspend=False)
     case.await_running()

@@ -53,21 +53,6 @@ static int check_credentials(const struct cc_cocoonset *set, struct kc_progress 
     return 0;
 }
 
-/* For a fork that runs. A set becomes Ready also without its variables. */
-static int check_variables(const struct cc_cocoonset *set, struct kc_progress *progress, struct cc_err *err) {
-    const struct cc_condition *delivered =
-        cc_condition_find(set->status.conditions, set->status.condition_count, "EnvironmentDelivered");
-
-    if (!delivered || cc_text_equal(delivered->status, "True") || cc_cocoonset_is_suspended(set))
-        return 0;
-    if (cc_claim_reason_is_error(delivered->reason))
-        return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its variables: %s", set->base.meta.name,
-                          delivered->message);
-    progress->is_done = false;
-    snprintf(progress->text, sizeof progress->text, "%s: %s", set->base.meta.name, delivered->message);
-    return 0;
-}
-
 /* A node boots a VM that has stopped from its disk, also one that is not ready yet. */
 static int check_not_booted(const struct cc_cocoonset *set, struct cc_err *err) {
     for (size_t i = 0; i < set->status.loss_count; i++)
@@ -95,8 +80,6 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
                         change->name);
     if (rc == 0)
         rc = check_not_booted(set, err);
-    if (rc == 0 && ret->is_done)
-        rc = check_variables(set, ret, err);
     if (rc == 0 && ret->is_done && cc_egress_has_credentials(set->egress))
         rc = check_credentials(set, ret, err);
     cc_object_unref(&set->base);

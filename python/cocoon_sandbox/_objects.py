@@ -324,8 +324,11 @@ def _set_readiness(found: Object) -> Object:
         return {"reason": "TemplateFailed", "message": origin.get("message")}
     if condition(found, "Stalled") or condition(found, "Reconciling").get("reason") == "PodFailed":
         return {"reason": "GuestFailed", "message": describe(found)}
+    # A guest is not Ready without its variables, so their error comes first.
+    if (delivered := condition(found, "EnvironmentDelivered")).get("reason") in ERROR_REASONS:
+        return delivered
     # The variables that a fork has from a claim are not in its spec.
-    has_variables = agent.get("env") or agent.get("envFrom") or condition(found, "EnvironmentDelivered")
+    has_variables = agent.get("env") or agent.get("envFrom") or delivered
     needs_variables = condition(found).get("status") == "True" and has_variables
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
 

@@ -12,7 +12,7 @@ from unittest import mock
 
 import yaml
 from client_cases import PATIENCE, REPO, expect, expect_in, raised, sh, start, wait
-from cocoon_sandbox import ApiError, SandboxGone, Timeout, attach, create, sandboxes
+from cocoon_sandbox import ApiError, ConditionError, SandboxGone, Timeout, attach, create, sandboxes
 
 from cases import SET, History, cocoonset
 from claims import claims_of, cocoonclaim
@@ -140,6 +140,9 @@ def copies_take_their_own_values(case):
         expect_in("a changed label", "keeps its source's label tier=one", plugin(user, "fork", name, "no", "--pod-label=tier=two", status=1))
     raised(ValueError, "its own image, size and spec", create, spec={"denyIngress": False}, **options)
     expect_in("a missing Secret", "runs without its variables", plugin(user, "fork", "alone", "lacking", "--secret=absent", status=1))
+    plugin(user, "suspend", "lacking")
+    expect_in("its resume", "runs without its variables", plugin(user, "resume", "lacking", status=1))
+    raised(ConditionError, "SourceNotFound", create, secrets="absent", timeout=PATIENCE, **options)
 
 
 def copies_keep_their_restrictions(_):

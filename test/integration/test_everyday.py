@@ -40,7 +40,7 @@ def a_namespace_with_the_sixty_three_characters_that_a_name_can_use(case):
 
 def generated_names(case):
     vm_name, boot_id = move_and_snapshot(case, SANDBOX, service={"ports": [{"port": 80}]})
-    tag = next(tag for tag in case.cluster.tags()[vm_name] if tag != "latest")
+    tag = next(tag for tag in case.cluster.tags()[vm_name] if tag.startswith("snapshot-"))
     node = case.nodes[1]
     expect("boot id of a clone", case.start(cocoonset(agent={"mode": "clone", "image": f"{vm_name}:{tag}"})), {"demo-0": boot_id})
     copies = [record["name"] for record in node.records("snapshots")]

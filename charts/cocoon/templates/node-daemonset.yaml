@@ -9,7 +9,7 @@
 {{- range .Values.node.extraEnv }}
 {{- $qemuEnv = omit $qemuEnv .name }}
 {{- if and $prepared (has .name (list "VK_COCOON_BIN" "COCOON_CNI_CONF_DIR" "COCOON_CNI_BIN_DIR" "COCOON_LOG_DIR")) }}
-{{- fail (printf "hosts.prepare sets %s: remove it from node.extraEnv, or keep preparing the hosts by hand" .name) }}
+{{- fail (printf "the chart sets %s on the hosts that it prepares: set hosts.prepare=false if you prepared yours by hand, or else remove it from node.extraEnv" .name) }}
 {{- else if and $prepared (eq .name "PATH") }}{{ $path = .value | default $path }}
 {{- else }}{{ $extraEnv = append $extraEnv . }}
 {{- end }}

@@ -198,7 +198,7 @@ class Walk:
         wait("the set runs", PATIENCE, self.scenario.check_running, 0.5)
         for vm in vms:
             self.scenario.tell_resume(vm)
-        wait("the tags are reclaimed", PATIENCE, lambda: m.tags() == {}, 0.3)
+        self.scenario.await_reclaim()
 
     def rolled_out(self, what, namespace):
         wait(f"{what} rolled out", PATIENCE, lambda: "successfully rolled out" in self.machine.kubectl(
@@ -214,7 +214,7 @@ class Walk:
         expect("VMs", self.pids(), {})
         m.patch("cocoonset", "demo", {"spec": {"suspend": False}})
         self.scenario.check_running()  # the counters go on
-        wait("the tags are reclaimed", PATIENCE, lambda: m.tags() == {}, 0.3)
+        self.scenario.await_reclaim()
 
     def a_node_without_the_binary(self):
         """What is wrong is said where one looks first: in the pod's status."""

@@ -1,12 +1,15 @@
 """Directories as streams in GNU tar's format. `tarfile` only codes the headers: its reader blocks, remembers every entry
 and takes extensions of any size."""
 import contextlib
+import errno
 import logging
 import os
 import pathlib
 import re
+import shutil
 import stat
 import tarfile
+import time
 from collections.abc import Generator, Iterator
 from secrets import token_hex
 
@@ -25,7 +28,7 @@ def _pack_children(directory: str, prefix: str) -> Iterator[bytes]:
     for name in sorted(os.listdir(directory)):
         path, info = os.path.join(directory, name), tarfile.TarInfo(prefix + name)
         status = os.lstat(path)
-        info.mode, info.mtime = status.st_mode & 0o777, max(int(status.st_mtime), 0)
+        info.mode, info.mtime = status.st_mode & 0o777, int(time.time())
         if stat.S_ISDIR(status.st_mode):
             info.type = tarfile.DIRTYPE
             yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
@@ -43,7 +46,7 @@ def _pack_children(directory: str, prefix: str) -> Iterator[bytes]:
 
 
 def pack(directory: str) -> Iterator[bytes]:
-    """Links are copied as links. Devices, sockets and pipes are left out."""
+    """Links are copied as links. Devices, sockets and pipes are left out. Each entry has the present time."""
     yield from filter(None, _pack_children(directory, ""))
     yield bytes(2 * BLOCK)
 
@@ -63,6 +66,54 @@ def _is_link(path: pathlib.Path) -> bool:
     except OSError:
         return False
     return stat.S_ISLNK(status.st_mode) or getattr(status, "st_reparse_tag", 0) == WINDOWS_JUNCTION
+
+
+def _take_owner(draft: pathlib.Path, old: os.stat_result) -> bool:
+    """Returns whether the draft now has the owner and group of the old file."""
+    status = draft.stat()
+    try:
+        if status.st_gid != old.st_gid:
+            os.chown(draft, -1, old.st_gid)
+        if status.st_uid != old.st_uid:
+            os.chown(draft, old.st_uid, -1)
+    except OSError:
+        return False
+    return True
+
+
+def _outdate_bytecode(path: pathlib.Path, old: os.stat_result) -> None:
+    """Python takes its bytecode for current while the source has the same size and the same time in whole seconds."""
+    new = path.stat()
+    if (path.suffix == ".py" and new.st_size == old.st_size and int(new.st_mtime) <= int(old.st_mtime)
+            and path.with_name("__pycache__").exists()):
+        os.utime(path, (new.st_atime, int(old.st_mtime) + 1))
+
+
+def _install(draft: pathlib.Path, path: pathlib.Path) -> None:
+    """As `cp -f`: an existing file keeps its owner and mode, though without set-id bits, and becomes executable if the
+    draft is. A link is replaced, and a file with other names is never written in place, since they may lie outside."""
+    if _is_link(path) or not path.exists():
+        draft.replace(path)
+        return
+    old = path.stat()
+    mode = old.st_mode & 0o777
+    if draft.stat().st_mode & ~mode & stat.S_IXUSR:
+        mode |= (mode & 0o444) >> 2
+    may_overwrite = old.st_nlink == 1 and not old.st_mode & (stat.S_ISUID | stat.S_ISGID) and os.access(path, os.W_OK)
+    with contextlib.suppress(PermissionError):  # some file systems have no modes
+        draft.chmod(mode)
+    overwrites = not _take_owner(draft, old) and may_overwrite
+    try:
+        if not overwrites:
+            draft.replace(path)
+    except OSError as error:
+        overwrites = error.errno == errno.EBUSY and may_overwrite  # a mount point
+        if not overwrites:
+            raise
+    if overwrites:
+        shutil.copyfile(draft, path)
+        draft.unlink()
+    _outdate_bytecode(path, old)
 
 
 class _Links:
@@ -221,9 +272,7 @@ class Extractor:
                 for start in range(0, info.size, CHUNK_BYTES):
                     file.write((yield min(CHUNK_BYTES, info.size - start)))
             yield -info.size % BLOCK
-            with contextlib.suppress(OverflowError, OSError):
-                os.utime(draft, (info.mtime, info.mtime))
-            draft.replace(path)
+            _install(draft, path)
         except BaseException:
             self._used -= info.size
             draft.unlink(missing_ok=True)

@@ -7,6 +7,7 @@ import errno
 import os
 import posixpath
 import re
+import stat
 from collections.abc import Iterator
 
 from ._archive import Extractor, is_file_name, pack
@@ -77,12 +78,13 @@ class _Operation:
                                         draft=draft)
         return collector.result(ended.code, check=True).stdout
 
-    async def write(self, source: Source, mode: int | None, in_place: bool) -> None:
+    async def write(self, source: Source, mode: int | None, in_place: bool = False, is_copy: bool = False) -> None:
         directory, name = posixpath.split(operand(self.path))
         if not is_file_name(name):
             raise ValueError(f"{self.path!r} does not name a file; add one, as in {directory + '/notes.txt'!r}")
         try:
-            await repeating(lambda: self.once("overwrite" if in_place else "write", source.size, mode, source=source))
+            await repeating(lambda: self.once("overwrite" if in_place else "write", source.size, mode,
+                                              "copy" if is_copy else None, source=source))
             return
         except Unsupported:
             if in_place or self._user is not None:
@@ -108,12 +110,17 @@ class Files:
 
     async def write(self, path: Path, data: Input, *, mode: int | str | None = None, in_place: bool = False,
                     user: User = None, timeout: Duration | None = TIMEOUT) -> None:
-        """Replaces the file, or a symbolic link, atomically, and creates its directories. The mode defaults to that
-        of the old file, or 0o644. `in_place` writes as a shell's > does: through links, keeping the owner, and not
-        atomically."""
+        """Replaces the file, or a symbolic link, atomically, and creates its directories. A mount point such as
+        /etc/hosts is written in place. The file keeps its owner, and the mode defaults to that of the old file, or
+        0o644. `in_place` writes as a shell's > does: through links, also to devices, and not atomically."""
         source, bits = Source(data), None if mode is None else file_mode(mode)
         operation = await _Operation(self._guest, "write", path, user, timeout).locate()
-        await operation.write(source, bits, in_place)
+        try:
+            await operation.write(source, bits, in_place)
+        except FileError as error:
+            if error.errno in (errno.EPERM, errno.EBUSY) and not in_place:
+                error.args = (f"{error}; if the file cannot be replaced with its owner, pass in_place=True",)
+            raise
 
     async def list(self, path: Path = ".", *, limit: Size | None = 16 << 20, user: User = None,
                    timeout: Duration | None = TIMEOUT) -> builtins.list[FileInfo]:
@@ -187,7 +194,9 @@ class Files:
 
     async def upload(self, local: Path, remote: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
-        A file goes into `remote` if that ends with a slash, or is "." or "~"."""
+        A file goes into `remote` if that ends with a slash, or is "." or "~".
+
+        As with cp, files get the present time, and existing ones keep their owner and mode."""
         origin, operation = local_path(local), _Operation(self._guest, "upload to", remote, user, timeout)
         if os.path.isdir(origin):
             await operation.locate()
@@ -195,12 +204,14 @@ class Files:
             return
         if re.search("[*?]", origin) and not os.path.lexists(origin):
             raise FileNotFoundError(errno.ENOENT, f"{os.strerror(errno.ENOENT)}; {NO_WILDCARDS}", origin)
+        if stat.S_ISFIFO(os.stat(origin).st_mode):
+            raise ValueError(f"{origin!r} is a pipe; read it, and pass its content to write()")
         with open(origin, "rb") as file:
             await operation.locate()
             if operation.path and names_directory(operation.path):
                 operation.path = posixpath.join(operation.path, os.path.basename(origin))
             try:
-                await operation.write(Source(file), os.fstat(file.fileno()).st_mode & 0o777, in_place=False)
+                await operation.write(Source(file), os.fstat(file.fileno()).st_mode & 0o777, is_copy=True)
             except IsADirectoryError as error:
                 error.args = (f"{error}; to upload into a directory, write {operation.path + '/'!r}",)
                 raise

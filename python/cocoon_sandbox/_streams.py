@@ -3,6 +3,7 @@ import contextlib
 import inspect
 import io
 import os
+import stat
 from collections.abc import Callable, Iterator
 from typing import IO
 
@@ -15,6 +16,18 @@ Sink = Callable[[bytes], object]
 STDIN, STDOUT, STDERR = 0, 1, 2
 CHUNK_BYTES = 1 << 16
 MESSAGE_BYTES_MAX = 1 << 16
+UNSIZED_BYTES_MAX = 64 << 20
+
+
+def _content_of(file: IO[bytes]) -> io.BytesIO:
+    content = io.BytesIO()
+    while data := file.read(CHUNK_BYTES):
+        content.write(data)
+        if content.tell() > UNSIZED_BYTES_MAX:
+            raise Error(f"the input file {file.name!r} reports no size, and has more than {UNSIZED_BYTES_MAX} bytes; "
+                        "copy it to a regular file first")
+    content.seek(0)
+    return content
 
 
 class Source:
@@ -32,6 +45,11 @@ class Source:
         if not is_seekable or self._file.read(0) != b"":
             raise TypeError('the input must be bytes, str or a seekable binary file such as open(path, "rb"); '
                             f"read or convert this {type(data).__name__} first")
+        # Files in /proc and /sys report a size of 0 or of one page, so a small file is read first.
+        raw = getattr(data, "raw", data)
+        if isinstance(raw, io.FileIO) and (status := os.fstat(raw.fileno())).st_size <= CHUNK_BYTES \
+                and not stat.S_ISBLK(status.st_mode):
+            self._file = _content_of(self._file)
         self.taken = 0  # bytes, by the latest chunks()
         self._start = self._file.tell()
         self.size = max(self._file.seek(0, io.SEEK_END) - self._start, 0)

@@ -26,7 +26,7 @@ static int unpack(char *const *argv) {
         argv++;
     if (*argv && chdir(argv[1]) < 0)
         return !cg_fail("enter %s", argv[1]);
-    return !cg_tree_unpack(false);
+    return !cg_tree_unpack(cg_write_replacing);
 }
 
 static bool matches(char *const *argv, const char *pattern) {

@@ -12,12 +12,19 @@
 #include "files/write.h"
 #include "system/io.h"
 
-enum { NAME, PATH, SIZE, MODE, DESTINATION = SIZE, DEPTH = SIZE, PURPOSE = SIZE };
+enum { NAME, PATH, SIZE, MODE, MANNER, DESTINATION = SIZE, DEPTH = SIZE, PURPOSE = SIZE };
 
 static bool read_file(char *const *argv) {
     int fd CG_AUTO_CLOSE = open(argv[PATH], O_RDONLY | O_NOCTTY | O_CLOEXEC);
 
     return (fd >= 0 && cg_copy_bytes(fd, STDOUT_FILENO, CG_TO_THE_END)) || cg_fail("read %s", argv[PATH]);
+}
+
+static cg_writer *writer_of(char *const *argv) {
+    if (cg_equal(argv[NAME], "overwrite"))
+        return cg_write_in_place;
+    return argv[SIZE] && argv[MODE] && argv[MANNER] && cg_equal(argv[MANNER], "copy") ? cg_write_copy
+                                                                                      : cg_write_replacing;
 }
 
 static bool write_file(char *const *argv) {
@@ -27,8 +34,7 @@ static bool write_file(char *const *argv) {
     if ((argv[SIZE] && !cg_parse_number(argv[SIZE], INT64_MAX, &size)) ||
         (argv[SIZE] && argv[MODE] && !cg_parse_number(argv[MODE], ALLPERMS, &mode)))
         return cg_fail("parse the size and mode");
-    return cg_make_parents(argv[PATH]) &&
-           (cg_equal(argv[NAME], "write") ? cg_write_replacing : cg_write_in_place)(argv[PATH], size, (mode_t)mode);
+    return cg_make_parents(argv[PATH]) && writer_of(argv)(argv[PATH], size, (mode_t)mode);
 }
 
 static bool describe(int directory, const char *name, int flags) {
@@ -81,7 +87,8 @@ static bool make_directory(char *const *argv) {
 }
 
 static bool unpack(char *const *argv) {
-    return make_directory(argv) && (chdir(argv[PATH]) == 0 || cg_fail("enter %s", argv[PATH])) && cg_tree_unpack(true);
+    return make_directory(argv) && (chdir(argv[PATH]) == 0 || cg_fail("enter %s", argv[PATH])) &&
+           cg_tree_unpack(cg_write_copy);
 }
 
 /* A missing source must not leave new directories. */

@@ -11,9 +11,11 @@
 #include <sys/xattr.h>
 
 #include "files/tar.h"
-#include "files/write.h"
 #include "system/io.h"
 #include "system/text.h"
+
+/* Files in /proc and /sys report a size of 0 or of one page. */
+#define SMALL_BYTES (64 << 10)
 
 /* `base` is the file's name in the directory `parent`; `name` is for archives and messages. */
 typedef bool visitor(int parent, const char *base, const char *name);
@@ -26,7 +28,14 @@ static bool visit_children(int parent, const char *base, int flags, const char *
 
     if (!directory)
         return cg_fail("open %s", name);
-    for (struct dirent *entry; is_ok && (entry = readdir(directory));) {
+    while (is_ok) {
+        errno = 0;
+        const struct dirent *entry = readdir(directory);
+
+        if (!entry) {
+            is_ok = errno == 0 || errno == ENOENT || cg_fail("list %s", name);
+            break;
+        }
         char *child CG_AUTO_FREE = cg_format("%s/%s", name, entry->d_name);
 
         errno = ENAMETOOLONG;
@@ -63,9 +72,35 @@ static bool note_omission(struct cg_tar_entry *entry) {
     return !is_for_build || cg_tar_write_header(STDOUT_FILENO, entry);
 }
 
+static bool note_attributes(struct cg_tar_entry *entry, int fd) {
+    if (fgetxattr(fd, "security.capability", NULL, 0) < 0 && errno == ENODATA)
+        cg_copy(entry->target, sizeof entry->target, "no-capabilities");
+    bool is_ok = note_omission(entry);
+
+    entry->target[0] = '\0';
+    return is_ok;
+}
+
+/* The size is that of the open file, since its name may have been given to another. A small file is read first. */
+static bool pack_file(int fd, struct cg_tar_entry *entry) {
+    char *content CG_AUTO_FREE = NULL;
+    struct stat status;
+
+    if (fstat(fd, &status) < 0)
+        return false;
+    size_t bytes = (size_t)status.st_size;
+
+    if (bytes <= SMALL_BYTES && !(content = cg_read_all(fd, CG_UNSIZED_BYTES_MAX, &bytes)))
+        return false;
+    entry->type = CG_TAR_FILE;
+    entry->size = bytes;
+    return cg_tar_write_header(STDOUT_FILENO, entry) &&
+           (content ? cg_write_all(STDOUT_FILENO, content, bytes) : cg_copy_bytes(fd, STDOUT_FILENO, bytes)) &&
+           cg_tar_write_padding(STDOUT_FILENO, bytes);
+}
+
 static bool pack_entry(int parent, const char *base, int flags, const char *name, const struct stat *status) {
     static struct cg_tar_entry entry; /* too large for each level of the recursion */
-    int fd CG_AUTO_CLOSE = -1;
     const char *first;
 
     entry = (struct cg_tar_entry){.type = CG_TAR_DIRECTORY,
@@ -78,11 +113,10 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
         entry.type = CG_TAR_HARD_LINK;
         cg_copy(entry.target, sizeof entry.target, first);
     } else if (S_ISREG(status->st_mode)) {
-        if ((fd = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags)) < 0 ||
-            (is_for_build && flistxattr(fd, NULL, 0) > 0 && !note_omission(&entry)))
-            return false;
-        entry.type = CG_TAR_FILE;
-        entry.size = (uint64_t)status->st_size;
+        int fd CG_AUTO_CLOSE = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
+
+        return fd >= 0 && (!is_for_build || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
+               pack_file(fd, &entry);
     } else if (S_ISLNK(status->st_mode)) {
         entry.type = CG_TAR_SYMLINK;
         if (readlinkat(parent, base, entry.target, sizeof entry.target - 1) < 0)
@@ -91,8 +125,7 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
         errno = EINVAL;
         return parent != AT_FDCWD && note_omission(&entry);
     }
-    return cg_tar_write_header(STDOUT_FILENO, &entry) && cg_copy_bytes(fd, STDOUT_FILENO, entry.size) &&
-           cg_tar_write_padding(STDOUT_FILENO, entry.size);
+    return cg_tar_write_header(STDOUT_FILENO, &entry);
 }
 
 static bool pack(int parent, const char *base, const char *name) {
@@ -102,7 +135,8 @@ static bool pack(int parent, const char *base, const char *name) {
 
     if (fstatat(parent, base, &status, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0 ||
         !pack_entry(parent, base, flags, name, &status))
-        return (!is_top && errno == ENOENT) || cg_fail("read %s", is_top ? base : name);
+        return (!is_top && errno == ENOENT) ||
+               cg_fail("read %s%s", is_top ? base : name, errno == ENODATA ? ", which has shrunk meanwhile" : "");
     return !S_ISDIR(status.st_mode) || visit_children(parent, base, flags, name, pack);
 }
 
@@ -115,26 +149,40 @@ bool cg_tree_pack_for_build(const char *path) {
     return cg_tree_pack(path, ".");
 }
 
-static bool create(const struct cg_tar_entry *entry, const char *path) {
+/* A link to a directory serves as one, as /lib does in most images. */
+static bool make_directory(const char *path, mode_t mode) {
+    struct stat status;
+
+    if (mkdir(path, mode) == 0)
+        return true;
+    if (errno != EEXIST)
+        return cg_fail("mkdir %s", path);
+    bool is_directory = stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+
+    errno = ENOTDIR;
+    return is_directory || cg_fail("merge a directory into %s", path);
+}
+
+static bool create(const struct cg_tar_entry *entry, const char *path, cg_writer *write_file) {
     mode_t mode = (mode_t)entry->mode & ACCESSPERMS;
 
     if (entry->type == CG_TAR_FILE)
-        return cg_write_replacing(path, entry->size, mode) && cg_tar_read_padding(STDIN_FILENO, entry->size);
+        return write_file(path, entry->size, mode) && cg_tar_read_padding(STDIN_FILENO, entry->size);
     if (entry->type == CG_TAR_DIRECTORY)
-        return mkdir(path, mode | S_IRWXU) == 0 || errno == EEXIST || cg_fail("mkdir %s", path);
+        return make_directory(path, mode | S_IRWXU);
     errno = ENOTSUP;
     if (entry->type != CG_TAR_SYMLINK && entry->type != CG_TAR_HARD_LINK)
         return cg_fail("create %s, which is not a file, directory or link", path);
-    unlink(path);
+    if (unlink(path) < 0 && errno != ENOENT)
+        return cg_fail("replace %s with a link", path);
     return (entry->type == CG_TAR_SYMLINK ? symlink : link)(entry->target, path) == 0 || cg_fail("link %s", path);
 }
 
-bool cg_tree_unpack(bool keeps_times) {
+bool cg_tree_unpack(cg_writer *write_file) {
     struct cg_tar_entry entry;
 
     while (cg_tar_read_header(STDIN_FILENO, &entry)) {
         char *path CG_AUTO_FREE = cg_format("./%s", entry.name);
-        struct timespec times[] = {{.tv_nsec = UTIME_NOW}, {.tv_sec = (time_t)entry.modified_s}};
 
         if (entry.type == CG_TAR_END)
             return true;
@@ -143,10 +191,8 @@ bool cg_tree_unpack(bool keeps_times) {
             return cg_fail("extract %s, whose name has ..", entry.name);
         if (path[strlen(path) - 1] == '/')
             path[strlen(path) - 1] = '\0';
-        if (!cg_make_parents(path) || !create(&entry, path))
+        if (!cg_make_parents(path) || !create(&entry, path, write_file))
             return false;
-        if (keeps_times && entry.type == CG_TAR_FILE)
-            utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
     }
     return cg_fail("read the archive");
 }

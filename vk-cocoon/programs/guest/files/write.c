@@ -1,18 +1,17 @@
 #include "files/write.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <limits.h>
-#include <signal.h>
-#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <time.h>
 
-#include "system/entropy.h"
+#include "files/draft.h"
 #include "system/io.h"
+#include "system/text.h"
 
-static char draft[PATH_MAX + NAME_MAX];
+#define SECOND_POLL_MS 10
 
 bool cg_copy_bytes(int from, int to, uint64_t bytes) {
     static char chunk[64 << 10];
@@ -41,44 +40,29 @@ bool cg_make_parents(const char *path) {
     return true;
 }
 
-static void abandon(int number) {
-    unlink(draft);
-    signal(number, SIG_DFL);
-    raise(number);
+/* Python takes its bytecode for current while the source has the same size and the same time in whole seconds. So a
+ * source that is rewritten within one second waits for the next. */
+static void outdate_bytecode(const char *path, const struct stat *old) {
+    const char *suffix = strrchr(path, '.');
+    char *cache CG_AUTO_FREE = cg_format("%.*s__pycache__", (int)(basename(path) - path), path);
+    struct stat status;
+
+    if (!suffix || !cg_equal(suffix, ".py") || stat(path, &status) < 0 || status.st_size != old->st_size ||
+        status.st_mtime != old->st_mtime || access(cache, F_OK) < 0)
+        return;
+    while (time(NULL) == old->st_mtime)
+        cg_pause_ms(SECOND_POLL_MS);
+    utimensat(AT_FDCWD, path, NULL, 0);
 }
 
-/* Where the file system allows it, the draft has no name until it is complete. */
-static bool write_draft(const char *directory, uint64_t bytes, mode_t mode) {
-    int fd CG_AUTO_CLOSE = open(directory, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
-    char *unnamed CG_AUTO_FREE = fd >= 0 ? cg_format("/proc/self/fd/%d", fd) : NULL;
+/* NFS and FUSE report a failed write when a descriptor is closed. */
+static bool flush(int fd) {
+    int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
 
-    if (!unnamed)
-        fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return fd >= 0 && cg_copy_bytes(STDIN_FILENO, fd, bytes) && fchmod(fd, mode) == 0 &&
-           (!unnamed || linkat(AT_FDCWD, unnamed, AT_FDCWD, draft, AT_SYMLINK_FOLLOW) == 0);
+    return copy >= 0 && close(copy) == 0;
 }
 
-bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
-    const char *slash = strrchr(path, '/');
-    char *directory CG_AUTO_FREE = cg_format("%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
-    struct stat old = {.st_mode = 0644};
-
-    if (stat(path, &old) == 0 && !S_ISREG(old.st_mode)) {
-        errno = S_ISDIR(old.st_mode) ? EISDIR : EINVAL;
-        return cg_fail("replace %s, which is not a regular file", path);
-    }
-    snprintf(draft, sizeof draft, "%s/.cocoon-write-%" PRIx64, directory, cg_random());
-    signal(SIGTERM, abandon);
-    if (write_draft(directory, bytes, mode == CG_KEEP_MODE ? old.st_mode & ALLPERMS : mode) && rename(draft, path) == 0)
-        return true;
-    int cause = errno;
-
-    unlink(draft);
-    errno = cause;
-    return cg_fail("write %s", path);
-}
-
-bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
+static bool overwrite(const char *path, int from, uint64_t bytes, mode_t mode) {
     /* With O_CREAT, fs.protected_regular refuses another user's file in /tmp even to root. */
     int fd CG_AUTO_CLOSE = open(path, O_WRONLY | O_NOCTTY | O_CLOEXEC);
     bool is_new = fd < 0 && errno == ENOENT;
@@ -90,7 +74,113 @@ bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
             (void)fchmod(fd, 0644);
     }
     /* A mode that cannot be set must not cost the content. Devices and pipes cannot be truncated. */
-    return (fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) &&
-            (is_new || ftruncate(fd, 0) == 0 || errno == EINVAL) && cg_copy_bytes(STDIN_FILENO, fd, bytes)) ||
-           cg_fail("write %s", path);
+    return fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) &&
+           (is_new || ftruncate(fd, 0) == 0 || errno == EINVAL) && cg_copy_bytes(from, fd, bytes) && flush(fd);
+}
+
+/* The regular file that is to be written. */
+struct target {
+    const char *path;
+    bool exists;
+    struct stat old;
+    mode_t mode; /* the new one, or CG_KEEP_MODE */
+    bool may_overwrite;
+};
+
+static bool inspect(const char *path, mode_t mode, struct target *ret) {
+    *ret = (struct target){.path = path, .old.st_mode = S_IFREG | 0644, .mode = mode};
+    ret->exists = stat(path, &ret->old) == 0;
+    errno = S_ISDIR(ret->old.st_mode) ? EISDIR : EINVAL;
+    return S_ISREG(ret->old.st_mode) || cg_fail("replace %s, which is not a regular file", path);
+}
+
+/* Always false before Linux 5.8. */
+static bool is_mount_point(const char *path) {
+    struct statx status;
+
+    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, &status) == 0 &&
+           (status.stx_attributes & STATX_ATTR_MOUNT_ROOT);
+}
+
+/* Whether a user other than root would lose access if the draft replaced the old file. */
+static bool locks_out(int draft, const struct stat *old) {
+    mode_t only_for_group = (old->st_mode >> 3) & ~old->st_mode & S_IRWXO;
+    struct stat status;
+
+    return fstat(draft, &status) < 0 || (status.st_uid != old->st_uid && old->st_uid != 0) ||
+           (status.st_gid != old->st_gid && old->st_gid != 0 && only_for_group);
+}
+
+static bool replace(const struct target *target, uint64_t bytes) {
+    const char *path = target->path;
+    int draft CG_AUTO_CLOSE = cg_draft_open(path);
+    int cause = draft < 0 ? errno : EPERM;
+    bool is_faithful = draft >= 0 && (!target->exists || cg_draft_take_owner(draft, &target->old));
+    mode_t mode = target->mode;
+
+    if (!is_faithful && (target->may_overwrite || is_mount_point(path)) && eaccess(path, W_OK) == 0)
+        return overwrite(path, STDIN_FILENO, bytes, mode);
+    if (!is_faithful && (draft < 0 || locks_out(draft, &target->old))) {
+        errno = cause;
+        return false;
+    }
+    if (mode == CG_KEEP_MODE)
+        mode = target->old.st_mode & (is_faithful ? ALLPERMS : ACCESSPERMS);
+    if (!cg_copy_bytes(STDIN_FILENO, draft, bytes))
+        return false;
+    cg_draft_take_attributes(draft, path);
+    if (fchmod(draft, mode) < 0 || !flush(draft))
+        return false;
+    /* A mount point cannot be replaced. With the draft, it still keeps its content if the input breaks off. */
+    return cg_draft_commit(draft, path) ||
+           (errno == EBUSY && lseek(draft, 0, SEEK_SET) == 0 && overwrite(path, draft, CG_TO_THE_END, target->mode));
+}
+
+static bool write_target(const struct target *target, uint64_t bytes) {
+    bool is_ok = replace(target, bytes);
+
+    cg_draft_discard();
+    if (is_ok)
+        outdate_bytecode(target->path, &target->old);
+    return is_ok || cg_fail("write %s", target->path);
+}
+
+bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
+    struct target target;
+
+    return inspect(path, mode, &target) && write_target(&target, bytes);
+}
+
+bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
+    char *resolved CG_AUTO_FREE = NULL;
+    struct target target;
+    struct stat link;
+
+    if (!inspect(path, mode, &target))
+        return false;
+    /* access() lets the kernel refuse a link under fs.protected_symlinks, which realpath() would follow. */
+    if (lstat(path, &link) == 0 && S_ISLNK(link.st_mode)) {
+        if (access(path, F_OK) < 0 || !(resolved = realpath(path, NULL)))
+            return cg_fail("follow the symbolic link %s", path);
+        target.path = resolved;
+    }
+    if (target.exists) {
+        mode_t old = target.old.st_mode & ACCESSPERMS;
+        bool becomes_program = mode != CG_KEEP_MODE && (mode & S_IXUSR) && !(old & S_IXUSR);
+
+        target.mode = becomes_program ? old | (old & (S_IRUSR | S_IRGRP | S_IROTH)) >> 2 : CG_KEEP_MODE;
+        target.may_overwrite = true;
+    }
+    return write_target(&target, bytes);
+}
+
+bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
+    struct stat old;
+    bool exists = stat(path, &old) == 0;
+
+    if (!overwrite(path, STDIN_FILENO, bytes, mode))
+        return cg_fail("write %s", path);
+    if (exists)
+        outdate_bytecode(path, &old);
+    return true;
 }

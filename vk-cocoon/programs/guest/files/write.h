@@ -13,9 +13,16 @@
 bool cg_copy_bytes(int from, int to, uint64_t bytes);
 /* Creates the directories before the last slash. */
 bool cg_make_parents(const char *path);
-/* Atomically, with `bytes` of standard input. It replaces a symbolic link. SIGTERM leaves no unfinished file. */
-bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode);
-/* As a shell's `>`: it follows links, and keeps the owner. */
-bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode);
+
+/* Each of these writes `bytes` of standard input to the file, which keeps its owner and extended attributes. */
+typedef bool cg_writer(const char *path, uint64_t bytes, mode_t mode);
+/* Atomically, except on a mount point. It replaces a symbolic link. SIGTERM leaves no unfinished file.
+ * EPERM if the caller cannot keep the owner or group, and that would take the file away from a user other than root. */
+cg_writer cg_write_replacing;
+/* As `cp -f`, and atomically where the caller can replace the file. It follows a symbolic link, and refuses a dangling
+ * one. `mode` is for a new file; an existing one takes only the permission to execute from it. */
+cg_writer cg_write_copy;
+/* As a shell's `>`: it follows links, and also writes to devices and pipes. */
+cg_writer cg_write_in_place;
 
 #endif

@@ -15,7 +15,6 @@
 /* For a filter such as `tee` that is still writing when the command exits. */
 #define LINGER_MS 100
 #define PIPE_BYTES_MAX ((ssize_t)1 << 20)
-#define END_OF_FILE "\4"
 
 struct cg_job *cg_job_new(const struct cg_request *request) {
     struct cg_job *job = cg_resize(NULL, sizeof *job);
@@ -111,6 +110,10 @@ static bool trim_output(struct cg_job *job, int stream) {
     return discards_output(job) || output->end - needed < CG_WINDOW_BYTES;
 }
 
+static bool is_ending_terminal(const struct cg_job *job) {
+    return job->terminal_end.is_active && !job->has_ended && job->fds[1] >= 0;
+}
+
 void cg_job_watch(struct cg_job *job, struct cg_waits *waits) {
     bool has_input = job->has_input_ended || cg_buffer_length(&job->streams[0]) > 0;
 
@@ -124,6 +127,8 @@ void cg_job_watch(struct cg_job *job, struct cg_waits *waits) {
     cg_waits_add(waits, job->child.fd, POLLIN, &job->has_exited);
     if (!job->has_ended)
         cg_waits_until(waits, job->deadline_ms);
+    if (is_ending_terminal(job))
+        cg_waits_until(waits, job->terminal_end.due_ms);
 }
 
 static void write_input(struct cg_job *job) {
@@ -131,7 +136,7 @@ static void write_input(struct cg_job *job) {
         if (cg_buffer_flush(&job->streams[0], job->fds[0]))
             return;
     } else if (job->is_terminal) {
-        cg_write_all(job->fds[0], END_OF_FILE, 1);
+        job->terminal_end.is_active = true;
     }
     cg_close(&job->fds[0]);
 }
@@ -174,6 +179,8 @@ static void stop(const struct cg_guest *guest, const struct cg_job *job) {
 void cg_job_step(const struct cg_guest *guest, struct cg_job *job) {
     if (job->is_ready[0])
         write_input(job);
+    if (is_ending_terminal(job))
+        cg_terminal_end_step(&job->terminal_end, job->fds[1]);
     for (int stream = 1; stream <= 2; stream++) {
         if (job->is_ready[stream])
             read_output(job, stream);

@@ -4,6 +4,7 @@
 
 #include "process/spawn.h"
 #include "service/protocol.h"
+#include "service/terminal_end.h"
 #include "system/waits.h"
 
 #define CG_TITLE_BYTES 256
@@ -28,6 +29,7 @@ struct cg_job {
     struct cg_buffer streams[3];
     int64_t deadline_ms; /* of the command; after its exit, of the wait for the end of its output */
     bool has_input_ended, has_timed_out;
+    struct cg_terminal_end terminal_end;
     bool has_ended;    /* the output is complete, and the exit code is set */
     bool is_forgotten; /* no client can open it; its output is discarded */
     int exit_code, start_errno;

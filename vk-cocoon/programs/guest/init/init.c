@@ -60,13 +60,14 @@ static void follow_command_line(const struct cg_command_line *line, struct cg_ma
 /* A clone that reboots itself may get its source's command line again. Then the record is the newer of the two. */
 static void set_up_machine(const struct cg_guest *guest, const struct cg_command_line *line) {
     struct cg_machine machine = cg_machine_recall(guest);
+    const struct cg_machine recalled = machine;
 
     if (machine.command_line_hash != line->hash)
         follow_command_line(line, &machine);
     if (!cg_link_set_up("lo", true))
         cg_fail("bring lo up");
     cg_nics_apply(&(struct cg_nics){0}, &machine.nics, false);
-    cg_etc_set_identity(guest, &machine);
+    cg_etc_set_identity(guest, &machine, !cg_equal(recalled.id, machine.id));
     cg_etc_set_hosts(guest, &machine);
     cg_etc_set_resolvers(guest, line->resolvers);
     cg_machine_save(guest, &machine);

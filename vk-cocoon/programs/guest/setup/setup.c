@@ -44,7 +44,7 @@ static int set_identity(const struct cg_guest *guest, const struct cg_setup_requ
     next.is_confirmed = request->confirms && !failed;
     cg_copy(next.name, sizeof next.name, request->name);
     cg_machine_set_id(&next, request->new_id);
-    if (!cg_etc_set_identity(guest, &next))
+    if (!cg_etc_set_identity(guest, &next, true))
         return failed | IDENTITY;
     char *id CG_AUTO_FREE = cg_format("%s\n", next.id);
 

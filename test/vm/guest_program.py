@@ -561,6 +561,28 @@ def forks_with_open_sessions(guest):
 
 
 @contextlib.contextmanager
+def blocked_reader(guest):
+    """Yields the other end of a connection on which a program in the guest waits. It creates /tmp/ended at its end."""
+    with socket.create_server((GATEWAY, 0)) as server:
+        server.settimeout(PATIENCE)
+        guest.sh(f"rm -f /tmp/ended; (nc {GATEWAY} {server.getsockname()[1]} -e cat || :; touch /tmp/ended) >/dev/null 2>&1 &")
+        with server.accept()[0] as connection:
+            connection.settimeout(PATIENCE)
+            yield connection
+
+
+@check
+def ends_connections_only_in_a_new_vm(guest):
+    guest.setup(guest.nic(), "keeps-nics")
+    with blocked_reader(guest) as connection:
+        guest.setup(guest.nic(), "keeps-nics")
+        connection.sendall(b"x")
+        expect("after a repeated setup", connection.recv(1), b"x")
+        guest.setup("vm=same-address", guest.nic(), "keeps-nics")
+        guest.until("[ -e /tmp/ended ]")
+
+
+@contextlib.contextmanager
 def dhcp_server(guest, ip, resolver):
     """Leases last an hour, and are to be renewed after 2 s."""
     with tempfile.TemporaryDirectory() as folder:
@@ -581,8 +603,13 @@ def keeps_a_dhcp_lease(guest):
         guest.setup(f"nic={guest.mac},,")
         guest.await_address("10.77.0.100")
         expect("options", guest.sh("cat /etc/resolv.conf /sys/class/net/eth0/mtu"), "nameserver 10.77.0.53\n1400")
+    guest.sh("echo 'search mine' >>/etc/resolv.conf")
     with dhcp_server(guest, "10.77.0.100", "10.77.0.54"):
         guest.until("grep 10.77.0.54 /etc/resolv.conf")
+        expect("an edited file", guest.sh("cat /etc/resolv.conf"), "nameserver 10.77.0.54\nsearch mine")
+    with blocked_reader(guest), dhcp_server(guest, "10.77.0.104", GATEWAY):
+        guest.await_address("10.77.0.104")
+        guest.until("[ -e /tmp/ended ]")
     with dhcp_server(guest, "10.77.0.101", GATEWAY):
         guest.setup("vm=moved", f"nic={guest.mac},,", "keeps-nics")
         guest.await_address("10.77.0.101")

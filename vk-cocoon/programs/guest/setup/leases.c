@@ -10,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <sys/param.h>
 
+#include "network/connections.h"
 #include "network/dhcp.h"
 #include "setup/etc.h"
 #include "system/entropy.h"
@@ -83,8 +84,12 @@ static void apply(const struct leases *leases, const struct client *client, enum
         cg_link_set_mtu(link.name, lease.mtu);
     if (lease.resolvers[0])
         cg_etc_set_resolvers(leases->guest, lease.resolvers);
+    bool is_new_address = lease.address.ip && lease.address.ip != cg_link_ip(link.name);
+
     if (!cg_link_configure(link.name, &lease.address, (int)cg_nics_position(&machine.nics, &link.mac)))
         cg_fail("apply the DHCP lease of %s", link.name);
+    if (is_new_address)
+        cg_connections_review(false);
     cg_etc_set_hosts(leases->guest, &machine);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 
+#include "network/connections.h"
 #include "setup/clock.h"
 #include "setup/etc.h"
 #include "setup/nics.h"
@@ -60,6 +61,8 @@ static int set_network(struct cg_setup_request *request, struct cg_machine *mach
 
     if (result == CG_NICS_FAILED)
         return NETWORK;
+    if (is_new_vm)
+        cg_connections_review(true);
     if (request->nics.count > 0)
         machine->nics = request->nics;
     cg_copy(machine->since_boot.vm, sizeof machine->since_boot.vm, request->vm);

@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/host_fitness.h"
 #include "meta/keys.h"
 #include "upgrade/decide.h"
 
@@ -34,6 +35,14 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     return rc;
 }
 
+static int allow_emulation(void *ctx, const json_t *node, struct cc_err *err CC_UNUSED) {
+    struct cc_upgrade *upgrade = ctx;
+
+    cc_strlist_add(&upgrade->may_emulate, upgrade->arena,
+                   cc_json_text_dup(cc_json_member(node, "metadata"), "name", upgrade->arena));
+    return 0;
+}
+
 static void forget_nodes(void *ctx) {
     ((struct cc_upgrade *)ctx)->nodes = (struct cc_upgrade_nodes){0};
 }
@@ -41,6 +50,7 @@ static void forget_nodes(void *ctx) {
 int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals, struct cc_err *err) {
     /* Other providers' Nodes have no pool. */
     const struct cc_kube_selection nodes = {&cc_node_resource, "", "type=virtual-kubelet," CC_KEY_POOL, NULL};
+    const struct cc_kube_selection emulating = {&cc_node_resource, "", CC_KEY_ALLOW_EMULATION "=true", NULL};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     json_t *wanted cc_cleanup(cc_json_decref_p) = NULL, *deployment cc_cleanup(cc_json_decref_p) = NULL;
     json_t *agents cc_cleanup(cc_json_decref_p) = NULL, *secret cc_cleanup(cc_json_decref_p) = NULL;
@@ -66,6 +76,8 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
                  (struct cc_kube_ref){
                      .resource = &cc_host_table_resource, .namespace = namespace, .name = CC_HOST_TABLE_NAME},
                  &secret, err);
+    if (rc == 0)
+        rc = cc_kube_list(kube, &emulating, allow_emulation, NULL, &upgrade, NULL, err);
     if (rc == 0)
         rc = cc_kube_list(kube, &nodes, add_node, forget_nodes, &upgrade, NULL, err);
     if (rc == 0 && secret)

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
+#include "meta/host_fitness.h"
 #include "meta/host_loss.h"
 #include "meta/platform.h"
 
@@ -18,31 +19,39 @@ struct refusal {
     const char *message, *remedy; /* NULL = none */
 };
 
+/* All strings are NULL if the Node lacks it. */
+static struct cc_condition condition_of(const struct cc_node *node, const char *type) {
+    for (size_t i = 0; i < node->condition_count; i++)
+        if (cc_text_equal(node->conditions[i].type, type))
+            return node->conditions[i];
+    return (struct cc_condition){0};
+}
+
 void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node, const char *runtime_version) {
     struct cc_upgrade_nodes *nodes = &upgrade->nodes;
     const char *name = cc_arena_strdup(upgrade->arena, node->base.meta.name);
     const char *runtime = cc_strmap_text(&node->base.meta.labels, CC_RUNTIME_LABEL);
+    struct cc_condition firewall = condition_of(node, CC_NODE_CONDITION_GUEST_FIREWALL);
     bool has_qemu = cc_text_equal(runtime, CC_TRAIT_KVM) || cc_text_equal(runtime, CC_TRAIT_EMULATION);
-    bool is_supported = cc_node_is_supported(node), has_firewall = false;
 
-    for (size_t i = 0; i < node->condition_count; i++) {
-        const struct cc_condition *condition = &node->conditions[i];
-
-        if (cc_text_equal(condition->type, CC_NODE_CONDITION_GUEST_FIREWALL)) {
-            has_firewall = cc_text_equal(condition->status, "True");
-            nodes->any_enforces |= cc_text_equal(condition->reason, CC_GUEST_NETWORK_ENFORCE);
-        }
-    }
     cc_strlist_add(&nodes->all, upgrade->arena, name);
-    if (!is_supported && cc_node_is_ready(node))
-        cc_strlist_add(&nodes->unsupported, upgrade->arena, name);
-    if (has_qemu && cc_node_is_ready(node) && cc_text_starts_with(runtime_version, RUNTIME_SCHEME) &&
-        cc_release_is_before(runtime_version + strlen(RUNTIME_SCHEME), CC_OLDEST_QEMU_RUNTIME))
-        cc_strlist_add(&nodes->with_old_qemu, upgrade->arena, name);
-    if (is_supported && !has_firewall)
+    nodes->any_enforces |= cc_text_equal(firewall.reason, CC_GUEST_NETWORK_ENFORCE);
+    if (cc_node_is_supported(node) && !cc_text_equal(firewall.status, "True"))
         cc_strlist_add(&nodes->without_firewall, upgrade->arena, name);
     if (cc_strmap_has(&node->base.meta.labels, CC_KEY_SNAPSHOT_ENCRYPTION))
         cc_strlist_add(&nodes->with_keys, upgrade->arena, name);
+    if (!cc_node_is_ready(node))
+        return;
+    if (!cc_node_is_supported(node))
+        cc_strlist_add(&nodes->unsupported, upgrade->arena, name);
+    if (has_qemu && cc_text_starts_with(runtime_version, RUNTIME_SCHEME) &&
+        cc_release_is_before(runtime_version + strlen(RUNTIME_SCHEME), CC_OLDEST_QEMU_RUNTIME))
+        cc_strlist_add(&nodes->with_old_qemu, upgrade->arena, name);
+    if (cc_text_equal(condition_of(node, "VMHibernateAvailable").reason, "CocoonLacksHibernate"))
+        cc_strlist_add(&nodes->with_old_cli, upgrade->arena, name);
+    if (cc_text_equal(condition_of(node, CC_NODE_CONDITION_HOST_READY).reason, CC_HOST_REASON_EMULATED) &&
+        !cc_strlist_has(&upgrade->may_emulate, cc_text_or(cc_node_host(node), name)))
+        cc_strlist_add(&nodes->emulating, upgrade->arena, name);
 }
 
 const char *cc_upgrade_setting(const json_t *container, const char *name) {
@@ -59,13 +68,14 @@ const char *cc_upgrade_setting(const json_t *container, const char *name) {
     return cc_text_or(found, "");
 }
 
-static const char *names(const struct cc_upgrade *upgrade, const struct cc_strlist *list) {
-    const char *text = list->items[0];
-
-    for (size_t i = 1; i < list->count && i < CC_UPGRADE_NAMES_MAX; i++)
-        text = FORMAT("%s, %s", text, list->items[i]);
-    return list->count > CC_UPGRADE_NAMES_MAX ? FORMAT("%s and %zu more", text, list->count - CC_UPGRADE_NAMES_MAX)
-                                              : text;
+/* A refusal that names the Nodes, if there are any. */
+static struct refusal refuse_nodes(const struct cc_upgrade *upgrade, const struct cc_strlist *list, const char *message,
+                                   const char *remedy) {
+    for (size_t i = 0; i < list->count && i < CC_UPGRADE_NAMES_MAX; i++)
+        message = FORMAT("%s%s %s", message, i ? "," : ":", list->items[i]);
+    if (list->count > CC_UPGRADE_NAMES_MAX)
+        message = FORMAT("%s and %zu more", message, list->count - CC_UPGRADE_NAMES_MAX);
+    return (struct refusal){list->count ? message : NULL, remedy};
 }
 
 static const char *range_of(const struct cc_upgrade_workloads *workloads) {
@@ -81,6 +91,11 @@ static bool was_prepared(const struct cc_upgrade *upgrade) {
     return upgrade->installed.manager ? *range_of(&upgrade->installed) != '\0' : upgrade->network != NULL;
 }
 
+/* The chart replaces the hosts' agents, but not their runtime. */
+static bool replaces_only_agents(const struct cc_upgrade *upgrade) {
+    return upgrade->wanted.agent && !was_prepared(upgrade);
+}
+
 /* "" for Off. */
 static const char *encryption_of(const struct cc_upgrade_workloads *workloads) {
     const char *mode = cc_upgrade_setting(workloads->agent, "SNAPSHOT_ENCRYPTION");
@@ -91,22 +106,41 @@ static const char *encryption_of(const struct cc_upgrade_workloads *workloads) {
 /* --- rows --------------------------------------------------------------------------------------------------------- */
 
 static struct refusal old_agents(const struct cc_upgrade *upgrade) {
-    if (upgrade->nodes.unsupported.count == 0)
-        return (struct refusal){0};
-    return (struct refusal){FORMAT("these virtual Nodes have the Go agent or one before " CC_OLDEST_AGENT ": %s",
-                                   names(upgrade, &upgrade->nodes.unsupported)),
-                            CC_UPGRADE_OLD_AGENT_REMEDY};
+    return refuse_nodes(upgrade, &upgrade->nodes.unsupported,
+                        "these virtual Nodes have the Go agent or one before " CC_OLDEST_AGENT,
+                        CC_UPGRADE_OLD_AGENT_REMEDY);
 }
 
-/* The chart would replace these hosts' agents, but not their runtime. */
 static struct refusal old_qemu(const struct cc_upgrade *upgrade) {
-    if (was_prepared(upgrade) || !upgrade->wanted.agent || upgrade->nodes.with_old_qemu.count == 0)
+    if (!replaces_only_agents(upgrade))
         return (struct refusal){0};
-    return (struct refusal){FORMAT("the new agent starts no guest with a cocoon-qemu before " CC_OLDEST_QEMU_RUNTIME
-                                   ", which these virtual Nodes have: %s",
-                                   names(upgrade, &upgrade->nodes.with_old_qemu)),
-                            "first install this release's cocoon-qemu on their hosts; an agent notices it within 5 "
-                            "minutes, or at a restart"};
+    return refuse_nodes(upgrade, &upgrade->nodes.with_old_qemu,
+                        "the new agent starts no guest with a cocoon-qemu before " CC_OLDEST_QEMU_RUNTIME
+                        ", which these virtual Nodes have",
+                        "first install this release's cocoon-qemu on their hosts; an agent notices it within 5 "
+                        "minutes, or at a restart");
+}
+
+static struct refusal old_cli(const struct cc_upgrade *upgrade) {
+    if (!replaces_only_agents(upgrade) ||
+        cc_text_equal(cc_upgrade_setting(upgrade->wanted.agent, "VK_HIBERNATE_METHOD"), "save"))
+        return (struct refusal){0};
+    return refuse_nodes(upgrade, &upgrade->nodes.with_old_cli,
+                        "no guest could hibernate on these virtual Nodes, whose cocoon CLI lacks `vm hibernate`",
+                        "first upgrade that CLI. Or set node.hibernateMethod=save, with which every host loses what a "
+                        "guest does during its hibernate");
+}
+
+static struct refusal emulation(const struct cc_upgrade *upgrade) {
+    bool requires_kvm;
+
+    if (!replaces_only_agents(upgrade) ||
+        (cc_parse_bool(cc_upgrade_setting(upgrade->wanted.agent, "VK_REQUIRE_KVM"), &requires_kvm) && !requires_kvm))
+        return (struct refusal){0};
+    return refuse_nodes(upgrade, &upgrade->nodes.emulating,
+                        "the new agent requires KVM, so no guest would start on these virtual Nodes",
+                        "give their hosts KVM. To keep emulating, which is no security boundary, run `kubectl label "
+                        "node HOST " CC_KEY_ALLOW_EMULATION "=true`");
 }
 
 static struct refusal preparation(const struct cc_upgrade *upgrade) {
@@ -162,15 +196,13 @@ static struct refusal enforcement(const struct cc_upgrade *upgrade) {
     bool was_enforced =
         upgrade->installed.manager ? is_on(&upgrade->installed, "REQUIRE_GUEST_FIREWALL") : upgrade->nodes.any_enforces;
 
-    if (was_enforced || !is_on(&upgrade->wanted, "REQUIRE_GUEST_FIREWALL") ||
-        upgrade->nodes.without_firewall.count == 0)
+    if (was_enforced || !is_on(&upgrade->wanted, "REQUIRE_GUEST_FIREWALL"))
         return (struct refusal){0};
-    return (struct refusal){
-        FORMAT("node.guestNetwork.mode=Enforce is new, but these virtual Nodes lack " CC_NODE_CONDITION_GUEST_FIREWALL
-               ": %s",
-               names(upgrade, &upgrade->nodes.without_firewall)),
+    return refuse_nodes(
+        upgrade, &upgrade->nodes.without_firewall,
+        "node.guestNetwork.mode=Enforce is new, but these virtual Nodes lack " CC_NODE_CONDITION_GUEST_FIREWALL,
         "correct the cause that `kubectl cocoon doctor` shows, or delete the Node of a host that is gone. If the mode "
-        "is Off, first upgrade with node.guestNetwork.mode=Audit"};
+        "is Off, first upgrade with node.guestNetwork.mode=Audit");
 }
 
 static struct refusal encryption(const struct cc_upgrade *upgrade) {
@@ -185,15 +217,15 @@ static struct refusal encryption(const struct cc_upgrade *upgrade) {
                                 FORMAT("set encryption.mode=%s. To turn it off, set DecryptOnly and later Off, as "
                                        "docs/reference/encryption.md describes",
                                        installed)};
-    if (is_stated || upgrade->installed.agent || upgrade->nodes.with_keys.count == 0)
+    if (is_stated || upgrade->installed.agent)
         return (struct refusal){0};
-    return (struct refusal){FORMAT("the values have no encryption.mode, but these virtual Nodes use snapshot keys: %s",
-                                   names(upgrade, &upgrade->nodes.with_keys)),
-                            "set encryption.mode as before: Encrypt, DecryptOnly or Off"};
+    return refuse_nodes(upgrade, &upgrade->nodes.with_keys,
+                        "the values have no encryption.mode, but these virtual Nodes use snapshot keys",
+                        "set encryption.mode as before: Encrypt, DecryptOnly or Off");
 }
 
-static struct refusal (*const rows[])(const struct cc_upgrade *) = {old_agents,  old_qemu,    preparation, runtime,
-                                                                    guest_range, enforcement, encryption};
+static struct refusal (*const rows[])(const struct cc_upgrade *) = {
+    old_agents, old_qemu, old_cli, emulation, preparation, runtime, guest_range, enforcement, encryption};
 
 /* Values that count as dropped when they return to their default. */
 static const struct kept_value {

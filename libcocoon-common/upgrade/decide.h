@@ -25,8 +25,9 @@ struct cc_upgrade {
     const json_t *values; /* those of the chart that no workload shows, as strings; "" = the user has not set it */
     const struct cc_host_table *network; /* the Secret cocoon-host-network; NULL if it is absent */
     const char *recorded_runtime;        /* by that Secret */
+    struct cc_strlist may_emulate;       /* the Nodes with CC_KEY_ALLOW_EMULATION; filled before cc_upgrade_add_node */
     struct cc_upgrade_nodes {
-        struct cc_strlist all, unsupported, with_old_qemu, without_firewall, with_keys;
+        struct cc_strlist all, unsupported, with_old_qemu, with_old_cli, emulating, without_firewall, with_keys;
         bool any_enforces;
     } nodes;
 };

@@ -183,6 +183,18 @@ def enforcement(fleet):
     fleet.upgrade(f"{BY_HAND},node.guestNetwork.mode=Audit")
 
 
+def emulation(fleet):
+    fleet.install()
+    fleet.api.must("POST", "/api/v1/nodes", {"metadata": {"name": "a"}})
+    fleet.api.merge("/api/v1/nodes/a-cocoon", {"metadata": {"annotations": {
+        "cocoonstack.io/host-node": "a", "cocoonstack.io/host-node-agent": "v0.7.0-g4c5856f"}}})
+    fleet.api.must("PATCH", "/api/v1/nodes/a-cocoon/status", {"status": {"conditions": [
+        {"type": "VMHostReady", "status": "True", "reason": "Emulated"}]}}, "application/strategic-merge-patch+json")
+    fleet.upgrade(BY_HAND, "kubectl label node HOST cocoonstack.io/allow-emulation=true")
+    fleet.kubectl("label", "node", "a", "cocoonstack.io/allow-emulation=true")
+    fleet.upgrade(BY_HAND)
+
+
 def tenants_and_rights(fleet):
     fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
     fleet.api.must("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "cocoon-host-network"}})
@@ -202,7 +214,7 @@ def tenants_and_rights(fleet):
 
 
 def main():
-    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, tenants_and_rights])
+    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     fleet, results = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release"), Results()

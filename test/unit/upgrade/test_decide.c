@@ -22,7 +22,7 @@
 static const struct row {
     const char *installed, *wanted; /* the workloads' settings; NULL = uninstalled */
     /* A letter for each Node: a audits, e enforces, f has no firewall, k has keys, o is old, s is old and silent,
-     * q has an old cocoon-qemu and Q a new one. */
+     * q has an old cocoon-qemu and Q a new one, c has an old CLI, and m emulates. n1 may emulate. */
     const char *nodes;
     const char *refusal;          /* a part of the only one; NULL = none */
     const char *values, *runtime; /* runtime: NULL = no Secret */
@@ -34,8 +34,12 @@ static const struct row {
     {"", ENFORCE, "as", NULL, .values = NULL},
     {"", "", "oooooooooooooooooooooo", "n19 and 2 more", .values = NULL},
     {"", "", "aqQ", "virtual Nodes have: n1\"", .values = NULL},
-    {"", "", "q", NULL, .is_systemd = true},
-    {PREPARED, PREPARED, "q", NULL, .values = NULL},
+    {"", "", "ac", "`vm hibernate`: n1\"", .values = NULL},
+    {"", "VK_HIBERNATE_METHOD=save", "c", NULL, .values = NULL},
+    {"", "", "mm", "start on these virtual Nodes: n0\"", .values = NULL},
+    {"", "VK_REQUIRE_KVM=false", "m", NULL, .values = NULL},
+    {"", "", "qcm", NULL, .is_systemd = true},
+    {PREPARED, PREPARED, "qcm", NULL, .values = NULL},
 
     {"", PREPARED, "a", "set hosts.prepare=false", .values = NULL},
     {"", PREPARED, "s", "set hosts.prepare=false", .values = NULL},
@@ -115,6 +119,10 @@ static void add_node(struct cc_upgrade *upgrade, char kind) {
                   "status", strchr("fs", kind) ? "False" : "True", "reason", kind == 'e' ? "Enforce" : "Audit");
     struct cc_object *node;
 
+    if (strchr("cm", kind))
+        json_array_append_new(cc_json_path(json, "status", "conditions", NULL),
+                              json_pack("{s:s, s:s}", "type", kind == 'c' ? "VMHibernateAvailable" : "VMHostReady",
+                                        "reason", kind == 'c' ? "CocoonLacksHibernate" : "Emulated"));
     ck_assert_int_eq(cc_node_decode(json, &node, NULL), 0);
     cc_upgrade_add_node(upgrade, cc_node_of(node), kind == 'Q' ? "cocoon://v0.8.0-g1234567" : "cocoon://v0.7.0");
     cc_object_unref(node);
@@ -134,6 +142,7 @@ START_TEST(decide__refuses_only_what_would_harm_the_fleet) {
                                  .network = row->runtime ? &network : NULL,
                                  .recorded_runtime = row->runtime};
 
+    cc_strlist_add(&upgrade.may_emulate, &arena, "n1");
     for (const char *kind = row->nodes; *kind; kind++)
         add_node(&upgrade, *kind);
     json_t *refusals cc_cleanup(cc_json_decref_p) = cc_upgrade_decide(&upgrade);

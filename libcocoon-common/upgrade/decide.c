@@ -13,6 +13,7 @@
 
 #define FORMAT(...) cc_arena_printf(upgrade->arena, __VA_ARGS__)
 #define RUNTIME_SCHEME "cocoon://"
+#define EMPTY_THE_HOSTS "first empty the hosts, stop their agents and delete the virtual Nodes"
 #define CIDRS "node.guestNetwork.cidrs"
 
 struct refusal {
@@ -151,9 +152,9 @@ static struct refusal preparation(const struct cc_upgrade *upgrade) {
     return (struct refusal){
         is_wanted ? "the hosts were prepared by hand, and hosts.prepare=true would leave their guests without an agent"
                   : "the chart has prepared the hosts, and would now take their runtime and network from the agents",
-        FORMAT("set %s. To change that, first empty the hosts, stop their agents and delete the virtual Nodes",
-               is_wanted ? "hosts.prepare=false, and " CIDRS " to the guests' subnets"
-                         : "hosts.prepare=true and node.enabled=true")};
+        FORMAT("set %s. To change that, " EMPTY_THE_HOSTS, is_wanted ? "hosts.prepare=false, and " CIDRS
+                                                                       " to the guests' subnets"
+                                                                     : "hosts.prepare=true and node.enabled=true")};
 }
 
 static struct refusal runtime(const struct cc_upgrade *upgrade) {
@@ -172,22 +173,22 @@ static struct refusal guest_range(const struct cc_upgrade *upgrade) {
     const char *installed = cc_upgrade_setting(upgrade->installed.agent, "VK_GUEST_CIDRS");
     struct cc_address_range range;
 
-    if (upgrade->nodes.all.count == 0 || !upgrade->wanted.agent ||
-        !cc_text_is_empty(cc_json_text(upgrade->values, CIDRS)))
+    if (upgrade->nodes.all.count == 0 || !upgrade->wanted.agent)
         return (struct refusal){0};
-    if (*installed && !cc_text_equal(installed, cc_upgrade_setting(upgrade->wanted.agent, "VK_GUEST_CIDRS")))
+    if (*installed && cc_text_is_empty(cc_json_text(upgrade->values, CIDRS)) &&
+        !cc_text_equal(installed, cc_upgrade_setting(upgrade->wanted.agent, "VK_GUEST_CIDRS")))
         return (struct refusal){"the values no longer have the guests' range", FORMAT("set " CIDRS "={%s}", installed)};
-    /* After an uninstall, only the hosts' subnets are known. */
-    if (upgrade->installed.manager || !upgrade->network ||
-        cc_host_range_parse(range_of(&upgrade->wanted), &range, NULL) != 0)
+    /* A host with guests keeps its subnet, and the rules between namespaces would no longer cover it. */
+    if (!upgrade->network || cc_host_range_parse(range_of(&upgrade->wanted), &range, NULL) != 0)
         return (struct refusal){0};
     for (size_t i = 0; i < upgrade->network->count; i++) {
         uint32_t subnet = upgrade->network->entries[i].subnet;
 
         if (subnet && (subnet < range.first || subnet > range.last))
-            return (struct refusal){FORMAT("a host has the subnet %s/%d, which is outside the default range",
-                                           cc_host_address_text(subnet, upgrade->arena), CC_HOST_SUBNET_PREFIX),
-                                    "set " CIDRS " as in the earlier installation"};
+            return (struct refusal){FORMAT("a host has the subnet %s/%d, which is outside the guests' range %s",
+                                           cc_host_address_text(subnet, upgrade->arena), CC_HOST_SUBNET_PREFIX,
+                                           range_of(&upgrade->wanted)),
+                                    "set " CIDRS " to the earlier range or a wider one. To move it, " EMPTY_THE_HOSTS};
     }
     return (struct refusal){0};
 }

@@ -165,11 +165,12 @@ def preparation_and_runtime(fleet):
 def range_encryption_and_id(fleet):
     kept = "node.guestNetwork.cidrs={10.60.0.0/16},encryption.mode=Encrypt,clusterId=east"
     fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{kept}", labels={"cocoonstack.io/snapshot-encryption": "true"})
+    fleet.api.merge(f"{INSTALLED['Secret']}/cocoon-host-network", {"data": {"nodes": base64.b64encode(b"a 192.0.2.1 10.60.4.0/22\n").decode()}})
     fleet.upgrade("", "set node.guestNetwork.cidrs={10.60.0.0/16}", "set encryption.mode=Encrypt", "set clusterId=east")
     fleet.upgrade(kept)
-    fleet.upgrade("node.guestNetwork.cidrs={10.92.0.0/14},encryption.mode=DecryptOnly,clusterId=west,node.guestNetwork.mode=Audit")
+    fleet.upgrade(kept.replace("10.60.0.0", "10.61.0.0"), "subnet 10.60.4.0/22")
+    fleet.upgrade("node.guestNetwork.cidrs={10.60.0.0/14},encryption.mode=DecryptOnly,clusterId=west,node.guestNetwork.mode=Audit")
     fleet.uninstall("Deployment", "DaemonSet")
-    fleet.api.merge(f"{INSTALLED['Secret']}/cocoon-host-network", {"data": {"nodes": base64.b64encode(b"a 192.0.2.1 10.60.4.0/22\n").decode()}})
     fleet.upgrade("", "subnet 10.60.4.0/22", "set encryption.mode as before")
     fleet.upgrade(kept)
     fleet.install(fleet.recommended, "--set=hosts.runtime=qemu,encryption.mode=DecryptOnly")

@@ -59,6 +59,8 @@ static const struct row {
     {ELSEWHERE, PREPARED, "a", NULL, .values = "node.guestNetwork.cidrs=10.92.0.0/14"},
     {ELSEWHERE, PREPARED, "", NULL, .values = NULL},
     {"VK_GUEST_CIDRS=10.1.0.0/16,10.2.0.0/16", "", "a", "cidrs={10.1.0.0/16,10.2.0.0/16}", .values = NULL},
+    {PREPARED, ELSEWHERE, "a", "10.92.0.0/22", "node.guestNetwork.cidrs=10.60.0.0/16", "cli", .subnet = SUBNET(92)},
+    {PREPARED, ELSEWHERE, "", NULL, "node.guestNetwork.cidrs=10.60.0.0/16", "cli", .subnet = SUBNET(92)},
     {NULL, PREPARED, "a", "10.96.0.0/22", .runtime = "cli", .subnet = SUBNET(96)},
     {NULL, PREPARED, "a", NULL, .runtime = "cli", .subnet = SUBNET(95)},
 

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """Runs the last release's client tests against the working tree's client, chart and programs, on simulated guests.
-The harness, and the documents whose examples the tests run, are the release's too. Only CORRECTED is changed.
+The documents whose examples the tests run are the release's too. test/cluster is today's, because it installs the daemons
+as an administrator would after the upgrade steps. In the tests, only CORRECTED is changed.
 
     released_client.py [SUITE [CASE...]]
 """
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -17,13 +19,30 @@ from releases import REPO
 SUITES = ("features", "faults", "forks")  # test/integration/client_*.py
 # What is under test, the generator of the client's blocking calls, and the history with the older releases.
 FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-blocking", ".git")
-# Assertions of a wrong result, with their replacements. 0.5.0 deleted the copy of a named snapshot at the deadline
-# of its source, which 0.4.0 did not.
-CORRECTED = {"0.5.0": {"test/integration/client_forks.py": [
-    ('expect_in("the notice", f"copy will be deleted at {wanted[3]}", printed)',
-     'expect("a notice", "deleted" in printed, False)'),
-    ('inherited(case, "copy"), wanted)', 'inherited(case, "copy"), (*wanted[:3], None))'),
-    ('inherited(case, "late"), restrictions(case, box))', 'inherited(case, "late"), (*restrictions(case, box)[:3], None))')]}}
+# Assertions that the next release changes on purpose, with their replacements. Each needs its entry in the changelog.
+CORRECTED = {"0.7.0": {
+    # A transfer gives files the present time.
+    "client_features.py": [('.st_mtime), (0o700, 5))', '.st_mtime > 5), (0o700, True))')],
+    # attach() needs no label.
+    "client_mistakes.py": [(
+        'label = str(raised(SandboxGone, "give it the label", attach, alone.name, **user.access)).split("label ")[1]',
+        'expect("a set without the label", attach(alone.name, **user.access).name, alone.name)'),
+        ('    user.kubectl("label", "cocoonset", alone.name, label.partition(";")[0])\n', "")],
+    # The plugin takes sizes such as 20GB, and no message speaks of daemons before 0.7.0.
+    "client_reboots.py": [('"--storage=20GB"', '"--storage=20Gigs"'), ('"0.7.0 or later. Nothing was changed"', '"that it runs. Nothing was changed"')],
+    # These cases run such daemons.
+    "client_forks.py": [("[older_operator]", "[]")],
+    "client_faults.py": [("this_client_on_the_previous_node, ", ""), (",\n                        guest_without_newer_tools]", "]")],
+}}
+
+
+def correct(folder: Path, corrections: dict[str, list[tuple[str, str]]]) -> None:
+    for name, replacements in corrections.items():
+        text = (folder / name).read_text()
+        for old, new in replacements:
+            assert text.count(old) == 1, f"the release's {name} must have this once: {old}"
+            text = text.replace(old, new)
+        (folder / name).write_text(text)
 
 
 def _site_packages(python: Path) -> Path:
@@ -71,9 +90,8 @@ def main() -> int:
             return 0
         for name in FROM_WORKING_TREE:
             (tree / name).symlink_to(REPO / name)
-        for name, replacements in CORRECTED.get(version, {}).items():
-            for old, new in replacements:
-                (tree / name).write_text((tree / name).read_text().replace(old, new))
+        shutil.copytree(REPO / "test/cluster", tree / "test/cluster", dirs_exist_ok=True)
+        correct(tree / "test/integration", CORRECTED.get(version, {}))
         python = install_client(Path(directory, "client"))
         results = [run_suite(python, tree / f"test/integration/client_{suite}.py", sys.argv[2:]) for suite in suites]
     passed, failed = map(sum, zip(*results, strict=True))

@@ -130,6 +130,11 @@ def an_archive_of_empty_files():
     expect(CPU, "ADD a /", {"a": gzip.compress(header("a") * 20_000) * 100})
 
 
+def a_repeated_source():
+    """Each read moves the end of the budget."""
+    expect(CPU, "COPY " + "a " * 2000 + "/", {"a": bytes(8 << 20)}, seconds=max(SMALL, 1))
+
+
 def a_large_header():
     expect(MEMORY, "ADD a /", {"a": gzip.compress(header("a", tarfile.GNUTYPE_LONGNAME, 1 << 33))})
 
@@ -211,8 +216,8 @@ def random_inputs():
 if __name__ == "__main__":
     results = Results()
     for case in choose([a_pattern_in_a_variable, a_wildcard_through_links, a_repeated_shell, a_large_dictionary,
-                        a_pattern_in_dockerignore, an_archive_of_empty_files, a_large_header, the_timeout_covers_planning,
-                        a_cancelled_build_ends_its_planner, large_contexts_are_no_fault, modules_in_the_context_do_not_run,
-                        random_inputs]):
+                        a_pattern_in_dockerignore, an_archive_of_empty_files, a_repeated_source, a_large_header,
+                        the_timeout_covers_planning, a_cancelled_build_ends_its_planner, large_contexts_are_no_fault,
+                        modules_in_the_context_do_not_run, random_inputs]):
         results.run(case)
     sys.exit(results.finish())

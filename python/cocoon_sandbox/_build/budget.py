@@ -43,8 +43,10 @@ def _interrupt(*_: object) -> None:
 def _extend(seconds: float) -> None:
     if _account.end is not None:
         _account.end += seconds
-        signal.setitimer(signal.ITIMER_PROF, max(left(), 1e-6))
-        signal.setitimer(signal.ITIMER_VIRTUAL, max(left(), 0) + _KILL_SECONDS)
+        if (remaining := left()) <= 0:  # a timer that is set again before each tick of the kernel never fires
+            raise Exceeded
+        signal.setitimer(signal.ITIMER_PROF, remaining)
+        signal.setitimer(signal.ITIMER_VIRTUAL, remaining + _KILL_SECONDS)
 
 
 def left() -> float:

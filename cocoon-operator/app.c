@@ -331,6 +331,7 @@ static void set_up_controllers(struct app *app) {
         .workers = (size_t)app->options->hibernation_concurrency,
         .cluster_id = app->cluster_id,
         .namespaces = app->namespaces,
+        .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
     };
     app->hibernation = op_hibernation_new(app->loop, &hibernation);
     app->fleet = new_fleet(app);
@@ -558,15 +559,18 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
 }
 
 /* Only the leader lists Namespaces. It trusts what earlier leaders have confirmed (store/namespaces.h), so its cache
- * must be at least as new as theirs, and a standby's watch could have stalled. */
-CC_YIELDS static int sync_namespaces(struct app *app, struct cc_err *err) {
+ * must be at least as new as theirs, and a standby's watch could have stalled. No controller may act before it knows
+ * which Nodes are unsupported. */
+CC_YIELDS static int sync_as_leader(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
 
     cc_cache_start(app->namespaces);
-    return cc_cache_wait_synced(app->namespaces, err) == 0 ? 0 : cc_err_wrap(err, "list Namespaces as the leader");
+    if (cc_cache_wait_synced(app->namespaces, err) != 0)
+        return cc_err_wrap(err, "list Namespaces as the leader");
+    return op_hosts_sync(app->hosts, err) == 0 ? 0 : cc_err_wrap(err, "list Nodes and their guards");
 }
 
-/* Caches, then the election, then the cache of Namespaces, then the controllers. */
+/* Caches, then the election, then the caches of Namespaces and Nodes, then the controllers. */
 CC_YIELDS static void work(void *arg) {
     struct app *app = (struct app *)arg;
     struct cc_err err = {0};
@@ -585,7 +589,7 @@ CC_YIELDS static void work(void *arg) {
         cc_event_set(&app->elected);
     if (cc_event_wait(&app->elected, &err) != 0)
         return;
-    rc = sync_namespaces(app, &err);
+    rc = sync_as_leader(app, &err);
     const char *failure = rc == 0 ? "controller ended" : "start failed";
 
     if (rc == 0)

@@ -35,6 +35,7 @@
 #include "plan/status.h"
 #include "pods/failures.h"
 #include "pods/live.h"
+#include "pods/node_support.h"
 
 /* A pod that names a later generation was changed by the leader before, under a spec that this cache does not show.
  * Under the old spec it may look outdated, and a guest would be deleted for it. */
@@ -133,9 +134,23 @@ CC_YIELDS static int handle_requests(struct op_pass *pass, bool *ret_ends, struc
     return rc != 0 || *ret_ends ? rc : op_step_checkpoints(pass, err);
 }
 
+/* One such pod stops the whole set, since a suspend, a rollback and a deletion each act on all of its guests. */
+static int check_nodes(struct op_pass *pass, struct cc_err *err) {
+    struct op_pods pods;
+    int rc = 0;
+
+    op_pass_all_pods(pass, &pods);
+    for (size_t i = 0; rc == 0 && i < pods.count; i++)
+        rc = op_node_check_support(pass->controller->options.virtual_nodes, pods.items[i].pod->node_name, err);
+    op_pods_done(&pods);
+    return rc;
+}
+
 CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     bool ends = false;
 
+    if (check_nodes(pass, err) != 0)
+        return err->code;
     if (op_has_stale_claim(pass))
         op_pass_event(
             pass, CC_EVENT_WARNING, OP_EVENT_RESTORE_REFUSED,

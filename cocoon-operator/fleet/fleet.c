@@ -81,7 +81,8 @@ static void warn(const struct op_fleet *fleet, const char *key, const char *name
 CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_result *ret, struct cc_err *err) {
     const struct op_fleet *fleet = ctx;
     const char *name = key + strcspn(key, "/") + 1;
-    int rc = cc_text_starts_with(key, JOB_TAINT)        ? op_taint_reconcile(fleet->options.kube, name, err)
+    int rc = cc_text_starts_with(key, JOB_TAINT)
+                 ? op_taint_reconcile(fleet->options.kube, fleet->options.events, name, err)
              : cc_text_starts_with(key, JOB_SUBNETS)    ? op_subnets_reconcile(fleet, err)
              : cc_text_starts_with(key, JOB_MTU)        ? op_mtu_reconcile(fleet, err)
              : cc_text_starts_with(key, JOB_KEEP_AGENT) ? op_keep_agent_reconcile(fleet, name, err)

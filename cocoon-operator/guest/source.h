@@ -8,8 +8,7 @@
 /* What a manifest says. Strings live in the arena; "" = not recorded. */
 struct op_tag {
     bool is_present, has_owner;
-    bool is_incremental; /* plain format v3, which older nodes cannot read */
-    bool is_encrypted, has_plain_image;
+    bool is_encrypted;
     struct cc_memory_id id;
     const char *made_from;   /* the digest of the snapshot that it was converted from */
     const char *copied_from; /* the mark of the offer that it is a copy of */

@@ -10,6 +10,7 @@
 #include "kube/cached_patch.h"
 #include "meta/reclaim_index.h"
 #include "pods/failures.h"
+#include "pods/node_support.h"
 #include "hibernation/collect.h"
 #include "hibernation/steps.h"
 #include "kube/patch.h"
@@ -188,8 +189,23 @@ CC_YIELDS static int find_vm(struct op_hibernation_pass *pass, bool *ret_ends, s
     }
 }
 
+static int check_node(const struct op_hibernation_pass *pass, struct cc_err *err) {
+    const struct op_hibernation_options *options = &pass->controller->options;
+    const struct cc_object *pod =
+        cc_cache_get(options->pods, op_hibernation_namespace(pass), pass->hibernation->pod_name);
+    int rc = pod ? op_node_check_support(options->virtual_nodes, cc_pod_of(pod)->node_name, err) : 0;
+
+    cc_object_unref(pod);
+    return rc;
+}
+
 CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
-    int rc = op_hibernation_await_removal(pass, &ret->requeue_after_ms, err);
+    int rc = check_node(pass, err);
+    if (rc == 0)
+        rc = op_hibernation_await_removal(pass, &ret->requeue_after_ms, err);
+    else
+        cc_work_queue_add_after(pass->controller->queue, cc_object_key(&pass->hibernation->base.meta, &pass->arena),
+                                OP_UNSUPPORTED_RECHECK_MS);
     if (rc != 0 || ret->requeue_after_ms > 0)
         return rc;
     if (cc_object_is_deleting(&pass->hibernation->base.meta))

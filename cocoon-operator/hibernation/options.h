@@ -21,10 +21,11 @@ struct op_hibernation_options {
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
-    size_t workers;                    /* >= 1 */
-    const char *cluster_id;            /* as in op_cocoonset_options */
-    int64_t late_write_ms;             /* likewise */
-    const struct cc_cache *namespaces; /* store/namespaces.h */
+    size_t workers;                       /* >= 1 */
+    const char *cluster_id;               /* as in op_cocoonset_options */
+    int64_t late_write_ms;                /* likewise */
+    const struct cc_cache *virtual_nodes; /* pods/node_support.h */
+    const struct cc_cache *namespaces;    /* store/namespaces.h */
 };
 
 #endif

@@ -15,6 +15,7 @@
 #include "hosts/report.h"
 #include "kube/work_queue.h"
 #include "pods/failures.h"
+#include "pods/node_support.h"
 
 #define WORKERS 4
 /* No watch reports when a refusal ends, and the host is unprotected until the next retry, so this is short. */
@@ -67,7 +68,7 @@ static bool node_has_changed(const struct cc_object *before, const struct cc_obj
            cc_node_of(before)->is_out_of_service != cc_node_of(after)->is_out_of_service ||
            op_node_is_up(cc_node_of(before)) != op_node_is_up(cc_node_of(after)) ||
            !cc_text_equal(cc_node_of(before)->provider_id, cc_node_of(after)->provider_id) ||
-           !cc_text_equal(cc_node_host(cc_node_of(before)), cc_node_host(cc_node_of(after))) ||
+           op_node_is_frozen(cc_node_of(before)) != op_node_is_frozen(cc_node_of(after)) ||
            !cc_strmap_equal(&before->meta.labels, &after->meta.labels) ||
            !cc_strmap_equal(&before->meta.annotations, &after->meta.annotations);
 }
@@ -262,14 +263,18 @@ struct cc_cache *op_hosts_nodes(const struct op_hosts *hosts) {
     return hosts->nodes;
 }
 
-int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
+int op_hosts_sync(struct op_hosts *hosts, struct cc_err *err) {
     struct cc_cache *caches[] = {hosts->virtual_nodes, hosts->nodes, hosts->guards, hosts->budgets};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++) {
+    int rc = 0;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
         cc_cache_start(caches[i]);
-        int rc = cc_cache_wait_synced(caches[i], err);
-        if (rc != 0)
-            return rc;
-    }
+    for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
+        rc = cc_cache_wait_synced(caches[i], err);
+    return rc;
+}
+
+int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
     struct cc_controller_options options = {.name = "host",
                                             .kind = "Node",
                                             .queue = hosts->queue,

@@ -6,12 +6,18 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "pods/node_support.h"
 
 /* Shorter than the Retry-After of a budget whose status is out of date, so that one pod does not delay the others. */
 #define REQUEST_MS 8000
 
 /* Checked here too, because the admission policy is optional. NULL when the pod may be evicted. */
-static const char *refusal_of(const struct op_host *host, const struct cc_pod *pod) {
+static const char *refusal_of(struct op_host *host, const struct cc_pod *pod) {
+    for (size_t i = 0; i < host->virtual_nodes.count; i++) {
+        const struct cc_node *node = cc_node_of(host->virtual_nodes.items[i]);
+        if (op_node_is_frozen(node) && cc_text_equal(node->base.meta.name, pod->node_name))
+            return op_describe_unsupported(node, &host->arena);
+    }
     const char *policy = cc_pod_annotation(pod, CC_KEY_DISRUPTION_POLICY);
     if (cc_text_equal(cc_strmap_text(&pod->base.meta.labels, CC_KEY_REFUSES_EVICTION), "true"))
         return "its guest cannot be hibernated; set spec.disruptionPolicy: discard on its CocoonSet to give it up";
@@ -42,7 +48,7 @@ int op_evict_pod(const struct cc_kube *kube, const struct cc_pod *pod, const cha
     return rc != 0 && (err->status == 404 || err->status == 409) ? 0 : rc;
 }
 
-CC_YIELDS static int evict(const struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {
+CC_YIELDS static int evict(struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {
     const char *refusal = refusal_of(host, pod);
     if (refusal)
         return cc_err_set(err, CC_DENIED, "%s", refusal);

@@ -156,18 +156,13 @@ static int64_t age_ms(const struct cc_pod *pod) {
     return cc_now_wall().ns / CC_NS_PER_MS - pod->base.meta.creation.ns / CC_NS_PER_MS;
 }
 
-/* Not during a drain, which would end while the guard is missing. */
-static bool is_outdated(const struct op_host *host, const struct cc_pod *pod) {
-    return !cc_strmap_has(&pod->base.meta.annotations, OP_KEY_GUARD_REVISION) && !host->node->unschedulable;
-}
-
 static bool has_ended(const struct cc_pod *pod) {
     return cc_text_equal(pod->phase, "Failed") || cc_text_equal(pod->phase, "Succeeded");
 }
 
 /* A kubelet ends pods when its host shuts down, and rejects new ones meanwhile: the minimum age prevents a hot loop. */
 static bool needs_replacing(struct op_host *host, const struct cc_pod *pod) {
-    if (!is_present(pod) || (!has_ended(pod) && !is_outdated(host, pod)))
+    if (!is_present(pod) || !has_ended(pod))
         return false;
     op_host_requeue(host, OP_GUARD_REPLACE_MS);
     return age_ms(pod) >= OP_GUARD_REPLACE_MS;
@@ -264,18 +259,17 @@ CC_YIELDS static int hold(struct op_host *host, struct cc_err *err) {
     if (has_sensor || !is_recorded || !op_node_is_cordoned(host->node))
         return create_sensor(host, template, template_uid, has_sensor, err);
     if (host->guests.count == 0 && op_host_announces(host, CC_KEY_ONLY_COPY))
-        op_host_warn(
-            host, OP_EVENT_DRAIN_BLOCKED,
-            "it has the only copy of a VM's files; see the events of its virtual Node. If the agent is gone or "
-            "was rolled back, remove the annotation " CC_KEY_ONLY_COPY " from that Node");
+        op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
+                     "it has the only copy of a VM's files; see the events of its virtual Node. If the agent is gone, "
+                     "remove the annotation " CC_KEY_ONLY_COPY " from that Node");
     else if (host->guests.count == 0 && op_host_announces(host, CC_KEY_HOST_LOST))
         op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
                      "it was out of service, and may have the only copy of a VM's files; remove that taint. If no "
                      "agent will start there, also remove the annotation " CC_KEY_HOST_LOST " from the virtual Node");
     else if (host->guests.count == 0)
         op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
-                     "its agent has not yet read back all snapshots that it pushed; if the agent is gone or was rolled "
-                     "back, remove the annotation " CC_KEY_PENDING_CHECKS " from the virtual Node");
+                     "its agent has not yet read back all snapshots that it pushed; if the agent is gone, "
+                     "remove the annotation " CC_KEY_PENDING_CHECKS " from the virtual Node");
     if (are_virtual_nodes_cordoned(host))
         return op_evict_guests(host, err);
     op_host_requeue(host, RECHECK_MS);

@@ -48,7 +48,7 @@ json_t *op_guard_pod(const json_t *template, const char *name, const char *host)
     json_t *pod = with_guard_label(op_template_pod(template, name), name);
     json_t *spec = cc_json_member(pod, "spec");
     cc_json_set_text(spec, "nodeName", host);
-    /* Also under the template of 0.2.0, or the revision would be untrue. */
+    /* Karpenter ignores a pod that tolerates every taint. */
     cc_json_set_new(spec, "tolerations", json_pack("[{s:s,s:s}]", "operator", "Exists", "effect", "NoExecute"));
     cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), OP_KEY_GUARD_REVISION, "2");
     return pod;

@@ -10,6 +10,7 @@
 #include "kube/work_queue.h"
 #include "meta/memory_pressure.h"
 #include "obs/log.h"
+#include "pods/node_support.h"
 
 #define WORKERS 2
 #define FIRST_RETRY_MS 250 /* a node writes its own condition and the pod's at about the same time */
@@ -37,7 +38,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before CC_UNUS
 
 /* The conditions of a Node that is not Ready may be out of date, and so may the requests on its pods. */
 static bool is_short(const struct cc_node *node) {
-    return op_node_is_up(node) && cc_node_has_memory_pressure(node);
+    return op_node_is_up(node) && !op_node_is_unsupported(node) && cc_node_has_memory_pressure(node);
 }
 
 /* The cache may lag, and an eviction cannot be undone. So the pod is read from the API server, just before it is

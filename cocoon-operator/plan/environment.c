@@ -20,20 +20,15 @@ static struct finding judge_report(const struct cc_pod *pod, struct cc_arena *ar
 
     cc_env_report_parse(cc_pod_annotation(pod, CC_KEY_ENVIRONMENT), arena, &report);
     if (!*report.vm_id || !cc_text_equal(report.vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID)))
-        return (struct finding){
-            FAILED, "NotReported",
-            cc_arena_printf(arena,
-                            "node %s has reported no delivery; upgrade its vk-cocoon if that is 0.1.0 or the Go "
-                            "implementation",
-                            pod->node_name)};
+        return (struct finding){FAILED, "NotReported",
+                                cc_arena_printf(arena, "node %s has reported no delivery", pod->node_name)};
     /* The node reports this only after the variables, and CredentialsReady has the cause. */
     if (cc_text_equal(report.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
         return (struct finding){DELIVERED, CC_ENV_DELIVERED, ""};
     if (cc_text_equal(report.reason, CC_ENV_DELIVERED) && !report.is_expanded &&
         cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EXPAND_ENV))
-        return (struct finding){
-            FAILED, "NotReported",
-            cc_arena_printf(arena, "node %s ignores expandEnv; upgrade its vk-cocoon", pod->node_name)};
+        return (struct finding){FAILED, "NotReported",
+                                cc_arena_printf(arena, "node %s has not applied expandEnv", pod->node_name)};
     return (struct finding){cc_text_equal(report.reason, CC_ENV_DELIVERED) ? DELIVERED : FAILED, report.reason,
                             report.message};
 }

@@ -38,7 +38,7 @@ static const struct subject CREDENTIALS = {
     .true_reason = CC_CREDENTIALS_READY,
     .true_message = "the credentials of every running guest are in force",
     .false_reason = CC_CREDENTIALS_UNAVAILABLE,
-    .unconfirmed = "its credentials; upgrade its vk-cocoon if that is older than 0.5.0, or move the guest",
+    .unconfirmed = "its credentials",
 };
 static const struct finding NOT_RUNNING = {NOTHING_TO_ENFORCE, "NotRunning", "no guest is running"};
 
@@ -83,11 +83,10 @@ static struct finding judge_rules(const struct cc_cocoonset *set, const struct c
 static struct finding judge_credentials(const struct cc_cocoonset *set, const struct cc_pod *pod,
                                         struct cc_arena *arena) {
     if (cc_pod_unschedulable(pod) && cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS))
-        return (struct finding){
-            UNREPORTED, "Unschedulable",
-            "it waits for a Node with the label " CC_KEY_EGRESS_CREDENTIALS
-            "; that needs vk-cocoon 0.5.0 or later with the guest firewall, HAProxy, node.environmentNamespaces "
-            "and Linux 5.12 or later with CONFIG_INET_DIAG_DESTROY"};
+        return (struct finding){UNREPORTED, "Unschedulable",
+                                "it waits for a Node with the label " CC_KEY_EGRESS_CREDENTIALS
+                                "; that needs the guest firewall, HAProxy, node.environmentNamespaces "
+                                "and Linux 5.12 or later with CONFIG_INET_DIAG_DESTROY"};
     return cc_pod_is_managed(pod) ? judge_report(&CREDENTIALS, set, pod, arena) : NOT_RUNNING;
 }
 
@@ -171,9 +170,9 @@ struct op_confirmation op_network_confirmation_of(const struct cc_cocoonset *set
                    : (struct op_confirmation){OP_CONFIRMATION_PENDING, "it has no node yet"};
     /* Its node has no VM, and writes nothing until a later version of the pod lets it boot one. */
     if (cc_pod_defers_boot(pod) && cc_pod_reason(pod) == CC_POD_REASON_BOOT_DEFERRED)
-        return (struct op_confirmation){OP_CONFIRMATION_AT_BOOT, "its Node cannot be read"};
+        return (struct op_confirmation){OP_CONFIRMED, ""};
     if (!report || !cc_text_equal(report->message, asked))
-        return (struct op_confirmation){OP_CONFIRMATION_AWAITS_NODE, "its node has not confirmed spec.egress yet"};
+        return (struct op_confirmation){OP_CONFIRMATION_PENDING, "its node has not confirmed spec.egress yet"};
     if (cc_text_equal(report->status, "True"))
         return (struct op_confirmation){OP_CONFIRMED, ""};
     return (struct op_confirmation){

@@ -18,8 +18,6 @@ struct cc_condition op_network_credentials_of(const struct cc_cocoonset *set, co
 enum op_confirmation_state {
     OP_CONFIRMED,
     OP_CONFIRMATION_PENDING,
-    OP_CONFIRMATION_AWAITS_NODE,
-    OP_CONFIRMATION_AT_BOOT, /* confirmed if its node is one that confirms lists */
     OP_CONFIRMATION_REFUSED,
 };
 struct op_confirmation {

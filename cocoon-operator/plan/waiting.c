@@ -171,10 +171,7 @@ static const char *quote(const char *text, struct cc_arena *arena) {
 static const char *describe_not_ready(const struct cc_pod *pod, struct cc_arena *arena) {
     const struct cc_condition *problem = cc_pod_program_problem(pod);
     if (cc_pod_is_ready(pod) && !cc_pod_program_is_ready(pod))
-        return cc_arena_printf(arena,
-                               "has a command or readinessProbe that node %s has not confirmed; upgrade its vk-cocoon "
-                               "if that is older than 0.3.0 or the Go implementation",
-                               pod->node_name);
+        return cc_arena_printf(arena, "has a command or readinessProbe that node %s has not confirmed", pod->node_name);
     const char *cause = problem ? problem->message : op_pod_stop(pod);
     return cause ? cc_arena_printf(arena, "is not Ready: %s", quote(cause, arena)) : "is not Ready";
 }

@@ -1,5 +1,6 @@
 #include "pool/context.h"
 
+#include "pods/node_support.h"
 #include "api/node.h"
 #include "base/alloc.h"
 #include "base/json.h"
@@ -65,13 +66,19 @@ const struct cc_object *op_pool_main_pod(const struct op_pool *controller, const
     return pod;
 }
 
+bool op_pool_avoids_node(const struct cc_object *node) {
+    return node && (cc_node_of(node)->unschedulable || op_node_is_unsupported(cc_node_of(node)));
+}
+
 struct op_health op_pool_health(const struct op_pool *controller, const struct cc_object *set, struct cc_arena *arena) {
     const struct cc_cache *nodes = controller->options.nodes;
     const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(controller, set);
     const struct cc_object *node cc_cleanup(op_object_unref_p) =
         pod && nodes ? cc_cache_get(nodes, "", cc_pod_of(pod)->node_name) : NULL;
-    if (node && cc_node_of(node)->unschedulable)
-        return (struct op_health){OP_HEALTH_LEAVING, CC_CLAIM_PENDING, "its host is cordoned"};
+    if (op_pool_avoids_node(node))
+        return (struct op_health){OP_HEALTH_LEAVING, CC_CLAIM_PENDING,
+                                  cc_node_of(node)->unschedulable ? "its host is cordoned"
+                                                                  : "its node has an unsupported agent"};
     return op_warm_health(cc_cocoonset_of(set), cc_pod_of(pod), arena);
 }
 

@@ -68,6 +68,8 @@ const struct cc_object *op_pool_snapshot(const struct op_pool *controller, const
 struct op_template op_pool_template(const struct op_pool *controller, const struct cc_cocoonpool *pool,
                                     struct cc_arena *arena);
 const struct cc_object *op_pool_main_pod(const struct op_pool *controller, const struct cc_object *set);
+/* No claim gets a set on that Node. node may be NULL. */
+bool op_pool_avoids_node(const struct cc_object *node);
 /* op_warm_health, which also considers the set's host. */
 struct op_health op_pool_health(const struct op_pool *controller, const struct cc_object *set, struct cc_arena *arena);
 /* Of a pool or a claim, without those that are being deleted. */

@@ -137,8 +137,7 @@ static void follow_all_sets(struct op_pool *controller) {
 CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                 bool initial CC_UNUSED) {
     struct op_pool *controller = ctx;
-    if (controller->is_running &&
-        (before && cc_node_of(before)->unschedulable) != (after && cc_node_of(after)->unschedulable))
+    if (controller->is_running && op_pool_avoids_node(before) != op_pool_avoids_node(after))
         follow_all_sets(controller);
 }
 

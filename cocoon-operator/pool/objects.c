@@ -123,17 +123,21 @@ static int egress_for(const struct cc_cocoonclaim *claim, const struct cc_cocoon
 
 int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, struct cc_arena *arena,
                    const char **ret, struct cc_err *err) {
-    const struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels,
-                                           claim->credentials.count > 0};
+    struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels,
+                                     claim->credentials.count > 0};
     json_t *egress cc_cleanup(cc_json_decref_p) = NULL;
     if (op_claim_edits_egress(claim) && egress_for(claim, pool, &egress, err) != 0)
         return CC_INVALID;
     for (size_t i = 0; i < claim->pod_labels.count; i++) {
         const char *key = claim->pod_labels.items[i].key;
-        bool is_required = op_claim_restricts(claim) && cc_text_equal(key, CC_LABEL_RESTRICTED_CLAIM);
-        if (!is_required && !cc_strlist_has(&pool->claim_labels, key))
+        bool is_marker = op_claim_restricts(claim) && cc_text_equal(key, CC_LABEL_RESTRICTED_CLAIM);
+        if (!is_marker && !cc_strlist_has(&pool->claim_labels, key))
             return cc_err_set(err, CC_INVALID, "pool %s does not allow the label %s; add it to the pool's claimLabels",
                               pool->base.meta.name, key);
+    }
+    if (op_claim_restricts(claim) && record.labels.count == 0) {
+        record.labels = (struct cc_strmap){0};
+        cc_strmap_set(&record.labels, arena, CC_LABEL_RESTRICTED_CLAIM, "true");
     }
     return cc_claim_record_encode(&record, arena, ret, err);
 }

@@ -11,6 +11,7 @@
 #include "oci/reference.h"
 #include "pods/failures.h"
 #include "pods/live.h"
+#include "pods/node_support.h"
 #include "snapshot/local_capture.h"
 #include "snapshot/members.h"
 #include "snapshot/read_back.h"
@@ -292,10 +293,8 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
             lacks_space && op_snapshot_is_for_fork(reconcile) ? CC_REASON_DISK_FULL : REASON_CAPTURE_FAILED,
             "node %s retries the capture of pod %s: %s", step->pod->node_name, member->pod_name, error);
     else
-        op_snapshot_conclude(
-            reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "waiting for node %s to capture pod %s%s",
-            step->pod->node_name, member->pod_name,
-            op_snapshot_is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "waiting for node %s to capture pod %s",
+                             step->pod->node_name, member->pod_name);
     int rc = op_snapshot_write(reconcile, err);
     if (rc == 0 && !is_there)
         rc = op_snapshot_confirm(reconcile, err);
@@ -306,6 +305,8 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
 /* After an error of a local capture, such as the node's limit on their number, the ordinary request follows. */
 CC_YIELDS static int request_either(struct step *step, struct cc_err *err) {
     bool is_local = false;
+    if (op_node_check_support(step->reconcile->options->virtual_nodes, step->pod->node_name, err) != 0)
+        return err->code;
     int rc = node_error(step) ? 0 : op_local_capture_request(step->reconcile, step->pod, &is_local, err);
     return rc != 0 || is_local ? rc : request(step, err);
 }

@@ -7,6 +7,7 @@
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "pods/failures.h"
+#include "pods/node_support.h"
 #include "snapshot/capture.h"
 #include "snapshot/deletion.h"
 #include "snapshot/lost_vms.h"
@@ -256,6 +257,8 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
         op_failures_clear(controller->failures, key);
     else if (!ret->requeue && op_failures_note(controller->failures, key, err))
         report_failure(&reconcile, err);
+    if (rc == CC_UNSUPPORTED)
+        cc_work_queue_add_after(controller->queue, key, OP_UNSUPPORTED_RECHECK_MS);
     op_snapshot_end(&reconcile);
     return ret->requeue ? 0 : rc;
 }

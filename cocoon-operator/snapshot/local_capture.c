@@ -6,6 +6,7 @@
 #include "meta/host_loss.h"
 #include "meta/local_capture.h"
 #include "pods/live.h"
+#include "pods/node_support.h"
 
 #define UPLOAD_POLL_MS 1000 /* a change of the Node starts no reconcile */
 
@@ -69,7 +70,7 @@ int op_local_capture_request(struct op_snapshot_reconcile *reconcile, const stru
     const struct cc_node *node cc_cleanup(node_unref_p) = NULL;
     int rc = may_be_local(reconcile) ? read_node(reconcile, pod->node_name, &node, err) : 0;
 
-    *ret_is_local = node && cc_node_captures_locally(node) && !should_be_left(node);
+    *ret_is_local = node && !should_be_left(node);
     if (!*ret_is_local)
         return rc;
     struct cc_capture_report report = cc_capture_report_of(node, reconcile->status.tag, &reconcile->arena);
@@ -101,8 +102,8 @@ static const char *find_loss(struct op_snapshot_reconcile *reconcile, const stru
     const char *absence = !node                                                     ? "its Node is gone"
                           : node->is_out_of_service || cc_node_is_marked_lost(node) ? "its host is lost"
                           : !is_listed                                              ? "the node no longer lists it"
-                          : !cc_node_captures_locally(node) ? "the node's agent was replaced by an older one"
-                                                            : NULL;
+                          : op_node_is_unsupported(node)                            ? "its agent is unsupported"
+                                                                                    : NULL;
 
     if (is_listed && report->is_lost)
         return *report->error ? report->error : "the node reports that";

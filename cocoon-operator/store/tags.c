@@ -4,7 +4,6 @@
 #include "meta/drain_target.h"
 #include "meta/fork_source.h"
 #include "meta/platform.h"
-#include "meta/runtime.h"
 #include "obs/log.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
@@ -27,10 +26,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
         return rc;
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->has_owner = !cc_text_is_empty(owner.set);
-    ret->is_incremental = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3);
     ret->is_encrypted = cc_strmap_has(&annotations, CC_ANNOTATION_KEY);
-    ret->has_plain_image =
-        cc_text_starts_with(cc_strmap_text(&annotations, CC_ANNOTATION_PREPARED_IMAGE), CC_PREPARED_PLAIN_PREFIX);
     cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);

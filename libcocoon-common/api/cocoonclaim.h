@@ -10,9 +10,9 @@
 #define CC_KEY_CLAIM_TERMS "cocoonset.cocoonstack.io/claim-terms"
 /* Annotation of a claim: "<set>/<claim>/<the set's CC_KEY_CLAIM_UID>". Backups keep neither UIDs nor the status. */
 #define CC_KEY_CLAIMED_SET "cocoonset.cocoonstack.io/claimed-set"
-/* The schema requires this key in podLabels of a claim with egress or denyIngress. An operator that does not know those
- * fields refuses the label, and nodes of every release install their rules before they apply a claim that has labels.
- * Forks have it in podMetadata, which allows no key under cocoonstack.io. */
+/* A claim with labels is ready only once its node has installed the pod's rules. So the operator gives this label to a
+ * claim with egress or denyIngress that has no other, and accepts it in podLabels without the pool's consent. Forks
+ * have it in podMetadata, which allows no key under cocoonstack.io. */
 #define CC_LABEL_RESTRICTED_CLAIM "cocoon-restricted-claim"
 #define CC_CLAIM_TERMS_BYTES_MAX 1024
 #define CC_CLAIM_CREDENTIALS_MAX 16

@@ -64,8 +64,5 @@ int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *er
 }
 
 const char *cc_node_host(const struct cc_node *node) {
-    const struct cc_strmap *annotations = &node->base.meta.annotations;
-    bool is_current = cc_text_equal(cc_strmap_text(annotations, CC_KEY_HOST_NODE_AGENT), node->kubelet_version);
-
-    return is_current ? cc_strmap_text(annotations, CC_KEY_HOST_NODE) : "";
+    return cc_strmap_text(&node->base.meta.annotations, CC_KEY_HOST_NODE);
 }

@@ -5,11 +5,12 @@
 #include "api/pod.h"
 #include "kube/object.h"
 
-/* Annotations of a virtual Node: the name of its host's own Node, and the version of the agent that wrote that. */
+/* Annotations of a virtual Node: the name of its host's own Node, and the fingerprint of the agent's key for transfers
+ * between nodes. */
 #define CC_KEY_HOST_NODE "cocoonstack.io/host-node"
-#define CC_KEY_HOST_NODE_AGENT "cocoonstack.io/host-node-agent"
-/* The fingerprint of the agent's key for transfers between nodes, and the version of the agent that wrote it. */
 #define CC_KEY_PEER_KEY "cocoonstack.io/peer-key"
+/* The version of the agent that wrote each. Only the daemons of 0.7.0 read them (vk-cocoon/node/node_object.c). */
+#define CC_KEY_HOST_NODE_AGENT "cocoonstack.io/host-node-agent"
 #define CC_KEY_PEER_KEY_AGENT "cocoonstack.io/peer-key-agent"
 
 extern const struct cc_kube_resource cc_node_resource;
@@ -36,8 +37,7 @@ static inline const struct cc_node *cc_node_of(const struct cc_object *object) {
     return (const struct cc_node *)object;
 }
 int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *err);
-/* The host that a virtual Node names; borrowed. "" if it names none, or if an agent of another version has taken the
- * Node over since: after a rollback the annotation stays, but that agent does not hibernate evicted pods. */
+/* The host that a virtual Node names; borrowed. "" if it names none. */
 const char *cc_node_host(const struct cc_node *node);
 
 #endif

@@ -180,10 +180,8 @@ struct cc_claim_verdict cc_claim_judge_identity(const struct cc_pod *pod, struct
         return waiting("the guest is not ready");
     if (!cc_text_equal(identity, CC_IDENTITY_CONFIRMED))
         return failed(CC_CLAIM_UNSUPPORTED_NODE,
-                      cc_arena_printf(arena,
-                                      "node %s has not confirmed the identity of pod %s; pools need vk-cocoon 0.3.0 or "
-                                      "later, and do not work with the Go implementation",
-                                      pod->node_name, pod->base.meta.name));
+                      cc_arena_printf(arena, "node %s has not confirmed the identity of pod %s", pod->node_name,
+                                      pod->base.meta.name));
     return (struct cc_claim_verdict){CC_CLAIM_CONFIRMED, CC_ENV_DELIVERED, ""};
 }
 

@@ -6,13 +6,11 @@
 
 /* In a snapshot's manifest: REPOSITORY:TAG of the prepared image that its guest booted from (contract/13). */
 #define CC_ANNOTATION_PREPARED_IMAGE "cocoonstack.snapshot.prepared-image"
-/* How that value begins for a plain image, which Go nodes and those before 0.4.0 cannot run. */
-#define CC_PREPARED_PLAIN_PREFIX "prepared-images:plain-"
 /* In a snapshot's manifest: REPOSITORY:TAG of the disk that cocoon-qemu built from that image. */
 #define CC_ANNOTATION_PREPARED_DISK "cocoonstack.snapshot.prepared-disk"
 /* In a snapshot's manifest: LAYER=DIGEST of each disk that the cocoon CLI built, separated by commas. */
 #define CC_ANNOTATION_LAYER_DIGESTS "cocoonstack.snapshot.layer-digests"
-/* "true" as a label of the Nodes that can, and in the node selector of a pod that resumes such a snapshot. */
+/* A label, "true", of every virtual Node. Pods that the operator of 0.7.0 has created may select it. */
 #define CC_KEY_PLAIN_IMAGES "cocoonstack.io/plain-images"
 
 /* hypervisor: from the record of a VM or snapshot; may be NULL. cocoon-qemu writes "qemu-" and its accelerator. */

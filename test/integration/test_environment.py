@@ -15,6 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, VM, cocoonset, expect, expect_in, run_suite
 from cluster import REPO, enter_namespace, wait
 from real_guests import kubelet_access
+from tenants import render
 
 MARK = "marked" + secrets.token_hex(12)
 SECRET = f"{MARK} it's \"$(false)\" `false`\n\\ ".encode() + b"\xff"
@@ -150,7 +151,7 @@ def references_and_fields(case):
     start_node(case)
     fields = {"NAME": "metadata.name", "IP": "status.podIP", "HOST": "status.hostIP", "NODE": "spec.nodeName",
               "SLOT": "metadata.labels['cocoonset.cocoonstack.io/slot']", "NONE": "metadata.annotations['absent']"}
-    guests = case.start(cocoonset(replicas=1, agent={"env": [
+    guests = case.start(cocoonset(replicas=1, agent={"expandEnv": False, "env": [
         {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "keys", "key": "KEY"}}},
         {"name": "URL", "value": "db://app:$(PASSWORD)@db/app"},
         *({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()),
@@ -204,8 +205,41 @@ def secret_is_nowhere_else(case):
     expect("places with the secret", [name for name, text in places.items() if any(form in text for form in forms)], [])
 
 
+def new_manifests_state_expand_env(case):
+    def manifest(kind, *values, name="new", metadata=None, spec=None, **agent):
+        env = [{"name": f"V{number}", "value": value} for number, value in enumerate(values)]
+        own = {"agent": {"image": "image", "mode": "run", "env": env, **agent}, "snapshotPolicy": "never"}
+        return {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": kind, "metadata": {"name": name, **(metadata or {})},
+                "spec": {**(own if kind == "CocoonSet" else {"replicas": 0, "template": {"spec": own}}), **(spec or {})}}
+
+    def path(kind):
+        return case.sets.replace("cocoonsets", kind.lower() + "s")
+
+    def refusal(kind, *values, **more):
+        status, body = case.api.call("POST", path(kind) + "?dryRun=All", manifest(kind, *values, **more))
+        return "" if status == 201 else body["message"]
+    kinds, literal = {"CocoonSet": "spec.agent", "CocoonPool": "spec.template.spec.agent"}, ("a", "x$(V0)")
+    for kind in kinds:
+        case.api.must("POST", path(kind), manifest(kind, *literal, name="stored"))
+    case.cluster.apply(render(["admission-environment"]))
+    for kind, agent in kinds.items():
+        wait("the policy is in force", PATIENCE, lambda kind=kind: refusal(kind, *literal))
+        expect_in("the refusal", f"variable V1 refers to another one; set {agent}.expandEnv to true", refusal(kind, *literal))
+        expect_in("an escape before a reference", "V1 refers", refusal(kind, "a", "$$$(V0)"))
+        expect_in("the last of many", "V255 refers", refusal(kind, *["$(date)"] * 255, "$(V254)"))
+        expect("no reference", refusal(kind, "$(V0) $(V1)", "$$(V0) $(date) $V0 $(V0"), "")
+        for more in ({"expandEnv": True}, {"expandEnv": False}, {"spec": {"fromSnapshot": "base"}},
+                     {"metadata": {"annotations": {"client.cocoonstack.io/created-by": "user@host"}}}):
+            expect(f"a {kind} with {more}", refusal(kind, *literal, **more), "")
+    case.api.merge(f"{case.sets}/stored", {"spec": {"agent": {"replicas": 1}}})
+    backup = wait("the operator's records", PATIENCE, lambda: case.cocoonset("stored")["metadata"].get("annotations"))
+    expect("a set from a backup", refusal("CocoonSet", *literal, metadata={"annotations": backup}), "")
+    case.api.merge(path("CocoonPool") + "/stored", {"spec": {"replicas": 1}})
+    wait("the stored pool gets a set", PATIENCE, lambda: len(case.api.get(case.sets)["items"]) == 2)
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([boot_fork_and_wake, edit_removes_the_file, no_right_and_windows, failed_command_is_repeated,
                         references_and_fields, invalid_env_is_refused],
-                       alone=[secret_is_nowhere_else], prepare=prepare))
+                       alone=[secret_is_nowhere_else, new_manifests_state_expand_env], prepare=prepare))

@@ -118,6 +118,7 @@ static void set_up(struct sim_operator_core *core) {
         .metrics = core->metrics,
         .workers = WORKERS,
         .cluster_id = "sim",
+        .virtual_nodes = core->nodes,
     };
     core->hibernation = op_hibernation_new(world->loop, &hibernation);
     struct op_snapshot_options snapshot = {
@@ -243,7 +244,9 @@ CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
 }
 
 CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
-    return op_hosts_run(arg, err);
+    int rc = op_hosts_sync(arg, err);
+
+    return rc != 0 ? rc : op_hosts_run(arg, err);
 }
 
 CC_YIELDS static int run_evictions(void *arg, struct cc_err *err CC_UNUSED) {

@@ -46,9 +46,7 @@ static const char *fields_for(struct sim_world *world, enum sim_brings brings, c
     if (brings == SIM_BRINGS_VARIABLE)
         return cc_arena_printf(arena, ",'env':[{'name':'TOKEN','value':'%s'}]", token);
     if (brings == SIM_BRINGS_LIST)
-        return cc_arena_printf(arena,
-                               ",'env':[{'name':'TOKEN','value':'%s'}],'egress':{},"
-                               "'podLabels':{'team':'a','" CC_LABEL_RESTRICTED_CLAIM "':'true'}",
+        return cc_arena_printf(arena, ",'env':[{'name':'TOKEN','value':'%s'}],'egress':{},'podLabels':{'team':'a'}",
                                token);
     fake_kube_put_text(world->api, cc_arena_printf(arena,
                                                    "{'apiVersion':'v1','kind':'Secret','data':{'%s':'eA=='},"

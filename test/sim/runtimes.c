@@ -89,10 +89,6 @@ void sim_runtimes_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
     char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(daemon->world, vm_name);
 
     sim_platforms_check_new_pod(daemon, pod, manifest);
-    if (*sim_annotation(pod, CC_KEY_RESTORE) && manifest && strstr(manifest, CC_ANNOTATION_PREPARED_IMAGE) &&
-        !cc_json_path(pod, "spec", "nodeSelector", CC_KEY_PLAIN_IMAGES, NULL))
-        sim_violation(daemon->world, "i", "%s lets any node take the pod of %s, whose image is plain", daemon->name,
-                      vm_name);
 }
 
 /* --- scenarios ---------------------------------------------------------------------------------------------------- */

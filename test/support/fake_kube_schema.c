@@ -539,11 +539,6 @@ static bool denial_stays(const json_t *old, const json_t *self) {
     return !old || cc_json_bool(old, "denyIngress") == cc_json_bool(self, "denyIngress");
 }
 
-static bool restrictions_have_label(const json_t *old CC_UNUSED, const json_t *self) {
-    return !(cc_json_member(self, "egress") || cc_json_bool(self, "denyIngress")) ||
-           cc_json_path(self, "podLabels", "cocoon-restricted-claim", NULL);
-}
-
 static bool fork_stays(const json_t *old, const json_t *self) {
     return !cc_json_member(old, "fork") || field_stays(old, self, "fork");
 }
@@ -611,9 +606,6 @@ static const struct rule {
     {IMMUTABLE("credentials"), credentials_stay},
     {IMMUTABLE("egress"), egress_stays},
     {"(has(self.denyIngress) && self.denyIngress) == (has(oldSelf.denyIngress) && oldSelf.denyIngress)", denial_stays},
-    {"!(has(self.egress) || (has(self.denyIngress) && self.denyIngress)) || "
-     "(has(self.podLabels) && 'cocoon-restricted-claim' in self.podLabels)",
-     restrictions_have_label},
     {"size(self.filter(d, has(d.credential))) <= 16", credentials_fit},
     {"!has(self.credential) || (!self.name.startsWith('*') && 443 in self.ports)", credential_is_for_https},
 };

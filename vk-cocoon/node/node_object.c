@@ -67,6 +67,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
         cc_json_set_text(labels, CC_KEY_HOSTNAME, identity->name);
     cc_json_set_text(labels, CC_KEY_POOL, identity->pool);
     cc_json_set_text_nonempty(labels, CC_KEY_SNAPSHOT_CPU_CLASS, identity->cpu_class);
+    /* This release reads neither. The operator of 0.7.0 put them into the node selectors of pods, which are immutable,
+     * so a pod with a snapshot that is still unscheduled would wait for ever without them. */
     cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
     cc_json_set_text(labels, CC_KEY_PLAIN_IMAGES, "true");
     cc_json_set_text(labels, CC_KEY_LOCAL_CAPTURES, cc_local_capture_label(identity->version, &arena));
@@ -93,7 +95,9 @@ static void add_versioned(json_t *patch, const json_t *have, const char *key, co
     cc_json_set_text(patch, agent_key, agent);
 }
 
-/* NULL when `have` agrees. */
+/* NULL when `have` agrees. This release does not read the versions beside the host and the peer key, nor
+ * CC_KEY_EGRESS_CONFIRMING_AGENT. They are written because the daemons of 0.7.0, which run beside this one during an
+ * upgrade, take a Node without them for an old one. */
 static json_t *difference_of_annotations(const struct vk_node_identity *identity, const json_t *have) {
     json_t *patch = json_object();
     add_versioned(patch, have, CC_KEY_HOST_NODE, identity->host_node, CC_KEY_HOST_NODE_AGENT, identity->version);
@@ -397,7 +401,7 @@ json_t *vk_node_status_patch(const struct vk_node_identity *identity, const stru
     set_if_any(status, "allocatable", difference_of_resources(capacity, true, cc_json_member(have, "allocatable")));
 
     json_t *labels = difference_of_labels(identity, node);
-    /* In one write with nodeInfo, because cc_node_host compares the two. */
+    /* In one write with nodeInfo, because readers compare the versions. */
     json_t *annotations = difference_of_annotations(identity, cc_json_path(node, "metadata", "annotations", NULL));
     if (!heartbeat && !labels && !annotations && !json_object_size(status) && conditions_agree(identity, node, now)) {
         json_decref(status);

@@ -77,12 +77,6 @@ spec:
               message: egress is immutable
             - rule: '(has(self.denyIngress) && self.denyIngress) == (has(oldSelf.denyIngress) && oldSelf.denyIngress)'
               message: denyIngress is immutable
-            - rule: >-
-                !(has(self.egress) || (has(self.denyIngress) && self.denyIngress)) ||
-                (has(self.podLabels) && 'cocoon-restricted-claim' in self.podLabels)
-              message: >-
-                with egress or denyIngress, add cocoon-restricted-claim: "true" to podLabels, so that an operator which
-                would ignore them refuses the claim
             properties:
               poolRef:
                 description: A CocoonPool in the same namespace.

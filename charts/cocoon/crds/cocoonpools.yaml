@@ -655,7 +655,8 @@ spec:
                               message: exactly one of exec, httpGet and tcpSocket is required
                           expandEnv:
                             description: Expands $(NAME) in the values of env as in a container, from envFrom and the earlier
-                              items of env.
+                              items of env. A new manifest in which a value refers to an earlier item must state it (admission
+                              policy).
                             type: boolean
                           envFrom:
                             description: ConfigMaps and Secrets whose keys become environment variables of Linux guests, in

@@ -758,6 +758,7 @@ spec:
                   expandEnv:
                     description: >-
                       Expands $(NAME) in the values of env as in a container, from envFrom and the earlier items of env.
+                      A new manifest in which a value refers to an earlier item must state it (admission policy).
                     type: boolean
                   envFrom:
                     description: >-

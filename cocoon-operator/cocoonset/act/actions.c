@@ -94,8 +94,12 @@ CC_YIELDS static int rebuild(struct op_pass *pass, struct op_guest *guest, const
                       why);
     } else if (is_deleted && next->rebuild.action == OP_REBUILD_DELETE) {
         op_pass_count(pass, pass->controller->metrics.rebuilds);
-        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_REBUILDING, "pod %s attempt %lld/%d (%s)%s", guest->pod_name,
-                      (long long)next->rebuild.count, CC_REBUILD_BUDGET, why,
+        op_pass_event(pass, CC_EVENT_NORMAL,
+                      guest->owned->kind == OP_POD_MAIN      ? OP_EVENT_MAIN_REBUILDING
+                      : guest->owned->kind == OP_POD_TOOLBOX ? OP_EVENT_TOOLBOX_REBUILDING
+                                                             : OP_EVENT_SUB_AGENT_REBUILDING,
+                      "pod %s attempt %lld/%d (%s)%s", guest->pod_name, (long long)next->rebuild.count,
+                      CC_REBUILD_BUDGET, why,
                       next->is_outdated && cc_pod_is_managed(guest->owned->pod) && op_pod_has_vm(guest->owned->pod)
                           ? ": its guest is replaced, and loses its memory and its files"
                           : "");

@@ -21,7 +21,6 @@
 #include "meta/host_fitness.h"
 #include "meta/local_capture.h"
 #include "meta/pod_network.h"
-#include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/status.h"
@@ -91,7 +90,7 @@ static bool is_cordoned(const struct op_pass *pass, const char *node_name) {
 }
 
 /* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
- * and it may be too old for the snapshot. Without a registry a guest can resume on one node only.
+ * and it may lack the keys of the snapshot. Without a registry a guest can resume on one node only.
  * A fork that may run anywhere prefers the node that captured its snapshot, and a drained guest the node that has its
  * draft. */
 static void place(const struct job *job, const struct cc_guest_status *guest) {
@@ -99,12 +98,8 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     json_t *spec = json_object_get(job->pod, "spec");
     const char *bound = cc_json_text(spec, "nodeName"),
                *last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
-    bool needs_v3 = job->snapshot && job->snapshot->is_incremental;
-    bool reads_v3 = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_V3);
     bool needs_keys = job->snapshot && job->snapshot->is_encrypted;
     bool has_keys = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_ENCRYPTION);
-    bool needs_plain = job->snapshot && job->snapshot->has_plain_image;
-    bool runs_plain = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_PLAIN_IMAGES);
     /* A sub-agent that is drained before its main cannot stay with it. */
     bool is_free = bound ? is_cordoned(pass, bound) : !json_object_get(spec, "affinity");
 
@@ -113,9 +108,7 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_pod_place(job->pod, NULL, job->snapshot->drafted_on);
     else if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
         cc_pod_place(job->pod, NULL, last_node);
-    else if (bound && job->snapshot &&
-             (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3) || (needs_keys && !has_keys) ||
-              (needs_plain && !runs_plain)))
+    else if (bound && job->snapshot && (*job->snapshot->evicted_pod || (needs_keys && !has_keys)))
         cc_pod_place(job->pod, NULL, cc_arena_strdup(&pass->arena, bound));
     else if (!op_pass_registry(pass) && !is_main(job) && guest && guest->hibernated &&
              !cc_text_is_empty(guest->node_name) && !cc_text_equal(guest->node_name, bound) &&
@@ -124,20 +117,14 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     else if (!bound && !json_object_get(spec, "affinity") && job->snapshot && *job->snapshot->copied_from &&
              *job->snapshot->captured_on)
         cc_pod_place(job->pod, NULL, job->snapshot->captured_on);
-    if (needs_v3 && !json_object_get(spec, "nodeSelector"))
-        cc_json_set_new(spec, "nodeSelector", json_object());
-    if (needs_v3)
-        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
-    if (needs_plain)
-        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_PLAIN_IMAGES, "true");
     if (needs_keys || pass->controller->options.requires_encryption)
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     if (pass->controller->options.requires_firewall)
         cc_pod_require_firewall(job->pod);
 }
 
-/* A later request could come after the node has resumed the guest. A snapshot without an epoch may be of the Go node,
- * which acts on the request only when a pod is updated. */
+/* A later request could come after the node has resumed the guest. A snapshot without an epoch, as older releases
+ * stored it, is resumed and saved again. */
 static void keep_hibernated(const struct job *job) {
     const struct cc_cocoonset *set = job->pass->set;
 

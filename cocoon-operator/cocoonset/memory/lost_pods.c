@@ -15,6 +15,7 @@
 #include "plan/predicates.h"
 #include "plan/waiting.h"
 #include "store/tags.h"
+#include "pods/node_support.h"
 
 #define RECHECK_MS 30000
 
@@ -23,13 +24,14 @@ CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const
     const struct op_cocoonset *controller = ctx;
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
     bool is_newly_lost = cc_node_is_marked_lost(cc_node_of(after)) && !cc_node_is_marked_lost(cc_node_of(before));
+    bool has_changed = is_newly_lost || cc_node_is_silent(cc_node_of(after)) != cc_node_is_silent(cc_node_of(before));
 
-    if (!after || (!is_newly_lost && cc_node_is_silent(cc_node_of(after)) == cc_node_is_silent(cc_node_of(before))))
+    if (!(after && has_changed) && op_node_is_frozen(cc_node_of(after)) == op_node_is_frozen(cc_node_of(before)))
         return;
     cc_cache_list(controller->options.pods, &pods);
     for (size_t i = 0; i < pods.count; i++) {
         const struct cc_pod *pod = cc_pod_of(pods.items[i]);
-        if (!cc_text_equal(pod->node_name, after->meta.name) || !op_pod_set_name(pod))
+        if (!cc_text_equal(pod->node_name, (after ? after : before)->meta.name) || !op_pod_set_name(pod))
             continue;
         char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", pod->base.meta.namespace, op_pod_set_name(pod));
         cc_work_queue_add(controller->queue, key, initial);

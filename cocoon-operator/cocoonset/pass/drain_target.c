@@ -8,6 +8,7 @@
 #include "meta/keys.h"
 #include "meta/node_fit.h"
 #include "meta/platform.h"
+#include "pods/node_support.h"
 
 #define CANDIDATES_MAX 3 /* Nodes that are read from the API server for one choice */
 #define READ_MS 3000     /* the time for all those reads, which delay the eviction */
@@ -56,8 +57,7 @@ static void survey(struct choice *choice) {
         const char *name = node->base.meta.name;
 
         if (cc_text_equal(name, choice->pod->node_name) || (choice->only && !cc_text_equal(name, choice->only)) ||
-            !cc_strmap_has(&node->base.meta.labels, CC_KEY_SNAPSHOT_V3) ||
-            !cc_node_may_serve(node, choice->pod, choice->platform))
+            op_node_is_unsupported(node) || !cc_node_may_serve(node, choice->pod, choice->platform))
             continue;
         cc_json_set_int(choice->memory, name, cc_amount_of("memory", node->allocatable_memory));
         cc_json_set_int(choice->cpu, name, cc_amount_of("cpu", node->allocatable_cpu));

@@ -4,7 +4,6 @@
 #include "base/text.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/live_pods.h"
-#include "cocoonset/pass/node_state.h"
 #include "meta/guest_network.h"
 #include "plan/network.h"
 #include "plan/status.h"
@@ -12,18 +11,6 @@
 static struct cc_condition condition_of(const char *status, const char *reason, const char *message) {
     return (struct cc_condition){
         .type = CC_SET_CONDITION_EGRESS_CONFIRMED, .status = status, .reason = reason, .message = message};
-}
-
-CC_YIELDS static bool is_too_old(struct op_pass *pass, const char *name) {
-    struct op_node_state node;
-
-    return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.exists && !node.confirms_egress;
-}
-
-CC_YIELDS static bool is_known_to_confirm(struct op_pass *pass, const char *name) {
-    struct op_node_state node;
-
-    return op_node_read(pass, name, &node, &(struct cc_err){0}) == 0 && node.confirms_egress;
 }
 
 static bool was_confirmed(const struct op_pass *pass) {
@@ -58,35 +45,22 @@ CC_YIELDS static bool lacks_pods(struct op_pass *pass, const struct cc_cocoonset
     return is_new_list && (op_late_create_may_come_from_old_leader(pass) || may_cache_lack_pods(pass));
 }
 
-CC_YIELDS static struct cc_condition judge(struct op_pass *pass, const struct op_pods *pods, bool is_incomplete) {
+static struct cc_condition judge(struct op_pass *pass, const struct op_pods *pods, bool is_incomplete) {
     struct cc_condition result =
         is_incomplete ? condition_of("Unknown", "Pending", "the set does not have all its pods yet")
                       : condition_of("True", CC_EGRESS_CONFIRMED, "spec.egress is in force for every guest");
-    struct cc_strlist asked = {0};
 
     for (size_t i = 0; i < pods->count; i++) {
         const struct cc_pod *pod = pods->items[i].pod;
         struct op_confirmation found = op_network_confirmation_of(pass->set, pod);
 
-        if (found.state == OP_CONFIRMED ||
-            (found.state == OP_CONFIRMATION_AT_BOOT && is_known_to_confirm(pass, pod->node_name)))
+        if (found.state == OP_CONFIRMED)
             continue;
         const char *message = cc_arena_printf(&pass->arena, "pod %s: %s", pod->base.meta.name, found.cause);
 
         if (found.state == OP_CONFIRMATION_REFUSED)
             return condition_of("False", CC_EGRESS_NOT_ENFORCED, message);
         result = condition_of("Unknown", "Pending", message);
-        if (found.state == OP_CONFIRMATION_PENDING || cc_strlist_has(&asked, pod->node_name))
-            continue;
-        cc_strlist_add(&asked, &pass->arena, pod->node_name);
-        if (is_too_old(pass, pod->node_name))
-            return condition_of("False", "UnsupportedNode",
-                                cc_arena_printf(&pass->arena,
-                                                "pod %s: node %s cannot confirm spec.egress; upgrade its vk-cocoon to "
-                                                "0.7.0 or later, or move the guest",
-                                                pod->base.meta.name, pod->node_name));
-        if (found.state == OP_CONFIRMATION_AT_BOOT)
-            op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     }
     return result;
 }

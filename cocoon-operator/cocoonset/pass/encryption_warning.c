@@ -29,8 +29,7 @@ static void warn(struct op_pass *pass, const struct cc_pod *pod) {
     if (notes)
         notes->next_plain_warning = cc_mono_add_ms(cc_now_mono(), REPEAT_MS);
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_ENCRYPTED,
-                  "pod %s: node %s saves snapshots in plain text; its agent needs release 0.3.0 or later, and "
-                  "SNAPSHOT_ENCRYPTION=Encrypt",
+                  "pod %s: node %s saves snapshots in plain text; its agent needs SNAPSHOT_ENCRYPTION=Encrypt",
                   pod->base.meta.name, pod->node_name);
 }
 

@@ -9,7 +9,9 @@
 #define OP_EVENT_POD_LIFECYCLE_FAILED "PodLifecycleFailed"
 #define OP_EVENT_MAIN_AGENT_FAILED "MainAgentFailed"
 #define OP_EVENT_RECOVERED "RecoveredFromFailure"
-#define OP_EVENT_REBUILDING "SubAgentRebuilding"
+#define OP_EVENT_MAIN_REBUILDING "MainAgentRebuilding"
+#define OP_EVENT_SUB_AGENT_REBUILDING "SubAgentRebuilding"
+#define OP_EVENT_TOOLBOX_REBUILDING "ToolboxRebuilding"
 #define OP_EVENT_DEAD_LETTER "SubAgentDeadLetter"
 #define OP_EVENT_POD_NAME_TAKEN "PodNameTaken"              /* by a pod that is not the set's */
 #define OP_EVENT_MALFORMED_ANNOTATION "MalformedAnnotation" /* a record that was edited by hand; it counts as empty */

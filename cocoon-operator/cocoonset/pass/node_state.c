@@ -19,7 +19,6 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     const struct cc_node *node = cc_node_of(object);
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
     const char *agent = cc_strmap_text(&object->meta.annotations, CC_KEY_ENCRYPTING_AGENT);
-    const char *confirming = cc_strmap_text(&object->meta.annotations, CC_KEY_EGRESS_CONFIRMING_AGENT);
     const char *saved_pods = cc_strmap_text(&object->meta.annotations, CC_KEY_SAVED_PODS);
     long long since_s = ready ? ready->last_transition.ns / CC_NS_PER_S : 0;
     *ret = (struct op_node_state){.exists = true,
@@ -28,8 +27,6 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
                                   .is_marked_lost = cc_node_is_marked_lost(node),
                                   .has_firewall = cc_strmap_has(&object->meta.labels, CC_KEY_GUEST_FIREWALL),
                                   .encrypts = *agent && cc_text_equal(agent, node->kubelet_version),
-                                  .confirms_egress = *confirming && cc_text_equal(confirming, node->kubelet_version),
-                                  .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
                                   .saved_pods = cc_arena_strdup(&pass->arena, saved_pods),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};

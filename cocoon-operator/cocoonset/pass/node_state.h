@@ -7,9 +7,7 @@
 /* Strings are valid until the reconcile ends; "" = none. */
 struct op_node_state {
     bool exists, is_ready, is_out_of_service, has_firewall, encrypts;
-    bool confirms_egress;      /* its agent responds to spec.confirmEgress */
-    bool is_marked_lost;       /* meta/host_loss.h */
-    bool updates_leftover_tag; /* when it saves a guest for its pod's deletion; 0.1.0 and the Go node do not */
+    bool is_marked_lost; /* meta/host_loss.h */
     const char *host;
     const char *saved_pods; /* meta/saved_pods.h */
     /* Changes when the Node is registered again or its readiness changes. It is compared for equality only, so a clock

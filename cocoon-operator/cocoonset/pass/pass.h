@@ -25,7 +25,7 @@ struct op_cocoonset_options {
     struct cc_cache *sets, *pods, *hibernations; /* handlers are added here: create before cc_cache_start */
     struct cc_cache *snapshots;                  /* likewise */
     struct cc_cache *namespaces;                 /* likewise; store/namespaces.h */
-    struct cc_cache *virtual_nodes;              /* likewise, but it need not be synced; NULL = no host is lost */
+    struct cc_cache *virtual_nodes;              /* likewise; NULL = no host is lost or unsupported */
     int32_t discard_retention_s;                 /* for which a discarded snapshot is kept; 0 = it is not */
     int64_t endpoints_delay_s;                   /* from the change of an idle set's endpoints to its hibernate */
     int64_t late_write_ms;                       /* for which a request that has timed out may still take effect */

@@ -12,7 +12,6 @@
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/live_pods.h"
-#include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
@@ -86,41 +85,13 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
     return rc;
 }
 
-/* The node is about to save this running VM as `:latest`; a tag left from its last wake must not replace that later. A
- * registry that refuses deletions for good does not keep the VM running. The status of a pod that is terminating
- * already may be old: its node may be down and its VM gone, and then the tag is all that `:latest` can get. */
-CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
-    struct cc_err failure = {0};
-    bool gone = false;
-    if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || cc_object_is_deleting(&pod->base.meta) ||
-        !op_reclaim_has(&pass->record, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
-        return 0;
-    /* The host may have died unnoticed, so the tag goes only for a working node that would not bring it up to date. */
-    struct op_node_state node;
-    int rc = op_node_read(pass, pod->node_name, &node, &failure);
-    if (rc == 0 && node.is_ready && !node.updates_leftover_tag)
-        rc = op_collect_resumed(pass, pod, &gone, &failure);
-    if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {
-        if (err)
-            *err = failure;
-        return rc;
-    }
-    if (rc != 0)
-        cc_log_warn("tag of a running VM not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
-    /* The stash has the name. Left in the record, it would be probed again on every reconcile. */
-    return gone && op_pass_record(pass, vm_name, OP_VM_ON_TAG_GONE) ? op_pass_store(pass, err) : 0;
-}
-
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
     for (size_t i = 0; i < pass->pods.count; i++) {
         if (op_late_create_keeps_pod(pass, pass->pods.items[i].pod))
             continue;
-        int rc = reclaim_if_running(pass, pass->pods.items[i].pod, err);
         /* A longer grace period, as a user may have asked for, is cut to the pod's own by our DELETE. */
-        if (rc == 0 && !is_on_its_way(&pass->pods.items[i].pod->base.meta))
-            rc = delete_owned(pass, &pass->pods.items[i], err);
+        int rc = is_on_its_way(&pass->pods.items[i].pod->base.meta) ? 0 : delete_owned(pass, &pass->pods.items[i], err);
         if (rc != 0)
             return rc;
     }

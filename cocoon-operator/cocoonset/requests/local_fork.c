@@ -6,6 +6,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "meta/host_loss.h"
 #include "meta/local_capture.h"
+#include "meta/node_support.h"
 #include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -86,7 +87,7 @@ int op_local_fork_is_possible(struct op_pass *pass, const struct op_seeds *seeds
                   : 0;
     const struct cc_node *node = cc_node_of(object);
 
-    *ret = cc_node_captures_locally(node) && cc_node_is_ready(node) && !node->unschedulable && !node->is_disrupted;
+    *ret = cc_node_is_supported(node) && cc_node_is_ready(node) && !node->unschedulable && !node->is_disrupted;
     cc_object_unref(object);
     return rc;
 }

@@ -27,7 +27,7 @@ static const char *main_name(struct op_pass *pass) {
 
 /* --- support ------------------------------------------------------------------------------------------------------ */
 
-/* The cache may not show an upgrade of the node yet, and an agent that is starting may not know its traits. */
+/* The cache may not show a change of the runtime yet, and an agent that is starting may not know its traits. */
 CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct op_reboot_obstacle *ret,
                                 struct cc_err *err) {
     const struct cc_object *node;
@@ -39,8 +39,7 @@ CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct o
     if (lacks_trait && !cc_node_is_ready(cc_node_of(node)))
         rc = cc_err_set(err, CC_UNAVAILABLE, "node %s is not Ready", name);
     else if (lacks_trait)
-        refuse(ret, OP_REBOOT_UNSUPPORTED,
-               cc_arena_printf(&pass->arena, "node %s has the cocoon CLI or a release before 0.7.0", name));
+        refuse(ret, OP_REBOOT_UNSUPPORTED, cc_arena_printf(&pass->arena, "node %s has the cocoon CLI", name));
     cc_object_unref(node);
     return rc;
 }
@@ -184,8 +183,6 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
     if (!is_within_runtime(demands))
         return refuse(ret, "InvalidSize",
                       "a guest can have up to 255 CPUs, 512Mi to 512Gi of memory, and up to 1Ti of storage");
-    if (!cc_cache_is_synced(pass->controller->options.virtual_nodes))
-        return cc_err_set(err, CC_UNAVAILABLE, "the Nodes are not listed yet; it is retried");
     if (cc_build_agent_pod(&set, 0, NULL, &pod, err) != 0)
         return refuse(ret, "InvalidSize", cc_arena_strdup(&pass->arena, err->msg));
     const char *lack = find_lack_of_host(pass, pod, demands);

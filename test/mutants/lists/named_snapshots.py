@@ -166,12 +166,6 @@ MUTANTS = [
         "edits": [(VK + "ops/eviction.c", "if (may_resume_from_checkpoint(op) &&", "if (may_resume_from_checkpoint(op) && vm &&")],
     },
     {
-        "name": "tag-of-a-dead-host-is-dropped",
-        "scenario": "lost-and-deleted",
-        "why": "a deleted set gets no :latest, because its pod still looked Ready",
-        "edits": [(OP + "requests/deletion.c", " && node.is_ready && !node.updates_leftover_tag)", " && node.exists)")],
-    },
-    {
         "name": "failed-pod-is-copied-from-its-tag",
         "scenario": "failed-wake-kept",
         "why": "a snapshot is older than the guest that it was requested of",

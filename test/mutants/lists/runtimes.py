@@ -32,10 +32,4 @@ MUTANTS = [
         "why": "the operator cannot keep the guest off older nodes",
         "edits": [(VK + "ops/push_image.c", "CC_ANNOTATION_PREPARED_IMAGE,", '"other",')],
     },
-    {
-        "name": "runtimes-plain-goes-anywhere",
-        "scenario": "prepared-image",
-        "why": "the guest waits on a node that cannot fetch its image",
-        "edits": [(OP + "act/create.c", "job->snapshot && job->snapshot->has_plain_image", "false")],
-    },
 ]

@@ -211,7 +211,7 @@ static void vanished_vm_is_marked_too(struct provider_bench *bench) {
     provider_bench_restart(bench);
     provider_bench_drive(bench, 20000);
     ck_assert_str_eq(provider_bench_tag_annotation(bench, N, "hibernate", CC_ANNOTATION_PREPARED_IMAGE),
-                     CC_PREPARED_PLAIN_PREFIX DIGITS);
+                     "prepared-images:plain-" DIGITS);
 }
 
 static void (*const STORIES[])(struct provider_bench *) = {

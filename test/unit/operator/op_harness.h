@@ -21,6 +21,7 @@
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
 #include "api/cocoonsnapshot.h"
+#include "api/node.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/json.h"
@@ -31,6 +32,7 @@
 #include "kube/event_recorder.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
+#include "meta/local_capture.h"
 #include "meta/pod_factory.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
@@ -57,7 +59,8 @@ struct op_test {
     struct cc_memory_registry *store;
     struct cc_registry registry;
     bool has_registry;
-    struct cc_cache *sets, *pods, *hibernations, *snapshots;
+    bool has_nodes; /* the next op_start_operator watches Nodes */
+    struct cc_cache *sets, *pods, *hibernations, *snapshots, *nodes;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
     struct op_vm_locks vm_locks;
@@ -89,6 +92,7 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
     t->pods = op_new_cache(t, &cc_pod_resource);
     t->hibernations = op_new_cache(t, &cc_cocoonhibernation_resource);
     t->snapshots = op_new_cache(t, &cc_cocoonsnapshot_resource);
+    t->nodes = t->has_nodes ? op_new_cache(t, &cc_node_resource) : NULL;
     op_vm_locks_init(&t->vm_locks);
     struct op_cocoonset_options options = {.kube = &t->kube,
                                            .snapshots = t->snapshots,
@@ -100,6 +104,7 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
                                            .vm_locks = &t->vm_locks,
                                            .events = t->events,
                                            .metrics = t->metrics,
+                                           .virtual_nodes = t->nodes,
                                            .workers = 4};
     t->controller = op_cocoonset_new(cc_loop_current(), &options);
     struct op_hibernation_options hibernation = {.kube = &t->kube,
@@ -112,12 +117,13 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
                                                  .vm_locks = &t->vm_locks,
                                                  .events = t->events,
                                                  .metrics = t->metrics,
+                                                 .virtual_nodes = t->nodes,
                                                  .workers = 4};
     t->hibernation = op_hibernation_new(cc_loop_current(), &hibernation);
-    struct cc_cache *caches[] = {t->sets, t->pods, t->hibernations, t->snapshots};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++)
+    struct cc_cache *caches[] = {t->sets, t->pods, t->hibernations, t->snapshots, t->nodes};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
         cc_cache_start(caches[i]);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++)
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
         ck_assert_int_eq(cc_cache_wait_synced(caches[i], NULL), 0);
 }
 
@@ -126,6 +132,7 @@ CC_UNUSED static void op_stop_operator(struct op_test *t) {
     cc_cache_free(t->sets);
     cc_cache_free(t->hibernations);
     cc_cache_free(t->snapshots);
+    cc_cache_free(t->nodes);
     op_hibernation_free(t->hibernation);
     op_cocoonset_free(t->controller);
     cc_event_recorder_free(t->events);
@@ -165,6 +172,14 @@ CC_UNUSED static json_t *op_copy(const struct op_test *t, const char *plural, co
 CC_UNUSED static void op_put(struct op_test *t, json_t *take_object) {
     fake_kube_put(t->api, take_object);
     json_decref(take_object);
+}
+
+/* Labels a Node as its agent does. */
+CC_UNUSED static void op_put_supported_node(struct op_test *t, json_t *take_node) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    cc_json_set_text(cc_json_path(take_node, "metadata", "labels", NULL), CC_KEY_LOCAL_CAPTURES,
+                     cc_local_capture_label("", &arena));
+    op_put(t, take_node);
 }
 
 /* spec, status: single-quoted; status NULL = none. With the finalizer. */

@@ -22,12 +22,12 @@ static const struct row {
 
 static void put_node(struct op_test *t, const char *name, const char *memory) {
     json_t *node = api_json("{'apiVersion':'v1','kind':'Node','metadata':{'labels':{'" CC_KEY_POOL
-                            "':'default','" CC_KEY_SNAPSHOT_V3 "':'true'}},'status':{'conditions':[{'type':'Ready',"
+                            "':'default'}},'status':{'conditions':[{'type':'Ready',"
                             "'status':'True'}],'allocatable':{'cpu':'8','pods':'10','ephemeral-storage':'1Ti'}}}");
 
     cc_json_set_text(json_object_get(node, "metadata"), "name", name);
     cc_json_set_text(cc_json_path(node, "status", "allocatable", NULL), "memory", memory);
-    op_put(t, node);
+    op_put_supported_node(t, node);
 }
 
 static void put_neighbour(struct op_test *t, const struct row *row) {

@@ -51,7 +51,8 @@ static void on_event(void *ctx, const struct cc_event_object *object, enum cc_ev
 static void run(void *arg) {
     struct cc_err err = {0};
     (void)arg;
-    op_hosts_run(t.hosts, &err);
+    if (op_hosts_sync(t.hosts, &err) == 0)
+        op_hosts_run(t.hosts, &err);
 }
 
 static void start(void) {
@@ -428,14 +429,14 @@ static void only_own_annotations_are_removed(void) {
     ck_assert_pstr_eq(node_text("h", AUTOSCALER), "true");
 }
 
-static void a_rollback_of_the_agent_undoes_everything(void) {
+static void an_unsupported_agent_keeps_its_guard_and_its_guests(void) {
     start();
+    touch_node("v", "{'metadata':{'labels':{'" CC_KEY_POOL "':'default'}}}");
     cordon("h", true);
-    touch_node("v", "{'status':{'nodeInfo':{'kubeletVersion':'1'}}}");
-    ck_assert(!is_cordoned() && !has_pod(GUARD) && !has_pod(SENSOR));
-    const json_t *metadata = cc_json_member(fake_kube_get(t.api, "nodes", "", "h"), "metadata");
-    ck_assert_uint_eq(json_object_size(cc_json_member(metadata, "labels")), 0);
-    ck_assert_uint_eq(json_object_size(cc_json_member(metadata, "annotations")), 0);
+    drop_pod("sys", SENSOR);
+    ck_assert(is_cordoned() && has_pod(GUARD));
+    ck_assert_uint_eq(evictions("a"), 0);
+    ck_assert_ptr_nonnull(strstr(t.warning, "node v has an unsupported agent"));
 }
 
 static void a_settled_host_and_other_nodes_cost_no_requests(void) {
@@ -495,31 +496,12 @@ static void a_removal_moves_guests_only_with_a_registry(void) {
     ck_assert_int_eq(strstr(t.warning, "without a registry") == NULL, t.has_registry);
 }
 
-static void older_guards_are_replaced_except_during_a_drain(void) {
-    static const char *const pods[] = {GUARD, SENSOR};
-    start();
-    cordon("h", true);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
-        ck_assert(fake_kube_touch(t.api, "pods", "sys", pods[i],
-                                  "{'metadata':{'annotations':null},'spec':{'tolerations':[{'operator':'Exists'}]}}"));
-    wait_ms(120000);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
-    cordon("h", false);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
-        ck_assert_pstr_eq(fake_kube_text(t.api, "pods", "sys", pods[i], "spec/tolerations/0/effect"), "NoExecute");
-    ck_assert_uint_eq(evictions("a"), 0);
-    fake_kube_forget_requests(t.api);
-    wait_ms(120000);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
-}
-
 static void a_virtual_node_is_kept_while_its_host_is_up(void) {
     static const char *const kept = "metadata/annotations/cocoonstack.io~1kept-for-host";
     static const char *const changes[][3] = {
         {"h", "{'status':{'conditions':[{'type':'Ready','status':'Unknown'}]}}",
          "{'status':{'conditions':[{'type':'Ready','status':'True'}]}}"},
         {"h", "{'spec':{'taints':[{'key':'node.kubernetes.io/out-of-service'}]}}", "{'spec':{'taints':null}}"},
-        {"v", "{'status':{'nodeInfo':{'kubeletVersion':'1'}}}", "{'status':{'nodeInfo':{'kubeletVersion':'2'}}}"},
     };
     start();
     for (size_t i = 0; i < CC_ARRAY_LENGTH(changes); i++) {
@@ -596,7 +578,6 @@ static void (*const stories[])(void) = {
     only_the_pods_own_node_can_have_it_evicted,
     only_a_guest_above_its_request_is_discarded_for_memory,
     a_host_that_is_out_of_service_takes_no_guests,
-    older_guards_are_replaced_except_during_a_drain,
     a_virtual_node_is_kept_while_its_host_is_up,
     a_cordon_is_passed_on_and_moves_nothing,
     a_drain_evicts_and_waits,
@@ -613,7 +594,7 @@ static void (*const stories[])(void) = {
     a_refused_condition_leaves_the_event_and_the_gauge,
     the_guests_of_a_silent_node_are_counted,
     only_own_annotations_are_removed,
-    a_rollback_of_the_agent_undoes_everything,
+    an_unsupported_agent_keeps_its_guard_and_its_guests,
     a_settled_host_and_other_nodes_cost_no_requests,
     a_host_that_registers_later_is_found,
 };

@@ -205,7 +205,7 @@ static void unclear_order_keeps_both(void *arg) {
 }
 
 /* A Node of a release that does not update leftover tags. */
-static void put_older_node(struct op_test *t, const char *ready) {
+static void put_node(struct op_test *t, const char *ready) {
     op_put(t, json_pack("{s:s, s:s, s:{s:s}, s:{s:[{s:s, s:s}]}}", "apiVersion", "v1", "kind", "Node", "metadata",
                         "name", "node-a", "status", "conditions", "type", "Ready", "status", ready));
 }
@@ -217,7 +217,7 @@ static void lost_node_keeps_its_tag(void *arg) {
     begin(&t, "always");
     op_put_agent(&t, 0, P_RUNS);
     if (arg)
-        put_older_node(&t, arg);
+        put_node(&t, arg);
     char *leftover cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
     mark_deleted(&t, false);
     ck_assert_int_eq(op_pass(&t), 0);
@@ -225,29 +225,6 @@ static void lost_node_keeps_its_tag(void *arg) {
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(!is_held(&t));
     ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), leftover);
-    op_test_end(&t);
-}
-
-/* Goal: the tag of a VM that has just resumed does not replace what its node saves, whatever the clocks say. */
-static void running_vm_wins(void *arg) {
-    struct op_test t;
-
-    (void)arg;
-    begin(&t, "always");
-    op_put_agent(&t, 0, P_RUNS);
-    put_older_node(&t, "True");
-    mark_deleted(&t, false);
-    op_registry_down(&t);
-    ck_assert_int_ne(op_pass(&t), 0);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
-    cc_memory_registry_heal(t.store);
-    ck_assert_int_eq(op_pass(&t), 0);
-    put_latest_of(&t, VM_M, "2026-09-01T08:29:00Z");
-    char *saved cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "latest");
-    op_drop_pod(&t, "demo-0");
-    ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert(!is_held(&t));
-    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), saved);
     op_test_end(&t);
 }
 
@@ -273,7 +250,6 @@ static void terminating_pod_keeps_its_tag(void *arg) {
 START_TEST(latest__the_newer_snapshot_wins) {
     cc_test_run_virtual(terminating_pod_keeps_its_tag, NULL);
     cc_test_run_virtual(newer_wins, NULL);
-    cc_test_run_virtual(running_vm_wins, NULL);
     cc_test_run_virtual(lost_node_keeps_its_tag, NULL);
     cc_test_run_virtual(lost_node_keeps_its_tag, (char[]){"Unknown"});
     cc_test_run_virtual(unclear_order_keeps_both, NULL);

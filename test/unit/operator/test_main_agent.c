@@ -89,7 +89,7 @@ static void a_failed_main_of_another_spec_is_rebuilt(void *arg) {
     ck_assert_int_eq(t.result.requeue_after_ms, 1000);
     ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/demo-0"), 1);
     ck_assert(op_has_event(
-        &t, "Normal SubAgentRebuilding pod demo-0 attempt 1/4 (terminal (phase=Running lifecycle=failed))"));
+        &t, "Normal MainAgentRebuilding pod demo-0 attempt 1/4 (terminal (phase=Running lifecycle=failed))"));
     CC_VECTOR("03-42");
     op_test_end(&t);
 }

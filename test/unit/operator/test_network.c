@@ -245,9 +245,9 @@ static const struct {
 } CONFIRMATIONS[] = {
     {3, CONFIRMED(ONLY("a")), "n", "True", "3" OF_A, false, OP_CONFIRMED},
     {3, CONFIRMED(ONLY("a")), "", NULL, NULL, false, OP_CONFIRMED},
-    {3, CONFIRMED(ONLY("a")), "n", NULL, NULL, false, OP_CONFIRMATION_AWAITS_NODE},
-    {3, CONFIRMED(ONLY("a")), "n", "True", "1" OF_A, false, OP_CONFIRMATION_AWAITS_NODE},
-    {3, CONFIRMED(ONLY("a")), "n", "False", "1" OF_A, false, OP_CONFIRMATION_AWAITS_NODE},
+    {3, CONFIRMED(ONLY("a")), "n", NULL, NULL, false, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("a")), "n", "True", "1" OF_A, false, OP_CONFIRMATION_PENDING},
+    {3, CONFIRMED(ONLY("a")), "n", "False", "1" OF_A, false, OP_CONFIRMATION_PENDING},
     {3, CONFIRMED(ONLY("a")), "n", "False", "3" OF_A, false, OP_CONFIRMATION_REFUSED},
     {3, CONFIRMED(ONLY("a")), "n", "True", "3" OF_A, true, OP_CONFIRMATION_PENDING},
     {3, CONFIRMED(ONLY("b")), "n", "True", "3" OF_A, false, OP_CONFIRMATION_PENDING},

@@ -46,7 +46,8 @@ static void on_event(void *ctx CC_UNUSED, const struct cc_event_object *object C
 }
 
 static void run(void *arg CC_UNUSED) {
-    op_hosts_run(t.hosts, &(struct cc_err){0});
+    if (op_hosts_sync(t.hosts, &(struct cc_err){0}) == 0)
+        op_hosts_run(t.hosts, &(struct cc_err){0});
 }
 
 static void start(void) {

@@ -142,6 +142,18 @@ static void claim(const char *name, const char *more) {
     pass_ms(1);
 }
 
+/* Only a claim with labels waits for its node to install the rules. */
+static void a_restricted_claim_without_labels_waits_for_its_node(void) {
+    fill(2, "");
+    claim("open", "");
+    claim("closed", ",'denyIngress':true");
+    pass_ms(2000);
+    const char *record = field(SETS, set_of("closed"), "metadata/annotations/cocoonset.cocoonstack.io~1claim-record");
+    ck_assert_ptr_nonnull(strstr(record, CC_LABEL_RESTRICTED_CLAIM));
+    ck_assert_str_eq(field(CLAIMS, "open", "status/conditions/0/status"), "True");
+    ck_assert_str_eq(field(CLAIMS, "closed", "status/conditions/0/status"), "False");
+}
+
 /* As a backup has it. New reference. */
 static json_t *exported(const char *plural, const char *name) {
     json_t *object = json_deep_copy(fake_kube_get(t.api, plural, "ns", name));
@@ -650,6 +662,7 @@ static void boot_snapshot_with_sources_restarts_its_command(void) {
 }
 
 static void (*const cases[])(void) = {
+    a_restricted_claim_without_labels_waits_for_its_node,
     a_claims_list_is_within_its_pools,
     restored_claim_starts_its_limit_again,
     boot_snapshot_with_sources_restarts_its_command,

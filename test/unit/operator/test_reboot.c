@@ -26,7 +26,7 @@ static void put_node(struct op_test *t, bool boots_disks) {
 
     if (boots_disks)
         cc_json_set_text(cc_json_path(node, "metadata", "labels", NULL), CC_KEY_BOOTS_DISKS, "true");
-    op_put(t, node);
+    op_put_supported_node(t, node);
 }
 
 static void begin(struct op_test *t, const char *spec, bool boots_disks) {
@@ -240,7 +240,7 @@ static void node_resumes(void *arg) {
     end(&t);
 }
 
-START_TEST(node__that_was_rolled_back_loses_nothing) {
+START_TEST(node__that_does_not_sync_loses_nothing) {
     cc_test_run_virtual(node_does_not_sync, NULL);
     cc_test_run_virtual(node_resumes, &(bool){false});
     cc_test_run_virtual(node_resumes, &(bool){true});
@@ -489,7 +489,7 @@ START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
 }
 END_TEST
 
-OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_was_rolled_back_loses_nothing,
+OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_does_not_sync_loses_nothing,
               guest__that_is_paused_for_memory_keeps_its_writes, edit__rebuilds_only_a_guest_that_cannot_reboot,
               request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
               edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,

@@ -15,8 +15,8 @@ static void put_node(struct op_test *t, const char *name, const char *platform) 
     json_t *labels = json_object();
 
     cc_platform_add_labels(platform, labels);
-    op_put(t, json_pack("{s:s,s:s,s:{s:s,s:o}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", name, "labels",
-                        labels));
+    op_put_supported_node(t, json_pack("{s:s,s:s,s:{s:s,s:o}}", "apiVersion", "v1", "kind", "Node", "metadata", "name",
+                                       name, "labels", labels));
 }
 
 static void begin_refused(struct op_test *t, enum situation situation) {

@@ -19,8 +19,6 @@ static int capture(struct op_test *t) {
 /* The status says Requested, and the pod has no request. */
 static void begin(struct op_test *t) {
     op_test_begin(t, true);
-    op_stop_operator(t);
-    op_start_operator(t);
     op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
     op_put_agent(t, 0, P_RUNS);
     op_put(t, api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot',"

@@ -178,13 +178,6 @@ struct op_owned_pod *op_pods_by_vm_find(const struct op_pods_by_vm *sorted, cons
     return low < sorted->count && cc_text_equal(vm_name_of(sorted->items[low]), vm_name) ? sorted->items[low] : NULL;
 }
 
-struct op_owned_pod *op_pods_sub_agent(const struct op_pods *pods, int32_t slot) {
-    for (size_t i = 0; i < pods->sub_agent_count; i++)
-        if (pods->sub_agents[i]->slot == slot)
-            return pods->sub_agents[i];
-    return NULL;
-}
-
 struct op_owned_pod *op_pods_toolbox(const struct op_pods *pods, const char *name) {
     for (size_t i = 0; i < pods->toolbox_count; i++)
         if (cc_text_equal(pods->toolboxes[i]->toolbox, name))

@@ -46,7 +46,6 @@ struct op_owned_pod op_classify_one(const struct cc_pod *pod);
 /* NULL when absent. */
 struct op_owned_pod *op_pods_find(const struct op_pods *pods, const char *pod_name);
 struct op_owned_pod *op_pods_find_vm(const struct op_pods *pods, const char *vm_name);
-struct op_owned_pod *op_pods_sub_agent(const struct op_pods *pods, int32_t slot);
 struct op_owned_pod *op_pods_toolbox(const struct op_pods *pods, const char *name);
 
 /* op_pods_find_vm for a loop over many names. Valid until one of the pods is replaced; in the arena. */

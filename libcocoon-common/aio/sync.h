@@ -47,15 +47,11 @@ CC_YIELDS CC_MUST_USE int cc_event_wait(struct cc_event *event, struct cc_err *e
 struct cc_channel;
 #define CC_CHANNEL_ITEMS_MAX ((size_t)1 << 20) /* capacity is 1 to this */
 struct cc_channel *cc_channel_new(size_t capacity, void (*drop)(void *item));
-void cc_channel_free(struct cc_channel *channel); /* nobody may be waiting; NULL is fine */
-/* Waits for room. CC_CANCELED, CC_TIMEOUT, or CC_GONE when closed; then the item stays the caller's. */
-CC_YIELDS CC_MUST_USE int cc_channel_send(struct cc_channel *channel, void *item, struct cc_err *err);
+void cc_channel_free(struct cc_channel *channel);                 /* nobody may be waiting; NULL is fine */
 bool cc_channel_try_send(struct cc_channel *channel, void *item); /* false when full or closed */
 /* Waits for an item. CC_GONE when closed and empty. */
 CC_YIELDS CC_MUST_USE int cc_channel_receive(struct cc_channel *channel, void **ret, struct cc_err *err);
-bool cc_channel_try_receive(struct cc_channel *channel, void **ret);
 void cc_channel_close(struct cc_channel *channel); /* idempotent; queued items can still be received */
-size_t cc_channel_count(const struct cc_channel *channel);
 
 /* Fan-out: at most `limit` members at once; the first error cancels the others. Use on the stack of one fiber:
  *   struct cc_group group; cc_group_init(&group, 8);

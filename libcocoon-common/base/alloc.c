@@ -58,10 +58,6 @@ char *cc_xasprintf(const char *format, ...) {
     return text;
 }
 
-void *cc_try_malloc(size_t bytes) {
-    return malloc(bytes ? bytes : 1);
-}
-
 void cc_alloc_set_up(void) {
     mallopt(M_MXFAST, 0);
     /* The sanitizers and valgrind must see each allocation. */

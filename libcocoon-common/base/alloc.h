@@ -1,5 +1,5 @@
 /* Memory. Sizes that we choose use cc_x*: out of memory ends the process (both daemons survive a crash at any
- * instruction). Sizes that come from outside are checked against a named limit first, then use cc_try_malloc. */
+ * instruction). Sizes that come from outside are checked against a named limit first. */
 #ifndef CC_BASE_ALLOC_H
 #define CC_BASE_ALLOC_H
 
@@ -16,8 +16,6 @@ char *cc_xstrdup(const char *text) __attribute__((returns_nonnull));
 char *cc_xstrndup(const char *text, size_t bytes) __attribute__((returns_nonnull));
 char *cc_xasprintf(const char *format, ...) CC_PRINTF(1, 2) __attribute__((returns_nonnull));
 char *cc_xvasprintf(const char *format, va_list arguments) CC_PRINTF(1, 0) __attribute__((returns_nonnull));
-/* NULL when there is no memory. */
-void *cc_try_malloc(size_t bytes) CC_MUST_USE;
 
 /* For a daemon's start, on the thread of its loop. Sets up base/json_arena.h, and turns off the fast bins, which the C
  * library empties again whenever a larger piece is freed, such as the buffers of each HTTP request. */

@@ -7,10 +7,6 @@
 #include "kube/object.h"
 #include "kube/trim.h"
 
-int cc_kube_parse(char *text, size_t count, json_t **ret, struct cc_err *err) {
-    return cc_kube_parse_without(text, count, NULL, ret, err);
-}
-
 int cc_kube_parse_without(char *text, size_t count, const struct cc_kube_unread *unread, json_t **ret,
                           struct cc_err *err) {
     struct cc_buf repaired cc_cleanup(cc_buf_done) = {0};

@@ -12,9 +12,7 @@
 #include "kube/reader.h"
 
 /* Drops managedFields (text is modified) and repairs what only jansson refuses (base/json_repair.h). PROTOCOL for a
- * syntax error. *ret is a new reference. */
-CC_MUST_USE int cc_kube_parse(char *text, size_t count, json_t **ret, struct cc_err *err);
-/* The same, and the `unread` fields (may be NULL) may be missing from the result. */
+ * syntax error. The `unread` fields (may be NULL) may be missing from *ret, which is a new reference. */
 CC_MUST_USE int cc_kube_parse_without(char *text, size_t count, const struct cc_kube_unread *unread, json_t **ret,
                                       struct cc_err *err);
 /* text is the first `count` bytes of an object, or of a frame, that is too large. The object becomes a placeholder with

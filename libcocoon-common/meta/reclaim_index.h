@@ -5,7 +5,7 @@
 
 #include "meta/records.h"
 
-/* In the record's arena. From then on, only the functions below and cc_reclaim_forget may change its lists. */
+/* In the record's arena. From then on, only the functions below may change its lists. */
 void cc_reclaim_add_index(struct cc_reclaim_record *record, struct cc_arena *arena);
 
 /* `list` points to one of the four lists of `record`. */

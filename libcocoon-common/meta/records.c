@@ -142,15 +142,6 @@ const char *cc_reclaim_vm_name(const struct cc_reclaim_record *record, const cha
     return cc_text_or(cc_reclaim_older_name(record, namespace, pod_name), vm_name);
 }
 
-bool cc_reclaim_forget(struct cc_reclaim_record *record, const char *vm_name) {
-    if (!cc_reclaim_list_remove(record, &record->vms, vm_name))
-        return false;
-    cc_reclaim_list_remove(record, &record->restore, vm_name);
-    cc_reclaim_list_remove(record, &record->suspended, vm_name);
-    cc_reclaim_list_remove(record, &record->discard, vm_name);
-    return true;
-}
-
 /* ---- delete-vm-names ---- */
 
 static bool is_blank(char byte) {

@@ -31,8 +31,6 @@ const char *cc_reclaim_encode(const struct cc_reclaim_record *record, struct cc_
  * sleeps keeps the name that its snapshot has. In the arena, or of the record. */
 const char *cc_reclaim_vm_name(const struct cc_reclaim_record *record, const char *namespace, const char *pod_name,
                                struct cc_arena *arena);
-/* Removes the VM from all lists; true when it was in vms. */
-bool cc_reclaim_forget(struct cc_reclaim_record *record, const char *vm_name);
 
 void cc_delete_names_parse(const char *text, struct cc_arena *arena, struct cc_strlist *ret);
 /* Sorted, unique, joined by ','; NULL when empty. */

@@ -163,26 +163,9 @@ void cc_flag_apply(struct cc_strmap *annotations, const char *key, bool wanted, 
         cc_strmap_remove(annotations, key);
 }
 
-bool cc_flag_patch(const struct cc_strmap *annotations, const char *key, bool wanted, json_t *patch) {
-    if (cc_flag_is_set(annotations, key) == wanted)
-        return false;
-    cc_patch_annotation(patch, key, wanted ? TRUE_TEXT : NULL);
-    return true;
-}
-
 int64_t cc_generation_of(const struct cc_strmap *annotations, const char *key) {
     int64_t generation = 0;
 
     cc_ignore(cc_parse_int64(cc_strmap_text(annotations, key), INT64_MIN, INT64_MAX, &generation), "0 stays");
     return generation;
-}
-
-bool cc_generation_patch(const struct cc_strmap *annotations, int64_t generation, json_t *patch) {
-    char text[24];
-
-    if (cc_generation_of(annotations, CC_KEY_GENERATION) == generation)
-        return false;
-    snprintf(text, sizeof text, "%lld", (long long)generation);
-    cc_patch_annotation(patch, CC_KEY_GENERATION, text);
-    return true;
 }

@@ -43,14 +43,8 @@ void cc_vm_runtime_apply(const struct cc_vm_runtime *runtime, struct cc_strmap *
 bool cc_flag_is_set(const struct cc_strmap *annotations, const char *key);
 /* true sets "true", false removes the key: nobody writes "false" (section 7). */
 void cc_flag_apply(struct cc_strmap *annotations, const char *key, bool wanted, struct cc_arena *arena);
-/* Adds the key to a patch of kube/patch.h unless the annotations already read as wanted (14.2); true when it was added.
- */
-bool cc_flag_patch(const struct cc_strmap *annotations, const char *key, bool wanted, json_t *patch);
 /* Generation annotation `key`; absent or malformed = 0. */
 int64_t cc_generation_of(const struct cc_strmap *annotations, const char *key);
-/* Adds the generation stamp to a patch unless the annotation reads as `generation` (absent equals 0); true when added.
- */
-bool cc_generation_patch(const struct cc_strmap *annotations, int64_t generation, json_t *patch);
 
 struct cc_lifecycle {
     const char *state;

@@ -24,11 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         cc_reclaim_parse(written, &arena, &again);
         fuzz_require(is_same(&record, &again));
         fuzz_require(strcmp(cc_reclaim_encode(&again, &arena), written) == 0);
-        const char *first = record.vms.items[0];
-        fuzz_require(*first && cc_reclaim_forget(&record, first));
-        fuzz_require(!cc_strlist_has(&record.vms, first) && !cc_strlist_has(&record.restore, first) &&
-                     !cc_strlist_has(&record.suspended, first));
-        fuzz_require(!cc_reclaim_forget(&record, first));
+        fuzz_require(*record.vms.items[0] != 0);
     }
     cc_arena_done(&arena);
     return 0;

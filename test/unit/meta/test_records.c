@@ -24,8 +24,6 @@ START_TEST(reclaim__encodes_byte_stable) {
     static const char *const DISCARDS = "{\"generation\":3,\"vms\":[\"a\",\"b\"],\"discard\":[\"b\"]}";
     ck_assert(cc_reclaim_parse(DISCARDS, &arena, &record));
     ck_assert_str_eq(cc_reclaim_encode(&record, &arena), DISCARDS);
-    ck_assert(cc_reclaim_forget(&record, "b"));
-    ck_assert_str_eq(cc_reclaim_encode(&record, &arena), "{\"generation\":3,\"vms\":[\"a\"]}");
 
     record = (struct cc_reclaim_record){0};
     cc_strlist_add(&record.vms, &arena, "z");
@@ -105,20 +103,6 @@ START_TEST(records__of_the_largest_size_are_read_quickly) {
     ck_assert_uint_lt(arena.bytes, 32 * 1024 * 1024);
     cc_buf_done(&vms);
     cc_buf_done(&history);
-}
-END_TEST
-
-START_TEST(reclaim__forget_drops_a_vm_from_all_lists) {
-    struct cc_reclaim_record record;
-
-    cc_reclaim_parse("{\"generation\":1,\"vms\":[\"a\",\"b\"],\"restore\":[\"a\",\"c\"],\"suspended\":[\"a\",\"b\"]}",
-                     &arena, &record);
-    ck_assert(!cc_reclaim_forget(&record, "c"));
-    ck_assert_uint_eq(record.restore.count, 2);
-    ck_assert(cc_reclaim_forget(&record, "a"));
-    ck_assert_str_eq(cc_reclaim_encode(&record, &arena),
-                     "{\"generation\":1,\"vms\":[\"b\"],\"restore\":[\"c\"],\"suspended\":[\"b\"]}");
-    ck_assert(!cc_reclaim_forget(&record, "a"));
 }
 END_TEST
 
@@ -233,7 +217,6 @@ int main(void) {
     tcase_add_test(tcase, reclaim__malformed_is_an_empty_record);
     tcase_add_test(tcase, reclaim__lists_are_ordered_sets);
     tcase_add_test(tcase, records__of_the_largest_size_are_read_quickly);
-    tcase_add_test(tcase, reclaim__forget_drops_a_vm_from_all_lists);
     tcase_add_test(tcase, delete_names__are_trimmed_sorted_and_unique);
     tcase_add_test(tcase, rebuild__unparsable_history_is_empty_and_writable);
     tcase_add_test(tcase, rebuild__history_round_trip);

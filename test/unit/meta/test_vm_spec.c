@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "kube/patch.h"
+#include "meta/pod_metadata.h"
 #include "support/api_objects.h"
 #include "support/vectors.h"
 
@@ -230,40 +231,22 @@ START_TEST(flags__are_set_to_true_or_removed) {
 }
 END_TEST
 
-START_TEST(flags__patch_only_what_would_change) {
-    struct cc_strmap awake = annotations(CC_KEY_HIBERNATE, "false"), asleep = annotations(CC_KEY_HIBERNATE, "true");
-    json_t *patch = cc_patch_annotations(NULL);
-
-    ck_assert(!cc_flag_patch(&awake, CC_KEY_HIBERNATE, false, patch));
-    ck_assert(!cc_flag_patch(&asleep, CC_KEY_HIBERNATE, true, patch));
-    ck_assert_uint_eq(cc_patch_annotation_count(patch), 0);
-    ck_assert(cc_flag_patch(&asleep, CC_KEY_HIBERNATE, false, patch));
-    ck_assert(json_is_null(api_at(patch, "metadata", "annotations", CC_KEY_HIBERNATE, NULL)));
-    ck_assert(cc_flag_patch(&awake, CC_KEY_HIBERNATE, true, patch));
-    ck_assert_str_eq(api_text(patch, "metadata", "annotations", CC_KEY_HIBERNATE, NULL), "true");
-    json_decref(patch);
-}
-END_TEST
-
 /* contract/02 14.2: in the wanted state there is nothing to send, so the caller sends nothing. */
 START_TEST(flags__wrappers_in_the_wanted_state_make_no_patch) {
-    struct cc_strmap map = {0};
-    json_t *patch = cc_patch_annotations(NULL);
+    struct cc_object_meta pod = {0};
+    json_t *patch = json_object();
     struct cc_cocoonset_status status = {.phase = "Running", .ready_agents = 1};
 
-    ck_assert(!cc_flag_patch(&map, CC_KEY_HIBERNATE, false, patch));
-    ck_assert(!cc_generation_patch(&map, 0, patch));
-    cc_strmap_set(&map, &arena, CC_KEY_HIBERNATE, "true");
-    cc_strmap_set(&map, &arena, CC_KEY_KEEP_SNAPSHOT, "true");
-    cc_strmap_set(&map, &arena, CC_KEY_GENERATION, "+7");
-    ck_assert(!cc_flag_patch(&map, CC_KEY_HIBERNATE, true, patch));
-    ck_assert(!cc_flag_patch(&map, CC_KEY_KEEP_SNAPSHOT, true, patch));
-    ck_assert(!cc_generation_patch(&map, 7, patch));
-    ck_assert_uint_eq(cc_patch_annotation_count(patch), 0);
+    cc_pod_metadata_put(patch, &pod, "annotations", CC_KEY_HIBERNATE, NULL);
+    cc_strmap_set(&pod.annotations, &arena, CC_KEY_HIBERNATE, "true");
+    cc_strmap_set(&pod.annotations, &arena, CC_KEY_GENERATION, "7");
+    cc_pod_metadata_put(patch, &pod, "annotations", CC_KEY_HIBERNATE, "true");
+    cc_pod_metadata_put(patch, &pod, "annotations", CC_KEY_GENERATION, "7");
+    ck_assert_uint_eq(json_object_size(patch), 0);
     ck_assert_ptr_null(cc_cocoonset_status_patch(&status, &status));
     CC_VECTOR("02-21.8.8");
-    ck_assert(cc_generation_patch(&map, 8, patch));
-    ck_assert_str_eq(api_text(patch, "metadata", "annotations", CC_KEY_GENERATION, NULL), "8");
+    cc_pod_metadata_put(patch, &pod, "annotations", CC_KEY_GENERATION, "8");
+    ck_assert_str_eq(api_text(patch, "annotations", CC_KEY_GENERATION, NULL), "8");
     json_decref(patch);
 }
 END_TEST
@@ -328,7 +311,6 @@ int main(void) {
     tcase_add_test(tcase, vmruntime__round_trip);
     tcase_add_test(tcase, vmruntime__unreadable_port_is_none);
     tcase_add_test(tcase, flags__are_set_to_true_or_removed);
-    tcase_add_test(tcase, flags__patch_only_what_would_change);
     tcase_add_test(tcase, flags__wrappers_in_the_wanted_state_make_no_patch);
     tcase_add_test(tcase, patch__carries_a_null_and_a_text_by_key);
     tcase_add_test(tcase, generation__unreadable_is_zero);

@@ -74,7 +74,6 @@ START_TEST(classify__roles_and_slots) {
     ck_assert_uint_eq(l.pods.toolbox_count, 1);
     ck_assert_str_eq(l.pods.toolboxes[0]->toolbox, "tb");
     ck_assert_ptr_eq(op_pods_toolbox(&l.pods, "tb"), l.pods.toolboxes[0]);
-    ck_assert_ptr_null(op_pods_sub_agent(&l.pods, 3));
     CC_VECTOR("03-15");
     end(&l);
 }

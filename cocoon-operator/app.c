@@ -300,7 +300,6 @@ static void set_up_controllers(struct app *app) {
         .requires_encryption = app->options->requires_encryption,
         .requires_firewall = app->options->requires_firewall,
         .retention = retention_of(app),
-        .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),
         .kube = &app->kube,
         .sets = app->sets,
         .pods = app->pods,

@@ -158,7 +158,6 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->options = *options;
     controller->failures = op_failures_new();
     op_slots_init(&controller->copies, OP_COPIES_MAX, OP_COPIES_PER_NAMESPACE_MAX);
-    op_slots_init(&controller->conversions, 1, 1); /* which bounds memory and disk */
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);

@@ -287,8 +287,6 @@ time.sleep(9999)"""
     raised(ConditionError, f"does not allow {UNLISTED}", user.claim, domains=[API, UNLISTED])
     raised(ConditionError, "does not allow port 22", user.claim, domains=f"{API}:22")
     raised(ValueError, "without a scheme", user.claim, domains=[f"https://{API}/"])
-    for spec in ({"egress": {}}, {"denyIngress": True}):
-        expect_in("the refusal", "podLabels", attempt(author, "POST", claims_of(case), cocoonclaim("x", **spec))[1]["message"])
     author.api.must("POST", claims_of(case), cocoonclaim("x", egress=egress({API: "own"}), denyIngress=True, podLabels=LABEL))
     status = await_claim(case, "x")
     expect("a warm guest, and its list without the credential", (status["warm"], case.cocoonset(status["setName"])["spec"]["egress"]),

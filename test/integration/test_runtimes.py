@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Snapshots that not every node can resume: too many layers, another runtime or CPU, a plain image under 0.3.0.
+"""Snapshots that not every node can resume: too many layers, another runtime or CPU. Nodes with an unsupported agent.
 Words on the command line choose cases."""
 import contextlib
 import json
@@ -9,14 +9,11 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster"))
 from case_runner import Skipped
-from cases import PATIENCE, SET, VM, Suite, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
+from cases import PATIENCE, SET, VM, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
 from cluster import REPO, enter_namespace, wait
 from described_qemu import write_described_qemu  # noqa: E402
 from tenants import TenantCluster
-from test_images import Scene
 
-LABEL = "cocoonstack.io/plain-images"
-PREPARED = "prepared.invalid/plain:"
 IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}  # without one, every reading of a guest would be use
 TOO_MANY = "its image has too many layers"
 
@@ -149,51 +146,35 @@ def unlike_hosts(case):
     wait("the label allows emulated guests", PATIENCE, offers_emulation, 1)
 
 
-def plain_image_and_0_3(case):
-    built = subprocess.run([REPO / "hack/previous-release", "0.3.0"], stdout=subprocess.PIPE, text=True, check=False)
+def unsupported_agent_returns(case):
+    built = subprocess.run([REPO / "hack/previous-release", "0.6.0"], stdout=subprocess.PIPE, text=True, check=False)
     if built.returncode == 77:
-        raise Skipped("the history lacks 0.3.0")
+        raise Skipped("the history lacks 0.6.0")
     built.check_returncode()
-    scene = Scene(case)
-    new, manifest = scene.node, all_roles(agent={"image": scene.publish("app")})
-    manifest["spec"]["toolboxes"][0]["image"] = manifest["spec"]["agent"]["image"]
-    guests, uids = case.start(manifest), case.uids()
-    case.suspend()
+    node = case.add_node()
+    guests, current = case.start(cocoonset()), node.vk.argv[0]
+
+    def is_tainted():
+        return any(taint["key"] == "cocoonstack.io/unsupported-agent" for taint in case.api.get(f"/api/v1/nodes/{node.name}")["spec"]["taints"])
+    with agent_stopped(node):
+        node.vk.argv[0] = built.stdout.strip() + "/vk-cocoon"
+    wait("the Node is tainted", PATIENCE, is_tainted)
+    case.edit(suspend=True)
+    case.apply(cocoonset("new"))
+    expect_in("the Warning", "run vk-cocoon 0.7.0 or later there", case.await_warning("ReconcileFailed"))
+    wait("the new pod is refused", PATIENCE, lambda: "untolerated taint" in str(case.pods().get("new-0", {}).get("status")))
+    expect("a request to hibernate", "vm.cocoonstack.io/hibernate" in case.pods()["demo-0"]["metadata"]["annotations"], False)
+
+    with agent_stopped(node):
+        node.vk.argv[0] = current
+    wait("the set is suspended", PATIENCE, lambda: case.cocoonset()["status"]["phase"] == "Suspended")
+    case.await_running("new")
     case.edit(suspend=False)
     case.await_running()
-    expect("pods without the selector", case.uids(), uids)
-
-    old = case.add_node()
-    with agent_stopped(old):
-        old.vk.argv[0] = built.stdout.strip() + "/vk-cocoon"
-        case.kubectl("label", "node", old.name, LABEL + "-")
-    case.drain(new)
-    case.await_condition("cannot be scheduled", "node affinity/selector")
-    snapshots = {pod: case.snapshot_digest(pod) for pod in guests}
-
-    # A node that was rolled back still has the label.
-    case.kubectl("label", "node", old.name, LABEL + "=true")
-    await_refusals(case, ["demo-0"], PREPARED)
-    uid = case.uids()["demo-0"]
-    case.kubectl("patch", "pod", "demo-0", "--subresource=status", "-p", '{"status":{"phase":"Failed"}}')
-    case.kubectl("create", "serviceaccount", "other")
-    case.edit(agent={"serviceAccountName": "other"})
-    wait("the operator rebuilds the pod", PATIENCE, lambda: case.uids().get("demo-0", uid) != uid, 0.3)
-    await_refusals(case, ["demo-0"], PREPARED)
-    case.kubectl("delete", "pod", "demo-0")
-    await_refusals(case, ["demo-0"], PREPARED)
-    expect("snapshots", {pod: case.snapshot_digest(pod) for pod in guests}, snapshots)
-
-    case.kubectl("label", "node", old.name, LABEL + "-")
-    third = case.add_node()
-    case.kubectl("delete", "pod", "demo-0")
-    case.await_running_on(third)
-    expect("selectors", [pod["spec"]["nodeSelector"].get(LABEL) for pod in case.pods().values()], ["true"] * 3)
-    expect("boots and VMs under 0.3.0", (old.calls("vm.run"), old.vms()), (0, {}))
     case.expect_kept(guests)
 
 
-SUITE = Suite([many_layers, many_layers_idle, other_runtime, unlike_hosts, plain_image_and_0_3], cluster_class=TenantCluster)
+SUITE = Suite([many_layers, many_layers_idle, other_runtime, unlike_hosts, unsupported_agent_returns], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

@@ -89,7 +89,6 @@ static void set_up(struct sim_operator_core *core) {
         .snapshots = core->snapshots,
         .virtual_nodes = core->nodes,
         .discard_retention_s = world->has_no_undo ? 0 : 24 * 3600,
-        .spool_directory = world->directory,
         .kube = &core->daemon->kube,
         .sets = core->sets,
         .pods = core->pods,

@@ -37,7 +37,6 @@ struct op_cocoonset_options {
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
     size_t workers;              /* >= 1 */
-    const char *spool_directory; /* borrowed; for the conversion of a v3 snapshot to :latest */
     const char
         *cluster_id; /* borrowed; names this cluster as the owner of snapshots. NULL = unknown: none is recorded */
 };
@@ -53,7 +52,7 @@ struct op_cocoonset {
     size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
     size_t new_sets_by_namespace;              /* the index of new_sets.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
-    struct op_slots copies, conversions;
+    struct op_slots copies;
     struct op_notes notes;
     struct op_progress progress;
     enum op_pod_resources pod_resources;

@@ -1,5 +1,5 @@
 """Mutants of the checks for snapshots that not every node can resume."""
-from edits import OP, VK
+from edits import VK
 
 MUTANTS = [
     {

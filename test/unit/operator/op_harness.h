@@ -96,7 +96,6 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
     op_vm_locks_init(&t->vm_locks);
     struct op_cocoonset_options options = {.kube = &t->kube,
                                            .snapshots = t->snapshots,
-                                           .spool_directory = "/tmp",
                                            .sets = t->sets,
                                            .pods = t->pods,
                                            .hibernations = t->hibernations,

@@ -37,10 +37,11 @@ def resume_from_a_peer_reads_the_config_once(case):
     home, away = case.add_node(), case.add_node()
     case.start(cocoonset(hibernatePolicy="release", nodeName=home.name))
     case.suspend()
-    reads = reads_by_nodes(case, case.vm_name(), "blobs/")
+    config = case.cluster.manifest(case.vm_name(), "hibernate")[0]["config"]["digest"]
+    reads = [reads_by_nodes(case, case.vm_name(), path) for path in (f"blobs/{config}", "blobs/")]
     case.edit(suspend=False, nodeName=away.name)
     case.await_running_on(away)
-    expect("reads of blobs", reads(), 1)
+    expect("reads of the config, and of it, the map and the index", [count() for count in reads], [1, 3])
 
 
 SUITE = Suite([clones_share_the_reads_of_their_download, resume_from_a_peer_reads_the_config_once])

@@ -13,7 +13,8 @@ from cases import PATIENCE, SET, Case, cocoonset, expect, expect_in, run_suite
 from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, wait
 from encryption import KEYS, EncryptingCluster
 from tenants import User
-from test_incremental import DATA, DELTA, expect_data, forks_share_their_baseline, listed, moved, resume, start_with_data, write_data
+from test_incremental import (DATA, DELTA, expect_data, forks_share_their_baseline, listed, moved, peer_sends_its_copy, resume,
+                              start_with_data, write_data)
 from test_manual import bash, block
 from test_named_snapshots import snapshots, take
 
@@ -171,4 +172,4 @@ def turning_it_on(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([rotation_uploads_no_page, every_tag_is_encrypted, forks_share_their_baseline, other_image_can_be_undone,
-                        sharing_is_refused, rights_to_keys, turning_it_on], cluster_class=EncryptingCluster))
+                        sharing_is_refused, rights_to_keys, turning_it_on, peer_sends_its_copy], cluster_class=EncryptingCluster))

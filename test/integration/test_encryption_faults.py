@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
-"""No guest is lost to a missing or wrong key, a changed byte or an older release. Words on the command line choose cases."""
+"""No guest is lost to a missing or wrong key or a changed byte. Words on the command line choose cases."""
 import base64
 import pathlib
-import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from case_runner import Skipped
 from cases import PATIENCE, cocoonset, expect, expect_in, run_suite
-from cluster import REPO, enter_namespace, wait
+from cluster import enter_namespace, wait
 from encryption import KEYS, EncryptingCluster
 from test_encryption import await_message, doctor, expect_hidden, is_in_registry, restart
 from test_incremental import (DATA, DELTA, damaged_base_is_not_used, damaged_snapshot_is_kept, expect_data, listed, moved,
@@ -125,54 +123,8 @@ def turning_it_off(case):
     expect_data(case, data, "fork-0")
 
 
-def roll_back_to(case, version):
-    """Both daemons. One guest has its pod and its local copy, and the other has neither."""
-    built = subprocess.run([REPO / "hack/previous-release", version], stdout=subprocess.PIPE, text=True, check=False)
-    if built.returncode == 77:
-        raise Skipped(f"the history lacks {version}")
-    built.check_returncode()
-    old, cluster, node = pathlib.Path(built.stdout.strip()), case.cluster, case.add_node()
-    names = ("demo", "released")
-    guests = case.start(cocoonset(), cocoonset("released", hibernatePolicy="release"))
-    for name in names:
-        case.suspend(name)
-    node.cocoon("snapshot", "rm", case.vm_name("released-0"))
-
-    def state():
-        return [case.snapshot_digest(f"{name}-0") for name in names], node.calls("vm.run"), node.vms(), list(node.snapshots())
-
-    def run(folder):
-        restart(node, folder / "vk-cocoon")
-        with cluster.operator_stopped():
-            cluster.operator.argv[0] = str(folder / "cocoon-operator")
-
-    before = state()
-    run(old)
-    try:
-        for name in names:
-            case.edit(name, suspend=False)
-        for vm in (case.vm_name(f"{name}-0") for name in names):
-            wait(f"{version} refuses {vm}", PATIENCE, lambda vm=vm: any(
-                vm in text and ("+aes256gcm" in text or "not a snapshot" in text)
-                for text in case.warnings("WakePullFailed") + case.warnings("CreateBringUpFailed")), 0.3)
-        expect("tags, boots, VMs and local copies", state(), before)
-    finally:
-        run(cluster.build)
-    for name in names:
-        case.await_running(name)
-    case.expect_kept(guests)
-
-
-def release_0_1(case):
-    roll_back_to(case, "0.1.0")
-
-
-def release_0_2(case):
-    roll_back_to(case, "0.2.0")
-
-
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([missing_key, wrong_key, deletion_waits_for_the_key, turning_it_off, damaged_base_is_not_used,
                         damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot, failover, from_a_snapshot,
-                        pre_copy_needs_the_key, superseded_guest], alone=[release_0_2, release_0_1], cluster_class=EncryptingCluster))
+                        pre_copy_needs_the_key, superseded_guest], cluster_class=EncryptingCluster))

@@ -6,7 +6,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, cocoonset, expect, expect_in, is_ready, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
-from test_incremental import DATA, DELTA, expect_data, moved, start_with_data  # noqa: E402
+from test_incremental import DATA, DELTA, expect_data, moved, peer_restores, start_with_data  # noqa: E402
 
 STALLED_UPLOAD = "snapshot.export 1 hang 600000\n"
 
@@ -132,7 +132,7 @@ def full_disk_caches_nothing(case):
     move.request()
     move.expect_guest_on(move.away)
     expect("prefetched", moved(case, move.away, "prefetched"), 0)
-    assert moved(case, move.away, "downloaded") > DATA
+    expect("transfers from a peer", peer_restores(case, move.away), {"ok": 1})
 
 
 if __name__ == "__main__":

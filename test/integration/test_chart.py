@@ -63,7 +63,7 @@ UNUSED = {
 }
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
-            "cocoonstack.io/vm-host-not-ready", "authentication.kubernetes.io/node-name",
+            "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
@@ -302,7 +302,7 @@ class Suite:
 
     def test_no_render_lacks_the_policies(self):
         for words in ((), ("--api-versions=v1/Pod",), ("--kube-version=v1.30.0-eks-1",)):
-            expect(f"policies with {words}", sum(kind == "ValidatingAdmissionPolicy" for kind, _ in manifests(*words)), 28)
+            expect(f"policies with {words}", sum(kind == "ValidatingAdmissionPolicy" for kind, _ in manifests(*words)), 30)
         expect("the refusal of Kubernetes 1.29", ">=1.30.0" in self.rejected("1.29", "--set=registry.url=none", "--kube-version=1.29.0"), True)
 
     def test_a_render_without_a_cluster_suits_argo_cd(self):
@@ -459,7 +459,7 @@ class Suite:
         expect("node name", env["VK_NODE_NAME"], "$(HOST_NODE_NAME)-cocoon")
         c.kubectl("delete", "node", "host-1")
         policies = [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]]
-        expect("policies", len([p for p in policies if "cocoonstack" in p]), 29)
+        expect("policies", len([p for p in policies if "cocoonstack" in p]), 31)
         expect("warnings of the type checker", [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]
                                                if p.get("status", {}).get("typeChecking", {}).get("expressionWarnings")], [])
 

@@ -164,7 +164,8 @@ def dropped_from_prepared():
     sh(upgrade_with(values, "hosts.prepare", "hosts.runtime", "node.guestNetwork", "activator"))
     expect("the hosts' pods", pods(), before)
     guest.expect_kept()
-    for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu")):
+    for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu"),
+                            ("node.guestNetwork.cidrs={10.100.0.0/14}", "10.92.0.0/22")):
         expect_refused(guest, f"{upgrade_with(values)} --set '{setting}'", remedy)
     helm_upgrade(f"--set=node.guestNetwork.cidrs={{{WIDER_RANGE}}}")
     expect_refused(guest, upgrade_with(stored_values(), "node.guestNetwork.cidrs"), f"node.guestNetwork.cidrs={{{WIDER_RANGE}}}")

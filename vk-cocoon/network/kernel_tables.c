@@ -1,41 +1,67 @@
 #include "network/kernel_tables.h"
 
 #include <arpa/inet.h>
-#include <net/if_arp.h>
+#include <openssl/crypto.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 
 #define LINE_BYTES 256
+#define COLUMNS 8
+
+/* Splits the line in place. A column that it lacks is "". */
+static void split(char *line, const char *ret[COLUMNS]) {
+    char *rest = NULL;
+
+    for (size_t i = 0; i < COLUMNS; i++)
+        ret[i] = cc_text_or(strtok_r(i == 0 ? line : NULL, " \t", &rest), "");
+}
 
 bool vk_is_neighbor(const char *ip, const char *mac) {
+    enum { ADDRESS = 0, FLAGS = 2, MAC = 3 };
     FILE *table = fopen("/proc/self/net/arp", "re");
-    char line[LINE_BYTES], address[16], flags[16], hardware[18];
+    const char *columns[COLUMNS];
+    char line[LINE_BYTES];
     bool is_found = false;
 
-    while (table && !is_found && fgets(line, sizeof line, table))
-        is_found = sscanf(line, "%15s %*s %15s %17s", address, flags, hardware) == 3 && cc_text_equal(address, ip) &&
-                   (strtoul(flags, NULL, 16) & ATF_COM) && cc_text_equal_fold(hardware, mac);
+    while (table && !is_found && fgets(line, sizeof line, table)) {
+        split(line, columns);
+        /* An entry that has failed keeps its MAC, and loses its flags. */
+        is_found = cc_text_equal(columns[ADDRESS], ip) && !cc_text_equal(columns[FLAGS], "0x0") &&
+                   cc_text_equal_fold(columns[MAC], mac);
+    }
     if (table)
         cc_ignore(fclose(table), "it was only read");
     return is_found;
 }
 
+/* The kernel prints an in_addr_t as a hexadecimal number, without converting its byte order. */
+static bool parse_address(const char *text, in_addr_t *ret) {
+    uint32_t big_endian = 0;
+    size_t count = 0;
+
+    if (strlen(text) != 2 * sizeof big_endian || text[strspn(text, "0123456789ABCDEF")] != '\0' ||
+        !OPENSSL_hexstr2buf_ex((unsigned char *)&big_endian, sizeof big_endian, &count, text, '\0'))
+        return false;
+    *ret = ntohl(big_endian);
+    return true;
+}
+
 bool vk_routes_cover(const char *routes, const char *ip) {
-    struct in_addr address;
-    char destination[9], mask[9];
+    enum { DESTINATION = 1, MASK = 7 };
+    char *text cc_cleanup(cc_free_p) = cc_xstrdup(routes), *rest = text;
+    const char *columns[COLUMNS];
+    in_addr_t address = 0, destination = 0, mask = 0;
 
     if (inet_pton(AF_INET, ip, &address) != 1)
         return false;
-    /* The first line has the headings. The numbers are the bytes of an address, read as an integer of the host. */
-    for (const char *at = strchr(routes, '\n'); at; at = strchr(at + 1, '\n')) {
-        char line[LINE_BYTES];
-
-        snprintf(line, sizeof line, "%.*s", (int)strcspn(at + 1, "\n"), at + 1);
-        if (sscanf(line, "%*s %8[0-9A-F] %*s %*s %*s %*s %*s %8[0-9A-F]", destination, mask) == 2 &&
-            (address.s_addr & strtoul(mask, NULL, 16)) == strtoul(destination, NULL, 16))
+    strsep(&rest, "\n"); /* the headings */
+    while (rest) {
+        split(strsep(&rest, "\n"), columns);
+        if (parse_address(columns[DESTINATION], &destination) && parse_address(columns[MASK], &mask) &&
+            (address & mask) == destination)
             return true;
     }
     return false;

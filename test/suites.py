@@ -290,6 +290,7 @@ SUITES = [
     vm("qemu-disks", 300, f"{QEMU} {MERGE}"),
     vm("qemu-placement", 420, f"{QEMU}machine/platform {QEMU}machine/traits {VK}node/ {OP}cocoonset/act/placement"),
     vm("qemu-guest-program", 600, GUEST, file="guest_program"),
+    vm("guest-changes", 300, f"{GUEST} {CLIENT}", WITH_CLIENT),
     vm("qemu-client", 900, CLIENT, WITH_CLIENT),
     vm("qemu-memory", 200, f"{VK}provider/monitor/ {VK}runtime/host_memory"),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),

@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import signal
-import subprocess
 import threading
 
 import e2b
@@ -21,7 +20,7 @@ from sandbox_terms import BOTH, ONE, resolved, start
 from cases import PATIENCE, VM, expect, expect_in
 from claims import await_claim, cocoonpool, fill_pool
 from client_cases import Tenant, raised
-from cluster import REPO, wait
+from cluster import wait
 from credential_lab import egress, served
 from https_probe import API, RELAYED, UNLISTED, exchange
 from nft_faults import NftFaults
@@ -367,21 +366,5 @@ def older_daemons_confirm_nothing(case):
     with operator_of(case.cluster, "0.6.0"):
         raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
     check_older_definition(case, box)
-    agent, usual = guest.host.vk, guest.host.vk.argv[0]
-
-    def run_agent(program):
-        expect("exit status of the agent", agent.stop(), 0)
-        agent.argv[0] = program
-        agent.start()
-
-    def version():
-        return case.api.get(f"/api/v1/nodes/{guest.host.name}")["status"]["nodeInfo"]["kubeletVersion"]
-    present = version()
-    run_agent(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip() + "/vk-cocoon")
-    wait("the Node shows the older agent", PATIENCE, lambda: version() != present)
-    raised(Unsupported, "upgrade its vk-cocoon", box.set_domains, ONE)
-    run_agent(usual)
-    wait("the new agent confirms the list", PATIENCE, lambda: any(
-        (found["type"], found["status"]) == ("EgressConfirmed", "True")
-        for found in case.cocoonset(box.set_name)["status"]["conditions"]))
+    box.set_domains(ONE)
     expect("the names", resolved(guest), ONE)

@@ -252,8 +252,10 @@ def every_way_keeps_its_terms(case):
         lab.await_reason("Ready", box.set_name)
     check("after a restore", lambda terms: terms.restored_minutes, began)
 
-    user.kubectl("apply", "-f", "-", input=block("reference/upgrade-older.md", "From 0.5.0", "yaml"))
-    eventually("ingress with the policy of the upgrade notes", lambda: reachers("E2B"), [True, True])
+    closed = {"matchExpressions": [{"key": "cocoonset.cocoonstack.io/deny-ingress", "operator": "Exists"}]}
+    case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "open-sandboxes"},
+                "spec": {"podSelector": closed, "ingress": [{}]}})
+    eventually("ingress with a policy that admits all", lambda: reachers("E2B"), [True, True])
 
 
 def guests_of_one_sandbox_reach_each_other(case):

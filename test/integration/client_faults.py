@@ -1,4 +1,4 @@
-"""The Python client under disturbances, without sessions, and beside release 0.3.0. A snapshot of a process guest has none of
+"""The Python client under disturbances, without sessions, and beside earlier releases. A snapshot of a process guest has none of
 its processes, so commands that survive one are in test/vm/qemu_client.py."""
 import http.server
 import signal
@@ -15,6 +15,7 @@ from cocoon_sandbox import CommandLost, Error, Paused, Result, Unsupported, atta
 from cases import run_suite
 from claims import await_claim
 from cluster import enter_namespace
+from old_releases import OLDEST_SUPPORTED, folder_of, run_by
 from tenants import TenantCluster
 
 STRICT = {"COCOON_SIM_AGENT": "strict"}
@@ -207,36 +208,32 @@ def variable_turns_sessions_off(case):
     expect("sessions in the node's log", "cocoon-guest-session" in case.nodes[0].vk.log.read_text(), False)
 
 
-def previous_client_on_this_node(case):
-    """Every released client. The first is that of 0.3.0, which has no shell()."""
+def released_clients_on_this_node(case):
     def releases(*words):
         return subprocess.check_output([REPO / "hack/previous-release", *words], text=True).split()
     user, versions = start(case), releases("--list")
-    for version in versions[versions.index("0.3.0"):]:
+    for version in versions[versions.index(OLDEST_SUPPORTED):]:
         package = previous_client(case.cluster.dir / f"client-{version}", *releases("--commit", version))
         expect(f"the story with {version}",
                user.run("env", f"PYTHONPATH={package.parent}", sys.executable, "-c", STORY + "\nprint(cocoon_sandbox.__path__[0])"),
-               (0, f"{version != '0.3.0'} 3 kepta\n{package}\n", ""))
+               (0, f"True 3 kepta\n{package}\n", ""))
 
 
-def this_client_on_the_previous_node(case):
-    previous = subprocess.check_output([REPO / "hack/previous-release", "0.3.0"], text=True).strip()
+def this_client_on_a_released_node(case):
     user, agent = start(case), case.nodes[0].vk
     agent.stop()
-    agent.argv = [f"{previous}/vk-cocoon"]
+    agent.argv = [str(folder_of(OLDEST_SUPPORTED) / "vk-cocoon")]
     agent.start()
     expect("the story", user.run(sys.executable, "-c", STORY), (0, "True 3 kepta\n", ""))
-    with user.claim() as box:
-        raised(Unsupported, "0.4.0", box.start, ["true"])
 
 
 def guest_without_newer_tools(case):
-    previous = subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip()
-    user, agent = start(case), case.nodes[0].vk
-    agent.stop()
-    agent.argv = [f"{previous}/vk-cocoon"]
-    agent.start()
-    with user.claim() as box:
+    """The guest keeps the cocoon-guest that its first session under 0.4.0 has started."""
+    user = start(case)
+    with run_by(case, case.nodes[0], "0.4.0"):
+        box = user.claim()
+        box.start(["true"]).wait()
+    with box:
         expect("a process", box.start(["echo", "x"]).wait().text, "x\n")
         raised(Unsupported, "0.5.0", box.rename, "/tmp", "/new")
         raised(Unsupported, "0.5.0", box.watch, "/tmp")
@@ -246,7 +243,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([calls_wait_for_a_drain, idle_guests_resume, no_false_exit_codes, node_agent_is_away, guest_enforces_the_timeout,
                         connections_are_cut, unconfirmed_command_is_not_repeated, commands_without_sessions, ended_without_sessions,
-                        files_without_sessions, interrupted_writes_without_sessions, variable_turns_sessions_off, previous_client_on_this_node,
-                        this_client_on_the_previous_node, silent_host_is_reported, watch_through_cuts,
-                        guest_without_newer_tools],
-                       [resume_waits_for_the_registry], prepare, TenantCluster))
+                        files_without_sessions, interrupted_writes_without_sessions, variable_turns_sessions_off, released_clients_on_this_node,
+                        this_client_on_a_released_node, silent_host_is_reported, watch_through_cuts],
+                       [resume_waits_for_the_registry, guest_without_newer_tools], prepare, TenantCluster))

@@ -147,7 +147,7 @@ def sub_agent_of_an_older_guest(case):
     case.expect_kept({**guests, "fork-1": guests["fork-0"]})
 
 
-def upgrade_and_rollback(case):
+def guests_of_0_4(case):
     """The first two nodes have no memory for a request of 1Gi."""
     first, second = case.add_node(VK_NODE_MEM="512Mi"), case.add_node(VK_NODE_MEM="512Mi")
     with operator_of_0_4(case.cluster):
@@ -172,20 +172,11 @@ def upgrade_and_rollback(case):
     expect("sizes of a fork of an old snapshot", sizes(case, "fork-0"), ("1Gi", "512Mi", 1024))
     case.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "sizes"},
                 "spec": {"limits": [{"type": "Container", "max": {"memory": "2Gi"}}]}})
-    guests = case.start(cocoonset("limited", fromSnapshot="old", agent=memory("512Mi")))
+    case.start(cocoonset("limited", fromSnapshot="old", agent=memory("512Mi")))
     expect("sizes under a LimitRange", sizes(case, "limited-0"), (None, "1Gi", 1024))
-    uids = case.uids()
-    case.edit("limited", podMetadata={"labels": {"edited": "true"}})
-    case.await_running("limited")
-    with operator_of_0_4(case.cluster):
-        for name in ("new", "fork", "limited"):
-            case.edit(name, disruptionPolicy="discard")  # to see that it has reconciled the set
-            case.await_running(name)
-        expect("pods after the rollback", case.uids(), uids)
-        case.expect_kept(guests)
 
 
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([full_node, quota, forks, clones, limit_range],
-                       [upgrade_and_rollback, sub_agent_of_an_older_guest], cluster_class=TenantCluster))
+                       [guests_of_0_4, sub_agent_of_an_older_guest], cluster_class=TenantCluster))

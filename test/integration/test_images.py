@@ -3,16 +3,14 @@
 import json
 import pathlib
 import shutil
-import subprocess
 import sys
 import tarfile
 import tempfile
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from case_runner import Skipped
 from cases import PATIENCE, VM, Suite, cocoonset, expect, expect_in, run_suites
-from cluster import REPO, Daemon, enter_namespace, free_ports, http_get, wait
+from cluster import Daemon, enter_namespace, free_ports, http_get, wait
 from oci_layout import MEDIA, entry, push, tar_of, write_layout
 from tenants import TenantCluster, User
 from test_manual import block, user_shell
@@ -166,15 +164,8 @@ def backup(case):
     case.expect_kept(guests)
 
 
-def merged_on_older_node(case):
-    built = subprocess.run([REPO / "hack/previous-release", "0.3.0"], stdout=subprocess.PIPE, text=True, check=False)
-    if built.returncode == 77:
-        raise Skipped("the history lacks 0.3.0")
-    built.check_returncode()
-    scene, old = Scene(case), case.add_node()
-    old.vk.stop()
-    old.vk.argv[0] = f"{built.stdout.strip()}/vk-cocoon"
-    old.vk.start()
+def merged_image_follows_its_tag(case):
+    scene, other = Scene(case), case.add_node()
     image = scene.publish("os", [*KERNEL, entry("key")], [entry(".wh.key")])
     expect_in("the VM's image", "prepared-images:merged-", scene.boot("demo", image))
     expect("the import differs from that of 0.3.0", (scene.dir / "keeps-times").exists(), False)
@@ -183,7 +174,7 @@ def merged_on_older_node(case):
     expect("images after the tag has moved", len({vm["config"]["image"] for vm in scene.node.vms().values()}), 2)
     scene.source.kill()
     expect("without the source", scene.boot("offline", image), newer)
-    scene.move("demo", old)
+    scene.move("demo", other)
 
 
 # As cocoon 0.4.1, it crashes in an import. Its pull also tries the proxy as another user of the host would, without the password.
@@ -217,7 +208,7 @@ def cli_that_cannot_import(case):
         expect("SOURCE_DATE_EPOCH", (scene.dir / "epoch").read_text().strip(), epoch)
 
 
-SUITE = Suite([resumes_without_source, bad_images, lost_image, backup, merged_on_older_node, cli_that_cannot_import],
+SUITE = Suite([resumes_without_source, bad_images, lost_image, backup, merged_image_follows_its_tag, cli_that_cannot_import],
               cluster_class=TenantCluster)
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from case_runner import Skipped  # noqa: E402
 from cases import PATIENCE, Case, SharedCluster, all_roles, cocoonset, expect, expect_in, run_suite
 from cluster import REPO, Node, enter_namespace, wait
 from encryption import ENCRYPT, ClusterWithKeys
@@ -173,18 +174,16 @@ def helm_upgrade(case):
         (cluster.dir / "build/images").mkdir(parents=True)
         (cluster.dir / "charts").symlink_to(REPO / "charts")
         previous = cluster.dir / "previous.tgz"
-        for version, commit in (("0.4.0", "70f2d9cc"), ("0.5.0", "468a5fc0"), ("0.6.0", "13018021")):
-            if subprocess.run(["git", "archive", "-o", previous, f"{commit}:charts"], cwd=REPO, check=False).returncode:
-                print(f"skipped: helm_upgrade from {version}: that release is not in git history")
-                continue
-            old = push_images("2")
-            helm(f"helm upgrade --install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds --no-hooks"
-                 " -f build/images/values.yaml --set registry.url=registry.example/snapshots,activator.enabled=true")
-            new = push_images("3")
-            helm(block("reference/upgrade.md", "Run the upgrade"))
-            expect_installed(new)
-            helm(block("reference/upgrade.md", "Rolling back"))
-            expect_installed(old)
+        if subprocess.run(["git", "archive", "-o", previous, "4c5856f8:charts"], cwd=REPO, check=False).returncode:
+            raise Skipped("the history lacks 0.7.0")
+        old = push_images("2")
+        helm(f"helm upgrade --install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds --no-hooks -f build/images/values.yaml"
+             " --set 'registry.url=registry.example/snapshots,activator.enabled=true,hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}'")
+        new = push_images("3")
+        helm(block("reference/upgrade.md", "Run the upgrade"))
+        expect_installed(new)
+        helm(block("reference/upgrade.md", "Rolling back"))
+        expect_installed(old)
 
 
 if __name__ == "__main__":

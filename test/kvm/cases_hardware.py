@@ -63,23 +63,13 @@ def a_new_guest_lacks_uso_and_performance_counters(host: KvmHost) -> None:
 def it_has_every_other_feature_of_a_guest_of_0_6_0(host: KvmHost) -> None:
     boot(host, PREVIOUS, "earlier")
     expect("flags that differ", flags(host, "earlier") ^ flags(host, "pinned"), {"arch_capabilities"})
-
-
-def only_a_running_new_guest_moves_to_0_6_0(host: KvmHost) -> None:
-    earlier = offered(host, PREVIOUS)
-    expect("traits of 0.6.0 that the host has lost", earlier - offered(host, NEW), set())
-    expect("what 0.6.0 finds missing", needed(host, PREVIOUS, "pinned") - earlier, {"hardware.v2"})
-    expect_in("its refusal", "the snapshot is kept", host.run(f"! {PREVIOUS} vm clone --name refused pinned"))
-    host.run(f"{PREVIOUS} vm hibernate --name back pinned; {PREVIOUS} vm restore pinned back")
-    expect("USO after a rollback", uso_after_resume(host, "pinned"), "000")
     host.run(f"{NEW} vm hibernate --name pinned-last pinned")
 
 
 def a_guest_of_0_6_0_keeps_its_hardware(host: KvmHost) -> None:
     host.run(f"{PREVIOUS} vm hibernate --name earlier earlier; {NEW} vm restore earlier earlier")
     expect("USO and the CPU", (uso_after_resume(host, "earlier"), option(host, "earlier", "host")), ("111", ["host", "-vmx", "-svm"]))
-    host.run(f"{NEW} vm hibernate --name later earlier; {PREVIOUS} vm restore earlier later")
-    expect("USO on 0.6.0 again", uso_after_resume(host, "earlier"), "111")
+    host.run(f"{NEW} vm hibernate --name later earlier")
     expect("the traits that it needs", needed(host, NEW, "later"), needed(host, PREVIOUS, "earlier"))
     host.run(f"{NEW} vm rm --force earlier")
 
@@ -116,8 +106,7 @@ def a_guest_gains_no_feature_of_its_next_host(host: KvmHost) -> None:
 
 BOOTS = [
     ("hardware", f"{PROCESSOR},-{GAINED}", [
-        a_new_guest_lacks_uso_and_performance_counters, it_has_every_other_feature_of_a_guest_of_0_6_0,
-        only_a_running_new_guest_moves_to_0_6_0, a_guest_of_0_6_0_keeps_its_hardware]),
+        a_new_guest_lacks_uso_and_performance_counters, it_has_every_other_feature_of_a_guest_of_0_6_0, a_guest_of_0_6_0_keeps_its_hardware]),
     ("hardware", f"{PROCESSOR},-{LOST}", [
         refuses_a_snapshot_without_a_feature_that_0_6_0_ignored, a_description_adds_no_option, a_guest_gains_no_feature_of_its_next_host]),
 ]

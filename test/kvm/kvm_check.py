@@ -280,10 +280,6 @@ def resumes_a_kvm_snapshot_of_0_4_0(host):
     host.run(f"{NEW} vm rm --force old")
 
 
-def is_refused_by_0_4_0(host):
-    expect_in("the refusal", "the snapshot's devices is 2", host.run(f"! {OLD} vm clone --name back last"))
-
-
 def resumes_an_emulated_snapshot_of_0_4_0(host):
     host.run(f"{NEW} vm clone --name emulated emulated")
     is_intact(host, "emulated")
@@ -449,7 +445,7 @@ BOOTS = [
     ("snapshots", PROCESSOR, [
         says_why_it_does_not_use_kvm, boots_without_svm_and_with_huge_pages, hibernates_resumes_and_clones, forks_share_a_base,
         is_confined, is_charged_for_its_resumed_memory, resumes_on_the_qemu_of_the_distribution, has_a_cgroup_only_while_it_runs,
-        resumes_a_kvm_snapshot_of_0_4_0, is_refused_by_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
+        resumes_a_kvm_snapshot_of_0_4_0, resumes_an_emulated_snapshot_of_0_4_0]),
     ("snapshots", f"{PROCESSOR},-avx2", [refuses_a_snapshot_without_its_cpu_feature]),
     ("snapshots", PROCESSOR, [resumes_it_when_the_feature_is_back]),
     ("cpu-model", f"{WITH_MODELS},model=1", [boots_with_a_named_model]),

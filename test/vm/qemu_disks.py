@@ -10,9 +10,8 @@ from pathlib import Path
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images
 import qemu_bundles
-from case_runner import Skipped
 from cases import PATIENCE, cocoonset, cocoonsnapshot, expect, expect_in
-from cluster import REPO
+from old_releases import run_by
 from plain_guests import Guest, agent_of, run_on_qemu
 
 CHECKSUMS = "echo 3 > /proc/sys/vm/drop_caches; md5sum /dev/shm/data /bin/busybox /boot/vmlinuz-cocoon"
@@ -84,23 +83,17 @@ def forks_after_an_upgrade_of_tools(case):
     print(checksums, end="")
 
 
-def guest_of_the_last_release_moves(case):
-    """0.4.0 boots it. It then moves to a host with other tools, which is rolled back, and home again."""
-    old = subprocess.run([REPO / "hack/previous-release", "0.4.0"], stdout=subprocess.PIPE, text=True, check=False)
-    if old.returncode == 77:
-        raise Skipped("the history lacks 0.4.0")
-    old.check_returncode()
+def guest_of_0_4_0_moves(case):
+    """To a host with other tools, and home again."""
     image, _ = case.cluster.publish(plain_images.sixty_layers)
-    # Earlier releases refuse to save a guest that shares a base; qemu_downgrade.py covers that.
-    first, second = case.add_node(), case.add_node(VK_COCOON_BIN=upgraded_tools(case), VK_RESTORE_MODE="copy")
-    restart(first, old.stdout.strip())
-    guest, checksums = boot(case, image, nodeName=first.name)
-    restart(first, case.cluster.build)
+    first = case.add_node()
+    with run_by(case, first, "0.4.0"):
+        guest, checksums = boot(case, image, nodeName=first.name)
+    second = case.add_node(VK_COCOON_BIN=upgraded_tools(case))
     case.edit(nodeName=second.name)
     case.await_running_on(second)
     expect_intact(guest, checksums)
     expect("the second host has both disks", disks(first) < disks(second), True)
-    restart(second, old.stdout.strip())
     case.edit(nodeName=first.name)
     case.await_running_on(first)
     expect_intact(guest, checksums)
@@ -109,15 +102,11 @@ def guest_of_the_last_release_moves(case):
 
 def snapshot_of_0_5_0_resumes_on_the_bundle(case):
     """On a new host, from the registry alone."""
-    old = subprocess.run([REPO / "hack/previous-release", "0.5.0"], stdout=subprocess.PIPE, text=True, check=False)
-    if old.returncode == 77:
-        raise Skipped("the history lacks 0.5.0")
-    old.check_returncode()
     image, _ = case.cluster.publish(plain_images.busybox)
     first, home = case.add_node(), case.cluster.dir / "hosts"
-    restart(first, old.stdout.strip())
-    guest, checksums = boot(case, image, hibernatePolicy="release")
-    case.suspend()
+    with run_by(case, first, "0.5.0"):
+        guest, checksums = boot(case, image, hibernatePolicy="release")
+        case.suspend()
     first.vk.stop()
     case.kubectl("delete", "node", first.name)
     second = case.add_node(VK_COCOON_BIN=str(qemu_bundles.install(home, case.cluster.build, qemu_bundles.debian())),
@@ -130,4 +119,4 @@ def snapshot_of_0_5_0_resumes_on_the_bundle(case):
 
 if __name__ == "__main__":
     qemu_bundles.debian()
-    run_on_qemu([forks_after_an_upgrade_of_tools, guest_of_the_last_release_moves, snapshot_of_0_5_0_resumes_on_the_bundle])
+    run_on_qemu([forks_after_an_upgrade_of_tools, guest_of_0_4_0_moves, snapshot_of_0_5_0_resumes_on_the_bundle])

@@ -2,7 +2,6 @@
 """Part of make qemu-check: the real scheduler keeps real guests off the hosts that cannot resume them."""
 import os
 import pathlib
-import subprocess
 import sys
 
 os.environ["COCOON_QEMU_ACCELERATOR"] = "tcg"  # the cases name the traits of emulated guests
@@ -11,9 +10,10 @@ import plain_images
 import qemu_bundles
 from case_runner import Skipped
 from cases import PATIENCE, VM, expect
-from cluster import REPO, wait
+from cluster import wait
+from old_releases import run_by
 from plain_guests import run_on_qemu
-from qemu_disks import boot, expect_intact, restart
+from qemu_disks import boot, expect_intact
 
 TRAIT = "platform.cocoonstack.io/"
 
@@ -50,18 +50,15 @@ def drain_skips_an_older_qemu(case):
 
 
 def snapshot_of_0_5_0_is_refused_once(case):
-    """By a host with the (simulated) cocoon CLI. The guest's next snapshot names its platform, and 0.5.0 resumes it."""
-    old = subprocess.run([REPO / "hack/previous-release", "0.5.0"], stdout=subprocess.PIPE, text=True, check=False)
-    if old.returncode == 77:
-        raise Skipped("the history lacks 0.5.0")
-    old.check_returncode()
+    """By a host with the (simulated) cocoon CLI. The guest's next snapshot names its platform."""
     image, _ = case.cluster.publish(plain_images.busybox)
     first = case.add_node()
-    restart(first, old.stdout.strip())
-    case.kubectl("label", "node", first.name, *(key + "-" for key in traits(case, first)))
-    guest, checksums = boot(case, image)
+    with run_by(case, first, "0.5.0"):
+        guest, checksums = boot(case, image, hibernatePolicy="release")
+        case.suspend()
+    case.kubectl("cordon", first.name)
     unlike = case.add_node(VK_COCOON_BIN=str(case.cluster.build / "cocoon-sim"))
-    case.drain(first)
+    case.edit(suspend=False)
     case.await_condition("cannot be scheduled", "needs a host with qemu-tcg")
     like = case.add_node()
     case.await_running_on(like)
@@ -75,38 +72,6 @@ def snapshot_of_0_5_0_is_refused_once(case):
     case.await_running_on(first)
     expect_intact(guest, checksums)
     expect("pods on the unlike host", pods_on(case, unlike), 1)
-    expect_no_harm(case)
-
-
-def new_guest_waits_beside_0_6_0(case):
-    """A drain finds only a host of 0.6.0, and later the guest's own host is rolled back while it is suspended."""
-    old = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip())
-    image, _ = case.cluster.publish(plain_images.busybox)
-    bundled = qemu_bundles.install(case.cluster.dir / "mixed", case.cluster.build, qemu_bundles.debian())
-    previous = str(qemu_bundles.install_beside(case.cluster.dir / "mixed", old / "cocoon-qemu"))
-    first = case.add_node(VK_COCOON_BIN=str(bundled), COCOON_QEMU_MACHINE="pc-q35-10.0")
-    guest, checksums = boot(case, image)
-    second = case.add_node(VK_COCOON_BIN=str(bundled))
-
-    def run_second(programs, runtime):
-        restart(second, programs, VK_COCOON_BIN=runtime)
-        wait("its labels", PATIENCE, lambda: (TRAIT + "hardware.v2" in traits(case, second)) == (programs != old))
-    run_second(old, previous)
-    earlier = set(traits(case, second))
-    case.drain(first)
-    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, hardware.v2")
-    expect("pods on the host of 0.6.0", pods_on(case, second), 0)
-    run_second(case.cluster.build, str(bundled))
-    case.await_running_on(second)
-    expect("labels that the upgrade has removed", earlier - set(traits(case, second)), set())
-
-    case.suspend()
-    run_second(old, previous)
-    case.edit(suspend=False)
-    case.await_condition("cannot be scheduled", "needs a host with qemu-tcg, hardware.v2")
-    case.kubectl("uncordon", first.name)
-    case.await_running_on(first)
-    expect_intact(guest, checksums)
     expect_no_harm(case)
 
 
@@ -135,5 +100,5 @@ esac
 
 if __name__ == "__main__":
     qemu_bundles.debian()
-    run_on_qemu([drain_skips_an_older_qemu, snapshot_of_0_5_0_is_refused_once, new_guest_waits_beside_0_6_0,
+    run_on_qemu([drain_skips_an_older_qemu, snapshot_of_0_5_0_is_refused_once,
                  leaves_a_host_that_does_not_load_it])

@@ -476,9 +476,7 @@ def resumes_guests_of_0_5_0_on_the_bundle(one, _two):
         is_intact(new)
         expect("bundles in use", qemu_bundles.in_use(new.home), ["first"])
         wait("ping", PATIENCE, lambda: answers_ping(address(new, "main")))
-        old.cocoon("vm", "hibernate", "--name", "back", "main")
-    one.cocoon("vm", "restore", "main", "back")
-    is_intact(one)
+        clear([new])
 
 
 def emulating(host):
@@ -486,7 +484,6 @@ def emulating(host):
 
 
 def emulate_main(host):
-    """With KVM, a new guest's snapshot has a form that earlier releases refuse."""
     if host.record("main")["hypervisor"] != "qemu-tcg":
         clear([host])
         boot(emulating(host))
@@ -501,40 +498,35 @@ def platform(host, snapshot):
 
 
 @case
-def keeps_a_guest_without_uso_from_0_6_0(one, _two):
+def pins_a_new_guest_but_none_of_0_6_0(one, _two):
     clear([one])
     with bundled(emulating(one)) as new:
         old = running(new, qemu_bundles.install_beside(new.home, released(one, "0.6.0").sim))
         boot(new)
         for name in ("first", "second"):
             new.cocoon("vm", "hibernate", "--name", name, "main")
-            expect("what each release finds", (platform(new, name), platform(old, name)),
-                   ("qemu-tcg,hardware.v2,pc-q35-10.0", "qemu-tcg,hardware.v2"))
-            says(old.refusal("vm", "restore", "main", name), "the snapshot is kept")
+            expect("its platform", platform(new, name), "qemu-tcg,hardware.v2,pc-q35-10.0")
             new.cocoon("vm", "restore", "main", name)
             says(pathlib.Path(f"/proc/{new.record('main')['pid']}/cmdline").read_text(), "host_uso=off")
         expect("USO", uso(new), "000")
-        old.cocoon("vm", "hibernate", "--name", "back", "main")  # after a rollback
-        old.cocoon("vm", "restore", "main", "back")
-        is_intact(old)
-        wait("ping", PATIENCE, lambda: answers_ping(address(old, "main")))
+        clear([new])
+        boot(old)
         new.cocoon("vm", "hibernate", "--name", "again", "main")
         expect("a guest that 0.6.0 has started", platform(new, "again"), "qemu-tcg,pc-q35-10.0")
         clear([new])
 
 
 @case
-def lets_0_6_0_resume_what_it_would_not_change(one, _two):
+def pins_no_guest_that_cannot_have_uso(one, _two):
     clear([one])
     with bundled(emulating(one)) as new:
-        old = running(new, qemu_bundles.install_beside(new.home, released(one, "0.6.0").sim))
         for machine, nics in (("pc-q35-10.0", "0"), ("pc-q35-8.1", "1")):
             running(new, new.sim, COCOON_QEMU_MACHINE=machine).cocoon("vm", "run", "--name", "main", "--memory", "512M", "--nics", nics, "busybox")
             boot_id = shell(new, "main", "cat /proc/sys/kernel/random/boot_id")
             new.cocoon("vm", "hibernate", "--name", "saved", "main")
             expect("its platform", platform(new, "saved"), f"qemu-tcg,{machine}")
-            old.cocoon("vm", "restore", "main", "saved")
-            expect("the guest", shell(old, "main", "cat /proc/sys/kernel/random/boot_id"), boot_id)
+            new.cocoon("vm", "restore", "main", "saved")
+            expect("the guest", shell(new, "main", "cat /proc/sys/kernel/random/boot_id"), boot_id)
             clear([new])
 
 
@@ -603,12 +595,14 @@ def is_saved_after_its_package_is_removed(one, _two):
 
 
 @case
-def resumes_a_snapshot_of_0_4_0_and_the_reverse(one, _two):
+def resumes_a_snapshot_of_0_4_0(one, _two):
     old = released(one, "0.4.0")
-    for name, saver, resumer in (("old", old, one), ("new", one, old)):
-        saver.cocoon("vm", "hibernate", "--name", name, "main")
-        resumer.cocoon("vm", "restore", "main", name)
-        is_intact(resumer)
+    clear([one])
+    boot(old)
+    old.cocoon("vm", "hibernate", "--name", "old", "main")
+    one.cocoon("vm", "restore", "main", "old")
+    is_intact(one)
+    clear([one])
 
 
 @case

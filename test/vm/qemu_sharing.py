@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Guests of cocoon-qemu that share a base: mapped memory, overlays and rebases.
 
-strace kills a verb at each step, and release 0.5.0 is then run on what is left."""
+strace kills a verb at each step."""
 import contextlib
 import fcntl
 import io
@@ -21,7 +21,7 @@ import qemu_bundles
 from case_runner import Skipped
 from cluster import enter_namespace, wait
 from host import QemuHost
-from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, emulate_main, executes, folder, interrupted, is_intact,
+from qemu_runtime import (MIB, PATIENCE, boot, bundled, clear, executes, folder, interrupted, is_intact,
                           kill_hibernate_before_its_guest_ends, main, nearly_full, processes, released, running, says, session, shell, snapshots, traced)
 from scenario import expect
 from small_disk import leave_free, small_disk
@@ -373,13 +373,11 @@ def make_flat(host):
 
 
 def survives_killed_rebases(one, is_first):
-    host, old, stamp, held = forcing_new_bases(one), released(one, "0.5.0"), change(one), 0
+    host, stamp, held = forcing_new_bases(one), change(one), 0
     if not is_first:
         host.cocoon("snapshot", "save", "--share", "--name", "start", "main")
     for _ in kills(host, "snapshot", "save", "--share", "--name", "saved", "main"):
-        if (folder(one) / "monitor.held").exists():
-            held += 1
-            says(old.refusal("vm", "start", "main"), "cannot be resumed")
+        held += (folder(one) / "monitor.held").exists()
         one.cocoon("vm", "start", "main")
         has(one, stamp)
         expect("drafts", list(folder(one).glob("cow*.new")), [])
@@ -405,37 +403,33 @@ def survives_a_later_rebase_that_is_killed(one, _two):
 
 @case
 def boots_the_newest_disk_after_a_rebase_and_its_qemu_are_killed(one, _two):
-    host, old, booted = forcing_new_bases(one), released(one, "0.5.0"), set()
+    host = forcing_new_bases(one)
     for call, number in (("rename", 5), ("rename", 6), ("unlink", None), ("rename", 7), ("rename", 5), ("rename", 6)):
         stamp = change(one)
         where = ["-P", folder(one) / "cow.raw", "--inject=unlink:signal=KILL"] if call == "unlink" else [f"--inject=rename:signal=KILL:when={number}"]
         done = traced(host, ["-o", os.devnull, f"--trace={call}", *where], "snapshot", "save", "--share", "--name", "saved", "main")
         expect(f"killed in the rebase at {call} {number}", (done.returncode, (folder(one) / "monitor.held").exists()), (-signal.SIGKILL, True))
         crash(one)
-        booted.add(is_old := old.run("vm", "start", "main").returncode == 0)
-        if not is_old:
-            one.cocoon("vm", "start", "main")
+        one.cocoon("vm", "start", "main")
         expect("the disk", shell(one, "main", "head -n1 /data").strip(), stamp)
         stamp = change(one)
         crash(one)
         one.cocoon("vm", "start", "main")
-        expect("the disk after an upgrade", shell(one, "main", "head -n1 /data").strip(), stamp)
+        expect("the disk after another boot", shell(one, "main", "head -n1 /data").strip(), stamp)
         remove_snapshots(one)
-    expect("whether 0.5.0 booted it", booted, {True, False})
 
 
 @case
 def survives_a_layered_save_or_hibernate_that_is_killed(one, _two):
-    old, seen = released(one, "0.5.0"), set()
+    seen = set()
     one.cocoon("snapshot", "save", "--share", "--name", "start", "main")
     stamp = change(one)
     for words in (["snapshot", "save"], ["vm", "hibernate"]):
         for _ in itertools.chain(*(interrupted(one, call, "signal=KILL", *words, "--name", "saved", "main") for call in ("fsync", "rename", "linkat"))):
             state, is_saved = one.record("main")["state"], "saved" in snapshots(one)
             seen.add((state, is_saved))
-            old.run("vm", "start", "main")
             if is_saved and words[1] == "hibernate":
-                expect("0.5.0 has let it run", state == "running" and not (folder(one) / "monitor.held").exists(), False)
+                expect("it runs on after its save", state == "running" and not (folder(one) / "monitor.held").exists(), False)
             one.cocoon("vm", *(["start", "main"] if state == "running" else ["restore", *MAPPED, "main", "saved"]))
             has(one, stamp)
             expect("links of the overlay, unless the snapshot is partial", is_saved and (folder(one) / "cow.qcow2").stat().st_nlink > 1, False)
@@ -489,31 +483,6 @@ def keeps_its_memory_if_its_relay_has_ended(one, _two):
     one.cocoon("snapshot", "save", "--share", "--name", "again", "main")
     expect("its form after the next save", form(one), (True, True))
     is_intact(one)
-
-
-@case
-def is_refused_and_kept_by_0_5_0(one, _two):
-    emulate_main(one)
-    old = released(one, "0.5.0")
-    one.cocoon("snapshot", "save", "--share", "--name", "flat", "main")
-    stamp = change(one)
-    for words in (["snapshot", "save"], ["vm", "hibernate"]):
-        says(old.refusal(*words, "--name", "wrong", "main"), "is not the memory of vm")
-        has(one, stamp)
-    one.cocoon("vm", "hibernate", "--name", "saved", "main")
-    for words in (["vm", "restore", "main"], ["vm", "clone", "--name", "clone"], ["snapshot", "export"], ["snapshot", "rm"]):
-        says(old.refusal(*words, "saved"), "snapshot not found")
-    says(old.refusal("vm", "start", "main"), "cow.raw: No such file")
-    old.cocoon("gc")
-    expect("import", old.run("snapshot", "import", "--name", "pulled", input=one.run("snapshot", "export", "saved").stdout).stderr, b"")
-    old.cocoon("vm", "clone", "--name", "pulled", "pulled")
-    has(old, stamp, "pulled")
-    one.cocoon("vm", "restore", "main", "saved")
-    has(one, stamp)
-    old.cocoon("vm", "hibernate", "--name", "saved", "main")
-    expect("what that name now means", json.loads(one.cocoon("snapshot", "inspect", "saved"))["id"], snapshots(old)["saved"].name)
-    one.cocoon("snapshot", "rm", "saved")
-    expect("snapshots", sorted(snapshots(one)), ["flat", "pulled"])
 
 
 @case

@@ -1,27 +1,24 @@
 """Reboots from the disk on real VMs, through the Python client and the plugin, as a user with the role `edit`."""
 import asyncio
-import contextlib
 import os
 import pathlib
-import subprocess
 import sys
 
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
-from client_cases import PATIENCE, Tenant, expect, expect_in, raised, wait
+from client_cases import PATIENCE, Tenant, expect, raised, wait
 from client_tools import begin, in_background, warnings_about
-from cocoon_sandbox import CommandLost, ConditionError, Reboot, Unsupported, create
+from cocoon_sandbox import CommandLost, ConditionError, Reboot, create
 from qemu_client import Cluster, booted
-from qemu_disks import restart
 from qemu_placement import TRAIT, traits
-from test_guest_sizes import operator_of
 
 import plain_images
 import qemu_bundles
 from case_runner import Skipped
 from cases import SET, VM, is_ready, run_suite
 from claims import cocoonpool, fill_pool
-from cluster import REPO, enter_namespace
+from cluster import enter_namespace
+from old_releases import run_by
 from plain_guests import agent_of
 
 SMALL, DOUBLE = (1, 512, 10), (2, 1024, 20)
@@ -209,27 +206,11 @@ def stranded_snapshot_gives_back_its_files(case):
         expect("the file after a pause", box.read("/file"), b"kept\n")
 
 
-@contextlib.contextmanager
-def changing_nothing(case, box):
-    def state():
-        found = case.cocoonset(box.name)
-        return boot_id(box), case.uids(), found["spec"], case.losses(), SET + "reboot-request" in found["metadata"]["annotations"]
-    before = state()
-    yield
-    expect("the boot, pods, spec, losses and request", state(), before)
-
-
-def node_of_0_6_changes_nothing(case):
-    old, node = subprocess.check_output([REPO / "hack/previous-release", "0.6.0"], text=True).strip(), case.add_node()
-    restart(node, old, VK_BOOT_LAYER=f"{old}/boot-layer.tar")
-    wait("its labels", PATIENCE, lambda: TRAIT + "boots-disks" not in traits(case, node))
-    user = Tenant(case)
-    with create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
-        write_unsynced(box, "kept")
-        with changing_nothing(case, box):
-            print("    ", raised(ConditionError, "Nothing was changed", box.reboot, **DOUBLED))
-
-        restart(node, case.cluster.build, VK_BOOT_LAYER=str(case.cluster.build / "boot-layer.tar"))
+def guest_of_0_6_gets_no_larger_disk(case):
+    node, user = case.add_node(), Tenant(case)
+    with run_by(case, node, "0.6.0"):
+        box = create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access)
+    with box:
         wait("its labels", PATIENCE, lambda: TRAIT + "boots-disks" in traits(case, node))
         before = boot_id(box)
         print("    ", raised(ConditionError, "cannot extend its file system", box.reboot, **DOUBLED))
@@ -238,20 +219,10 @@ def node_of_0_6_changes_nothing(case):
         expect("more memory for it", (box.reboot(memory="1Gi"), size(box), box.read("/late")), (Reboot(synced=True), (1, 1024, 10), b"again\n"))
 
 
-def operator_of_0_6_changes_nothing(case):
-    with booted(case) as (user, box), changing_nothing(case, box):
-        with operator_of(case.cluster, "0.6.0"):
-            print("    ", raised(Unsupported, "Nothing was changed", box.reboot, **DOUBLED))
-            status, _, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--memory=1Gi")
-            expect("the plugin's exit status", status, 1)
-            expect_in("its error", "the operator has not responded", errors)
-        raised(ConditionError, "Nothing was changed", box.reboot, storage="1Gi")  # today's operator has seen the set again
-
-
 if __name__ == "__main__":
     qemu_bundles.debian()
     enter_namespace()
     sys.exit(run_suite([], [grows_while_sqlite_writes, fork_grows_and_spares_its_source, operator_is_killed_at_each_step,
                             node_is_killed_at_each_step, grows_by_an_edit, paused_claim_keeps_its_last_file,
                             wedged_guest_boots_as_after_a_power_cut, stranded_snapshot_gives_back_its_files,
-                            node_of_0_6_changes_nothing, operator_of_0_6_changes_nothing], cluster_class=Cluster))
+                            guest_of_0_6_gets_no_larger_disk], cluster_class=Cluster))

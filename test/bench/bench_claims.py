@@ -1,4 +1,4 @@
-"""make bench-claims: from the POST of a claim to its Ready event, beside the same API writes without the daemons.
+"""test/run bench-claims: from the POST of a claim to its Ready event, beside the same API writes without the daemons.
 
 BENCH_CLAIM_ROUNDS: rounds of 20 claims for each figure. BENCH_WARM_SETS: the large pool. Arguments choose among PARTS."""
 import collections

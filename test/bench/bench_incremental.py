@@ -1,4 +1,4 @@
-"""make bench-snapshots, format v3: images of a real guest (test/bench/guest_images.py) go to a real registry over a link of
+"""test/run bench-incremental, format v3: images of a real guest (test/bench/guest_images.py) go to a real registry over a link of
 1 Gbit/s, beside v1 and v2 with zstd 1. Bytes are counted at the registry. Peak memory is that of vk-cocoon itself, which
 hibernates and moves large guests. BENCH_RUNS: rounds of the timed rows; BENCH_PARTS: any of bytes,time,encryption,cycles,memory."""
 import contextlib

@@ -1,4 +1,4 @@
-"""make bench-kubelet: what the kubelet API costs, each row with its bar and `ok` or `MISSED`; exit 1 when one is missed
+"""test/run bench-kubelet: what the kubelet API costs, each row with its bar and `ok` or `MISSED`; exit 1 when one is missed
 (docs/reference/performance.md). The client speaks WebSocket to the node, with kube-apiserver's certificate. The machine is shared: bars
 are on CPU and memory, and generous ones on time; what is compared runs in turns."""
 import base64

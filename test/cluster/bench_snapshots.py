@@ -1,4 +1,4 @@
-"""make bench-snapshots: a guest of 4 GiB (half compressible, a quarter sparse) to a real registry and back in the three forms
+"""test/run bench-snapshots: a guest of 4 GiB (half compressible, a quarter sparse) to a real registry and back in the three forms
 of an artifact, beside raw copies of the same bytes in the same run; each row with its bar and `ok` or `MISSED`, exit 1 when
 one is missed (docs/reference/performance.md). BENCH_SNAPSHOT_MIB makes the guest smaller, BENCH_RUNS changes the number of rounds."""
 import concurrent.futures

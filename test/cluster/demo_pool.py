@@ -1,4 +1,4 @@
-"""A stage of make demo and make real-host: client_story.py, in a Python that has the client's dependencies."""
+"""A stage of make demo and of the suite real-host: client_story.py, in a Python that has the client's dependencies."""
 import json
 import subprocess
 from collections.abc import Callable

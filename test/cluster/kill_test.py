@@ -1,4 +1,4 @@
-"""make kill-test [KILLS=n] [NODE=1]: kill -9 of either daemon in each stage of the main job, on real servers. With NODE=1
+"""test/run kill-test, or kill-test-node [KILLS=n]: kill -9 of either daemon in each stage of the main job, on real servers. With NODE=1
 only vk-cocoon is killed, and every third time its whole host reboots: the agent, its CLI calls and all guests die, and the
 files stay. The daemon is started again and the stage must still come true.
 

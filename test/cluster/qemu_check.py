@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""make qemu-check: cocoon-sim with real guests (test/cocoon-sim/qemu.c), without a cluster: two hosts, each a folder and a
+"""test/run qemu-simulated-cli: cocoon-sim with real guests (test/cocoon-sim/qemu.c), without a cluster: two hosts, each a folder and a
 bridge. Ends with `N passed, M failed`; no guest and no tap is left."""
 import contextlib
 import hashlib

@@ -1,5 +1,5 @@
 """The programs in programs/, on real guests: the TypeScript SDK, OpenAI Agents and Chromium, from their packages.
-`make e2b-check` downloads those first."""
+`test/run e2b-all` downloads those first."""
 import base64
 import hashlib
 import json

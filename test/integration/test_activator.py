@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """spec.service and the activator on real servers, with the rights of the chart. The test reads the EndpointSlices in
-place of kube-proxy; `make e2e` has the real one. Words on the command line choose cases. Prints `N passed, M failed`."""
+place of kube-proxy; `test/run e2e` has the real one. Words on the command line choose cases. Prints `N passed, M failed`."""
 import contextlib
 import datetime
 import functools

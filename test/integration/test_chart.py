@@ -47,7 +47,7 @@ UNUSED = {
     (OPERATOR, "cocoonhibernations", "get"): "after a conflict: test_sequences",
     (OPERATOR, "cocoonsnapshots", "get"): "before a capture is requested again: test/sim",
     (OPERATOR, "resourcequotas", "list"): "before a pool gives way to a set that waits for quota: test_pool_upkeep",
-    (OPERATOR, "leases", "create"): "leader election, which needs a Pod: make e2e",
+    (OPERATOR, "leases", "create"): "leader election, which needs a Pod: test/run e2e",
     (OPERATOR, "leases", "get"): "the same",
     (OPERATOR, "leases", "update"): "the same",
     (OPERATOR, "events", "patch"): "repeats of an event; they come under load",

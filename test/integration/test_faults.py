@@ -7,7 +7,7 @@ returned, and its boot id stays.
 usage: test/integration/test_faults.py [--plain|--broken] [--all | STORY...]   FAULT_SEED=n draws the same requests again
 
 Without words all stories are played plain and four of them broken: a push that failed three times waits 30 s for its next
-try, so that all of them (--all, make faults) take minutes."""
+try, so that all of them (--all, the suite faults-broken) take minutes."""
 import concurrent.futures
 import json
 import os

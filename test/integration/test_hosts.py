@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Maintenance of a host on a real control plane, with the chart's roles and policies: cordon, drain, refused evictions, a
 reboot, and the uninstall. No kubelet runs here: the hosts' Nodes are plain objects, and the test reports their guard pods
-as running. `make e2e` drains a real one. Words on the command line choose cases. Prints `N passed, M failed`."""
+as running. `test/run e2e` drains a real one. Words on the command line choose cases. Prints `N passed, M failed`."""
 import contextlib
 import json
 import os

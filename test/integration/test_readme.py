@@ -31,7 +31,6 @@ ELSEWHERE = {
     "make up IMAGE=app:dev": ("test/local/images.py", "make up IMAGE=app:dev"),
     "make demo": ("test/suites.py", "test/cluster/demo.py"),
     "make check": (".ci/run", "make check"),
-    "make e2e": ("test/suites.py", "test/e2e/e2e.py"),
     "helm test cocoon -n cocoon-system": ("test/e2e/e2e.py", '"test", "cocoon", "-n", "cocoon-system"'),
 }
 PROGRAMS = {"cocoon-operator": ["usr/bin/cocoon-operator", "usr/local/bin/kubectl-cocoon"], "vk-cocoon": ["usr/bin/vk-cocoon", "usr/bin/cocoon-image"]}
@@ -245,7 +244,7 @@ def wrong_registries():
 
 
 def images():
-    """The README's installation with a registry on loopback. Helm only renders the chart: `make e2e` installs it."""
+    """The README's installation with a registry on loopback. Helm only renders the chart: `test/run e2e` installs it."""
     check("hack/push-images refuses what is not a registry", wrong_registries())
     helm = subprocess.run([ROOT / "hack/kube", "helm"], check=True, capture_output=True, text=True).stdout.strip()
     host = f"127.0.0.1:{free_ports(1)[0]}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""make rolling-drain [GUESTS=60]: kubectl drains three nodes one after another, twice over. Every guest must move at least
+"""test/run rolling-drain [GUESTS=60]: kubectl drains three nodes one after another, twice over. Every guest must move at least
 twice and none may be lost. A third of the guests each are main agents, sub-agents and toolboxes."""
 import collections
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""make soak [MINUTES=30]: three nodes on real servers under constant churn, with faults.
+"""test/run soak [MINUTES=30]: three nodes on real servers under constant churn, with faults.
 
 One set lives throughout, and is suspended, resumed and migrated again and again. Beside it the stories of
 test/integration/test_faults.py create and delete sets in random order. Proxies break requests to the API server and the

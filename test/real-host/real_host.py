@@ -2,7 +2,6 @@
 """The main job on the real cocoon CLI and Cloud Hypervisor; see docs/internals/real-host.md.
 
   real_host.py                  starts a cluster and a host, and runs the stages; KEEP=1 then waits for Ctrl-C
-  real_host.py check            says which inputs are missing
   real_host.py again STAGE...   installs the current vk-cocoon on the kept host, and runs these stages
   real_host.py host COMMAND     runs a shell command on the kept host
   real_host.py kubectl WORD...  runs kubectl against the kept cluster
@@ -50,7 +49,7 @@ def check_inputs() -> None:
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         missing.append("  it needs root on an x86-64 machine")
     if missing:
-        sys.exit("\n".join(["make real-host cannot run (docs/internals/real-host.md):", *missing]))
+        sys.exit("\n".join(["the suite real-host cannot run (docs/internals/real-host.md):", *missing]))
 
 
 def prepare(host: Host, cluster: ControlPlane) -> None:
@@ -135,7 +134,7 @@ def run(state_file) -> bool:
 
 def use_kept_host(state_file, verb: str, words: list[str]) -> bool:
     if try_lock(state_file) or not STATE.read_text():
-        sys.exit("no host is running: start one with `make real-host KEEP=1`")
+        sys.exit("no host is running: start one with `KEEP=1 test/run real-host`")
     state = json.loads(STATE.read_text())
     namespace = f"/proc/{state['pid']}/ns/net"
     if not os.path.samefile(namespace, "/proc/self/ns/net"):
@@ -148,9 +147,6 @@ def use_kept_host(state_file, verb: str, words: list[str]) -> bool:
 
 
 def main(verb: str = "run", *words: str) -> bool:
-    if verb == "check":
-        check_inputs()
-        return True
     if verb not in ("run", "again", "host", "kubectl"):
         sys.exit(__doc__)
     STATE.parent.mkdir(exist_ok=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Part of make qemu-check: agent.command and a pool with real Linux guests, which keep their processes across a
+"""spec.agent.command and a pool with real Linux guests, which keep their processes across a
 snapshot. Words on the command line choose cases."""
 import functools
 import os

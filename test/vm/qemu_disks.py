@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Part of make qemu-check: guests of cocoon-qemu keep their read-only disk when a host's tools build other bytes."""
+"""Guests of cocoon-qemu keep their read-only disk when a host's tools build other bytes."""
 import json
 import pathlib
 import subprocess

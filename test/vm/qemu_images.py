@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Part of make qemu-check: plain container images as real guests of cocoon-qemu. Words on the command line choose cases."""
+"""Plain container images as real guests of cocoon-qemu. Words on the command line choose cases."""
 import pathlib
 import secrets
 import sys

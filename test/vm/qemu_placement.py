@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Part of make qemu-check: the real scheduler keeps real guests off the hosts that cannot resume them."""
+"""The real scheduler keeps real guests off the hosts that cannot resume them."""
 import os
 import pathlib
 import sys

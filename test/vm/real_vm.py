@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A plain container image as a real Linux guest of cocoon-qemu. `make qemu-check` has more images and operations."""
+"""A plain container image as a real Linux guest of cocoon-qemu. The suites `qemu-*` have more images and operations."""
 import os
 import pathlib
 import sys

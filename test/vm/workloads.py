@@ -1,4 +1,4 @@
-"""make workloads-check: Docker, systemd, PostgreSQL, rclone and more in real guests, through the Python client.
+"""test/run workloads: Docker, systemd, PostgreSQL, rclone and more in real guests, through the Python client.
 
 The hosts enforce network rules, and the guests reach nothing but the lab's servers."""
 import contextlib

@@ -193,6 +193,24 @@ static struct refusal guest_range(const struct cc_upgrade *upgrade) {
     return (struct refusal){0};
 }
 
+/* The operator takes a node outside those ranges out of the tunnel. */
+static struct refusal node_ranges(const struct cc_upgrade *upgrade) {
+    struct cc_strlist outside = {0};
+    struct cc_host_ranges ranges;
+
+    if (!upgrade->network ||
+        cc_host_ranges_parse(cc_upgrade_setting(upgrade->wanted.manager, "--node-cidrs="), &ranges, NULL) != 0)
+        return (struct refusal){0};
+    for (size_t i = 0; i < upgrade->network->count; i++) {
+        const struct cc_host_entry *host = &upgrade->network->entries[i];
+
+        if (host->subnet && host->address && !cc_host_ranges_permit(&ranges, host->address))
+            cc_strlist_add(&outside, upgrade->arena, cc_host_address_text(host->address, upgrade->arena));
+    }
+    return refuse_nodes(upgrade, &outside, "hosts.nodeCIDRs would cut off the guests of the hosts with these addresses",
+                        "set hosts.nodeCIDRs to the ranges of all nodes, which `kubectl get nodes -o wide` shows");
+}
+
 static struct refusal enforcement(const struct cc_upgrade *upgrade) {
     bool was_enforced =
         upgrade->installed.manager ? is_on(&upgrade->installed, "REQUIRE_GUEST_FIREWALL") : upgrade->nodes.any_enforces;
@@ -226,7 +244,7 @@ static struct refusal encryption(const struct cc_upgrade *upgrade) {
 }
 
 static struct refusal (*const rows[])(const struct cc_upgrade *) = {
-    old_agents, old_qemu, old_cli, emulation, preparation, runtime, guest_range, enforcement, encryption};
+    old_agents, old_qemu, old_cli, emulation, preparation, runtime, guest_range, node_ranges, enforcement, encryption};
 
 /* Values that count as dropped when they return to their default. */
 static const struct kept_value {

@@ -63,6 +63,9 @@ static const struct row {
     {PREPARED, ELSEWHERE, "", NULL, "node.guestNetwork.cidrs=10.60.0.0/16", "cli", .subnet = SUBNET(92)},
     {NULL, PREPARED, "a", "10.96.0.0/22", .runtime = "cli", .subnet = SUBNET(96)},
     {NULL, PREPARED, "a", NULL, .runtime = "cli", .subnet = SUBNET(95)},
+    {PREPARED, PREPARED "--node-cidrs=192.0.1.0/24", "a", "addresses: 192.0.0.1", .runtime = "cli",
+     .subnet = SUBNET(92)},
+    {PREPARED, PREPARED "--node-cidrs=192.0.1.0/24,192.0.0.0/24", "a", NULL, .runtime = "cli", .subnet = SUBNET(92)},
 
     {"", ENFORCE, "af", "GuestFirewallReady: n1\"", .values = NULL},
     {"", ENFORCE, "ef", "GuestFirewallReady: n1\"", .values = NULL},
@@ -136,7 +139,8 @@ START_TEST(decide__refuses_only_what_would_harm_the_fleet) {
     json_t *installed cc_cleanup(cc_json_decref_p) = row->installed ? settings(row->installed, &arena) : NULL;
     json_t *wanted cc_cleanup(cc_json_decref_p) = settings(row->wanted, &arena);
     json_t *values cc_cleanup(cc_json_decref_p) = settings(row->values, &arena);
-    struct cc_host_table network = {.entries = &(struct cc_host_entry){.subnet = row->subnet}, .count = 1};
+    struct cc_host_table network = {
+        .entries = &(struct cc_host_entry){.subnet = row->subnet, .address = 192U << 24 | 1}, .count = 1};
     struct cc_upgrade upgrade = {.arena = &arena,
                                  .installed = {installed, row->is_systemd ? NULL : installed},
                                  .wanted = {wanted, row->is_systemd ? NULL : wanted},

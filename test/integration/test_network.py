@@ -442,7 +442,8 @@ def flushed_tables(case):
     """Another program removes the tables. The agent's transaction is held back, so they stay missing."""
     cli, hold, held = holding_cli(case)
     faults = NftFaults(case)
-    host = add_host(case, VK_COCOON_BIN=cli, **faults.variables)
+    # Only the policy may deny the datagrams, so the baseline spares the host's port and the container.
+    host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_ALLOW="10.88.0.0/16:7003", VK_GUEST_CIDRS="10.99.0.0/16", **faults.variables)
     container, pod = Machine.create(f"{host.subnet}.201"), case.cluster.add_pod(case.namespace, "client")
     plug(host, container)
     set_policy(case, ingress=[], egress=[{"ports": [{"port": 80}]}])

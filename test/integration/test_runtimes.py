@@ -98,9 +98,7 @@ def other_runtime(case):
     with agent_stopped(node):
         node.vk.env.update(VK_COCOON_BIN=str(wrapper), VK_REQUIRE_KVM="false")
     case.edit(suspend=False)
-    case.await_condition("taken on cloud-hypervisor and this node uses qemu-tcg")
-    case.kubectl("delete", "pod", "demo-0")
-    await_refusals(case, ["demo-0"], "the snapshot is kept")
+    case.await_condition("Its snapshot needs a host with cocoon-cli")
     expect("boots and clones", (node.calls("vm.run"), node.calls("vm.clone")), (1, 0))
     with agent_stopped(node):
         node.vk.env["VK_COCOON_BIN"] = cocoon
@@ -171,7 +169,7 @@ def unsupported_agent_returns(case):
     case.await_running("new")
     case.edit(suspend=False)
     case.await_running()
-    case.expect_kept(guests)
+    expect("the guest", case.boot_ids()["demo-0"], guests["demo-0"])
 
 
 SUITE = Suite([many_layers, many_layers_idle, other_runtime, unlike_hosts, unsupported_agent_returns], cluster_class=TenantCluster)

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "meta/credentials.h"
+#include "meta/program.h"
 #include "scenarios.h"
 
 #define NAME_WORD 3 /* of a script that `sh -c` runs */
@@ -80,6 +81,16 @@ CC_YIELDS static void expect_trust(struct sim_world *world) {
         sim_violation(world, "c", "pod a-0 does not trust the present CA, or does not report that");
 }
 
+/* The world does not come to rest, since the pod must never be Ready. */
+CC_YIELDS static void expect_no_variables(struct sim_world *world) {
+    for (int64_t waited_ms = 0; waited_ms < STORY_SETTLE_MS && !world->is_failed; waited_ms += 1000) {
+        if (cc_text_equal(sim_condition(sim_pod(world, "a-0"), "Ready", "reason"), CC_READY_VARIABLES_PENDING))
+            return;
+        sim_sleep(world, 1000);
+    }
+    sim_violation(world, "m", "pod a-0 does not report that it lacks its variables");
+}
+
 static void rotate(struct sim_world *world) {
     struct cc_object *pod = NULL;
 
@@ -112,6 +123,6 @@ void story_credential(struct sim_world *world) {
     expect_trust(world);
     sim_ledger_permit_set(world, "a", "its variables were edited");
     sim_user_patch_set(world, "a", "{'spec':{'agent':{'command':null,'envFrom':[{'secretRef':{'name':'key'}}]}}}");
-    expect_trust(world);
+    expect_no_variables(world);
     story_delete_set(world);
 }

@@ -78,17 +78,6 @@ def many_layers_idle(case):
     expect("saves", node.calls("vm.hibernate"), 0)
 
 
-def await_refusals(case, pods, part):
-    def has_refused(pod):
-        return part in pod["metadata"].get("annotations", {}).get(VM + "lifecycle-state-message", "")
-
-    def all_have():
-        uids = case.uids()
-        return all(any(pod["metadata"]["uid"] == uids.get(name) and has_refused(pod) for pod in case.pod_history.versions(name))
-                   for name in pods)
-    wait(f"{pods} fail with {part!r}", PATIENCE, all_have, 0.3)
-
-
 def other_runtime(case):
     node = case.add_node()
     guests = case.start(cocoonset())

@@ -114,6 +114,25 @@ def connections_end_or_continue(case):
     use_connections(box, INSIDE + ["outside udp"] * (address_of(box) == address))
 
 
+def former_address_is_released(case):
+    case.add_node()
+    box = boot(case, Tenant(case))
+    script = ("redis-server --protected-mode no --save '' & until redis-cli ping; do sleep 1; done;"
+              f"redis-cli -h {address_of(box)} subscribe news; wait")
+    box.start(["sh", "-c", script])
+    wait("the subscriber", 3 * PATIENCE, lambda: box.shell("redis-cli publish news 0").text == "1\n", 0.5)
+    routing = "ip rule; ip -4 -o address show lo"
+    before, connection = shell(box, routing), shell(box, "redis-cli client list type pubsub").split()[:2]
+    with box.fork(timeout=5 * PATIENCE) as child, child.fork(timeout=5 * PATIENCE) as grandchild:
+        shell(grandchild, "redis-cli publish news 1")
+        wait("the message is acknowledged", PATIENCE, lambda: shell(grandchild, "ss -Htn sport = 6379").split()[:3] == ["ESTAB", "0", "0"])
+        expect("the connection", shell(grandchild, "redis-cli client list type pubsub").split()[:2], connection)
+        shell(grandchild, "redis-cli shutdown")
+        wait("its end", PATIENCE, lambda: not shell(grandchild, "ss -Htn state established"), 0.5)
+        with grandchild.fork(timeout=5 * PATIENCE) as last:
+            expect("rules and addresses without the connection", shell(last, routing), before)
+
+
 def files_in_etc(_, box):
     for name in ("hosts", "resolv.conf"):
         box.write(f"/etc/{name}", box.read(f"/etc/{name}") + {"hosts": b"127.0.0.7 db.test\n"}.get(name, b"search test\n"))
@@ -163,5 +182,5 @@ if __name__ == "__main__":
     sockets_image()
     old_boot_layer()
     enter_namespace()
-    sys.exit(run_suite([], [connections_end_or_continue, transfers_and_edits, old_guests_keep_working],
-                       cluster_class=Cluster))
+    sys.exit(run_suite([], [connections_end_or_continue, former_address_is_released, transfers_and_edits,
+                            old_guests_keep_working], cluster_class=Cluster))

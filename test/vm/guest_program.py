@@ -390,7 +390,8 @@ def installs_the_egress_ca_as_the_script_does(guest):
 @check
 def mounts_volumes_with_the_images_files(guest):
     expect("mounts of the disk", sorted(guest.sh("awk '$3 == \"ext4\" { print $2 }' /proc/mounts").split()),
-           ["/home/app/.cache/pip", "/new/volume", "/store", "/tmp/a/b",
+           [*(f"/etc/{name}" for name in ("hostname", "hosts", "machine-id", "resolv.conf")),
+            "/home/app/.cache/pip", "/new/volume", "/store", "/tmp/a/b",
             *(f"/var/lib/{name}" for name in ("buildkit", "containerd", "containers", "docker", "rancher"))])
     expect("the files", guest.sh("cd /store; stat -c '%A %u %g %Y' . inner/one pipe; readlink link").split("\n"),
            ["drwxr-s--- 7 0 1700000000", "-rws--x--x 7 9 1700000000", "prw-r--r-- 0 0 1700000000", "absent"])
@@ -607,12 +608,11 @@ def keeps_a_dhcp_lease(guest):
     with dhcp_server(guest, "10.77.0.100", "10.77.0.54"):
         guest.until("grep 10.77.0.54 /etc/resolv.conf")
         expect("an edited file", guest.sh("cat /etc/resolv.conf"), "nameserver 10.77.0.54\nsearch mine")
-    with blocked_reader(guest), dhcp_server(guest, "10.77.0.104", GATEWAY):
-        guest.await_address("10.77.0.104")
-        guest.until("[ -e /tmp/ended ]")
-    with dhcp_server(guest, "10.77.0.101", GATEWAY):
-        guest.setup("vm=moved", f"nic={guest.mac},,", "keeps-nics")
+    guest.setup("vm=moved", f"nic={guest.mac},,", "keeps-nics")
+    # This connection begins after the setup, and before the new lease.
+    with blocked_reader(guest), dhcp_server(guest, "10.77.0.101", GATEWAY):
         guest.await_address("10.77.0.101")
+        guest.until("[ -e /tmp/ended ]")
         # A NIC that is plugged in needs no setup.
         guest.sh("cd /sys/bus/virtio/drivers/virtio_net; device=$(echo virtio*); echo $device >unbind; echo $device >bind")
         guest.await_address("10.77.0.101")

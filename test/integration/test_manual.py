@@ -90,7 +90,7 @@ def new_cluster(case, settings=None, number=100):
                 bash(block("reference/encryption.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
         cluster.start_daemons()
         node = Node(cluster, number)  # both clusters' bridges are in one network namespace
-        node.vk.env.update(settings, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
+        node.vk.env.update(settings or {}, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
         cluster.nodes.append(node.start())
         with Case(cluster, case.namespace) as moved:
             moved.nodes.append(node)

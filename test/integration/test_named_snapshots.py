@@ -318,10 +318,10 @@ def expiry(case):
     case.add_node()
     case.start(cocoonset())
     lasting, brief = take(case, "lasting", ttlSecondsAfterFinished=3600), take(case, "brief", ttlSecondsAfterFinished=3600)
-    expect("tags", tags(case), {case.vm_name(): sorted([lasting["tag"], brief["tag"]])})
+    expect("tags", tags(case), {case.vm_name(): sorted(["base", lasting["tag"], brief["tag"]])})
     case.api.merge(f"{case.snapshots}/brief", {"spec": {"ttlSecondsAfterFinished": 3}})
     await_gone(case, "brief")
-    expect("what is left", (list(snapshots(case)), tags(case)), (["lasting"], {case.vm_name(): [lasting["tag"]]}))
+    expect("what is left", (list(snapshots(case)), tags(case)), (["lasting"], {case.vm_name(): ["base", lasting["tag"]]}))
 
 
 def failed_capture_is_retried(case):
@@ -429,7 +429,7 @@ def undo_deleted_tag(case):
     expect("the guest is new", (case.boot_ids() != guests, steps(case)), (True, {"demo-0": 0}))
     [(name, kept)] = snapshots(case, "discarded").items()
     expect_in("message of the loss", name, case.await_loss("demo-0", "SnapshotGone")["message"])
-    expect("tags", tags(case), {vm: [kept["status"]["tag"]]})
+    expect("tags", tags(case), {vm: ["base", kept["status"]["tag"]]})
     case.edit(restore={"snapshotName": name})
     await_restore(case, name)
     case.await_running()
@@ -443,7 +443,7 @@ def damaged_discard_is_not_kept(case):
     delete_layer(case, case.vm_name(), "hibernate")
     expect("the loss promises a snapshot", "CocoonSnapshot" in edit_image(case), False)
     expect_in("the Warning", "demo-0", case.await_warning("SnapshotNotKept"))
-    expect("tags", tags(case), {})
+    expect("tags", tags(case), {case.vm_name(): ["base"]})
 
 
 # --- checkpoints ------------------------------------------------------------------------------------------------------

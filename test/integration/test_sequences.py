@@ -72,7 +72,8 @@ def retired_key_released(case):
 
 
 def corrupt_memory(case):
-    node = case.add_node()
+    """The base has the same pack. With a deferred check, the rollback would wait ten minutes for the repair."""
+    node = case.add_node(SNAPSHOT_BASE_CHECK="content")
 
     def spoil(tag):
         corrupt(case, tag, lambda manifest: manifest["layers"][2])

@@ -25,10 +25,11 @@
 #define EXIT_REFUSED 3
 
 static const char usage[] =
-    "usage: cocoon-operator apply-crds [--check] [--upgrade FILE] [--kubeconfig FILE] DIRECTORY\n"
+    "usage: cocoon-operator apply-crds [--check] [--upgrade FILE [--revision NS/NAME]] [--kubeconfig FILE] DIRECTORY\n"
     "  Applies every *.yaml of DIRECTORY, all of them CustomResourceDefinitions, and waits until they are served.\n"
     "  --check         changes nothing: fails unless the API server has all that the files say\n"
-    "  --upgrade FILE  first checks the upgrade that the chart describes in FILE; DIRECTORY is then optional\n";
+    "  --upgrade FILE  first checks the upgrade that the chart describes in FILE; DIRECTORY is then optional\n"
+    "  --revision      skips that check if the Secret NS/NAME records a revision that Helm has deployed\n";
 
 static const struct cc_kube_resource crd_resource = {.api_version = "apiextensions.k8s.io/v1",
                                                      .kind = "CustomResourceDefinition",
@@ -191,10 +192,26 @@ int op_apply_crds(const struct cc_kube *kube, const char *directory, bool is_che
 
 struct program {
     struct cc_loop *loop;
-    const char *directory, *kubeconfig, *upgrade;
+    const char *directory, *kubeconfig, *upgrade, *revision;
     bool is_check;
     int exit_code;
 };
+
+/* If the record cannot be read, the revision counts as new. */
+CC_YIELDS static bool was_deployed(const struct cc_kube *kube, const char *revision) {
+    static const struct cc_kube_resource secrets = {
+        .api_version = "v1", .kind = "Secret", .plural = "secrets", .namespaced = true};
+    char *text cc_cleanup(cc_free_p) = cc_xstrdup(revision), *name = text;
+    const char *namespace = strsep(&name, "/");
+    json_t *record cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (!name || cc_kube_get(kube, &(struct cc_kube_ref){.resource = &secrets, .namespace = namespace, .name = name},
+                             &record, &(struct cc_err){0}) != 0)
+        return false;
+    const char *status = cc_json_text(cc_json_path(record, "metadata", "labels", NULL), "status");
+
+    return cc_text_equal(status, "superseded") || cc_text_equal(status, "deployed");
+}
 
 /* Prints each refusal, and then sets the exit code. */
 CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube *kube, struct cc_err *err) {
@@ -229,7 +246,7 @@ CC_YIELDS static int run(struct program *program, struct cc_err *err) {
         rc = cc_kube_http_transport_new(program->loop, config, user_agent, &transport, err);
     if (rc == 0) {
         struct cc_kube kube = {.transport = cc_kube_http_transport_port(transport)};
-        if (program->upgrade)
+        if (program->upgrade && !(program->revision && was_deployed(&kube, program->revision)))
             rc = check_upgrade(program, &kube, err);
         if (rc == 0 && program->directory)
             rc = op_apply_crds(&kube, program->directory, program->is_check, err);
@@ -258,6 +275,8 @@ static bool read_arguments(int argc, char **argv, struct program *ret) {
             ret->kubeconfig = argv[++i];
         else if (cc_text_equal(argv[i], "--upgrade") && i + 1 < argc)
             ret->upgrade = argv[++i];
+        else if (cc_text_equal(argv[i], "--revision") && i + 1 < argc)
+            ret->revision = argv[++i];
         else if (argv[i][0] != '-' && !ret->directory)
             ret->directory = argv[i];
         else {

@@ -13,7 +13,7 @@
 #define OP_CRD_ESTABLISH_MS 60000 /* from the apply until the API server serves the kind */
 #define OP_APPLY_CRDS_MS 240000   /* the whole program */
 
-/* The program: [--check] [--upgrade FILE] [--kubeconfig FILE] DIRECTORY. Returns its exit code: 0, 1 after a failure,
+/* The program: see its usage. Returns its exit code: 0, 1 after a failure,
  * 2 when called wrongly, 3 if upgrade/check.h refuses the upgrade. The chart's Job does not retry the last two. */
 int op_apply_crds_main(int argc, char **argv);
 

@@ -22,7 +22,7 @@ from ._kubeconfig import Kubeconfig, Selection
 POD_ACCOUNT = pathlib.Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
-class _Client(client.ApiClient):  # type: ignore[misc]
+class _Client(client.ApiClient):
     """It adds the headers of impersonation to each request of its pool. They may repeat, which `default_headers` cannot."""
 
     def __init__(self, settings: client.Configuration, selection: Selection) -> None:
@@ -38,7 +38,7 @@ class _Client(client.ApiClient):  # type: ignore[misc]
         if selection.impersonation:
             if isinstance(pool, urllib3.ProxyManager) and settings.host.startswith("http:"):  # it would join repeated headers
                 raise ValueError("impersonation through a proxy needs a `server` with https://")
-            pool.urlopen = urlopen
+            pool.urlopen = urlopen  # type: ignore[method-assign,assignment]
 
 
 def impersonation_of(api_client: client.ApiClient) -> Sequence[tuple[str, str]]:

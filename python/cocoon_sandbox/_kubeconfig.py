@@ -153,7 +153,7 @@ def _authenticate(found: Selection, user: Fields) -> None:
 
 
 def _cluster_for_plugin(cluster: Fields) -> Fields:
-    told = {key: cluster[key] for key in ("server", "tls-server-name", "insecure-skip-tls-verify",
+    told: Fields = {key: cluster[key] for key in ("server", "tls-server-name", "insecure-skip-tls-verify",
                                           "certificate-authority-data", "proxy-url") if key in cluster}
     if "certificate-authority" in cluster:
         with open(cluster["certificate-authority"], "rb") as file:

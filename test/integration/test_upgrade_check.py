@@ -101,10 +101,11 @@ class Fleet(ApiCluster):
     def helm_with_hook(self, *words):
         """Runs Helm and plays the kubelet for one pod of its Job. Returns Helm's status, and the pod's output."""
         pods = f"/api/v1/namespaces/{SYSTEM}/pods"
-        with subprocess.Popen([self.helm, *words, CHART, *COMMON, "--disable-openapi-validation", "--timeout=90s"], env=self.env,
+        job, rest = ("cocoon-rollback-crds", ("-n", SYSTEM)) if words[0] == "rollback" else (HOOK, (CHART, *COMMON, "--disable-openapi-validation"))
+        with subprocess.Popen([self.helm, *words, *rest, "--timeout=90s"], env=self.env,
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as helm:
             pod = wait("the hook's pod", 90, lambda: next(iter(
-                self.api.get(f"{pods}?labelSelector=job-name%3D{HOOK}&fieldSelector=status.phase%3DPending")["items"]), None))
+                self.api.get(f"{pods}?labelSelector=job-name%3D{job}&fieldSelector=status.phase%3DPending")["items"]), None))
             container = pod["spec"]["containers"][0]
             hook = self.run_hook(container, self.api.get(f"/api/v1/namespaces/{SYSTEM}/configmaps/{HOOK}")["data"])
             self.api.merge(f"{pods}/{pod['metadata']['name']}/status", {"status": {
@@ -135,6 +136,12 @@ def with_helm(fleet):
     status, output = fleet.helm_with_hook("upgrade", "cocoon", f"--set={BY_HAND}")
     expect(f"Helm's status after the remedy: {output}", status, 0)
     expect_in("the hook's output", "cocoonsets.cocoonset.cocoonstack.io applied", output)
+    status, output = fleet.helm_with_hook("rollback", "cocoon")
+    expect("Helm's status for a rollback to the refused revision", status, 1)
+    expect_in("the refusal", "set hosts.prepare=false", output)
+    expect("Helm's status for a mistake", fleet.helm_with_hook("upgrade", "cocoon", f"--set={BY_HAND},clusterId=typo")[0], 0)
+    status, output = fleet.helm_with_hook("rollback", "cocoon", "2")
+    expect(f"Helm's status for the rollback that undoes it: {output}", status, 0)
     helm("uninstall", "cocoon", "-n", SYSTEM)
 
 

@@ -9,6 +9,7 @@
 {{- end }}
 {{- end }}
 {{- $hook := include "cocoon.hook.upgrade" . | replace "pre-upgrade" $events }}
+{{- $revision := printf "sh.helm.release.v1.%s.v%d" .Release.Name .Release.Revision }}
 {{- $mode := .Values.encryption.mode }}
 {{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
                     "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs) }}
@@ -38,7 +39,7 @@ rules:
 - {apiGroups: [""], resources: [nodes], verbs: [list]}
 - {apiGroups: [apps], resources: [deployments], resourceNames: [cocoon-operator], verbs: [get]}
 - {apiGroups: [apps], resources: [daemonsets], resourceNames: [vk-cocoon], verbs: [get]}
-- {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network], verbs: [get]}
+- {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network, {{ $revision }}], verbs: [get]}
 {{- if .Values.crds.upgrade }}
 # Applies the CRDs and waits until they are established. create: in case they were deleted.
 - apiGroups: [apiextensions.k8s.io]
@@ -91,10 +92,11 @@ type: kubernetes.io/dockerconfigjson
 stringData:
   .dockerconfigjson: {{ .Values.registry.dockerConfigJson | quote }}
 {{- end }}
-{{- /* A rollback is not checked, since it must be able to undo any upgrade. */}}
+{{- /* A rollback must be able to undo any upgrade. But a refused upgrade is a revision too, and is checked again. */}}
 {{- $crds := ternary (list "/crds") list .Values.crds.upgrade }}
 {{- $jobs := list (list "cocoon-apply-crds" $events (concat (list "--upgrade" "/crds/upgrade.json") $crds)) }}
-{{- if $crds }}{{ $jobs = append $jobs (list "cocoon-rollback-crds" "pre-rollback" $crds) }}{{ end }}
+{{- $rollback := list "--upgrade" "/crds/upgrade.json" "--revision" (printf "%s/%s" .Release.Namespace $revision) }}
+{{- $jobs = append $jobs (list "cocoon-rollback-crds" "pre-rollback" (concat $rollback $crds)) }}
 {{- range $job := $jobs }}
 {{- with $ }}
 ---

@@ -10,7 +10,7 @@
 CC_YIELDS CC_MUST_USE int vk_pod_accept(struct vk_provider *provider, const struct cc_pod *pod,
                                         const struct cc_pod **ret, struct cc_err *err);
 /* For the delete of a pod that is not accepted. DENIED, with the remedy, while the host has the VM that an earlier
- * release started for it: the guest could not be saved, and would be left to the orphan policy. */
+ * release started for it: the guest could not be saved, and would become an orphan. */
 CC_MUST_USE int vk_refused_pod_check_delete(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err);
 /* For the source of a fork or a clone. UNAVAILABLE as above. */
 CC_YIELDS CC_MUST_USE int vk_name_is_own(struct vk_provider *provider, const struct cc_pod *pod, const char *vm_name,

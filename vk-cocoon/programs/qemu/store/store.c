@@ -160,7 +160,6 @@ json_t *store_resolve(const char *kind, const char *reference) {
         const char *id = cc_json_text(record, "id");
         if (cc_text_equal(id, reference))
             return json_incref(record);
-        /* Of two with one name, an older release has saved the one that it can see, and that is the later one. */
         if (cc_text_equal(name_of(kind, record), reference))
             by_name = record;
         if (strlen(reference) >= 3 && cc_text_starts_with(id, reference)) {

@@ -53,7 +53,7 @@ class Access:
         self._client, self.namespace, self._files, self._lock = api_client, namespace, files, threading.Lock()
 
     def _has_expired(self) -> bool:
-        expiry = self._client.selection.expiry if self._files else None
+        expiry = self._client.selection.expiry if isinstance(self._client, _Client) else None
         return bool(expiry and expiry <= datetime.datetime.now(datetime.timezone.utc))
 
     @property
@@ -74,6 +74,7 @@ class Access:
         return False
 
     def _reload(self) -> None:
+        assert isinstance(self._client, _Client)
         with _loading(self._files):
             kubeconfig, before = Kubeconfig(self._files), self._client.selection
             if (selection := kubeconfig.select(before.context)).cluster.get("server") != before.cluster["server"]:

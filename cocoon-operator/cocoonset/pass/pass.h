@@ -36,7 +36,7 @@ struct op_cocoonset_options {
     bool requires_firewall; /* of the node of every new pod, since a policy may select it at any time */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
-    size_t workers;              /* >= 1 */
+    size_t workers; /* >= 1 */
     const char
         *cluster_id; /* borrowed; names this cluster as the owner of snapshots. NULL = unknown: none is recorded */
 };

@@ -31,10 +31,13 @@ done
 [ -z "$3" ] || rm -f "$3" """
 
 # Arguments: path, draft, size, mode. A broken connection looks like the end of the input, so the size is checked.
+# A mount point cannot be replaced, and is written in place.
 WRITE = """[ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
 mode=${4:-$(stat -L -c %a "$1" 2>/dev/null || echo 644)}
 mkdir -p "${2%/*}/" && umask 077 && cat >"$2" && [ "$(wc -c <"$2")" -eq "$3" ] &&
-    chmod "$mode" "$2" && mv -f "$2" "$1" || { rm -f "$2"; exit 1; }"""
+    { [ ! -e "$1" ] || chown "$(stat -L -c %u:%g "$1")" "$2" || [ -O "$1" ] || [ "$(stat -L -c %u "$1")" = 0 ]; } &&
+    chmod "$mode" "$2" && { mv -f "$2" "$1" || { [ ! -L "$1" ] && chmod "$mode" "$1" && cat "$2" >"$1" && rm "$2"; }; } ||
+    { rm -f "$2"; exit 1; }"""
 log = logging.getLogger(__package__)
 
 

@@ -63,7 +63,7 @@ class Process:
         run_blocking(self.aio.write(data, timeout=timeout))
 
     def close_stdin(self, *, timeout: Duration | None = TIMEOUT) -> None:
-        """Ends its input. A terminal gets Ctrl-D."""
+        """Ends its input. A terminal gets Ctrl-D whenever a program reads it, but only once in raw mode."""
         run_blocking(self.aio.close_stdin(timeout=timeout))
 
     def resize(self, rows: int, columns: int, *, timeout: Duration | None = TIMEOUT) -> None:
@@ -230,9 +230,9 @@ class Sandbox:
 
     def write(self, path: Path, data: Input, *, mode: int | str | None = None, in_place: bool = False,
               user: User = None, timeout: Duration | None = TIMEOUT) -> None:
-        """Replaces the file, or a symbolic link, atomically, and creates its directories. The mode defaults to that
-        of the old file, or 0o644. `in_place` writes as a shell's > does: through links, keeping the owner, and not
-        atomically."""
+        """Replaces the file, or a symbolic link, atomically, and creates its directories. A mount point such as
+        /etc/hosts is written in place. The file keeps its owner, and the mode defaults to that of the old file, or
+        0o644. `in_place` writes as a shell's > does: through links, also to devices, and not atomically."""
         run_blocking(self.aio.write(path, data, mode=mode, in_place=in_place, user=user, timeout=timeout))
 
     def list(self, path: Path = ".", *, limit: Size | None = 16 << 20, user: User = None,
@@ -269,7 +269,9 @@ class Sandbox:
 
     def upload(self, local: Path, remote: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
-        A file goes into `remote` if that ends with a slash, or is "." or "~"."""
+        A file goes into `remote` if that ends with a slash, or is "." or "~".
+
+        As with cp, files get the present time, and existing ones keep their owner and mode."""
         run_blocking(self.aio.upload(local, remote, user=user, timeout=timeout))
 
     def download(self, remote: Path, local: Path, *, limit: Size | None = 4 << 30, user: User = None,

@@ -17,6 +17,7 @@ import client_effects
 import client_hostile
 import client_mistakes
 import client_reboots
+import client_transfers
 import client_watches
 from client_cases import MIB, ODD, PATIENCE, Tenant, expect, expect_in, prepare, processes, raised, sh, start, wait
 from client_cases import without_notices
@@ -134,13 +135,12 @@ def directories(user, box):
     source, copy = make_tree(user.cluster.dir / "source"), user.cluster.dir / "copy"
     (source / "empty/link").symlink_to("../" + "d" * 120)
     (source / "none").chmod(0o755)
-    os.utime(source / "none", (5, 5))
     for _ in range(2):
         box.upload(source, f"/up/{ODD}")
         box.shell("ln -sfT /etc out; mkfifo pipe; chmod u+s none", cwd=f"/up/{ODD}")
         box.download(f"/up/{ODD}", copy)
         expect("the copy", tree_of(copy), tree_of(source))
-    expect("mode and time", ((copy / "none").stat().st_mode & 0o7700, (copy / "none").stat().st_mtime), (0o700, 5))
+    expect("the mode", (copy / "none").stat().st_mode & 0o7700, 0o700)
     box.upload(source / "large", "/one")
     box.download("/one", copy / "one")
     expect("one file", (copy / "one").read_bytes() == (source / "large").read_bytes(), True)
@@ -207,7 +207,7 @@ def sessions(case):
         for part in (long_arguments, servers_in_the_background, background_processes, terminals, file_errors_and_links, directories,
                      coroutines, rights, client_mistakes.home_directories, client_mistakes.tilde_from_a_guest,
                      client_mistakes.values, client_mistakes.refused_fields, client_mistakes.names_with_a_dollar,
-                     *client_watches.PARTS):
+                     *client_watches.PARTS, *client_transfers.PARTS):
             part(user, box)
         expect("a signal, for the agent and the client",
                (user.run("kubectl", "exec", box.pod_name, "--", *sh("kill $$"))[0], box.shell("kill $$").exit_code), (255, 143))

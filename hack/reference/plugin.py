@@ -20,7 +20,7 @@ int main(void) {
 }
 """
 FLAG = r"--?[a-z][a-z-]*|-[A-Z]"
-FLAGS = re.compile(rf" +((?:(?:{FLAG})(?:\[=\w+\]| [A-Z][A-Z=/\[\]]*)?(?:, )?)+)\s+(.*)", re.S)
+FLAGS = re.compile(rf" +((?:(?:{FLAG})(?:\[=\w+\]|=false| [A-Z][A-Z=/\[\]]*)?(?:, )?)+)\s+(.*)", re.S)
 # A flag that at least this many commands have is described only once.
 COMMON_MIN = 5
 

@@ -120,11 +120,13 @@ def upgrade_prepared():
 
 
 def upgrade_own_host():
-    """The host gets the new cocoon-qemu first, by a rename, because the old one is running."""
+    """The host gets the new cocoon-qemu first, by a rename, because the old one is running. A restart makes the agent notice it."""
     host, = vm_hosts()
     run("make", "build/release/cocoon-qemu-static")
     program = host.path(f"{OWN_PROGRAMS}/tools/bin/cocoon")
     shutil.copy(REPO / "build/release/cocoon-qemu-static", program.with_suffix(".new")).rename(program)
+    run("kubectl", "rollout", "restart", "-n", "cocoon-node", "daemonset/vk-cocoon")
+    await_rollout()
     follow_changelog(f"--set hosts.prepare=false --set 'node.guestNetwork.cidrs={{{OWN_RANGE}}}'", "hosts.prepare=false")
 
 

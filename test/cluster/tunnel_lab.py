@@ -87,9 +87,7 @@ class LabNode:
         self.agent = agent = Node(cluster, self.number)
         agent.name, agent.machine = f"{self.name}-cocoon", self.machine
         agent.env.update(COCOON_SIM_BRIDGE=BRIDGE, COCOON_SIM_SUBNET=self.subnet().rsplit(".", 1)[0])
-        chart = {each["name"]: each["value"] for each in cluster.container("daemonsets", AGENTS, "vk-cocoon")["env"]
-                 if re.match("VK_GUEST|VK_ACTIVATOR|VK_SERVING|SNAPSHOT", each["name"])}
-        agent.vk.env.update(agent.env, **chart, KUBECONFIG=str(cluster.kubeconfig_of(AGENTS, "vk-cocoon", self.name)),
+        agent.vk.env.update(agent.env, **cluster.agent_variables(), KUBECONFIG=str(cluster.kubeconfig_of(AGENTS, "vk-cocoon", self.name)),
                             VK_NODE_NAME=agent.name, VK_NODE_IP=self.address, VK_NODE_POOL=self.name, VK_PEER_ADDR=":12501",
                             VK_GUEST_DNS_UPSTREAMS=RESOLVER, COCOON_CNI_CONF_DIR=str(self.dir / "cni"))
         agent.vk.env.update(variables)
@@ -178,6 +176,11 @@ class TunnelCluster(LabCluster):
 
     def container(self, kind, namespace, name):
         return self.api.must("GET", f"/apis/apps/v1/namespaces/{namespace}/{kind}/{name}")["spec"]["template"]["spec"]["containers"][0]
+
+    def agent_variables(self):
+        """Those of the DaemonSet that also apply outside a pod."""
+        return {each["name"]: each["value"] for each in self.container("daemonsets", AGENTS, "vk-cocoon")["env"]
+                if re.match("VK_GUEST|VK_ACTIVATOR|VK_SERVING|SNAPSHOT", each["name"])}
 
     def forward_into(self, machine, port):
         with machine.entered(), socket.create_server(("127.0.0.1", port)) as listener, get_router().entered():

@@ -76,6 +76,7 @@ def old_values(case):
                    env=dict(cluster.env, HOST_RUNTIME="cli", COCOON=cluster.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true"))
     cluster.use(cluster.new_build, *DAEMONS)
     arguments = cluster.agent_pod()["initContainers"][0]["args"]
+    old_variables = cluster.agent_variables()
     nodes = "--set=hosts.nodeCIDRs={10.64.0.0/12}"
     expect_in("the refusal", "not --reuse-values", cluster.upgrade("--reuse-values", nodes, status=1))
     remedy = re.search(r"--set \S+$", cluster.upgrade("--reset-then-reuse-values", nodes, status=1), re.M)[0].split()
@@ -87,6 +88,7 @@ def old_values(case):
     for daemon in daemons:
         daemon.stop()
     cluster.install_on(node)
+    node.agent.vk.env = {name: value for name, value in node.agent.vk.env.items() if name not in old_variables} | cluster.agent_variables()
     for daemon in daemons:
         daemon.start()
     cluster.expect_cli(node)

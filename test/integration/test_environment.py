@@ -208,9 +208,9 @@ def secret_is_nowhere_else(case):
 def new_manifests_state_expand_env(case):
     def manifest(kind, *values, name="new", metadata=None, spec=None, **agent):
         env = [{"name": f"V{number}", "value": value} for number, value in enumerate(values)]
-        own = {"agent": {"image": "image", "mode": "run", "env": env, **agent}, "snapshotPolicy": "never"}
+        own = {"agent": {"image": "image", "mode": "run", "env": env, **agent}, "snapshotPolicy": "never", **(spec or {})}
         return {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": kind, "metadata": {"name": name, **(metadata or {})},
-                "spec": {**(own if kind == "CocoonSet" else {"replicas": 0, "template": {"spec": own}}), **(spec or {})}}
+                "spec": own if kind == "CocoonSet" else {"replicas": 0, "template": {"spec": own}}}
 
     def path(kind):
         return case.sets.replace("cocoonsets", kind.lower() + "s")

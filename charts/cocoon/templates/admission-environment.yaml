@@ -1,4 +1,5 @@
-{{- range $kind, $agent := dict "CocoonSet" "?spec.?agent" "CocoonPool" "?spec.?template.?spec.?agent" }}
+{{- range $kind, $spec := dict "CocoonSet" "?spec" "CocoonPool" "?spec.?template.?spec" }}
+{{- $agent := printf "%s.?agent" $spec }}
 ---
 # A container expands $(NAME) in env, and a guest does not without expandEnv. So a new manifest with such a reference must
 # say which it means. This prevents a mistake and protects nobody, so an object that is too costly to check passes.
@@ -18,7 +19,7 @@ spec:
   # A fork and a pool's set have the spec of another object, which may have been stored with literal values.
   - name: is-no-copy
     expression: >-
-      !dyn(object).?spec.?fromSnapshot.hasValue() &&
+      !dyn(object).{{ $spec }}.?fromSnapshot.hasValue() &&
       !object.metadata.?ownerReferences.orValue([]).exists(o, o.kind in ['CocoonPool', 'CocoonClaim'])
   # The variables of the clients and of E2B are always literal. A set from a backup has the operator's records.
   - name: is-a-manifest

@@ -62,7 +62,7 @@ MUTANTS = [
         "name": "evicted-sub-agent-bound",
         "scenario": "drain",
         "why": "an evicted sub-agent returns to the cordoned node",
-        "edits": [(OP + "act/create.c", "*job->snapshot->evicted_pod || (needs_v3", "(needs_v3")],
+        "edits": [(OP + "act/create.c", "*job->snapshot->evicted_pod || (needs_keys", "(needs_keys")],
     },
     {
         "name": "unseen-eviction-is-a-loss",

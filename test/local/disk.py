@@ -51,7 +51,7 @@ def collection(m):
         fork = f"fork-{signal.lower()}"
         with memory_kept(m, kept):
             collector = _freeze_in_collection(m)
-            m.shell(f"kubectl cocoon suspend {set_of(kept)}; kubectl cocoon fork named {fork}")
+            m.shell(f"kubectl cocoon suspend {set_of(kept)} --wait=false; kubectl cocoon fork named {fork} --wait=false")
             for daemon in ("cocoon-operator", "vk-cocoon"):
                 wait(f"{daemon} waits for the registry", 60, lambda d=daemon: d in m.run("ss -tnp state syn-sent"), 0.5)
             m.shell(f"""kill -{signal} {collector}

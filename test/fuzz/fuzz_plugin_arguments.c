@@ -2,6 +2,7 @@
  * says why. The parser needs only the library, so its source is included. */
 #include "../../kubectl-cocoon/args/arguments.c"
 #include "../../kubectl-cocoon/args/credentials.c"
+#include "../../kubectl-cocoon/args/sizes.c"
 
 #include "base/alloc.h"
 #include "base/arena.h"

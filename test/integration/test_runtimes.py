@@ -156,6 +156,7 @@ def unsupported_agent_returns(case):
         node.vk.argv[0] = current
     wait("the set is suspended", PATIENCE, lambda: case.cocoonset()["status"]["phase"] == "Suspended")
     case.await_running("new")
+    guests["new-0"] = case.boot_ids()["new-0"]
     case.edit(suspend=False)
     case.await_running()
     expect("the guest", case.boot_ids()["demo-0"], guests["demo-0"])

@@ -416,6 +416,11 @@ json_t *vk_node_status_patch(const struct vk_node_identity *identity, const stru
 }
 
 json_t *vk_node_label_patch(const struct vk_node_identity *identity, const json_t *node) {
-    json_t *labels = difference_of_labels(identity, node);
-    return labels ? new_patch(node, labels) : NULL;
+    json_t *labels cc_cleanup(cc_json_decref_p) = difference_of_labels(identity, node);
+    /* After an upgrade the status patch writes this label, together with the version. The operator takes a Node on
+     * which the two disagree for an unsupported one (meta/node_support.h). */
+    if (!cc_text_equal(cc_json_text(cc_json_path(node, "status", "nodeInfo", NULL), "kubeletVersion"),
+                       identity->version))
+        json_object_del(labels, CC_KEY_LOCAL_CAPTURES);
+    return json_object_size(labels) > 0 ? new_patch(node, cc_take(labels)) : NULL;
 }

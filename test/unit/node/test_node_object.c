@@ -141,12 +141,10 @@ START_TEST(node_object__the_host_is_named_in_one_write_with_the_version) {
     ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, LATER));
 
     id.version = "v10";
-    json_t *patch = vk_node_label_patch(&id, node);
-    ck_assert_ptr_null(cc_json_path(patch, "metadata", "annotations", NULL));
+    ck_assert_ptr_null(vk_node_label_patch(&id, node));
+    json_t *patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
     expect_json(cc_json_path(patch, "metadata", "labels", NULL),
                 "{'cocoonstack.io/local-captures':'ce9ad9e647105774'}");
-    json_decref(patch);
-    patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
     expect_json(cc_json_path(patch, "metadata", "annotations", NULL),
                 "{'cocoonstack.io/host-node':'metal-1','cocoonstack.io/host-node-agent':'v10'}");
     expect_json(cc_json_path(patch, "status", "nodeInfo", NULL), "{'kubeletVersion':'v10'}");

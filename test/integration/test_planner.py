@@ -26,6 +26,7 @@ sys.path += [str(ROOT / "python"), str(ROOT / "test/cluster")]
 import cocoon_sandbox  # noqa: E402
 import kubernetes  # noqa: E402
 from case_runner import Results, choose  # noqa: E402
+from cocoon_sandbox._build import context  # noqa: E402
 
 SECONDS_MAX, BYTES_MAX, BUDGET_SECONDS = 10, 1 << 30, 6
 SMALL = BUDGET_SECONDS if os.environ.get("FULL") else 0.25
@@ -171,6 +172,22 @@ def large_contexts_are_no_fault():
     expect(PLANNED, "ADD a /", {"a": bz2.compress(header("a", size=len(data)) + data) * 4}, seconds=0.1)
 
 
+def a_long_dockerignore_is_no_fault():
+    files = {"deep/" * 30 + str(number): "a" for number in range(1000)}
+    expect(PLANNED, "COPY . /", {**files, ".dockerignore": "".join(f"**/*.{number}\n" for number in range(100))}, seconds=0.5)
+
+
+def ignored_paths_are_those_of_the_library():
+    chance, answers = random.Random(1), set()
+    for _ in range(500):
+        lines = [chance.choice(["", "!"]) + "/".join(chance.choices(["a", "b", "*", "**"], k=chance.randint(1, 3))) for _ in range(4)]
+        ours, theirs = context._Ignored(lines), context.PatternMatcher(lines)
+        for path in ("/".join(chance.choices("abc", k=chance.randint(1, 4))) for _ in range(10)):
+            assert ours.matches(path) == theirs.matches(path), (lines, path)
+            answers.add(ours.matches(path))
+    assert answers == {True, False}
+
+
 def modules_in_the_context_do_not_run():
     with context_of("RUN true", {"json.py": "raise SystemExit(9)"}) as folder, contextlib.chdir(folder):
         with without_cluster(BUDGET_SECONDS) as access, contextlib.suppress(Planned):
@@ -218,6 +235,7 @@ if __name__ == "__main__":
     for case in choose([a_pattern_in_a_variable, a_wildcard_through_links, a_repeated_shell, a_large_dictionary,
                         a_pattern_in_dockerignore, an_archive_of_empty_files, a_repeated_source, a_large_header,
                         the_timeout_covers_planning, a_cancelled_build_ends_its_planner, large_contexts_are_no_fault,
+                        a_long_dockerignore_is_no_fault, ignored_paths_are_those_of_the_library,
                         modules_in_the_context_do_not_run, random_inputs]):
         results.run(case)
     sys.exit(results.finish())

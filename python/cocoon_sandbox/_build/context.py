@@ -1,6 +1,7 @@
 """The files that COPY takes from a build's directory on this machine. Nothing outside that directory is read."""
 import contextlib
 import fnmatch
+import functools
 import hashlib
 import os
 import pathlib
@@ -22,6 +23,7 @@ from .plan import Omit
 from .steps import path_in_archive
 
 BYTES_MAX = 32 << 30  # the most that one instruction copies from a stage, or unpacks
+_PARENTS_KEPT = 256
 
 
 def space_in(folder: pathlib.Path) -> int:
@@ -43,13 +45,34 @@ def chunks_of(path: pathlib.Path) -> Iterator[bytes]:
         yield from iter(lambda: file.read(CHUNK_BYTES), b"")
 
 
+class _Ignored(PatternMatcher):
+    """The library tries each pattern on every parent of each path, which would use up the budget of a large tree."""
+
+    def __init__(self, lines: list[str]) -> None:
+        super().__init__(lines)
+        self._state = functools.lru_cache(_PARENTS_KEPT)(self._evaluate)
+
+    def _evaluate(self, path: str) -> tuple[bool, set[int]]:
+        """Whether it is ignored, and the numbers of the patterns that match it or a parent. The last one wins."""
+        parent = posixpath.dirname(path)
+        is_ignored, numbers = False, set(self._state(parent)[1] if parent else ())
+        for number, pattern in enumerate(self._patterns):
+            if number in numbers or (pattern.exclusion == is_ignored and pattern.match(path)):
+                numbers.add(number)
+                is_ignored = not pattern.exclusion
+        return is_ignored, numbers
+
+    def matches(self, path: str) -> bool:
+        return self._state(path)[0]
+
+
 class Context:
     """Names are relative to `root`, with slashes. Errors are ValueError and OSError."""
 
     def __init__(self, root: pathlib.Path, dockerfile: pathlib.Path) -> None:
         self._root = root.resolve()
         lists = [path for path in (pathlib.Path(f"{dockerfile}.dockerignore"), root / ".dockerignore") if path.is_file()]
-        self._ignored = PatternMatcher(lists[0].read_text("utf-8-sig").splitlines() if lists else [])
+        self._ignored = _Ignored(lists[0].read_text("utf-8-sig").splitlines() if lists else [])
 
     def _resolved(self, name: str) -> str:
         path = pathlib.Path(os.path.realpath(self._root / name))

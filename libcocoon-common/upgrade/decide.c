@@ -243,8 +243,12 @@ static struct refusal encryption(const struct cc_upgrade *upgrade) {
                         "set encryption.mode as before: Encrypt, DecryptOnly or Off");
 }
 
-static struct refusal (*const rows[])(const struct cc_upgrade *) = {
-    old_agents, old_qemu, old_cli, emulation, preparation, runtime, guest_range, node_ranges, enforcement, encryption};
+struct row {
+    struct refusal (*decide)(const struct cc_upgrade *upgrade);
+};
+
+static const struct row rows[] = {{old_agents}, {old_qemu},    {old_cli},     {emulation},   {preparation},
+                                  {runtime},    {guest_range}, {node_ranges}, {enforcement}, {encryption}};
 
 /* Values that count as dropped when they return to their default. */
 static const struct kept_value {
@@ -284,7 +288,7 @@ json_t *cc_upgrade_decide(const struct cc_upgrade *upgrade) {
     json_t *refusals = json_array();
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++)
-        add(refusals, rows[i](upgrade));
+        add(refusals, rows[i].decide(upgrade));
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kept_values); i++)
         add(refusals, dropped(upgrade, &kept_values[i]));
     return refusals;

@@ -61,10 +61,19 @@ def a_killed_migration_continues(folder):
             assert count < 10, result
 
 
+def a_damaged_record_stops_no_vm(folder):
+    for damaged in (f"{ONLY_COPY}.layered", f"{NEWER}.json"):
+        root = store(folder / damaged)
+        (root / "qemu/snapshots" / damaged).write_text("{")
+        result = run(root, "vm", "list", "-o", "json")
+        assert result.returncode == 0, result
+        assert (root / "qemu/snapshots" / damaged).with_suffix(".json").read_text() == "{"
+
+
 def main():
     results = Results()
     with tempfile.TemporaryDirectory() as name:
-        for case in choose([only_a_replaced_snapshot_is_dropped, a_killed_migration_continues]):
+        for case in choose([only_a_replaced_snapshot_is_dropped, a_killed_migration_continues, a_damaged_record_stops_no_vm]):
             results.run(case, pathlib.Path(name))
     return results.finish()
 

@@ -18,6 +18,7 @@ from tunnel_lab import AGENTS, SYSTEM, LabNode, TunnelCluster, download, output_
 
 CHART = REPO / "charts/cocoon"
 DAEMONS = ("cocoon-operator", "vk-cocoon", "cocoon-host")
+NODES = "--set=hosts.nodeCIDRs={10.64.0.0/12}"
 
 
 @functools.cache
@@ -52,8 +53,9 @@ class ReleasedFleet(TunnelCluster):
     def agent_pod(self):
         return self.api.must("GET", f"/apis/apps/v1/namespaces/{AGENTS}/daemonsets/vk-cocoon")["spec"]["template"]["spec"]
 
-    def plain_values(self):
-        return (f"--set=registry.url={self.oci_registry}",)
+    def own_values(self):
+        """They name no runtime. The operator's process keeps its flags, so it keeps its right to approve."""
+        return "-f", CHART / "profiles/recommended.yaml", f"--set=registry.url={self.oci_registry}", NODES
 
     def install_on(self, node):
         verb, _, *flags = self.agent_pod()["initContainers"][0]["args"]
@@ -77,10 +79,9 @@ def old_values(case):
     cluster.use(cluster.new_build, *DAEMONS)
     arguments = cluster.agent_pod()["initContainers"][0]["args"]
     old_variables = cluster.agent_variables()
-    nodes = "--set=hosts.nodeCIDRs={10.64.0.0/12}"
-    expect_in("the refusal", "not --reuse-values", cluster.upgrade("--reuse-values", nodes, status=1))
-    remedy = re.search(r"--set \S+$", cluster.upgrade("--reset-then-reuse-values", nodes, status=1), re.M)[0].split()
-    for values in (["--reset-then-reuse-values", nodes, *remedy], ["--reset-then-reuse-values"], cluster.plain_values()):
+    expect_in("the refusal", "not --reuse-values", cluster.upgrade("--reuse-values", NODES, status=1))
+    remedy = re.search(r"--set \S+$", cluster.upgrade("--reset-then-reuse-values", NODES, status=1), re.M)[0].split()
+    for values in (["--reset-then-reuse-values", NODES, *remedy], ["--reset-then-reuse-values"], cluster.own_values()):
         expect_in("the refusal", "the hosts have the runtime cli", cluster.upgrade(*values, "--set=hosts.runtime=qemu", status=1))
         cluster.upgrade(*values)
         expect("the installer's arguments", cluster.agent_pod()["initContainers"][0]["args"], arguments)
@@ -107,7 +108,7 @@ def changed_runtime(case):
     subprocess.run(re.search(r"kubectl annotate .*", refusal)[0].split(), env=cluster.env, check=True, capture_output=True)
     cluster.upgrade("--reuse-values", "--set=hosts.runtime=qemu")
     expect_in("the refusal", "the hosts have the runtime qemu", cluster.upgrade("--reuse-values", "--set=hosts.runtime=cli", status=1))
-    cluster.upgrade(*cluster.plain_values(), "--set=node.extraEnv[0].name=COCOON_QEMU_MACHINE,node.extraEnv[0].value=pc-q35-9.2")
+    cluster.upgrade(*cluster.own_values(), "--set=node.extraEnv[0].name=COCOON_QEMU_MACHINE,node.extraEnv[0].value=pc-q35-9.2")
     expect("the agent's variables, with values that name no runtime",
            [each["value"] for each in cluster.agent_pod()["containers"][0]["env"]
             if each["name"] == "COCOON_QEMU_MACHINE"], ["pc-q35-9.2"])

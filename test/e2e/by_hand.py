@@ -81,7 +81,7 @@ class Story(Walk):
         for daemon, container, refusal in (("vk-cocoon", "install", "hosts.prepare=false"), ("cocoon-network", "network", "overlaps the route")):
             words = ("logs", "-n", "cocoon-node", f"daemonset/{daemon}", "-c", container)
             wait(f"the refusal of {container}", PATIENCE, lambda words=words, refusal=refusal: refusal in self.machine.kubectl(*words), 1)
-        self.helm("rollback", "cocoon", "-n", "cocoon-system", "--wait")
+        self.helm("rollback", "cocoon", "2", "-n", "cocoon-system", "--wait")  # the previous revision is the refused one
         self.scenario.check_running()
         expect("the guests' processes", self.pids(), before)
 

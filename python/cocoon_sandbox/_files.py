@@ -196,7 +196,8 @@ class Files:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
         A file goes into `remote` if that ends with a slash, or is "." or "~".
 
-        As with cp, files get the present time, and existing ones keep their owner and mode."""
+        As with cp, files get the present time, and existing ones keep their owner and mode. A single file is
+        written through a symbolic link, and a file of a directory replaces it."""
         origin, operation = local_path(local), _Operation(self._guest, "upload to", remote, user, timeout)
         if os.path.isdir(origin):
             await operation.locate()

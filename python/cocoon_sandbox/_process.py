@@ -76,7 +76,7 @@ class Process:
             raise Error(f"{deadline.what}: it has ended, or its input is closed")
 
     async def close_stdin(self, *, timeout: Duration | None = TIMEOUT) -> None:
-        """Ends its input. A terminal gets Ctrl-D whenever a program reads it, but only once in raw mode."""
+        """Ends its input. A terminal gets Ctrl-D, which a line editor such as Bash's ignores in an unfinished line."""
         call = Call(self._guest, self._deadline("close the input of", timeout), command_id=self.id, feeder=Feeder(iter(()), position=None))
         self._note(await call.follow(lambda channel: channel.is_input_closed))
 

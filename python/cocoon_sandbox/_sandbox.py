@@ -63,7 +63,7 @@ class Process:
         run_blocking(self.aio.write(data, timeout=timeout))
 
     def close_stdin(self, *, timeout: Duration | None = TIMEOUT) -> None:
-        """Ends its input. A terminal gets Ctrl-D whenever a program reads it, but only once in raw mode."""
+        """Ends its input. A terminal gets Ctrl-D, which a line editor such as Bash's ignores in an unfinished line."""
         run_blocking(self.aio.close_stdin(timeout=timeout))
 
     def resize(self, rows: int, columns: int, *, timeout: Duration | None = TIMEOUT) -> None:
@@ -271,7 +271,8 @@ class Sandbox:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
         A file goes into `remote` if that ends with a slash, or is "." or "~".
 
-        As with cp, files get the present time, and existing ones keep their owner and mode."""
+        As with cp, files get the present time, and existing ones keep their owner and mode. A single file is
+        written through a symbolic link, and a file of a directory replaces it."""
         run_blocking(self.aio.upload(local, remote, user=user, timeout=timeout))
 
     def download(self, remote: Path, local: Path, *, limit: Size | None = 4 << 30, user: User = None,

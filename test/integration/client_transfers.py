@@ -124,10 +124,11 @@ def directory_over_a_file(user, box):
 def uploads_follow_links(user, box):
     top = local(user, "links", name=("new", 0o644))
     shell(box, "mkdir -p /links/directory/name; cd /links; echo old > real; ln -s real name; ln -s absent dangling")
-    for source, target in ((top, "/links"), (top / "name", "/links/name")):
-        box.write("/links/real", "old")
-        box.upload(source, target)
-        expect("the link and its target", shell(box, "readlink /links/name; cat /links/real").split(), ["real", "new"])
+    box.upload(top / "name", "/links/name")
+    expect("the link and its target", shell(box, "readlink /links/name; cat /links/real").split(), ["real", "new"])
+    box.write("/links/real", "kept ")
+    box.upload(top, "/links")
+    expect("after a directory", shell(box, "cd /links; test ! -L name && cat real name").split(), ["kept", "new"])
     raised(FileNotFoundError, "symbolic link", box.upload, top / "name", "/links/dangling")
     raised(IsADirectoryError, "name", box.upload, top, "/links/directory")
     (top / "name").unlink()
@@ -142,6 +143,13 @@ def terminal_input_ends(_, box):
         process.write(typed)
         process.close_stdin()
         expect(f"the end of {command!r} after {typed!r}", process.wait(timeout=PATIENCE).stdout[-len(end):], end)
+
+
+def nested_shells_end(_, box):
+    process = box.start(["bash"], terminal=True)
+    process.write("bash\necho in$((1 + 1))\n")
+    process.close_stdin()
+    assert b"in2" in process.wait(timeout=PATIENCE).stdout
 
 
 def mount_points_are_written(user, box):
@@ -179,6 +187,9 @@ def existing_files_keep_their_owner(user, box):
         expect(f"after the {name}", (box.read("/app/settings", user=NOBODY), shell(box, "stat -c %u:%g /app/settings")),
                (b"new", f"{NOBODY}:50"))
         shell(box, "python3 -c \"import os; os.getxattr('/app/settings', 'user.note')\"")
+    shell(box, "chmod 4755 /app/settings; ln -s settings /app/link")
+    box.write("/app/link", "new")
+    expect("a file in place of a link", shell(box, "stat -c %u:%a /app/link"), "0:755")
 
 
 def users_cannot_take_files_away(user, box):
@@ -196,6 +207,7 @@ def users_cannot_take_files_away(user, box):
 
 def kernel_files_are_copied(user, box):
     top = local(user, "kernel", value=("42\n", 0o644))
+    raised(PermissionError, "in_place=True", box.write, "/proc/sys/vm/swappiness", "10")
     box.upload(top / "value", "/proc/sys/vm/swappiness")
     box.download("/sys/class/net/lo/mtu", top / "mtu")
     expect("a setting and an attribute", (box.read("/proc/sys/vm/swappiness"), (top / "mtu").read_text()), (b"42\n", "65536\n"))
@@ -205,4 +217,4 @@ PARTS = [uploaded_code_runs, rewritten_code_gets_another_second, downloads_have_
          uploads_of_unknown_size, existing_files_keep_their_mode, directory_over_a_file, uploads_follow_links,
          terminal_input_ends]
 REAL_PARTS = [mount_points_are_written, downloads_keep_owners_and_mounts, existing_files_keep_their_owner,
-              users_cannot_take_files_away, kernel_files_are_copied, files_that_change]
+              users_cannot_take_files_away, kernel_files_are_copied, files_that_change, nested_shells_end]

@@ -47,7 +47,7 @@ bool cg_draft_take_owner(int draft, const struct stat *old) {
 
 void cg_draft_take_attributes(int draft, const char *path) {
     static char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
-    ssize_t length = listxattr(path, names, sizeof names);
+    ssize_t length = llistxattr(path, names, sizeof names);
 
     for (ssize_t at = 0; at < length; at += (ssize_t)strlen(names + at) + 1) {
         ssize_t bytes = getxattr(path, names + at, value, sizeof value);

@@ -88,7 +88,7 @@ static bool make_directory(char *const *argv) {
 
 static bool unpack(char *const *argv) {
     return make_directory(argv) && (chdir(argv[PATH]) == 0 || cg_fail("enter %s", argv[PATH])) &&
-           cg_tree_unpack(cg_write_copy);
+           cg_tree_unpack(cg_write_entry);
 }
 
 /* A missing source must not leave new directories. */

@@ -94,6 +94,12 @@ static bool inspect(const char *path, mode_t mode, struct target *ret) {
     return S_ISREG(ret->old.st_mode) || cg_fail("replace %s, which is not a regular file", path);
 }
 
+static bool is_link(const char *path) {
+    struct stat status;
+
+    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
+}
+
 /* Always false before Linux 5.8. */
 static bool is_mount_point(const char *path) {
     struct statx status;
@@ -114,7 +120,8 @@ static bool locks_out(int draft, const struct stat *old) {
 static bool replace(const struct target *target, uint64_t bytes) {
     const char *path = target->path;
     int draft CG_AUTO_CLOSE = cg_draft_open(path);
-    int cause = draft < 0 ? errno : EPERM;
+    /* In /proc, a new file beside an existing one fails with ENOENT. */
+    int cause = draft < 0 && !(errno == ENOENT && target->exists) ? errno : EPERM;
     bool is_faithful = draft >= 0 && (!target->exists || cg_draft_take_owner(draft, &target->old));
     mode_t mode = target->mode;
 
@@ -148,18 +155,24 @@ static bool write_target(const struct target *target, uint64_t bytes) {
 bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
     struct target target;
 
-    return inspect(path, mode, &target) && write_target(&target, bytes);
+    if (!inspect(path, mode, &target))
+        return false;
+    /* The file behind a link stays, and gives the new one only its permissions. */
+    if (is_link(path)) {
+        target.exists = false;
+        target.old.st_mode &= ACCESSPERMS;
+    }
+    return write_target(&target, bytes);
 }
 
 bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
     char *resolved CG_AUTO_FREE = NULL;
     struct target target;
-    struct stat link;
 
     if (!inspect(path, mode, &target))
         return false;
     /* access() lets the kernel refuse a link under fs.protected_symlinks, which realpath() would follow. */
-    if (lstat(path, &link) == 0 && S_ISLNK(link.st_mode)) {
+    if (is_link(path)) {
         if (access(path, F_OK) < 0 || !(resolved = realpath(path, NULL)))
             return cg_fail("follow the symbolic link %s", path);
         target.path = resolved;
@@ -172,6 +185,10 @@ bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
         target.may_overwrite = true;
     }
     return write_target(&target, bytes);
+}
+
+bool cg_write_entry(const char *path, uint64_t bytes, mode_t mode) {
+    return is_link(path) ? cg_write_replacing(path, bytes, mode) : cg_write_copy(path, bytes, mode);
 }
 
 bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {

@@ -4,6 +4,7 @@
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <termios.h>
+#include <unistd.h>
 
 #include "system/io.h"
 
@@ -27,8 +28,10 @@ void cg_terminal_end_step(struct cg_terminal_end *end, int master) {
     if (tcgetattr(master, &mode) < 0 || mode.c_cc[VEOF] == _POSIX_VDISABLE)
         return;
     bool is_raw = !(mode.c_lflag & ICANON);
+    pid_t group = tcgetpgrp(master);
 
-    end->was_typed_raw &= is_raw;
+    end->was_typed_raw &= is_raw && group == end->group;
+    end->group = group;
     if (!end->was_typed_raw && !has_unread_input(master) && cg_write_all(master, &mode.c_cc[VEOF], 1))
         end->was_typed_raw = is_raw;
 }

@@ -365,6 +365,7 @@ def older_daemons_confirm_nothing(case):
     box.set_domains(ONE)
     with operator_of(case.cluster, "0.6.0"):
         raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
-    check_older_definition(case, box)
+    with case.cluster.operator_stopped():  # its open watch would keep the older schema
+        check_older_definition(case, box)
     box.set_domains(ONE)
     expect("the names", resolved(guest), ONE)

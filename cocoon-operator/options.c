@@ -52,7 +52,8 @@ static const struct flag flags[] = {
 
 const char *op_options_usage(void) {
     return "usage: cocoon-operator [flags]\n"
-           "       cocoon-operator apply-crds [--check] [--upgrade FILE] [--kubeconfig FILE] DIRECTORY\n"
+           "       cocoon-operator apply-crds [--check] [--upgrade FILE [--revision NS/NAME]] [--kubeconfig FILE] "
+           "DIRECTORY\n"
            "       cocoon-operator guard\n"
            "       cocoon-operator activator [flags]\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (METRICS_ADDR, default :8080)\n"

@@ -262,7 +262,8 @@ class Suite:
         base, pools = "--set=registry.url=x.example", "--set-json=autoscaling.nodePools="
         text = helm("template", "c", CHART, base).stdout
         expect("by default", re.findall("AUTOSCALING|cocoon-placeholder", text), [])
-        text = helm("template", "c", CHART, base, pools + '[{"name":"default"},{"name":"B_2","nodeSelector":{"size":"b"}}]').stdout
+        text = helm("template", "c", CHART, base, pools + '[{"name":"default"},{"name":"B_2","nodeSelector":{"size":"b"}}]',
+                    "--no-hooks").stdout
         expect("pools and their hosts", re.findall(r'placeholder-for: "(\w+)".*?nodeSelector:\s+(.*?)\s+#', text, re.S),
                [("default", 'cocoonstack.io/vm-host: "true"'), ("B_2", "size: b")])
         expect("the daemons' variables", sorted(re.findall(r"\w*AUTOSCALING", text)), ["AUTOSCALING", "VK_AUTOSCALING"])
@@ -602,7 +603,7 @@ class Suite:
                'Error from server (NotFound): cocoonsets.cocoonset.cocoonstack.io "nothing" not found')
         expect("who may not", self.plugin("status", "-n", "kube-system", check=False).returncode, 1)
         for words, want in ((("su",), "suspend"), (("suspend", ""), "demo"), (("hibernate", "demo-"), "demo-shell"),
-                            (("wake", "demo", "--"), "--wait"), (("status", "-o", ""), "json")):
+                            (("wake", "demo", "--"), "--wait=false"), (("status", "-o", ""), "json")):
             found = self.plugin(*words, complete=True).stdout
             if want not in [line.split("\t")[0] for line in found.splitlines()]:
                 raise Mismatch(f"completion of {words}: {want} is not in {found!r}")

@@ -43,6 +43,10 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets/finalizers, cocoonpools/finalizers, cocoonclaims/finalizers]
   verbs: [update]
+# It checks its own rights at its start. Kubernetes allows everyone that, unless an administrator has changed it.
+- apiGroups: [authorization.k8s.io]
+  resources: [selfsubjectaccessreviews]
+  verbs: [create]
 # The operator exits at its start if one of these lacks a field that it uses.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]

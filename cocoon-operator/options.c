@@ -71,7 +71,8 @@ const char *op_options_usage(void) {
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
            "  --late-write-wait DURATION           for a request that timed out (LATE_WRITE_WAIT, default 60s)\n"
-           "  --require-guest-firewall[=BOOL]      new pods need a node with nftables (REQUIRE_GUEST_FIREWALL)\n"
+           "  --require-guest-firewall[=BOOL]      pods need a node with nftables (REQUIRE_GUEST_FIREWALL, default "
+           "true)\n"
            "  --require-encryption[=BOOL]          new pods need a node with snapshot keys (REQUIRE_ENCRYPTION)\n"
            "  --fail-over-deleted-hosts[=BOOL]     if they had stopped responding (FAIL_OVER_DELETED_HOSTS)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
@@ -181,6 +182,7 @@ enum op_options_outcome op_options_parse(int argc, char *const *argv, op_getenv_
         .metrics_address = ":8080",
         .health_address = ":8081",
         .leader_elect = true,
+        .requires_firewall = true,
         .cocoonset_concurrency = 4,
         .hibernation_concurrency = 4,
         .namespace_cache_mib = CC_CACHE_NAMESPACE_MIB,

@@ -116,7 +116,7 @@ def start_controllers(data: Data) -> None:
     _start(data, "kube-controller-manager", [
         *common, "--use-service-account-credentials", f"--service-account-private-key-file={pki}/service-account.key",
         f"--root-ca-file={pki}/ca.crt", f"--flex-volume-plugin-dir={data.private}/tmp", "--kube-api-qps=200", "--kube-api-burst=200"])
-    operator = _start(data, "cocoon-operator", ["--lease-namespace=cocoon-system", "--metrics-bind-address=0", "--require-guest-firewall=true",
+    operator = _start(data, "cocoon-operator", ["--lease-namespace=cocoon-system", "--metrics-bind-address=0",
                                                 f"--health-probe-bind-address={data.address('operator')}"],
                       _daemon_environment(data), stop_seconds=35)
     _await_readyz(operator, data.address("operator"))

@@ -376,6 +376,7 @@ class Cluster:
         self.dir.mkdir(parents=True, exist_ok=True)
         self.build = REPO / "build" / variant
         self.env = dict(os.environ, KUBECACHEDIR=str(self.dir / "kubectl-cache"))  # kubectl tells clusters apart by port
+        self.env["REQUIRE_GUEST_FIREWALL"] = "false"  # as the chart does for the mode Off, which most nodes here have
         self.env.setdefault("ASAN_OPTIONS", "detect_leaks=1:abort_on_error=0:exitcode=99")
         self.env.setdefault("UBSAN_OPTIONS", "print_stacktrace=1:halt_on_error=1")
         for proxy in ("http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "no_proxy", "NO_PROXY"):

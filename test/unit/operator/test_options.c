@@ -52,6 +52,7 @@ START_TEST(options__defaults) {
     ck_assert_str_eq(a.options.metrics_address, ":8080");
     ck_assert_str_eq(a.options.health_address, ":8081");
     ck_assert(a.options.leader_elect);
+    ck_assert(a.options.requires_firewall);
     ck_assert_int_eq(a.options.cocoonset_concurrency, 4);
     ck_assert_int_eq(a.options.hibernation_concurrency, 4);
     ck_assert_ptr_null(a.options.kubeconfig);

@@ -370,4 +370,4 @@ TOOLS = """run integration/together.py integration/client_features.py bench/gues
     e2b/upstream_plugin.py e2b/programs/cells_in_vms.py e2b/programs/web_page.py e2e/rig/boot e2e/rig/confine e2e/rig/init
     e2e/rig/protect-kernel e2e/rig/services.py hardware/client_calls.py hardware/rewrite_memory.py
     local/machine.py unit/node/credential_peers.py vm/guest_dumps.sh
-    vm/workload_image.py""".split()
+    vm/guest_sockets.py vm/workload_image.py""".split()

@@ -335,10 +335,10 @@ def await_sending(host):
     wait("frames from the guests", PATIENCE, lambda: all(count >= before.get(port, 0) + 20 for port, count in counts().items()))
 
 
-def holding_cli(case):
+def holding_cli(case, name="cocoon"):
     """Once a guest runs, this CLI creates the file `held` and does not end while the file `hold` exists."""
-    hold, held = case.cluster.dir / f"{case.namespace}-hold", case.cluster.dir / f"{case.namespace}-held"
-    cli = program(case, "cocoon", f'''case "$*" in *--help*) ;; "vm run "* | "vm clone "* | "vm restore "* | "vm start "*)
+    hold, held = (case.cluster.dir / f"{case.namespace}-{name}-{word}" for word in ("hold", "held"))
+    cli = program(case, name, f'''case "$*" in *--help*) ;; "vm run "* | "vm clone "* | "vm restore "* | "vm start "*)
         {case.cluster.build}/cocoon-sim "$@" || exit; : > {held}; while [ -e {hold} ]; do sleep 0.05; done; exit;; esac
         exec {case.cluster.build}/cocoon-sim "$@"''')
     case.stack.callback(hold.unlink, missing_ok=True)
@@ -399,6 +399,7 @@ def no_gap(case):
         wait("the new agent's rules", PATIENCE, lambda: denied(case, host, "egress") > 0)
         connection.send(b"still")
         expect("an allowed connection after the restart", connection.recv(5), b"still")
+    cli, hold, held = holding_cli(case, "other")  # the source's pre-copy calls `vm start`, which must not be held
     other = add_host(case, VK_COCOON_BIN=cli)
     launch(lambda: case.edit(nodeName=other.name), on=other)
     case.expect_kept(before)

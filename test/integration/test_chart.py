@@ -616,7 +616,8 @@ class Suite:
         texts["suspended"] = self.plugin("status", "demo").stdout
         texts["snapshots"] = self.plugin("snapshots", "demo").stdout
         found = json.loads(self.plugin("snapshots", "demo", "-o", "json").stdout)["snapshots"]
-        expect("snapshots", sorted((s["pod"], s["tag"]) for s in found), [(p, "hibernate") for p in sorted(scenario.pod_names())])
+        expect("snapshots", sorted((s["pod"], s["tag"]) for s in found if s["tag"] not in ("base", "base-for-forks")),
+               [(p, "hibernate") for p in sorted(scenario.pod_names())])
         self.plugin("wake", "demo", "--wait", "--timeout", "120s")
         scenario.check_running()  # counters go on
         self.plugin("hibernate", "demo-1", "--wait", "--timeout", "120s")

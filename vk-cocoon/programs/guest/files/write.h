@@ -22,7 +22,8 @@ cg_writer cg_write_replacing;
 /* As `cp -f`, and atomically where the caller can replace the file. It follows a symbolic link, and refuses a dangling
  * one. `mode` is for a new file; an existing one takes only the permission to execute from it. */
 cg_writer cg_write_copy;
-/* For a file of a directory. As cg_write_copy, but it replaces a link, which may lead to another file of that directory. */
+/* For a file of a directory. As cg_write_copy, but it replaces a link, which may lead to another file of that
+ * directory. */
 cg_writer cg_write_entry;
 /* As a shell's `>`: it follows links, and also writes to devices and pipes. */
 cg_writer cg_write_in_place;

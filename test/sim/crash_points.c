@@ -100,7 +100,7 @@ int64_t sim_crash_points(const struct sim_crash_options *options) {
     size_t played = 0;
     uint64_t passed = 0;
 
-    for (size_t i = 0; i < sim_scenario_count; i++) {
+    for (size_t i = 0; &sim_scenarios[i] != sim_scenarios_end; i++) {
         if (strcmp(name, "all") != 0 && strcmp(name, sim_scenarios[i].name) != 0)
             continue;
         played++;

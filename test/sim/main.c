@@ -328,12 +328,12 @@ static int run_scenario(const struct arguments *arguments) {
     struct sim_options options = {
         .seed = 1, .trace = arguments->trace, .crash_call = arguments->call, .crash_way = arguments->way};
 
-    for (size_t i = 0; i < sim_scenario_count; i++)
+    for (size_t i = 0; &sim_scenarios[i] != sim_scenarios_end; i++)
         if (strcmp(sim_scenarios[i].name, arguments->scenario) == 0)
             options.scenario = &sim_scenarios[i];
     if (!options.scenario) {
         fprintf(stderr, "sim: there is no scenario %s; there are:\n", arguments->scenario);
-        for (size_t i = 0; i < sim_scenario_count; i++)
+        for (size_t i = 0; &sim_scenarios[i] != sim_scenarios_end; i++)
             fprintf(stderr, "  %-16s %s\n", sim_scenarios[i].name, sim_scenarios[i].goal);
         return 2;
     }

@@ -243,7 +243,7 @@ CC_YIELDS static void registry_less(struct sim_world *world) {
     story_delete_set(world);
 }
 
-const struct sim_scenario sim_scenarios[] = {
+SIM_SCENARIOS = {
     {"sleep", "a single agent sleeps, wakes and goes", 2, sleep_and_wake},
     {"family", "main, sub-agent and toolbox sleep and wake together", 2, family},
     {"twice", "a second sleep never trusts what the first one left", 1, twice},
@@ -662,4 +662,3 @@ const struct sim_scenario sim_scenarios[] = {
     {"old-failed", "taken over with a failed main, histories by slot and an old dead letter", 1, story_takeover_failed},
     {"old-names", "pods whose VM names are of the older forms", 2, story_takeover_names},
 };
-const size_t sim_scenario_count = CC_ARRAY_LENGTH(sim_scenarios);

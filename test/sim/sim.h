@@ -643,8 +643,12 @@ struct sim_scenario {
     size_t nodes;
     CC_YIELDS void (*play)(struct sim_world *world);
 };
-extern const struct sim_scenario sim_scenarios[];
-extern const size_t sim_scenario_count;
+/* A file lists its scenarios as `SIM_SCENARIOS = {{name, goal, nodes, play}, ...};`, and the linker joins those lists.
+ */
+#define SIM_SCENARIOS                                                                                                  \
+    __attribute__((used, section("sim_scenarios"), aligned(8))) static const struct sim_scenario scenarios[]
+extern const struct sim_scenario sim_scenarios[] __asm__("__start_sim_scenarios");
+extern const struct sim_scenario sim_scenarios_end[] __asm__("__stop_sim_scenarios");
 /* Sleeps until the set is what it asks for; a violation when that takes longer than limit_ms. */
 CC_YIELDS void sim_await_rest(struct sim_world *world, int64_t limit_ms);
 CC_YIELDS void sim_sleep(struct sim_world *world, int64_t ms);

@@ -304,7 +304,7 @@ def all_violations_in_their_order(s):
                'spec.toolboxes[4].image is required when mode is run or clone',
                'spec.toolboxes[4]: firecracker does not support Windows guests',
                'spec.toolboxes[4].backend "firecracker" must match spec.agent.backend "qemu"',
-               'spec.snapshotPolicy must be always, main-only, or never, got "sometimes"',
+               'spec.snapshotPolicy must be always, main-only, until-deleted, or never, got "sometimes"',
                'spec.hibernatePolicy must be retain or release, got "lease"')
     denied_set(s.create('CocoonSet', 'empty', None), 'spec.agent.image is required')
     denied_set(s.set({'image': 'https://x/y.img', 'backend': 'firecracker', 'mode': 'run'}),

@@ -123,19 +123,23 @@ spec:
                   spec:
                     description: >-
                       The spec of a CocoonSet. A set gets idle, checkpoints and service when it is claimed.
-                      snapshotPolicy defaults to never.
+                      snapshotPolicy defaults to until-deleted.
                     # BEGIN template, written by hack/sync-crds
                     type: object
                     required:
                     - agent
                     properties:
                       snapshotPolicy:
-                        description: Which VMs are saved as a snapshot tagged latest when their pod is deleted.
+                        description: Which guests are saved before they are removed. While the set exists, such a guest is
+                          kept for 24 hours after an edit or a deleted pod. always and main-only also keep it as a snapshot
+                          tagged latest, which outlives the set. until-deleted keeps nothing once the set is deleted, and
+                          never saves nothing.
                         type: string
-                        default: never
+                        default: until-deleted
                         enum:
                         - always
                         - main-only
+                        - until-deleted
                         - never
                       hibernatePolicy:
                         description: What happens to the pods of a suspended set. retain keeps them; release deletes them

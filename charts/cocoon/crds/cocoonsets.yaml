@@ -96,12 +96,15 @@ spec:
                 type: boolean
               snapshotPolicy:
                 description: >-
-                  Which VMs are saved as a snapshot tagged latest when their pod is deleted.
+                  Which guests are saved before they are removed. While the set exists, such a guest is kept for 24
+                  hours after an edit or a deleted pod. always and main-only also keep it as a snapshot tagged latest,
+                  which outlives the set. until-deleted keeps nothing once the set is deleted, and never saves nothing.
                 type: string
                 default: always
                 enum:
                 - always
                 - main-only
+                - until-deleted
                 - never
               hibernatePolicy:
                 description: >-

@@ -109,8 +109,8 @@ spec:
   - name: violations
     expression: >-
       variables.agentViolations + variables.toolboxViolations + variables.agentSizeViolations + variables.toolboxSizeViolations +
-      (variables.snapshotPolicy in ['', 'always', 'main-only', 'never'] ? [] :
-       ['spec.snapshotPolicy must be always, main-only, or never, got "' + variables.snapshotPolicy + '"']) +
+      (variables.snapshotPolicy in ['', 'always', 'main-only', 'until-deleted', 'never'] ? [] :
+       ['spec.snapshotPolicy must be always, main-only, until-deleted, or never, got "' + variables.snapshotPolicy + '"']) +
       (variables.hibernatePolicy in ['', 'retain', 'release'] ? [] :
        ['spec.hibernatePolicy must be retain or release, got "' + variables.hibernatePolicy + '"'])
   validations:

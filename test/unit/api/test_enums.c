@@ -14,7 +14,7 @@ START_TEST(enums__are_exact_and_never_empty) {
         {CC_ENUM_AGENT_MODE, {"clone", "run"}, "ouija"},
         {CC_ENUM_TOOLBOX_MODE, {"run", "clone", "static"}, "ouija"},
         {CC_ENUM_OS, {"linux", "windows", "android", "macos"}, "freebsd"},
-        {CC_ENUM_SNAPSHOT_POLICY, {"always", "main-only", "never"}, "sometimes"},
+        {CC_ENUM_SNAPSHOT_POLICY, {"always", "main-only", "until-deleted", "never"}, "sometimes"},
         {CC_ENUM_HIBERNATE_POLICY,
          {"retain", "release"},
          "rel"

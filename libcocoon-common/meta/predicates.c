@@ -1,11 +1,9 @@
 /* What a pod's status and annotations say about its VM: contract/02 chapter 13, contract/03 A.2. Also the two snapshot
  * decisions of contract/02 11.2 and 11.3. */
+#include "api/enums.h"
 #include "base/text.h"
 #include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
-
-#define POLICY_NEVER "never"
-#define POLICY_MAIN_ONLY "main-only"
 
 static const struct cc_strmap *annotations_of(const struct cc_pod *pod) {
     return &pod->base.meta.annotations;
@@ -102,16 +100,25 @@ const char *cc_pod_unschedulable(const struct cc_pod *pod) {
     return cc_text_is_empty(scheduled->message) ? NULL : scheduled->message;
 }
 
-bool cc_should_snapshot(const char *policy, enum cc_role role) {
-    if (cc_text_equal(policy, POLICY_NEVER))
+const char *cc_pod_snapshot_policy(const char *set_policy) {
+    return cc_text_equal(set_policy, CC_SAVE_UNTIL_DELETED) ? CC_SAVE_NEVER
+                                                            : cc_enum_default(CC_ENUM_SNAPSHOT_POLICY, set_policy);
+}
+
+bool cc_should_keep_discarded(const char *set_policy, enum cc_role role) {
+    if (cc_text_equal(set_policy, CC_SAVE_NEVER))
         return false;
-    return !cc_text_equal(policy, POLICY_MAIN_ONLY) || role == CC_ROLE_IS_MAIN;
+    return !cc_text_equal(set_policy, CC_SAVE_MAIN_ONLY) || role == CC_ROLE_IS_MAIN;
+}
+
+bool cc_should_snapshot(const char *policy, enum cc_role role) {
+    return cc_should_keep_discarded(cc_pod_snapshot_policy(policy), role);
 }
 
 bool cc_should_keep_latest(const struct cc_cocoonset *set, const char *vm_name) {
-    if (cc_text_equal(set->snapshot_policy, POLICY_NEVER))
+    if (cc_text_equal(cc_pod_snapshot_policy(set->snapshot_policy), CC_SAVE_NEVER))
         return false;
-    if (!cc_text_equal(set->snapshot_policy, POLICY_MAIN_ONLY))
+    if (!cc_text_equal(set->snapshot_policy, CC_SAVE_MAIN_ONLY))
         return true;
     return cc_agent_slot_of_any_form(set->base.meta.namespace, set->base.meta.name, vm_name) == 0;
 }

@@ -77,7 +77,7 @@ static int apply_options(const struct cc_cocoonset *set, const struct cc_vm_opti
                          struct cc_vm_spec *ret, struct cc_err *err) {
     ret->os = cc_enum_default(CC_ENUM_OS, options->os);
     ret->network = cc_text_or(options->network, "");
-    ret->snapshot_policy = cc_enum_default(CC_ENUM_SNAPSHOT_POLICY, set->snapshot_policy);
+    ret->snapshot_policy = cc_pod_snapshot_policy(set->snapshot_policy);
     ret->force_pull = options->force_pull;
     ret->no_direct_io = options->no_direct_io;
     ret->conn_type = cc_text_or(options->conn_type, "");

@@ -60,9 +60,17 @@ const char *cc_lifecycle_key(const struct cc_lifecycle *lifecycle, struct cc_are
 bool cc_lifecycle_equal(const struct cc_lifecycle *a, const struct cc_lifecycle *b);
 bool cc_lifecycle_is_terminal(const char *state);
 
-/* 11.2, 11.3 */
+#define CC_SAVE_MAIN_ONLY "main-only"
+#define CC_SAVE_UNTIL_DELETED "until-deleted"
+#define CC_SAVE_NEVER "never"
+/* What the pods of a set with that spec.snapshotPolicy carry. until-deleted becomes never, because the annotation only
+ * decides about :latest, and a node of 0.7.0 takes an unknown value for always. */
+const char *cc_pod_snapshot_policy(const char *set_policy);
+/* Whether a deleted guest is saved as :latest (11.2), and whether that outlives its set (11.3). */
 bool cc_should_snapshot(const char *policy, enum cc_role role);
 bool cc_should_keep_latest(const struct cc_cocoonset *set, const char *vm_name);
+/* Whether the guest is saved before it is removed from a set that stays and has that spec.snapshotPolicy. */
+bool cc_should_keep_discarded(const char *set_policy, enum cc_role role);
 
 /* Predicates of chapter 13 and 03 A.2. */
 bool cc_pod_is_ready(const struct cc_pod *pod);

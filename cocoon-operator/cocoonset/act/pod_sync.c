@@ -55,7 +55,8 @@ static void add_settings(const struct op_pass *pass, const struct op_owned_pod *
     if (op_is_in_spec(pass->set, owned, &toolbox))
         cc_pod_metadata_settings(pass->set, toolbox, meta, metadata);
     else if (pass->set->has_spec && !cc_text_is_empty(pass->set->snapshot_policy))
-        cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_SNAPSHOT_POLICY, pass->set->snapshot_policy);
+        cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_SNAPSHOT_POLICY,
+                            cc_pod_snapshot_policy(pass->set->snapshot_policy));
     if (json_object_get(json_object_get(metadata, ANNOTATIONS), CC_KEY_SNAPSHOT_POLICY))
         cc_json_set_text(metadata, "resourceVersion", meta->resource_version);
 }

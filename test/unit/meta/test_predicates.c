@@ -77,6 +77,20 @@ START_TEST(predicates__keep_latest) {
 }
 END_TEST
 
+START_TEST(predicates__until_deleted_keeps_only_discarded_guests) {
+    ck_assert_str_eq(cc_pod_snapshot_policy("until-deleted"), "never");
+    ck_assert_str_eq(cc_pod_snapshot_policy("main-only"), "main-only");
+    ck_assert_str_eq(cc_pod_snapshot_policy(""), "always");
+    ck_assert(!cc_should_snapshot("until-deleted", CC_ROLE_IS_MAIN));
+    ck_assert(!keeps("until-deleted", "vk-prod-demo-0-71ea62"));
+    ck_assert(cc_should_keep_discarded("until-deleted", CC_ROLE_IS_TOOLBOX));
+    ck_assert(cc_should_keep_discarded("", CC_ROLE_IS_SUB_AGENT));
+    ck_assert(cc_should_keep_discarded("main-only", CC_ROLE_IS_MAIN));
+    ck_assert(!cc_should_keep_discarded("main-only", CC_ROLE_IS_SUB_AGENT));
+    ck_assert(!cc_should_keep_discarded("never", CC_ROLE_IS_MAIN));
+}
+END_TEST
+
 START_TEST(predicates__terminal_and_ready) {
     ck_assert(holds(cc_pod_is_failed, "{}", "{'phase':'Failed'}"));
     ck_assert(!holds(cc_pod_is_failed, "{}", "{'phase':'Succeeded'}"));
@@ -170,6 +184,7 @@ int main(void) {
 
     tcase_add_test(tcase, predicates__should_snapshot);
     tcase_add_test(tcase, predicates__keep_latest);
+    tcase_add_test(tcase, predicates__until_deleted_keeps_only_discarded_guests);
     tcase_add_test(tcase, predicates__terminal_and_ready);
     tcase_add_test(tcase, predicates__live_needs_id_and_container);
     tcase_add_test(tcase, predicates__woken_at_a_generation);

@@ -14,6 +14,7 @@ struct op_tag {
     const char *copied_from; /* the mark of the offer that it is a copy of */
     const char *captured_on; /* of a fork: the node that may have the snapshot in its cache */
     const char *drafted_on;  /* of an eviction: the node that may have a draft of it */
+    const char *synced_for;  /* the id of the reboot for which its disk is complete (meta/synced.h); may be NULL */
     struct cc_position position;
     struct cc_wall saved; /* by its node's clock, so only for messages; may be unset */
     struct cc_guest_size size;

@@ -4,6 +4,7 @@
 #include "meta/drain_target.h"
 #include "meta/fork_source.h"
 #include "meta/platform.h"
+#include "meta/synced.h"
 #include "obs/log.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
@@ -32,6 +33,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
     ret->captured_on = cc_strmap_text(&annotations, CC_ANNOTATION_CAPTURED_ON);
     ret->drafted_on = cc_strmap_text(&annotations, CC_ANNOTATION_DRAFTED_ON);
+    ret->synced_for = cc_strmap_text(&annotations, CC_ANNOTATION_SYNCED_FOR);
     ret->position = cc_position_of_manifest(&annotations);
     cc_ignore(cc_rfc3339_parse(cc_strmap_text(&annotations, CC_ANNOTATION_SAVED), &ret->saved), "it stays unset");
     ret->size = cc_guest_size_parse(cc_strmap_get(&annotations, CC_ANNOTATION_GUEST_SIZE));

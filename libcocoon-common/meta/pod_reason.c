@@ -21,6 +21,7 @@ static const char *const names[CC_POD_REASON_COUNT] = {
     [CC_POD_REASON_DISK_FULL] = "DiskFull",
     [CC_POD_REASON_NOT_LOADED] = "SnapshotNotLoaded",
     [CC_POD_REASON_MEMORY_PRESSURE] = "MemoryPressure",
+    [CC_POD_REASON_NOT_BOOTED] = "NotBooted",
 };
 
 static const char *checksum(const struct cc_lifecycle *lifecycle, struct cc_arena *arena) {

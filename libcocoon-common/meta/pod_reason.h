@@ -19,6 +19,7 @@ enum cc_pod_reason {
     CC_POD_REASON_DISK_FULL,          /* the node has created no VM: its download or clone does not fit */
     CC_POD_REASON_NOT_LOADED,         /* the node has no VM: its hypervisor did not load the snapshot */
     CC_POD_REASON_MEMORY_PRESSURE,    /* the node has created no VM: the host is short of memory */
+    CC_POD_REASON_NOT_BOOTED,         /* the node has no VM: the disk of CC_KEY_BOOT_FROM did not boot; it is final */
     CC_POD_REASON_COUNT,
 };
 

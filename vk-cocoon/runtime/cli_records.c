@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/synced.h"
 #include "runtime/snapshot_names.h"
 #include "base/time.h"
 #include "runtime/cli_phrases.h"
@@ -199,6 +200,7 @@ int vk_snapshot_parse(const char *bytes, size_t count, struct vk_snapshot_record
     record->created_unix_s = created_unix_s(root);
     record->memory_bytes = cc_json_int(root, "memory", 0);
     record->storage_bytes = cc_json_int(root, "storage", 0);
+    record->is_disk_frozen = cc_json_bool(root, CC_QEMU_DISK_FROZEN);
     *ret = record;
     return 0;
 }

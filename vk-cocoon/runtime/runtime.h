@@ -72,6 +72,7 @@ struct vk_snapshot_record {
     int64_t created_unix_s; /* 0 unknown */
     int64_t memory_bytes;   /* 0 unknown */
     int64_t storage_bytes;  /* 0 unknown */
+    bool is_disk_frozen;    /* meta/synced.h; false if unknown */
 };
 void vk_snapshot_record_free(struct vk_snapshot_record *record);
 CC_DEFINE_CLEANUP(struct vk_snapshot_record, vk_snapshot_record_free)

@@ -52,6 +52,8 @@ struct cc_guest_status {
     const char *pod_name, *pod_uid;
     const char *vm_id, *node_name; /* of the VM that ran it last; "" = unknown */
     bool hibernated;
+    const char *hibernated_reason; /* "" or NULL = that VM was saved; see guest/guests.h in the operator */
+    const char *size, *network;    /* of the spec from which the guest has them; a size of "" or NULL is unknown */
     const char *first_pod_uid; /* of a guest that has changed its pod while checkpoints were on; "" or NULL otherwise */
     /* The hibernate from which that VM descends, as a cc_memory_id. Without a digest, the guest has lost its memory at
      * that epoch. "" or NULL = none. */

@@ -69,6 +69,9 @@ static void decode_guests(const json_t *array, struct cc_arena *arena, struct cc
         guest->vm_id = cc_api_text(item, "vmID", arena);
         guest->node_name = cc_api_text(item, "nodeName", arena);
         guest->hibernated = json_is_true(cc_json_member(item, "hibernated"));
+        guest->hibernated_reason = cc_api_text(item, "hibernatedReason", arena);
+        guest->size = cc_api_text(item, "size", arena);
+        guest->network = cc_api_text(item, "network", arena);
         guest->snapshot = cc_api_text(item, "snapshot", arena);
         guest->is_host_lost = json_is_true(cc_json_member(item, "hostLost"));
     }
@@ -157,6 +160,9 @@ static json_t *encode_guests(const struct cc_cocoonset_status *status) {
         cc_json_set_text_nonempty(object, "nodeName", guest->node_name);
         if (guest->hibernated)
             cc_json_set_bool(object, "hibernated", true);
+        cc_json_set_text_nonempty(object, "hibernatedReason", guest->hibernated_reason);
+        cc_json_set_text_nonempty(object, "size", guest->size);
+        cc_json_set_text_nonempty(object, "network", guest->network);
         cc_json_set_text_nonempty(object, "snapshot", guest->snapshot);
         if (guest->is_host_lost)
             cc_json_set_bool(object, "hostLost", true);
@@ -273,9 +279,10 @@ static bool guests_are_equal(const struct cc_cocoonset_status *a, const struct c
     for (size_t i = 0; i < a->guest_count; i++) {
         const struct cc_guest_status *x = &a->guests[i], *y = &b->guests[i];
         if (x->hibernated != y->hibernated || !cc_text_equal(x->pod_name, y->pod_name) ||
-            !cc_text_equal(x->pod_uid, y->pod_uid) || !cc_text_equal(x->vm_id, y->vm_id) ||
-            !cc_text_equal(x->node_name, y->node_name) || !cc_text_equal(x->snapshot, y->snapshot) ||
-            x->is_host_lost != y->is_host_lost)
+            !cc_text_equal(x->hibernated_reason, y->hibernated_reason) || !cc_text_equal(x->size, y->size) ||
+            !cc_text_equal(x->network, y->network) || !cc_text_equal(x->pod_uid, y->pod_uid) ||
+            !cc_text_equal(x->vm_id, y->vm_id) || !cc_text_equal(x->node_name, y->node_name) ||
+            !cc_text_equal(x->snapshot, y->snapshot) || x->is_host_lost != y->is_host_lost)
             return false;
     }
     return true;

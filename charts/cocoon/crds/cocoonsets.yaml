@@ -1388,6 +1388,20 @@ spec:
                       description: >-
                         True while the guest is in its snapshot.
                       type: boolean
+                    hibernatedReason:
+                      description: >-
+                        Set if that snapshot may be older than the guest's last VM: FailedOver, BeforeReboot (a failover
+                        to a state from before a reboot) or NotSaved.
+                      type: string
+                    size:
+                      description: >-
+                        The resources and storage that the guest's next pod gets while an edit of them is not applied,
+                        such as limits.memory=4Gi,storage=20Gi. It is default if the spec stated none.
+                      type: string
+                    network:
+                      description: >-
+                        The network that the guest's pod named, which the guest keeps until the spec names another.
+                      type: string
                     snapshot:
                       description: >-
                         Epoch and digest of the snapshot from which that VM resumed. A failover can return to it. It is

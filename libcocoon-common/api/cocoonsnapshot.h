@@ -9,6 +9,8 @@
 #define CC_KEY_SNAPSHOT_MEMBERS "cocoonset.cocoonstack.io/members"
 #define CC_KEY_SNAPSHOT_CAPTURED "cocoonset.cocoonstack.io/captured"
 
+#define CC_SOURCE_LATEST "Latest" /* spec.source.kind: the :latest tags of the set with that name */
+
 #define CC_SNAPSHOT_PENDING "Pending"
 #define CC_SNAPSHOT_READY "Ready"
 #define CC_SNAPSHOT_FAILED "Failed"

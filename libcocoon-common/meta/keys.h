@@ -91,6 +91,11 @@
 #define CC_KIND_CHECKPOINT "checkpoint"
 #define CC_KIND_DISCARDED "discarded"
 #define CC_KIND_REPLACED "replaced"
+#define CC_KIND_DELETED "deleted" /* a copy of the :latest that a deleted set has left */
+/* On such a CocoonSnapshot: the UID of the set whose guests it has. */
+#define CC_KEY_SET_UID "cocoonset.cocoonstack.io/set-uid"
+/* On a discarded snapshot whose guest has completed a reboot from it: a number that grows with each such reboot. */
+#define CC_KEY_REBOOT_NUMBER "cocoonset.cocoonstack.io/reboot-number"
 /* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
 #define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
 #define CC_KEY_CHECKPOINTED                                                                                            \

@@ -80,11 +80,12 @@ spec:
                 properties:
                   kind:
                     description: >-
-                      Kind of the source.
+                      Kind of the source. Latest is the tag latest of the set with that name, which may have been deleted.
                     type: string
                     enum:
                     - Pod
                     - CocoonSet
+                    - Latest
                   name:
                     description: >-
                       Name of the source.

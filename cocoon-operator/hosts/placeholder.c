@@ -100,23 +100,27 @@ static void forget_guests(void *ctx) {
     cc_fit_init(&survey->fit, survey->fit.node);
 }
 
-/* From live reads, since the caches keep neither affinities nor all resources. The Node's guests are listed first, so
+/* From live reads, since the caches keep no affinities. The Node's guests are listed first, so
  * that one which is bound meanwhile does not count as both running and waiting. */
 CC_YIELDS static int is_full(const struct cc_kube *kube, const char *virtual_node, const char *pool, bool *ret,
                              struct cc_err *err) {
-    json_t *node cc_cleanup(cc_json_decref_p) = NULL;
-    int rc = cc_kube_get(kube, &(struct cc_kube_ref){.resource = &cc_node_resource, .name = virtual_node}, &node, err);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *node = NULL;
+    int rc = cc_kube_get(kube, &(struct cc_kube_ref){.resource = &cc_node_resource, .name = virtual_node}, &json, err);
+    if (rc == 0)
+        rc = cc_node_decode(json, &node, err);
     if (rc != 0)
         return rc;
     char *on_node cc_cleanup(cc_free_p) = cc_xasprintf("spec.nodeName=%s", virtual_node);
     struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = "", .field_selector = on_node};
     struct survey survey = {.pool = pool};
-    cc_fit_init(&survey.fit, node);
+    cc_fit_init(&survey.fit, cc_node_of(node));
     rc = cc_kube_list(kube, &pods, survey_pod, forget_guests, &survey, NULL, err);
     pods.field_selector = "spec.nodeName=";
     if (rc == 0 && survey.fit.guest_count > 0)
         rc = cc_kube_list(kube, &pods, survey_pod, NULL, &survey, NULL, err);
     *ret = survey.needs_another_host;
+    cc_object_unref(node);
     return rc;
 }
 

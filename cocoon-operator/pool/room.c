@@ -1,6 +1,5 @@
 #include "pool/room.h"
 
-#include "api/node.h"
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
@@ -10,6 +9,7 @@
 #include "meta/platform.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "pods/host_survey.h"
 
 enum { CPU, MEMORY, RESOURCE_COUNT };
 static const char *const NAMES[RESOURCE_COUNT] = {"cpu", "memory"};
@@ -98,21 +98,6 @@ static struct demand need_of(const struct cc_object *set, const struct cc_object
 
 /* --- hosts -------------------------------------------------------------------------------------------------------- */
 
-struct host {
-    UT_hash_handle hh;
-    const struct cc_node *node;
-    double kept[RESOURCE_COUNT]; /* by the pods that stay */
-};
-
-static bool fits(const struct host *host, const struct demand *need) {
-    const char *allocatable[RESOURCE_COUNT] = {host->node->allocatable_cpu, host->node->allocatable_memory};
-    for (int i = 0; i < RESOURCE_COUNT; i++)
-        if (*allocatable[i] && need->requests[i] > 0 &&
-            host->kept[i] + need->requests[i] > amount_of(allocatable[i], i))
-            return false;
-    return true;
-}
-
 /* That of the set's pods that cannot be scheduled; NULL if they differ. Borrowed. */
 static const char *platform_of(const struct cc_object *set, const struct cc_object_list *pods) {
     const char *platform = NULL;
@@ -129,38 +114,32 @@ static const char *platform_of(const struct cc_object *set, const struct cc_obje
 
 struct cc_strlist op_hosts_without_room(const struct op_pool *controller, const struct cc_object *set,
                                         struct cc_arena *arena) {
-    struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
+    struct op_host_survey survey cc_cleanup(op_host_survey_done);
     struct cc_strlist names = {0};
-    struct host *by_name = NULL;
-    if (!controller->options.nodes)
-        return names;
-    cc_cache_list(controller->options.nodes, &nodes);
+
+    op_host_survey_init(&survey, controller->options.nodes);
     cc_cache_list(controller->options.pods, &pods);
-    struct host *hosts = CC_ARENA_ARRAY(arena, struct host, nodes.count + 1);
-    for (size_t i = 0; i < nodes.count; i++) {
-        hosts[i].node = cc_node_of(nodes.items[i]);
-        HASH_ADD_KEYPTR(hh, by_name, nodes.items[i]->meta.name, strlen(nodes.items[i]->meta.name), &hosts[i]);
-    }
-    for (size_t i = 0; i < pods.count; i++) {
-        const struct cc_pod *pod = cc_pod_of(pods.items[i]);
-        struct host *host = NULL;
-        HASH_FIND_STR(by_name, pod->node_name, host);
-        if (!host || cc_text_equal(pod->phase, "Failed") || cc_text_equal(pod->phase, "Succeeded") ||
-            may_go(controller, &pod->base, set->meta.namespace))
-            continue;
-        struct demand demand = least_of(pod);
-        for (int k = 0; k < RESOURCE_COUNT; k++)
-            host->kept[k] += demand.requests[k];
-    }
-    HASH_CLEAR(hh, by_name);
-    struct demand need = need_of(set, &pods);
-    const char *platform = platform_of(set, &pods);
+    for (size_t i = 0; i < pods.count; i++)
+        if (!may_go(controller, pods.items[i], set->meta.namespace))
+            op_host_survey_add_guest(&survey, cc_pod_of(pods.items[i])->node_name, cc_pod_of(pods.items[i]));
+    struct demand demand = need_of(set, &pods);
+    struct cc_request requests[RESOURCE_COUNT];
+    const struct cc_need need = {
+        .platform = platform_of(set, &pods), .requests = requests, .request_count = RESOURCE_COUNT};
     bool has_credentials = cc_egress_has_credentials(cc_cocoonset_of(set)->egress);
-    for (size_t i = 0; i < nodes.count; i++)
-        if (!fits(&hosts[i], &need) || cc_platform_excludes(platform, &nodes.items[i]->meta.labels) ||
-            (has_credentials && !cc_strmap_has(&nodes.items[i]->meta.labels, CC_KEY_EGRESS_CREDENTIALS)))
-            cc_strlist_add(&names, arena, cc_arena_strdup(arena, nodes.items[i]->meta.name));
+
+    for (int i = 0; i < RESOURCE_COUNT; i++)
+        requests[i] =
+            (struct cc_request){NAMES[i], demand.requests[i] < 0x1p63 ? (int64_t)demand.requests[i] : INT64_MAX};
+    for (const struct cc_fit *fit = survey.fits; fit < survey.fits + survey.nodes.count; fit++) {
+        const struct cc_object_meta *node = &fit->node->base.meta;
+
+        /* A shortage of memory may end when an unclaimed guest goes. */
+        if ((cc_fit_obstacles(fit, &need) & ~(unsigned)CC_FIT_SHORT) ||
+            (has_credentials && !cc_strmap_has(&node->labels, CC_KEY_EGRESS_CREDENTIALS)))
+            cc_strlist_add(&names, arena, cc_arena_strdup(arena, node->name));
+    }
     return names;
 }
 

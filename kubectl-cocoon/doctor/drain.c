@@ -17,26 +17,22 @@
 #include "view/output.h"
 
 #define GUESTS_SHOWN_MAX 20 /* in the table */
-#define RESOURCE_COUNT 4
 
-static const char *const RESOURCES[RESOURCE_COUNT] = {"pods", "cpu", "memory", "ephemeral-storage"};
 static const struct cc_kube_resource quotas = {
     .api_version = "v1", .kind = "ResourceQuota", .plural = "resourcequotas", .namespaced = true};
 
 struct guest {
     const char *key, *namespace, *set; /* set: the set's key, or NULL without a set */
-    const char *platform;              /* what its snapshot needs; "" = any host will do */
-    struct cc_strmap selector;
-    int64_t requests[RESOURCE_COUNT];
+    struct cc_need need;
     bool is_main, refuses_eviction;
     struct guest *next;
 };
 
 struct node {
     const char *name, *host; /* host: the Node's own name if it names no host */
-    struct cc_strmap labels;
-    bool takes_guests, is_done;
-    int64_t free[RESOURCE_COUNT], left[RESOURCE_COUNT]; /* now, and during the drain that is being estimated */
+    struct cc_object *object;
+    bool is_done;
+    struct cc_fit now, drained; /* the latter during the drain that is being estimated */
     struct guest *guests;
     struct node *next;
 };
@@ -46,6 +42,7 @@ struct survey {
     struct cc_arena arena;
     struct node *nodes;
     json_t *seen;     /* the keys of Nodes and pods, since a list may start again */
+    json_t *borrowed; /* the parts of pods to which the guests' needs point */
     json_t *sets;     /* by key: the Node that pins its main, "" without one, or null if it is suspended */
     json_t *exceeded; /* by "namespace/resource": the name of a quota */
     json_t *stuck;    /* its keys are the sets whose main would not resume in that drain */
@@ -73,18 +70,6 @@ static bool is_repeated(struct survey *survey, const char *key) {
     return was_seen;
 }
 
-/* Of the taints that keep pods away, guests tolerate only the provider's. */
-static bool repels_guests(const json_t *node) {
-    const json_t *taint;
-    size_t i;
-
-    json_array_foreach (cc_json_path(node, "spec", "taints", NULL), i, taint)
-        if (!cc_text_equal(cc_json_text(taint, "key"), CC_KEY_PROVIDER_TAINT) &&
-            !cc_text_equal(cc_json_text(taint, "effect"), "PreferNoSchedule"))
-            return true;
-    return false;
-}
-
 static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     struct survey *survey = ctx;
     struct cc_object *object = NULL;
@@ -97,16 +82,12 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     const struct cc_node *decoded = cc_node_of(object);
     struct node *node = CC_ARENA_NEW(&survey->arena, struct node);
 
-    node->name = cc_arena_strdup(&survey->arena, object->meta.name);
-    node->host = cc_arena_strdup(&survey->arena, cc_text_or(cc_node_host(decoded), node->name));
-    cc_strmap_copy(&node->labels, &survey->arena, &object->meta.labels);
-    node->takes_guests = cc_node_is_ready(decoded) && !decoded->unschedulable && !repels_guests(json);
-    for (size_t i = 0; i < RESOURCE_COUNT; i++)
-        node->free[i] =
-            cc_amount_of(RESOURCES[i], cc_json_text(cc_json_path(json, "status", "allocatable", NULL), RESOURCES[i]));
+    node->object = object;
+    node->name = object->meta.name;
+    node->host = cc_text_or(cc_node_host(decoded), node->name);
+    cc_fit_init(&node->now, decoded);
     node->next = survey->nodes;
     survey->nodes = node;
-    cc_object_unref(object);
     return 0;
 }
 
@@ -152,10 +133,13 @@ static void add_guest(struct survey *survey, struct node *node, const json_t *po
         return;
     guest.is_main = cc_text_equal(cc_json_text(labels, CC_KEY_ROLE), cc_role_name(CC_ROLE_IS_MAIN));
     guest.refuses_eviction = cc_text_equal(cc_json_text(labels, CC_KEY_REFUSES_EVICTION), "true");
-    guest.platform = !cc_text_equal(cc_json_text(annotations, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE)
-                         ? ""
-                         : cc_platform_of_guest(platform, &node->labels, arena);
-    cc_json_strmap(cc_json_path(pod, "spec", "nodeSelector", NULL), arena, &guest.selector);
+    platform = cc_text_equal(cc_json_text(annotations, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE)
+                   ? cc_platform_of_guest(platform, &node->object->meta.labels, arena)
+                   : "";
+    guest.need = cc_need_of_successor(pod, platform, arena);
+    json_array_append(survey->borrowed, (json_t *)guest.need.tolerations);
+    if (guest.need.terms)
+        json_array_append(survey->borrowed, (json_t *)guest.need.terms);
     guest.next = node->guests;
     node->guests = CC_ARENA_NEW(arena, struct guest);
     *node->guests = guest;
@@ -172,12 +156,9 @@ static int add_pod(void *ctx, const json_t *pod, struct cc_err *err CC_UNUSED) {
 
     if (!node || is_repeated(survey, guest.key))
         return 0;
-    for (size_t i = 0; i < RESOURCE_COUNT; i++) {
-        guest.requests[i] = cc_pod_request(pod, RESOURCES[i]);
-        node->free[i] -= guest.requests[i] < node->free[i] ? guest.requests[i] : node->free[i];
-    }
+    cc_fit_add_guest(&node->now, pod);
     /* A pod that has ended requests none of the resource "pods". */
-    if (guest.requests[0] > 0 && cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_NAME, NULL) &&
+    if (cc_pod_request(pod, "pods") > 0 && cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_NAME, NULL) &&
         !cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
         add_guest(survey, node, pod, guest);
     return 0;
@@ -189,36 +170,28 @@ struct obstacle {
     const char *cause, *remedy; /* NULL = there is none */
 };
 
-/* Takes nothing unless all of the requests fit. */
-static bool take_capacity(struct node *node, const struct guest *guest) {
-    for (size_t i = 0; i < RESOURCE_COUNT; i++)
-        if (guest->requests[i] > node->left[i])
-            return false;
-    for (size_t i = 0; i < RESOURCE_COUNT; i++)
-        node->left[i] -= guest->requests[i];
-    return true;
-}
-
 static struct obstacle place(struct survey *survey, const struct guest *guest, const char *host) {
     bool has_pool = false, has_platform = false;
 
     for (struct node *node = survey->nodes; node; node = node->next) {
-        if (!node->takes_guests || cc_text_equal(node->host, host) ||
-            !cc_node_selector_matches(&guest->selector, &node->labels))
+        unsigned obstacles = cc_fit_obstacles(&node->drained, &guest->need);
+
+        if (cc_text_equal(node->host, host) ||
+            (obstacles & ~(unsigned)(CC_FIT_PLATFORM | CC_FIT_TOO_SMALL | CC_FIT_FULL)))
             continue;
-        has_pool = true;
-        if (cc_platform_excludes(guest->platform, &node->labels))
-            continue;
-        has_platform = true;
-        if (take_capacity(node, guest))
+        if (!obstacles) {
+            cc_fit_add_need(&node->drained, &guest->need);
             return (struct obstacle){0};
+        }
+        has_pool = true;
+        has_platform |= !(obstacles & CC_FIT_PLATFORM);
     }
     if (has_platform)
         return (struct obstacle){"the other hosts lack the capacity for it", "add a host, or suspend other sets"};
-    return (struct obstacle){
-        has_pool ? cc_arena_printf(&survey->arena, "it needs %s", cc_platform_describe(guest->platform, &survey->arena))
-                 : "no other schedulable Node matches its node selector",
-        "add or uncordon such a host"};
+    return (struct obstacle){has_pool ? cc_arena_printf(&survey->arena, "it needs %s",
+                                                        cc_platform_describe(guest->need.platform, &survey->arena))
+                                      : "no other schedulable Node matches its node selector",
+                             "add or uncordon such a host"};
 }
 
 static struct obstacle find_obstacle(struct survey *survey, const struct guest *guest, const struct node *node) {
@@ -227,13 +200,14 @@ static struct obstacle find_obstacle(struct survey *survey, const struct guest *
                                  "to give it up, set spec.disruptionPolicy: discard"};
     if (!guest->set)
         return (struct obstacle){"it has no CocoonSet to recreate its pod", "recreate the pod yourself"};
-    for (size_t i = 0; i < RESOURCE_COUNT; i++) {
-        const char *quota =
-            cc_json_text(survey->exceeded, cc_arena_printf(&survey->arena, "%s/%s", guest->namespace, RESOURCES[i]));
+    for (size_t i = 0; i < guest->need.request_count; i++) {
+        const struct cc_request *request = &guest->need.requests[i];
+        const char *quota = cc_json_text(survey->exceeded,
+                                         cc_arena_printf(&survey->arena, "%s/%s", guest->namespace, request->resource));
 
-        if (quota && guest->requests[i] > 0)
+        if (quota && request->amount > 0)
             return (struct obstacle){
-                cc_arena_printf(&survey->arena, "ResourceQuota %s is exceeded for %s", quota, RESOURCES[i]),
+                cc_arena_printf(&survey->arena, "ResourceQuota %s is exceeded for %s", quota, request->resource),
                 "raise the quota to what the namespace uses"};
     }
     if (guest->is_main && cc_text_equal(cc_json_text(survey->sets, guest->set), node->name))
@@ -263,7 +237,7 @@ static void check_guests(struct survey *survey, const struct node *node, bool of
 static void check_host(struct survey *survey, const char *host) {
     json_object_clear(survey->stuck);
     for (struct node *node = survey->nodes; node; node = node->next)
-        memcpy(node->left, node->free, sizeof node->left);
+        node->drained = node->now;
     for (struct node *node = survey->nodes; node; node = node->next) {
         if (!cc_text_equal(node->host, host))
             continue;
@@ -332,6 +306,7 @@ static void check_hosts(struct survey *survey) {
 void kc_doctor_check_drain(struct kc_doctor *doctor) {
     struct survey survey = {.doctor = doctor,
                             .seen = json_object(),
+                            .borrowed = json_array(),
                             .sets = json_object(),
                             .exceeded = json_object(),
                             .stuck = json_object()};
@@ -341,6 +316,9 @@ void kc_doctor_check_drain(struct kc_doctor *doctor) {
         check_hosts(&survey);
     else
         kc_doctor_add(doctor, KC_CHECK_DRAIN, KC_SKIPPED, NULL, "not checked: %s", why.msg);
+    for (struct node *node = survey.nodes; node; node = node->next)
+        cc_object_unref(node->object);
+    json_decref(survey.borrowed);
     json_decref(survey.seen);
     json_decref(survey.sets);
     json_decref(survey.exceeded);

@@ -112,7 +112,7 @@ static int compare_entries(const void *a, const void *b) {
     return strcmp(((const struct cc_resource_entry *)a)->name, ((const struct cc_resource_entry *)b)->name);
 }
 
-static void resource_list(const json_t *object, struct cc_arena *arena, struct cc_resource_list *ret) {
+void cc_api_resource_list(const json_t *object, struct cc_arena *arena, struct cc_resource_list *ret) {
     const char *name;
     json_t *value;
 
@@ -130,8 +130,8 @@ static void resource_list(const json_t *object, struct cc_arena *arena, struct c
 
 void cc_api_resources(const json_t *resources, struct cc_arena *arena, struct cc_resources *ret) {
     *ret = (struct cc_resources){0};
-    resource_list(cc_json_member(resources, "limits"), arena, &ret->limits);
-    resource_list(cc_json_member(resources, "requests"), arena, &ret->requests);
+    cc_api_resource_list(cc_json_member(resources, "limits"), arena, &ret->limits);
+    cc_api_resource_list(cc_json_member(resources, "requests"), arena, &ret->requests);
 }
 
 /* ---- envFrom and env ---- */

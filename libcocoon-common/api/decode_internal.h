@@ -20,7 +20,9 @@ void cc_api_strmap_copy(struct cc_strmap *to, struct cc_arena *arena, const stru
 /* fallback when absent, not an integer, or out of range. */
 int32_t cc_api_int32(const json_t *object, const char *key, int32_t fallback);
 struct cc_wall cc_api_time(const json_t *object, const char *key);
-/* {limits, requests} with texts as written; values that are neither text nor integer are left out. */
+/* Quantities by name, as written; values that are neither text nor integer are left out. */
+void cc_api_resource_list(const json_t *object, struct cc_arena *arena, struct cc_resource_list *ret);
+/* {limits, requests}, each such a list. */
 void cc_api_resources(const json_t *resources, struct cc_arena *arena, struct cc_resources *ret);
 /* Canonical JSON of an envFrom list: known members only, empty ones left out, keys sorted. "[]" when absent. */
 const char *cc_api_env_from(const json_t *env_from, struct cc_arena *arena);

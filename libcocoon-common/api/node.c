@@ -28,6 +28,26 @@ static void decode_addresses(const json_t *array, struct cc_arena *arena, struct
     }
 }
 
+static void decode_taints(const json_t *array, struct cc_arena *arena, struct cc_node *node) {
+    size_t count = json_array_size(array);
+
+    if (count == 0)
+        return;
+    node->taints = CC_ARENA_ARRAY(arena, struct cc_taint, count);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *item = json_array_get(array, i);
+        const char *key = cc_api_text(item, "key", arena);
+
+        node->taints[node->taint_count++] =
+            (struct cc_taint){key, cc_api_text(item, "value", arena), cc_api_text(item, "effect", arena)};
+        node->is_out_of_service |= cc_text_equal(key, "node.kubernetes.io/out-of-service");
+        /* The second is Karpenter's before v1. */
+        node->is_disrupted |= cc_text_equal(key, "karpenter.sh/disrupted") ||
+                              cc_text_equal(key, "karpenter.sh/disruption") ||
+                              cc_text_equal(key, "ToBeDeletedByClusterAutoscaler");
+    }
+}
+
 int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {
     struct cc_node *node = CC_NEW(struct cc_node);
     struct cc_arena *arena = &node->base.arena;
@@ -43,22 +63,10 @@ int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *er
     cc_conditions_decode(cc_json_member(status, "conditions"), arena, &node->conditions, &node->condition_count);
     decode_addresses(cc_json_member(status, "addresses"), arena, node);
     node->unschedulable = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
-    const json_t *taints = cc_json_path(json, "spec", "taints", NULL);
-
-    for (size_t i = 0; i < json_array_size(taints); i++) {
-        const char *key = cc_json_text(json_array_get(taints, i), "key");
-
-        node->is_out_of_service |= cc_text_equal(key, "node.kubernetes.io/out-of-service");
-        /* The second is Karpenter's before v1. */
-        node->is_disrupted |= cc_text_equal(key, "karpenter.sh/disrupted") ||
-                              cc_text_equal(key, "karpenter.sh/disruption") ||
-                              cc_text_equal(key, "ToBeDeletedByClusterAutoscaler");
-    }
+    decode_taints(cc_json_path(json, "spec", "taints", NULL), arena, node);
     node->provider_id = cc_json_text_dup(cc_json_member(json, "spec"), "providerID", arena);
     node->kubelet_version = cc_json_text_dup(cc_json_member(status, "nodeInfo"), "kubeletVersion", arena);
-    node->allocatable_cpu = cc_json_text_dup(cc_json_member(status, "allocatable"), "cpu", arena);
-    node->allocatable_memory = cc_json_text_dup(cc_json_member(status, "allocatable"), "memory", arena);
-    node->allocatable_storage = cc_json_text_dup(cc_json_member(status, "allocatable"), "ephemeral-storage", arena);
+    cc_api_resource_list(cc_json_member(status, "allocatable"), arena, &node->allocatable);
     *ret = &node->base;
     return 0;
 }

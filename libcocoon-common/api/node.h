@@ -20,6 +20,9 @@ extern const struct cc_kube_resource cc_event_resource;
 struct cc_node_address {
     const char *type, *address;
 };
+struct cc_taint {
+    const char *key, *value, *effect; /* "" when absent */
+};
 struct cc_node {
     struct cc_object base;
     struct cc_condition *conditions;
@@ -30,8 +33,9 @@ struct cc_node {
     bool is_disrupted;      /* by the taint of an autoscaler that is about to drain it, without a cordon */
     bool is_out_of_service; /* by the taint with which an administrator says that it is shut down */
     const char *provider_id, *kubelet_version; /* "" when absent */
-
-    const char *allocatable_cpu, *allocatable_memory, *allocatable_storage; /* quantities; "" when absent */
+    struct cc_taint *taints;
+    size_t taint_count;
+    struct cc_resource_list allocatable;
 };
 static inline const struct cc_node *cc_node_of(const struct cc_object *object) {
     return (const struct cc_node *)object;

@@ -166,19 +166,21 @@ CC_YIELDS static int check_may_come_here(const struct vk_snapshots *snapshots, c
     const struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = snapshots->node_name};
     char *on_node cc_cleanup(cc_free_p) = cc_xasprintf("spec.nodeName=%s", ref.name);
     const struct cc_kube_selection guests = {.resource = &cc_pod_resource, .namespace = "", .field_selector = on_node};
-    json_t *node cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_need need =
+        cc_need_of_successor(move->json, cc_strmap_text(&base->annotations, CC_ANNOTATION_PLATFORM), &arena);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *node = NULL;
     struct cc_fit fit;
-    int rc = cc_kube_get(move->kube, &ref, &node, err);
 
-    cc_fit_init(&fit, node);
-    if (rc == 0)
-        rc = cc_kube_list(move->kube, &guests, add_guest, forget_guests, &fit, NULL, err);
-    if (rc != 0)
-        return rc;
-    const char *obstacle =
-        cc_fit_obstacle_for_successor(&fit, move->json, cc_strmap_text(&base->annotations, CC_ANNOTATION_PLATFORM));
+    if (cc_kube_get(move->kube, &ref, &json, err) != 0 || cc_node_decode(json, &node, err) != 0)
+        return err->code;
+    cc_fit_init(&fit, cc_node_of(node));
+    int rc = cc_kube_list(move->kube, &guests, add_guest, forget_guests, &fit, NULL, err);
+    unsigned obstacles = rc == 0 ? cc_fit_obstacles(&fit, &need) : 0;
 
-    return obstacle ? cc_err_set(err, CC_DENIED, "this Node %s", obstacle) : 0;
+    cc_object_unref(node);
+    return obstacles ? cc_err_set(err, CC_DENIED, "this Node %s", cc_fit_describe(obstacles)) : rc;
 }
 
 /* The target of a drain is only a guess, so without a draft it caches no packs. The target of a move does. */

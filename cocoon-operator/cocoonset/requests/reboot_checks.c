@@ -7,9 +7,9 @@
 #include "base/text.h"
 #include "cocoonset/act/pod_size.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/host_search.h"
 #include "meta/host_loss.h"
 #include "meta/memory_pressure.h"
-#include "meta/node_fit.h"
 #include "meta/pod_factory.h"
 #include "meta/traits.h"
 #include "pods/live.h"
@@ -98,55 +98,6 @@ static bool is_within_runtime(const struct op_demand demands[OP_DEMANDS]) {
            demands[2].limit <= MIB << 20;
 }
 
-static bool may_use(const struct op_pass *pass, const struct cc_node *node, const struct cc_strmap *selector) {
-    const struct cc_strmap *labels = &node->base.meta.labels;
-
-    return cc_node_selector_matches(selector, labels) && cc_strmap_has(labels, CC_KEY_BOOTS_DISKS) &&
-           cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
-}
-
-/* Returns a resource of which the Node has too little, or NULL. Its guests may leave, so it counts as empty. */
-static const char *find_shortage(const struct cc_node *node, const struct op_demand demands[OP_DEMANDS]) {
-    const char *allocatable[OP_DEMANDS] = {node->allocatable_cpu, node->allocatable_memory, node->allocatable_storage};
-
-    for (size_t i = 0; i < OP_DEMANDS; i++)
-        if (*allocatable[i] && demands[i].request > cc_amount_of(demands[i].resource, allocatable[i]))
-            return demands[i].resource;
-    return NULL;
-}
-
-/* Why the pod would find no host; NULL = it may find one. */
-static const char *find_lack_of_host(struct op_pass *pass, const json_t *pod,
-                                     const struct op_demand demands[OP_DEMANDS]) {
-    struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
-    struct cc_strmap selector = {0};
-    const char *shortage = NULL;
-    bool is_any_large_enough = false;
-
-    cc_json_strmap(cc_json_path(pod, "spec", "nodeSelector", NULL), &pass->arena, &selector);
-    cc_cache_list(pass->controller->options.virtual_nodes, &nodes);
-    for (size_t i = 0; i < nodes.count; i++) {
-        const struct cc_node *node = cc_node_of(nodes.items[i]);
-
-        if (!may_use(pass, node, &selector))
-            continue;
-        shortage = find_shortage(node, demands);
-        if (shortage)
-            continue;
-        if (!node->unschedulable && !cc_node_has_memory_pressure(node))
-            return NULL;
-        is_any_large_enough = true;
-    }
-    if (is_any_large_enough)
-        return "the guest needs a new pod, and each host that could take it is cordoned or short of memory";
-    if (shortage)
-        return cc_arena_printf(&pass->arena,
-                               "no host that the set may use is large enough: the pod would request more %s than a "
-                               "Node has allocatable; ask for less, or add a larger host",
-                               shortage);
-    return "no host that the set may use can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
-}
-
 /* A quota counts the present pod against the dry run, so its refusal says nothing while there is one. */
 CC_YIELDS static int check_namespace(struct op_pass *pass, const json_t *pod,
                                      const struct op_demand demands[OP_DEMANDS], struct op_reboot_obstacle *ret,
@@ -185,8 +136,10 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
                       "a guest can have up to 255 CPUs, 512Mi to 512Gi of memory, and up to 1Ti of storage");
     if (cc_build_agent_pod(&set, 0, NULL, &pod, err) != 0)
         return refuse(ret, "InvalidSize", cc_arena_strdup(&pass->arena, err->msg));
-    const char *lack = find_lack_of_host(pass, pod, demands);
+    const char *lack;
 
+    if (op_find_lack_of_host(pass, pod, demands, &lack, err) != 0)
+        return err->code;
     if (lack)
         return refuse(ret, "NoHost", lack);
     int rc =

@@ -21,7 +21,7 @@
 static void put_node(struct op_test *t, bool boots_disks) {
     json_t *node = api_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-a','labels':{'" CC_KEY_POOL
                             "':'default'}},'status':{'conditions':[{'type':'Ready','status':'True'}],'allocatable':{'"
-                            "cpu':'300','memory':'600Gi',"
+                            "cpu':'300','pods':'9','memory':'600Gi',"
                             "'ephemeral-storage':'2Ti'}}}");
 
     if (boots_disks)
@@ -136,6 +136,8 @@ START_TEST(request__is_refused_while_no_host_takes_pods) {
     cc_test_run_virtual(host_takes_no_pods, (char[]){"{'spec':{'unschedulable':true}}"});
     cc_test_run_virtual(host_takes_no_pods,
                         (char[]){"{'status':{'conditions':[{'type':'MemoryPressure','status':'True'}]}}"});
+    cc_test_run_virtual(host_takes_no_pods, (char[]){"{'spec':{'taints':[{'key':'k','effect':'NoSchedule'}]}}"});
+    cc_test_run_virtual(host_takes_no_pods, (char[]){"{'status':{'conditions':[{'type':'Ready','status':'False'}]}}"});
 }
 END_TEST
 

@@ -332,6 +332,7 @@ static void put_guest(const char *name, const char *role, const char *node) {
             "':'demo','" CC_KEY_ROLE "':'%s'},"
             "'annotations':{'" CC_KEY_VM_NAME "':'vm','" CC_KEY_DISRUPTION_POLICY
             "':'hibernate'}},'spec':{'nodeName':'%s',"
+            "'tolerations':[{'key':'" CC_KEY_PROVIDER_TAINT "','operator':'Exists'}],"
             "'nodeSelector':{'pool':'p'},'containers':[{'resources':{'requests':{'memory':'1Gi'}}}]}}",
             name, role, node));
 }

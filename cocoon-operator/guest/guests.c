@@ -29,6 +29,52 @@ const struct cc_loss_status *op_loss_find(const struct cc_loss_status *losses, s
     return NULL;
 }
 
+const char *op_loss_key(const struct cc_cocoonset *set, const char *pod_name, struct cc_arena *arena) {
+    const struct cc_loss_status *loss = op_loss_find(set->status.losses, set->status.loss_count, pod_name);
+
+    return loss ? cc_arena_printf(arena, "%s %lld %s", loss->cause, (long long)(loss->time.ns / CC_NS_PER_S),
+                                  loss->vm_id)
+                : "none";
+}
+
+void op_guest_mark_running(struct cc_guest_status *guest) {
+    guest->hibernated = false;
+    guest->hibernated_reason = "";
+}
+
+void op_guest_mark_saved(struct cc_guest_status *guest) {
+    guest->hibernated = true;
+    guest->hibernated_reason = "";
+}
+
+void op_guest_mark_resuming(struct cc_guest_status *guest) {
+    if (!guest->hibernated)
+        guest->hibernated_reason = OP_HIBERNATED_NOT_SAVED;
+    guest->hibernated = true;
+}
+
+const char *op_guest_mark_failed_over(struct cc_guest_status *guest, const struct cc_cocoonset *set,
+                                      struct cc_epoch epoch, struct cc_arena *arena) {
+    struct op_reboot_history reboots = op_reboot_of(set, arena).history;
+    bool is_main = cc_text_equal(guest->pod_name, cc_agent_pod_name(set->base.meta.name, 0, arena));
+    bool is_before_reboot = is_main && epoch.pod > 0 && epoch.pod < reboots.booted_pod;
+
+    guest->hibernated = true;
+    guest->hibernated_reason = is_before_reboot ? OP_HIBERNATED_BEFORE_REBOOT : OP_HIBERNATED_FAILED_OVER;
+    if (is_before_reboot && epoch.pod < reboots.resized_pod)
+        guest->size = reboots.resized_from;
+    return is_before_reboot ? cc_arena_printf(arena, "; that state is from before reboot %s", reboots.booted_id) : "";
+}
+
+bool op_guest_is_saved(const struct cc_guest_status *guest) {
+    return guest->hibernated && cc_text_is_empty(guest->hibernated_reason);
+}
+
+static void note_build(struct cc_guest_status *guest, const struct cc_pod *pod, struct cc_arena *arena) {
+    guest->size = op_sizes_encode(op_sizes_of_pod(pod, arena), arena);
+    guest->network = cc_arena_strdup(arena, cc_pod_annotation(pod, CC_KEY_NETWORK));
+}
+
 static int compare_names(const void *left, const void *right) {
     return strcmp(((const struct cc_guest_status *)left)->pod_name, ((const struct cc_guest_status *)right)->pod_name);
 }
@@ -58,8 +104,10 @@ void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, co
     }
     guest->pod_uid = pod ? cc_arena_strdup(arena, pod->base.meta.uid) : "";
     guest->node_name = pod ? cc_arena_strdup(arena, pod->node_name) : "";
-    guest->hibernated = true;
     guest->is_host_lost = false;
+    op_guest_mark_saved(guest);
+    if (pod && cc_text_is_empty(guest->size))
+        note_build(guest, pod, arena);
 }
 
 void op_guests_remove(struct op_guests *guests, const char *pod_name) {
@@ -182,14 +230,21 @@ static const char *snapshot_of(const struct cc_guest_status *guest, const struct
 static void update(struct cc_guest_status *guest, const struct cc_pod *pod, struct cc_arena *arena) {
     const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     guest->pod_uid = pod->base.meta.uid;
+    /* A pod that has not run the guest may have been built from a later spec. */
+    if (*vm_id || (cc_text_is_empty(guest->size) && op_pod_reports_hibernated(pod)))
+        note_build(guest, pod, arena);
     if (cc_text_is_empty(vm_id)) {
-        guest->hibernated |= op_pod_reports_hibernated(pod) || cc_pod_is_hibernating(pod);
+        if (!guest->hibernated && (op_pod_reports_hibernated(pod) || cc_pod_is_hibernating(pod)))
+            op_guest_mark_saved(guest);
         return;
     }
     guest->snapshot = snapshot_of(guest, pod, arena);
     guest->vm_id = vm_id;
     guest->node_name = pod->node_name;
-    guest->hibernated = op_pod_reports_hibernated(pod);
+    if (op_pod_reports_hibernated(pod))
+        op_guest_mark_saved(guest);
+    else
+        op_guest_mark_running(guest);
 }
 
 /* A slot that left the spec may return before its pod has been deleted. */

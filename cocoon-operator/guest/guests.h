@@ -5,6 +5,8 @@
 #define OP_GUEST_GUESTS_H
 
 #include "guest/classify.h"
+#include "guest/reboot.h"
+#include "meta/epoch.h"
 #include "meta/records.h"
 
 struct op_guests {
@@ -39,6 +41,23 @@ bool op_guest_has_snapshot(const struct cc_guest_status *guest);
 /* The entry is that of this very pod. */
 bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod);
 
+/* Only these functions change an entry's `hibernated`, which says that the guest's next VM resumes from a snapshot.
+ * Its `hibernated_reason` is empty if that snapshot is the save of its last VM, and otherwise one of these. */
+#define OP_HIBERNATED_NOT_SAVED "NotSaved"
+#define OP_HIBERNATED_FAILED_OVER "FailedOver"
+#define OP_HIBERNATED_BEFORE_REBOOT "BeforeReboot" /* a failover to a state from before a reboot */
+void op_guest_mark_running(struct cc_guest_status *guest);
+void op_guest_mark_saved(struct cc_guest_status *guest);
+/* A new pod is to resume whatever the tag has. An entry that is hibernated already keeps its reason. */
+void op_guest_mark_resuming(struct cc_guest_status *guest);
+/* A failover has written a state with that epoch, which may be 0.0, to the guest's tag. If the state is from before a
+ * reboot, the entry gets the size of that time. Returns a clause for the loss's message that says so, or "". */
+const char *op_guest_mark_failed_over(struct cc_guest_status *guest, const struct cc_cocoonset *set,
+                                      struct cc_epoch epoch, struct cc_arena *arena);
+bool op_guest_is_saved(const struct cc_guest_status *guest);
+
+/* Identifies the loss that the status has for that pod, or its absence. It is never empty. */
+const char *op_loss_key(const struct cc_cocoonset *set, const char *pod_name, struct cc_arena *arena);
 /* NULL when that pod name has none. */
 const struct cc_loss_status *op_loss_find(const struct cc_loss_status *losses, size_t count, const char *pod_name);
 

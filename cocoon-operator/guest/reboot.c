@@ -6,78 +6,15 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/epoch.h"
 #include "meta/guest_size.h"
 
-#define DISK_DEFAULT_BYTES (INT64_C(10) << 30)
 #define MILLICORES 1000
 
 static const char *const STAGES[] = {
     "", "Syncing", "Stopping", "Booting", CC_REBOOT_COMPLETED, CC_REBOOT_REFUSED, CC_REBOOT_FAILED};
 
 /* --- sizes -------------------------------------------------------------------------------------------------------- */
-
-static struct cc_compute compute_of(const struct cc_resources *resources, const char *name) {
-    return (struct cc_compute){cc_text_or(cc_resource_get(&resources->limits, name), ""),
-                               cc_text_or(cc_resource_get(&resources->requests, name), "")};
-}
-
-struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set) {
-    const struct cc_vm_options *vm = &set->agent.vm;
-    return (struct op_sizes){compute_of(&vm->resources, "cpu"), compute_of(&vm->resources, "memory"), vm->storage};
-}
-
-struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena) {
-    struct cc_built_from built;
-    cc_built_from_pod(pod, arena, &built);
-    cc_built_from_parse(cc_pod_annotation(pod, CC_KEY_BUILT_FROM), arena, &built);
-    return (struct op_sizes){built.cpu, built.memory, built.vm.storage};
-}
-
-/* The list stays sorted by name. A quantity of "" removes the entry. */
-static void put_entry(struct cc_resource_list *list, struct cc_resource_entry entry, struct cc_arena *arena) {
-    struct cc_resource_list next = {CC_ARENA_ARRAY(arena, struct cc_resource_entry, list->count + 1), 0};
-    size_t i = 0;
-
-    for (; i < list->count && strcmp(list->items[i].name, entry.name) < 0; i++)
-        next.items[next.count++] = list->items[i];
-    if (*entry.quantity)
-        next.items[next.count++] = entry;
-    for (; i < list->count; i++)
-        if (!cc_text_equal(list->items[i].name, entry.name))
-            next.items[next.count++] = list->items[i];
-    *list = next;
-}
-
-struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena) {
-    struct cc_cocoonset copy = *set;
-    struct cc_resources *resources = &copy.agent.vm.resources;
-
-    put_entry(&resources->limits, (struct cc_resource_entry){"cpu", sizes.cpu.limit}, arena);
-    put_entry(&resources->limits, (struct cc_resource_entry){"memory", sizes.memory.limit}, arena);
-    put_entry(&resources->requests, (struct cc_resource_entry){"cpu", sizes.cpu.request}, arena);
-    put_entry(&resources->requests, (struct cc_resource_entry){"memory", sizes.memory.request}, arena);
-    copy.agent.vm.storage = sizes.storage;
-    return copy;
-}
-
-static void patch_quantity(json_t *agent, const char *list, const char *name, const char *from, const char *to) {
-    json_t *field = json_pack("{s:s?}", name, *to ? to : NULL);
-    json_t *change cc_cleanup(cc_json_decref_p) = list ? json_pack("{s:{s:o}}", "resources", list, field) : field;
-
-    if (!cc_text_equal(from, to))
-        json_object_update_recursive(agent, change);
-}
-
-json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to) {
-    json_t *agent cc_cleanup(cc_json_decref_p) = json_object();
-
-    patch_quantity(agent, "limits", "cpu", from.cpu.limit, to.cpu.limit);
-    patch_quantity(agent, "limits", "memory", from.memory.limit, to.memory.limit);
-    patch_quantity(agent, "requests", "cpu", from.cpu.request, to.cpu.request);
-    patch_quantity(agent, "requests", "memory", from.memory.request, to.memory.request);
-    patch_quantity(agent, NULL, "storage", from.storage, to.storage);
-    return json_object_size(agent) > 0 ? json_incref(agent) : NULL;
-}
 
 static struct cc_compute resize(struct cc_compute present, const char *quantity) {
     if (!*quantity)
@@ -100,11 +37,6 @@ struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_rebo
     if (shares_cores(present.cpu) && requested < cc_amount_of("cpu", request->cpu))
         next.cpu = (struct cc_compute){.limit = request->cpu, .request = present.cpu.request};
     return next;
-}
-
-int64_t op_disk_bytes(struct op_sizes sizes) {
-    int64_t bytes = cc_amount_of("storage", sizes.storage);
-    return bytes > 0 ? bytes : DISK_DEFAULT_BYTES;
 }
 
 /* Returns the first argument that is positive, or else `otherwise`. */
@@ -168,13 +100,45 @@ int op_reboot_request_parse(const char *text, struct cc_arena *arena, struct op_
 
 /* --- the record --------------------------------------------------------------------------------------------------- */
 
+static int32_t pod_number_of(const json_t *json, const char *key) {
+    int64_t number = cc_json_int(json, key, 0);
+
+    return number > 0 && number <= CC_EPOCH_MAX ? (int32_t)number : 0;
+}
+
+static struct op_reboot_history history_of(const json_t *json, struct cc_arena *arena) {
+    return (struct op_reboot_history){.decided_sizes = cc_json_text_dup(json, "decidedSizes", arena),
+                                      .obstacle = cc_json_text_dup(json, "obstacle", arena),
+                                      .booted_id = cc_json_text_dup(json, "bootedID", arena),
+                                      .booted_pod = pod_number_of(json, "bootedPod"),
+                                      .resized_pod = pod_number_of(json, "resizedPod"),
+                                      .resized_from = cc_json_text_dup(json, "resizedFrom", arena),
+                                      .undone_by = cc_json_text_dup(json, "undoneBy", arena),
+                                      .undone_sizes = cc_json_text_dup(json, "undoneSizes", arena)};
+}
+
+static json_t *encode_history(const struct op_reboot_history *history) {
+    json_t *json = json_object();
+
+    cc_json_set_text_nonempty(json, "decidedSizes", history->decided_sizes);
+    cc_json_set_text_nonempty(json, "obstacle", history->obstacle);
+    cc_json_set_text_nonempty(json, "bootedID", history->booted_id);
+    if (history->booted_pod > 0)
+        cc_json_set_new(json, "bootedPod", json_integer(history->booted_pod));
+    if (history->resized_pod > 0)
+        cc_json_set_new(json, "resizedPod", json_integer(history->resized_pod));
+    cc_json_set_text_nonempty(json, "resizedFrom", history->resized_from);
+    cc_json_set_text_nonempty(json, "undoneBy", history->undone_by);
+    cc_json_set_text_nonempty(json, "undoneSizes", history->undone_sizes);
+    return json;
+}
+
 struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *arena) {
     const char *text = cc_strmap_text(&set->base.meta.annotations, CC_KEY_REBOOT);
     json_t *parsed cc_cleanup(cc_json_decref_p) = NULL;
 
-    if (!*text)
-        return (struct op_reboot){.id = "", .reason = "", .message = "", .snapshot = ""};
-    cc_ignore(cc_json_parse(text, strlen(text), OP_REBOOT_RECORD_BYTES_MAX, &parsed, NULL), "it counts as none");
+    if (*text)
+        cc_ignore(cc_json_parse(text, strlen(text), OP_REBOOT_RECORD_BYTES_MAX, &parsed, NULL), "it counts as none");
     const json_t *json = cc_text_equal(cc_json_text(parsed, "uid"), set->base.meta.uid) ? parsed : NULL;
     const json_t *previous = cc_json_member(json, "previous");
     struct op_reboot reboot = {.id = cc_json_text_dup(json, "id", arena),
@@ -183,7 +147,9 @@ struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *a
                                .generation = cc_json_int(json, "generation", 0),
                                .is_synced = cc_json_bool(json, "synced"),
                                .has_resized = cc_json_bool(json, "resized"),
-                               .snapshot = cc_json_text_dup(json, "snapshot", arena)};
+                               .snapshot = cc_json_text_dup(json, "snapshot", arena),
+                               .known_loss = cc_json_text_dup(json, "knownLoss", arena),
+                               .history = history_of(cc_json_member(json, "history"), arena)};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(STAGES); i++)
         if (cc_text_equal(cc_json_text(json, "stage"), STAGES[i]))
@@ -193,6 +159,12 @@ struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *a
             {cc_json_text_dup(previous, "cpuLimit", arena), cc_json_text_dup(previous, "cpuRequest", arena)},
             {cc_json_text_dup(previous, "memoryLimit", arena), cc_json_text_dup(previous, "memoryRequest", arena)},
             cc_json_text_dup(previous, "storage", arena)};
+    /* Release 0.7.0 wrote no history. Its refusal or failure holds for the sizes of that generation. */
+    if (previous && !cc_json_member(json, "history") && reboot.stage >= OP_REBOOT_REFUSED && !reboot.has_resized &&
+        reboot.generation == set->base.meta.generation) {
+        reboot.history.decided_sizes = op_sizes_encode(op_sizes_of_spec(set), arena);
+        reboot.history.obstacle = cc_text_or(reboot.message, "its reboot has failed");
+    }
     return reboot;
 }
 
@@ -202,11 +174,11 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
                                        : json_pack("{s:s, s:s, s:s, s:s, s:s}", "cpuLimit", sizes->cpu.limit,
                                                    "cpuRequest", sizes->cpu.request, "memoryLimit", sizes->memory.limit,
                                                    "memoryRequest", sizes->memory.request, "storage", sizes->storage);
-    json_t *json cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:s, s:I, s:s, s:s, s:b, s:b, s:s*, s:o*}", "uid", set_uid, "id", reboot->id, "stage",
-                  STAGES[reboot->stage], "generation", (json_int_t)reboot->generation, "reason", reboot->reason,
-                  "message", reboot->message, "synced", reboot->is_synced, "resized", reboot->has_resized, "snapshot",
-                  reboot->snapshot, "previous", previous);
+    json_t *json cc_cleanup(cc_json_decref_p) = json_pack(
+        "{s:s, s:s, s:s, s:I, s:s, s:s, s:b, s:b, s:s*, s:o*, s:s*, s:o}", "uid", set_uid, "id", reboot->id, "stage",
+        STAGES[reboot->stage], "generation", (json_int_t)reboot->generation, "reason", reboot->reason, "message",
+        reboot->message, "synced", reboot->is_synced, "resized", reboot->has_resized, "snapshot", reboot->snapshot,
+        "previous", previous, "knownLoss", reboot->known_loss, "history", encode_history(&reboot->history));
     char *text cc_cleanup(cc_free_p) = cc_json_dump(json);
 
     return cc_arena_strdup(arena, text);

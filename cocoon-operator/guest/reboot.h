@@ -3,25 +3,12 @@
 #ifndef OP_GUEST_REBOOT_H
 #define OP_GUEST_REBOOT_H
 
-#include "meta/built_from.h"
+#include "guest/sizes.h"
 #include "meta/reboot.h"
 
 #define OP_REBOOT_RECORD_BYTES_MAX 8192
 #define OP_REBOOT_EDIT_PREFIX "edit-" /* with the generation, the id of a reboot for an edit */
 
-/* The fields of spec.agent that size the guest; "" = absent. */
-struct op_sizes {
-    struct cc_compute cpu, memory;
-    const char *storage; /* NULL = there are no sizes at all */
-};
-struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set);
-/* What the spec said when the pod was built. */
-struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena);
-/* A shallow copy of the set whose agent has these sizes. */
-struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena);
-/* The merge patch of spec.agent that does the same. New reference; NULL if nothing changes. */
-json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to);
-int64_t op_disk_bytes(struct op_sizes sizes);
 /* The edits of the sizes since the pod was built change only what the pod requests or is limited to, and a reboot for
  * them would give the guest the vCPUs, memory and disk that it has. */
 bool op_edit_keeps_size(const struct cc_cocoonset *set, const struct cc_pod *pod);
@@ -47,6 +34,21 @@ enum op_reboot_stage {
     OP_REBOOT_REFUSED,
     OP_REBOOT_FAILED,
 };
+/* The part of the record that outlasts each reboot. Sizes are those of op_sizes_encode, and "" = none. */
+struct op_reboot_history {
+    /* Each edit of the main agent's size is decided once, so that no later edit reboots the guest unexpectedly. */
+    const char *decided_sizes;
+    const char *obstacle; /* why they are not applied; "" = a new pod applies them without a reboot */
+    /* The last reboot that has booted, and the number of the pod in which it did (meta/epoch.h). */
+    const char *booted_id;
+    int32_t booted_pod;
+    /* The same number for the last reboot that has changed the sizes, and the sizes before it. */
+    int32_t resized_pod;
+    const char *resized_from;
+    /* The loss (op_loss_key) of the last failover to a state from before a reboot, and the spec's sizes at that time.
+     */
+    const char *undone_by, *undone_sizes;
+};
 struct op_reboot {
     enum op_reboot_stage stage;
     const char *id, *reason, *message;
@@ -55,6 +57,8 @@ struct op_reboot {
     bool has_resized;         /* the request has changed the sizes in the spec */
     const char *snapshot;     /* the digest that is booted; "" before OP_REBOOT_BOOTING */
     struct op_sizes previous; /* of the guest before; none for a refused request */
+    const char *known_loss;   /* op_loss_key of the main agent when the reboot began; "" = unknown */
+    struct op_reboot_history history;
 };
 /* OP_REBOOT_NONE if the annotation is absent, malformed or another set's. No string but previous.storage is NULL. */
 struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *arena);

@@ -1,0 +1,34 @@
+/* The CPUs, memory and storage that a spec states for a guest. Pure; strings are borrowed, or live in the arena. */
+#ifndef OP_GUEST_SIZES_H
+#define OP_GUEST_SIZES_H
+
+#include <jansson.h>
+
+#include "meta/built_from.h"
+
+#define OP_SIZES_BYTES_MAX 1024
+
+/* The fields of an agent or toolbox that size its guest; "" = absent. */
+struct op_sizes {
+    struct cc_compute cpu, memory;
+    const char *storage; /* NULL = there are no sizes at all */
+};
+struct op_sizes op_sizes_of_options(const struct cc_vm_options *vm);
+struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set); /* of its agent */
+/* What the spec said when the pod was built. */
+struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena);
+/* A shallow copy of the options with these sizes. */
+struct cc_vm_options op_options_with_sizes(const struct cc_vm_options *vm, struct op_sizes sizes,
+                                           struct cc_arena *arena);
+/* A shallow copy of the set whose agent has these sizes. */
+struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_sizes sizes, struct cc_arena *arena);
+/* The merge patch of spec.agent that does the same. New reference; NULL if nothing changes. */
+json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to);
+int64_t op_disk_bytes(struct op_sizes sizes);
+
+/* Returns the form of status.guests[].size, such as "limits.memory=4Gi,storage=20Gi". It is never empty. */
+const char *op_sizes_encode(struct op_sizes sizes, struct cc_arena *arena);
+/* Returns no sizes for NULL and for a string that is empty, malformed or longer than OP_SIZES_BYTES_MAX. */
+struct op_sizes op_sizes_parse(const char *text, struct cc_arena *arena);
+
+#endif

@@ -76,6 +76,10 @@ struct cc_pages_push_options {
     const char *store_directory;
     struct cc_pull_counts *store_progress; /* its on_fetch hears of the bytes read there; NULL = none */
     int64_t blob_bytes_max;                /* as in cc_pack_target */
+    /* Outdated packs stay for the next push to replace, unless the limits of generations or of layers forbid that. */
+    bool defers_repack;
+    /* Called before each batch of pages is compared. It may wait, and its error ends the push. NULL = none. */
+    const struct cc_push_fence *pace;
 };
 /* Uploads what take_base (NULL = none) lacks, writes the manifest, then checks that the registry has every blob of it.
  * The archive is read a second time when too much of the base turns out to be outdated. Does not read the tag back.

@@ -17,6 +17,8 @@ bool cc_repack_is_overdue(const struct cc_page_table *table);
 /* Makes packs unusable until a push can add a generation within the limits: those with the least live share, then the
  * smallest generations. Returns their number. */
 uint32_t cc_repack_choose(struct cc_page_table *table);
+/* Only the second part of that, until `needed` generations can be added. */
+uint32_t cc_repack_free_generations(struct cc_page_table *table, uint32_t needed);
 
 /* The most packs that a v3 snapshot may have within a limit of layers; 0 means no limit. */
 uint32_t cc_repack_packs_max(uint32_t limit);

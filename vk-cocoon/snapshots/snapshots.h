@@ -60,6 +60,7 @@ struct vk_push_target {
     /* Called before a push is repeated, which gives another manifest. It may change the annotations, and its error
      * ends the push. NULL = none. */
     const struct cc_push_fence *before_repeat;
+    bool defers_repack; /* as in cc_pages_push_options */
 };
 
 /* A push that saves a guest holds one of the node's push slots from before the save. Namespaces take turns

@@ -86,7 +86,10 @@ static CC_YIELDS int take_batch(void *ctx, const struct cc_page_batch *batch, st
     pass->push->pages += batch->count;
     if (is_too_large(pass->push))
         return cc_err_set(err, CC_LIMIT, "its pages need more than %u packs", pass->push->packs_max);
-    int rc = cc_work(compare_batch, pass, err);
+    const struct cc_push_fence *pace = pass->push->options->pace;
+    int rc = pace ? pace->check(pace->ctx, err) : 0;
+    if (rc == 0)
+        rc = cc_work(compare_batch, pass, err);
     for (uint32_t i = 0; rc == 0 && i < batch->count; i++)
         if (pass->is_new[i] && batch->is_unread[i])
             rc = cc_err_set(err, CC_IO, "the base's index changed while file %s was compared with it", batch->file);
@@ -403,10 +406,12 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
     int rc = push.table ? 0 : cc_page_table_new(snapshot->spool_directory, &push.table, err);
     if (rc == 0) {
         push.table->is_encrypted = options->key != NULL;
-        ret->repacked += cc_repack_choose(push.table);
+        ret->repacked += options->defers_repack ? 0 : cc_repack_choose(push.table);
+        /* A base leaves a generation free for the hibernate that may follow it. */
+        ret->repacked += cc_repack_free_generations(push.table, options->as_base ? 2 : 1);
         rc = run_pass(&push, archive, err);
     }
-    if (rc == 0 && cc_repack_is_overdue(push.table)) {
+    if (rc == 0 && !options->defers_repack && cc_repack_is_overdue(push.table)) {
         ret->repacked += cc_repack_choose(push.table);
         rc = run_pass(&push, archive, err);
     }

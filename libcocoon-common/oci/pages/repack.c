@@ -45,7 +45,7 @@ static int by_size(const void *a, const void *b) {
     return (x->number > y->number) - (x->number < y->number);
 }
 
-static uint32_t merge_generations(struct cc_page_table *table) {
+uint32_t cc_repack_free_generations(struct cc_page_table *table, uint32_t needed) {
     struct generation *all = cc_xcalloc((size_t)table->pack_count + 1, sizeof *all);
     struct cc_pack *end = table->packs + table->pack_count;
     size_t count = 0;
@@ -62,7 +62,7 @@ static uint32_t merge_generations(struct cc_page_table *table) {
     }
     qsort(all, count, sizeof *all, by_size);
     /* Half at once, so that most pushes merge nothing. */
-    for (size_t i = 0; count >= CC_GENERATIONS_MAX && count - i > CC_GENERATIONS_MAX / 2; i++) {
+    for (size_t i = 0; count + needed > CC_GENERATIONS_MAX && count - i > CC_GENERATIONS_MAX / 2; i++) {
         for (struct cc_pack *pack = table->packs; pack < end; pack++) {
             bool goes = pack->is_usable && pack->generation == all[i].number;
             pack->is_usable = pack->is_usable && !goes;
@@ -77,7 +77,7 @@ uint32_t cc_repack_choose(struct cc_page_table *table) {
     if (table->pack_count == 0)
         return 0;
     uint32_t dropped = exceeds(table, CC_REPACK_PERCENT_START) ? drop_emptiest(table) : 0;
-    return dropped + merge_generations(table);
+    return dropped + cc_repack_free_generations(table, 1);
 }
 
 /* A pack and its index are two layers, and the map is one. */

@@ -340,7 +340,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     struct cc_strmap annotations = {0};
     const struct cc_push_fence fence = {before_manifest, op};
     const struct vk_push_target target = {name,       op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
-                                          op->pushed, op->entry->namespace, NULL};
+                                          op->pushed, op->entry->namespace, NULL, false};
 
     vk_capture_describe(op, name, tag, &annotations);
     if (vk_push_confirm_image(op, name, &annotations, err) != 0)

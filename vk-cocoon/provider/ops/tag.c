@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/discarded.h"
 #include "meta/drain_target.h"
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
@@ -130,6 +131,7 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
         return err->code;
     cc_position_apply(&position, &annotations, &op->arena);
     cc_pod_origin_apply(pod, &annotations, &op->arena);
+    cc_discarded_annotate(pod, tag, &annotations, &op->arena);
     if (position.stage == CC_STAGE_DELETED)
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_VM_ID, op->vm_id);
     cc_snapshot_owner_of_pod(pod, &owner);
@@ -148,10 +150,12 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
     if (vk_push_confirm_image(op, op->spec.vm_name, &annotations, err) != 0)
         return err->code;
-    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,     tag, op->spec.image, fence, &annotations,
-                                    op->pushed,       op->entry->namespace, NULL};
+    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,     tag,  op->spec.image, fence, &annotations,
+                                    op->pushed,       op->entry->namespace, NULL, false};
     const struct cc_push_fence renewal = {take_next_epoch, &(struct repeat){op, &annotations}};
 
+    /* The guest of a move or a drain is stopped, and its users wait for it to run again. */
+    target.defers_repack = op->entry->is_evicted || cc_pod_move_target(vk_entry_newest(op->entry, op->pod));
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0) {
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));
         target.before_repeat = &renewal;

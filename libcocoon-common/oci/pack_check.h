@@ -5,7 +5,7 @@
 #include "oci/snapshot.h"
 
 #define CC_PACK_TRUST_MS (INT64_C(24) * 3600 * 1000)
-#define CC_CHECKED_PACKS_MAX 16384 /* about 3 MiB of memory; the oldest entry makes way */
+#define CC_CHECKED_PACKS_MAX 131072 /* 2 TiB of packs, in up to 24 MiB of memory; the oldest entry makes way */
 
 /* Held in memory only: a pack without an entry is simply read again. All functions take NULL, which records nothing. */
 struct cc_checked_packs;

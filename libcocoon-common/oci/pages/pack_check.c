@@ -8,7 +8,7 @@
 #include "oci/page_fetch.h"
 
 struct cc_checked_packs {
-    json_t *trusted_until; /* monotonic nanoseconds by digest, oldest entry first; 0 = damaged */
+    json_t *trusted_until; /* monotonic nanoseconds by digest, oldest entry first; a damaged pack's has passed */
 };
 
 struct cc_checked_packs *cc_checked_packs_new(void) {
@@ -27,10 +27,16 @@ void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bo
     if (!packs)
         return;
     json_t *entries = packs->trusted_until;
+    /* An entry outlasts its trust, because cc_checked_packs_add_uploaded takes a pack without one for new. */
+    int64_t useless_ns = cc_mono_add_ms(cc_now_mono(), -CC_PACK_TRUST_MS).ns;
     json_object_del(entries, digest);
-    if (json_object_size(entries) >= CC_CHECKED_PACKS_MAX)
-        json_object_del(entries, json_object_iter_key(json_object_iter(entries)));
-    cc_json_set_int(entries, digest, is_intact ? cc_mono_add_ms(cc_now_mono(), CC_PACK_TRUST_MS).ns : 0);
+    for (void *oldest = json_object_iter(entries); oldest; oldest = json_object_iter(entries)) {
+        if (json_object_size(entries) < CC_CHECKED_PACKS_MAX &&
+            json_integer_value(json_object_iter_value(oldest)) > useless_ns)
+            break;
+        json_object_del(entries, json_object_iter_key(oldest));
+    }
+    cc_json_set_int(entries, digest, cc_mono_add_ms(cc_now_mono(), is_intact ? CC_PACK_TRUST_MS : 0).ns);
 }
 
 static bool is_pack(const struct cc_descriptor *blob) {
@@ -49,23 +55,41 @@ bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *di
     return packs && cc_now_mono().ns < cc_json_int(packs->trusted_until, digest, 0);
 }
 
-static CC_NO_YIELD int discard(void *ctx CC_UNUSED, const void *bytes CC_UNUSED, size_t count CC_UNUSED,
-                               struct cc_err *err CC_UNUSED) {
+static CC_NO_YIELD int count_bytes(void *total, const void *bytes CC_UNUSED, size_t count,
+                                   struct cc_err *err CC_UNUSED) {
+    *(int64_t *)total += (int64_t)count;
     return 0;
+}
+
+/* Bytes can be damaged on their way, so the blob is read twice. PROTOCOL also stands for a response that was cut short
+ * and for the error page of a proxy, which prove nothing about the blob. */
+static CC_YIELDS int read_blob(const struct cc_page_source *source, const struct cc_descriptor *blob,
+                               struct cc_err *err) {
+    int64_t total = 0;
+    const struct cc_writer sink = {count_bytes, &total};
+    int rc = cc_page_fetch_blob(source, blob->digest, blob->size, &sink, err);
+    if (rc != CC_PROTOCOL)
+        return rc;
+    total = 0;
+    rc = cc_page_fetch_blob(source, blob->digest, blob->size, &sink, err);
+    if (rc != CC_PROTOCOL)
+        return rc;
+    struct cc_err probe = {0};
+    bool is_damaged =
+        total == blob->size ||
+        cc_snapshot_is_unusable(
+            cc_registry_check_blob(source->registry, source->repository, blob->digest, blob->size, &probe), &probe);
+    return is_damaged ? cc_snapshot_unusable(err, rc) : rc;
 }
 
 int cc_manifest_read_blobs(const struct cc_registry *registry, const char *repository,
                            const struct cc_manifest *manifest, struct cc_checked_packs *packs,
                            struct cc_pull_counts *counts, struct cc_err *err) {
     const struct cc_page_source source = {.registry = registry, .repository = repository, .counts = counts};
-    const struct cc_writer sink = {discard, NULL};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i <= manifest->layer_count; i++) {
         const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
-        rc = cc_page_fetch_blob(&source, blob->digest, blob->size, &sink, err);
-        /* A response that was cut short gives the same error as damage. */
-        if (rc == CC_PROTOCOL)
-            rc = cc_page_fetch_blob(&source, blob->digest, blob->size, &sink, err);
+        rc = read_blob(&source, blob, err);
         if (is_pack(blob) && (rc == 0 || rc == CC_PROTOCOL))
             cc_checked_packs_put(packs, blob->digest, rc == 0);
     }

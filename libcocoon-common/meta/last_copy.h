@@ -1,0 +1,19 @@
+/* What a node reports on a pod about the newest state of its running guest outside the host. Only the node can write
+ * these annotations. Pure. */
+#ifndef CC_META_LAST_COPY_H
+#define CC_META_LAST_COPY_H
+
+#include "api/pod.h"
+
+/* "<RFC 3339 time> <VM id>": the registry has all that this VM did until then, by the host's clock. */
+#define CC_KEY_LAST_COPY "vm.cocoonstack.io/last-copy"
+/* Present while the guest's periodic copy is overdue. Its value is the cause, for people. */
+#define CC_KEY_COPY_OVERDUE "vm.cocoonstack.io/copy-overdue"
+
+const char *cc_last_copy_encode(struct cc_wall time, const char *vm_id, struct cc_arena *arena);
+/* Unset if the annotation is absent or malformed, or is about another VM than the pod's present one. */
+struct cc_wall cc_pod_last_copy(const struct cc_pod *pod);
+/* The cause, borrowed from the pod; "" if the pod has no VM or its copy is not overdue. */
+const char *cc_pod_copy_overdue(const struct cc_pod *pod);
+
+#endif

@@ -156,6 +156,7 @@ $(BUILD)/obj/test/fuzz/fuzz_operator_%.o: EXTRA_CFLAGS = -Itest -Icocoon-operato
 # The assembler embeds the script, so the compiler does not list it as a dependency.
 $(BUILD)/obj/vk-cocoon/provider/guest/linux.o: vk-cocoon/provider/guest/setup.sh
 $(BUILD)/obj/vk-cocoon/runtime/command_calls.o: vk-cocoon/runtime/command.sh
+$(BUILD)/obj/vk-cocoon/shutdown_unit.o: vk-cocoon/shutdown_unit.sh
 $(BUILD)/obj/vk-cocoon/runtime/trust_file.o: vk-cocoon/runtime/trust.sh
 $(BUILD)/obj/vk-cocoon/credentials/proxy_process.o: vk-cocoon/credentials/haproxy.cfg
 $(BUILD)/obj/cocoon-operator/requirements/crds.o: $(wildcard charts/cocoon/crds/*.yaml)

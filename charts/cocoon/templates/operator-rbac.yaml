@@ -106,6 +106,10 @@ rules:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
+# The condition DisruptionTarget, for a guest that must leave a host that is short of memory despite its budget.
+- apiGroups: [""]
+  resources: [pods/status]
+  verbs: [patch]
 # Events; a repeat is counted with a patch.
 - apiGroups: [""]
   resources: [events]

@@ -10,12 +10,15 @@ MIB = 1 << 20
 
 
 @contextlib.contextmanager
-def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str) -> Iterator[pathlib.Path]:
-    """An ext4 without blocks reserved for root, in a sparse file. Needs root."""
-    image = directory.with_suffix(".ext4")
+def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str, btrfs: bool = False) -> Iterator[pathlib.Path]:
+    """An ext4 without blocks reserved for root, or a btrfs, in a sparse file. Needs root."""
+    image = directory.with_suffix(".image")
     directory.mkdir(exist_ok=True)
-    subprocess.run(["mkfs.ext4", "-q", "-m0", image, f"{size_mib}M"], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", ",".join(["loop", "noinit_itable", *mount_options]), image, directory], check=True)
+    with open(image, "wb") as file:
+        file.truncate(size_mib * MIB)
+    program, options = (["mkfs.btrfs"], ["loop"]) if btrfs else (["mkfs.ext4", "-m0"], ["loop", "noinit_itable"])
+    subprocess.run([*program, "-q", image], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", ",".join([*options, *mount_options]), image, directory], check=True)
     try:
         image.unlink()
         yield directory

@@ -3,14 +3,19 @@
 import json
 import os
 import pathlib
+import shutil
+import subprocess
 import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import qemu_bundles
+from case_runner import Skipped
 from cluster import enter_namespace, wait
+from host import QemuHost
 from qemu_runtime import MIB, PATIENCE, boot, bundled, clear, folder, interrupted, is_intact, main, shell, snapshots, traced
 from qemu_sharing import MAPPED, crash, forcing_new_bases, form
 from scenario import expect
+from small_disk import small_disk
 
 BASES = ("memory.base", "cow.base")
 FILES = "/dev/shm/kept /kept /dev/shm/changed /changed"
@@ -120,8 +125,33 @@ def survives_a_compaction_that_is_killed(one, _two):
     clear([one])
 
 
+def takes_no_space_for_rewrites_on_btrfs(one, _two):
+    def rewrite(passes):
+        """Each pass leaves a part of the one before, which would keep that pass's whole extent. Returns the free MiB."""
+        shell(host, "main", f"for i in {passes}; do dd if=/dev/shm/source of=/file bs=1M seek=$i count=$((32 - i)) conv=notrunc,fsync; done")
+        subprocess.run(["sync", "-f", directory], check=True)
+        return shutil.disk_usage(directory).free // MIB
+    if not os.access("/dev/loop-control", os.W_OK):
+        raise Skipped("a file system of its own needs root and loop devices")
+    with small_disk(one.root.parent / "btrfs", 2048, btrfs=True) as directory:
+        host = QemuHost(directory, 3, one.build)
+        try:
+            expect("import", host.run("image", "import", "busybox", input=one.tar).stderr, b"")
+            boot(host)
+            shell(host, "main", "for i in $(seq 34); do cat /data; done > /dev/shm/source")
+            for form_of_disk in ("flat", "overlay"):
+                taken = rewrite("0") - rewrite("1 2 3 4")
+                expect(f"rewrites of a {form_of_disk} disk take {taken} MiB", taken <= 8, True)
+                host.cocoon("vm", "hibernate", "--name", form_of_disk, "main")
+                host.cocoon("vm", "restore", *MAPPED, "main", form_of_disk)
+                host.cocoon("snapshot", "rm", form_of_disk)
+            is_intact(host)
+        finally:
+            clear([host])
+
+
 if __name__ == "__main__":
     qemu_bundles.debian()
     enter_namespace()
     sys.exit(main([frees_what_a_guest_has_overwritten_or_deleted, frees_it_on_the_bundle, keeps_a_base_that_anything_else_can_read,
-                   survives_a_compaction_that_is_killed]))
+                   survives_a_compaction_that_is_killed, takes_no_space_for_rewrites_on_btrfs]))

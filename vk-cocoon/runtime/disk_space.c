@@ -1,10 +1,14 @@
 #include "runtime/disk_space.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -53,6 +57,19 @@ static void add_base(struct vk_guest_disk *disk, struct stat base) {
     disk->bases = disk->bases * 31 + base.st_ino + (uint64_t)base.st_mtim.tv_sec + (uint64_t)base.st_mtim.tv_nsec;
 }
 
+/* cocoon-qemu turns that off for new disks on btrfs, but cannot for those of release 0.7.0. */
+static bool is_copied_on_write(const char *directory, const char *name) {
+    struct statfs system;
+    int flags = 0;
+
+    if (statfs(directory, &system) != 0 || system.f_type != BTRFS_SUPER_MAGIC)
+        return false;
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", directory, name);
+    int fd cc_cleanup(cc_fd_close_p) = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+
+    return ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && !(flags & FS_NOCOW_FL);
+}
+
 /* cocoon-qemu keeps these files beside the console. Reading them takes no process, so it can be done often. A flat disk
  * can become the base of its next guest, while an overlay has to be copied. */
 static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
@@ -72,6 +89,8 @@ static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_gues
                                   .is_paused = has_file(directory, CC_QEMU_PAUSED),
                                   .resume_bytes = flat.st_nlink > 0 ? 0 : bytes,
                                   .file = disk.st_ino};
+    if (is_copied_on_write(directory, flat.st_nlink > 0 ? CC_QEMU_FLAT_DISK : CC_QEMU_OVERLAY))
+        ret->rewritten_bytes = vk_process_written_bytes(vm);
     add_base(ret, status_of(directory, CC_QEMU_DISK_BASE));
     add_base(ret, status_of(directory, CC_QEMU_MEMORY_BASE));
     return true;

@@ -11,6 +11,8 @@
 struct vk_guest_disk {
     /* Allocated, of the disk and of the RAM, without the bases that they share. The latter is 0 when unknown. */
     int64_t bytes, memory_bytes;
+    /* If the file system writes each change of the disk to new space, all that the VM has written; otherwise 0. */
+    int64_t rewritten_bytes;
     bool is_paused;         /* by set_paused, also of an earlier process; it outlasts a restore in place */
     int64_t resume_bytes;   /* that a clone of its snapshot will have to write */
     uint64_t file;          /* changes when another file becomes the disk */

@@ -27,9 +27,9 @@ static bool read_file(const char *directory, const char *name, struct cc_buf *re
 }
 
 /* Returns the bytes of a line such as "RssAnon:   12 kB", or 0 if there is no line with that label. */
-static int64_t field_bytes(const struct cc_buf *text, const char *label) {
+static int64_t field_number(const struct cc_buf *text, const char *label, int64_t max) {
     const char *line = strstr(text->data, label);
-    int64_t kib = 0;
+    int64_t number = 0;
 
     if (!line)
         return 0;
@@ -37,7 +37,11 @@ static int64_t field_bytes(const struct cc_buf *text, const char *label) {
     line += strspn(line, " \t");
     char *digits cc_cleanup(cc_free_p) = cc_xstrndup(line, strspn(line, "0123456789"));
 
-    return cc_parse_int64(digits, 0, FIELD_KIB_MAX, &kib) ? kib * 1024 : 0;
+    return cc_parse_int64(digits, 0, max, &number) ? number : 0;
+}
+
+static int64_t field_bytes(const struct cc_buf *text, const char *label) {
+    return field_number(text, label, FIELD_KIB_MAX) * 1024;
 }
 
 static char *process_of(const struct vk_vm *vm) {
@@ -120,6 +124,13 @@ int64_t vk_host_available_memory(void) {
 }
 
 /* Where a base is mapped over the RAM's file, the changed pages are anonymous memory, which includes QEMU's own. */
+int64_t vk_process_written_bytes(const struct vk_vm *vm) {
+    char *process cc_cleanup(cc_free_p) = process_of(vm);
+    struct cc_buf io cc_cleanup(cc_buf_done) = {0};
+
+    return read_file(process, "io", &io) ? field_number(&io, "\nwrite_bytes:", INT64_MAX / 2) : 0;
+}
+
 int64_t vk_qemu_memory_to_save(const struct vk_vm *vm, bool is_mapped) {
     char *process cc_cleanup(cc_free_p) = process_of(vm);
     struct cc_buf status cc_cleanup(cc_buf_done) = {0};

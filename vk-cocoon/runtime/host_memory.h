@@ -36,5 +36,7 @@ struct vk_host_memory vk_host_memory_port(struct vk_proc_memory *state);
 int64_t vk_host_available_memory(void);
 /* What a save of a guest of cocoon-qemu has to write. is_mapped: it has a base. Does not yield. */
 int64_t vk_qemu_memory_to_save(const struct vk_vm *vm, bool is_mapped);
+/* What the VM's process has written to files on disks since it started; 0 if unknown. Does not yield. */
+int64_t vk_process_written_bytes(const struct vk_vm *vm);
 
 #endif

@@ -105,6 +105,20 @@ static void pauses_for_growth_below_the_reserve(struct provider_bench *bench) {
     ck_assert(!has_pressure);
 }
 
+static void pauses_for_rewrites_that_take_new_space(struct provider_bench *bench) {
+    make(bench);
+    disk.rewritten_bytes = 9 * GIB;
+    become(RESERVE, 5 * GIB);
+    disk.rewritten_bytes = MIB; /* of a new process */
+    become(RESERVE - MIB, 0);
+    disk.rewritten_bytes += 64 * MIB;
+    become(RESERVE - MIB, 0);
+    expect_paused(bench, false);
+    disk.rewritten_bytes += MIB;
+    become(RESERVE - MIB, 0);
+    expect_paused(bench, true);
+}
+
 static void spares_a_smaller_guest_while_it_can(struct provider_bench *bench) {
     make(bench);
     provider_bench_make(bench, "other-0",
@@ -323,22 +337,16 @@ static void push_counts_the_bases_that_it_uploads(struct provider_bench *bench) 
     expect_bases_counted(bench);
 }
 
-static void (*const STORIES[])(struct provider_bench *) = {pauses_for_growth_below_the_reserve,
-                                                           spares_a_smaller_guest_while_it_can,
-                                                           outlasts_a_shutdown_and_the_limits_of_setup,
-                                                           frees_the_ballast_after_the_pause,
-                                                           continues_a_guest_that_qemu_may_have_stopped,
-                                                           refuses_a_hibernate_that_does_not_fit,
-                                                           only_reports_with_the_cocoon_cli,
-                                                           suspend_leaves_space_for_its_resume,
-                                                           eviction_needs_no_space_for_a_resume,
-                                                           download_that_does_not_fit_is_not_begun,
-                                                           work_in_progress_is_counted,
-                                                           work_in_progress_is_waited_for,
-                                                           shutdown_is_never_refused,
-                                                           guest_of_the_cocoon_cli_is_not_refused,
-                                                           new_overlay_gets_no_credit_for_the_old,
-                                                           push_counts_the_bases_that_it_uploads};
+static void (*const STORIES[])(struct provider_bench *) = {
+    pauses_for_growth_below_the_reserve,     pauses_for_rewrites_that_take_new_space,
+    spares_a_smaller_guest_while_it_can,     outlasts_a_shutdown_and_the_limits_of_setup,
+    frees_the_ballast_after_the_pause,       continues_a_guest_that_qemu_may_have_stopped,
+    refuses_a_hibernate_that_does_not_fit,   only_reports_with_the_cocoon_cli,
+    suspend_leaves_space_for_its_resume,     eviction_needs_no_space_for_a_resume,
+    download_that_does_not_fit_is_not_begun, work_in_progress_is_counted,
+    work_in_progress_is_waited_for,          shutdown_is_never_refused,
+    guest_of_the_cocoon_cli_is_not_refused,  new_overlay_gets_no_credit_for_the_old,
+    push_counts_the_bases_that_it_uploads};
 
 START_TEST(free_space__stories) {
     static const struct vk_disk_space_ops ops = {measure,    describe,      set_paused, set_ballast,

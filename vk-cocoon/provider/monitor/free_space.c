@@ -54,14 +54,17 @@ void vk_free_space_watch(const struct vk_space_watcher *watcher, struct vk_entry
     int64_t allowance = MAX(ALLOWANCE_MIN_BYTES, MIN(ALLOWANCE_BYTES, watcher->free / ALLOWANCE_SHARE));
     /* The guest that has caused the pressure may stay for long, so smaller ones may use the rest of the reserve. */
     bool is_spared = disk.bytes < watcher->largest_paused && watcher->free > watcher->needed_now;
+    int64_t taken = disk.rewritten_bytes > 0 ? disk.rewritten_bytes : disk.bytes;
 
-    if (!watcher->has_pressure || is_spared || is_new || space->file != disk.file)
-        space->baseline_bytes = disk.bytes;
+    /* The count of rewritten bytes begins again with each process. */
+    if (!watcher->has_pressure || is_spared || is_new || space->file != disk.file ||
+        (disk.rewritten_bytes > 0 && taken < space->baseline_bytes))
+        space->baseline_bytes = taken;
     space->file = disk.file;
     /* The runtime remembers a pause through a restart, but not its reason. */
     bool stays_paused = disk.is_paused && (space->is_held || !vk_is_paused_for_memory(entry));
 
-    space->is_held = watcher->has_pressure && (stays_paused || disk.bytes - space->baseline_bytes > allowance);
+    space->is_held = watcher->has_pressure && (stays_paused || taken - space->baseline_bytes > allowance);
 }
 
 /* A guest can allocate space faster than any poll. The ballast is what it cannot take: it is freed only after the

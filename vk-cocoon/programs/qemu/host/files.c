@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <ftw.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -32,6 +34,11 @@ void path_of(char path[PATH_BYTES], const char *format, ...) {
     va_end(arguments);
     if (length < 0 || length >= PATH_BYTES)
         die("path too long: %s", path);
+}
+
+bool is_on_btrfs(const char *path) {
+    struct statfs system;
+    return statfs(path, &system) == 0 && system.f_type == BTRFS_SUPER_MAGIC;
 }
 
 void make_dirs(const char *path) {

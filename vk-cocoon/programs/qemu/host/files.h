@@ -18,6 +18,7 @@
 void path_of(char path[PATH_BYTES], const char *format, ...) CC_PRINTF(2, 3);
 /* New directories are durable and private to their owner. */
 void make_dirs(const char *path);
+bool is_on_btrfs(const char *path);
 void remove_tree(const char *path);
 /* Opens a regular file, never through a symbolic link. A new one is private to its owner. */
 int open_file(const char *directory, const char *name, int flags);

@@ -141,7 +141,8 @@ int vm_compact(struct arguments *arguments) {
         die("compact: vm %s is not running", vm_name(vm));
     if (monitor_is_held(directory))
         die("compact: a save of vm %s was interrupted; `vm start` completes it", vm_name(vm));
-    bool can_punch = can_punch_under_mapping(directory);
+    /* btrfs frees an extent only when none of it is left. */
+    bool can_punch = !is_on_btrfs(directory) && can_punch_under_mapping(directory);
     int64_t used = compact_memory(vm, directory, can_punch);
     used += compact_disk(vm, directory, can_punch);
     json_t *output cc_cleanup(cc_json_decref_p) = json_pack("{s:I}", "used_base_bytes", (json_int_t)used);

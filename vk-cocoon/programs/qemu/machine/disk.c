@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -80,8 +82,17 @@ int disk_draft(const char *directory) {
     return draft >= 0 ? draft : open_file(directory, DISK_DRAFT, O_RDWR | O_CREAT | O_EXCL);
 }
 
-static void settle(const char *directory) {
+/* btrfs otherwise writes every change to new space, and keeps a whole extent while any part of it is in use. A guest
+ * could then fill the host without growing its disk. New files inherit the flag. */
+static void make_guest_dir(const char *directory) {
     make_dirs(directory);
+    int fd cc_cleanup(cc_fd_close_p) = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), flags = 0;
+    if (is_on_btrfs(directory) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && !(flags & FS_NOCOW_FL))
+        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+}
+
+static void settle(const char *directory) {
+    make_guest_dir(directory);
     remove_file(directory, DISK_DRAFT);
     overlay_settle(directory, disk_is_overlay(directory));
 }
@@ -108,7 +119,7 @@ void disk_create(const char *directory, int64_t bytes) {
     const char *const words[] = {
         "mkfs.ext4",  "-qF", "-m0", "-O^resize_inode", "-Elazy_itable_init=1,lazy_journal_init=1,root_owner=0:0",
         JAIL_PATH(3), NULL};
-    make_dirs(directory);
+    make_guest_dir(directory);
     int disk cc_cleanup(cc_fd_close_p) = disk_draft(directory);
     const char *failure = ftruncate(disk, bytes)
                               ? strerror(errno)
@@ -204,7 +215,7 @@ static bool clone_overlay(const struct cc_layered_file *saved, const char *files
 
 void disk_clone(const char *files, const char *directory, enum sharing sharing) {
     struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, DISK_FILE);
-    make_dirs(directory);
+    make_guest_dir(directory);
     bool shares = sharing == SHARE_ALL || (sharing == SHARE_IF_FULL && !has_spare_space(&saved, directory));
     if (!shares || !clone_overlay(&saved, files, directory))
         copy_flat(&saved, directory, saved.extents.file_bytes);
@@ -212,7 +223,7 @@ void disk_clone(const char *files, const char *directory, enum sharing sharing) 
 
 void disk_clone_larger(const char *files, const char *directory, int64_t bytes) {
     struct cc_layered_file saved cc_cleanup(cc_layered_close) = saved_open(files, DISK_FILE);
-    make_dirs(directory);
+    make_guest_dir(directory);
     copy_flat(&saved, directory, bytes);
 }
 

@@ -51,9 +51,11 @@ bool ram_is_mapped(const json_t *vm) {
 }
 
 /* A memfd gets huge pages only if the host's shmem_enabled says so, which by default it does not. This is a file on a
- * tmpfs of its own, which is mounted nowhere. -1 if the kernel refuses. */
+ * tmpfs of its own, which is mounted nowhere. -1 if the kernel refuses. Linux 6.1 charges a huge page to the tmpfs for
+ * each thread that faults on it at once, and a fault that finds the tmpfs full ends the guest, so it has room to spare.
+ */
 static int create_huge_file(int64_t bytes) {
-    char *size cc_cleanup(cc_free_p) = cc_xasprintf("%lld", (long long)bytes + HUGE_PAGE_BYTES);
+    char *size cc_cleanup(cc_free_p) = cc_xasprintf("%lld", 2 * (long long)bytes);
     int context cc_cleanup(cc_fd_close_p) = fsopen("tmpfs", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "huge", "advise", 0) ||
         fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) ||

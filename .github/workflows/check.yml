@@ -55,6 +55,9 @@ jobs:
       # This compares snapshots with full dumps of a guest.
       - run: test/run oracle-short
         if: ${{ !cancelled() }}
+      # This does the same for a guest that writes during its save.
+      - run: ORACLE_ROUNDS=8 test/run oracle drafts_equal_dumps
+        if: ${{ !cancelled() }}
       - run: make -k check check-long
         if: ${{ !cancelled() }}
 
@@ -69,7 +72,7 @@ jobs:
           persist-credentials: false
       # The test needs 20 GiB, and some runners have only 14.
       - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-      - run: test/run hardware readme large restart save times
+      - run: test/run hardware readme large fork restart save times
       - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:

@@ -67,7 +67,7 @@ class Hosts(LargeGuests):
 
     def track_writes(self, is_on: bool) -> None:
         self.node.vk.stop()
-        self.node.vk.env["COCOON_QEMU_TEST"] = "" if is_on else "no-tracking"
+        self.node.vk.env["COCOON_QEMU_TRACK_WRITES"] = str(is_on).lower()
         self.start_agent()
 
     def fork(self, guest: str) -> Cost:

@@ -42,6 +42,20 @@ def await_rounds(name):
     return sys.exit(f"the guest's four processes do not advance: they were at {first}, and are at {rounds}")
 
 
+def fork_rewriting(name):
+    """Returns the fork's name, and the source's rounds per second before and during the fork."""
+    box = attach(name)
+
+    def mark():
+        return sum(map(int, shell(box, "cat /dev/shm/rounds/*").split())), time.monotonic()
+    first = mark()
+    time.sleep(10)
+    second = mark()
+    copy, = box.fork(1, timeout=PATIENCE)
+    third = mark()
+    return [copy.name, *((end[0] - begin[0]) / (end[1] - begin[1]) for begin, end in ((first, second), (second, third)))]
+
+
 def seconds_of(call):
     begun = time.monotonic()
     call()

@@ -89,6 +89,21 @@ def large(here):
     here.client("await_rounds", LARGE)
 
 
+def fork(here):
+    """that guest is forked while it writes, with its writes tracked, and the fork checks every page"""
+    ensure_large(here)
+    name, before, during = here.client("fork_rewriting", LARGE)
+    try:
+        here.client("await_rounds", name)
+    finally:
+        remove(here, name)
+    here.client("await_rounds", LARGE)
+    here.report.facts["the large guest's rounds per second, before its fork; during it"] = f"{before:.2f}; {during:.2f}"
+    was_tracked = here.has_tracked_writes()
+    here.report.facts["write tracking"] = "used" if was_tracked else "not used, since it needs Linux 6.9"
+    expect("writes were tracked", was_tracked, tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 9))
+
+
 def restart(here):
     """that guest keeps its memory through make down and make up"""
     ensure_large(here)
@@ -190,4 +205,4 @@ def delete(here):
         here.run("make down DELETE_DATA=1")
 
 
-ALL = [readme, large, restart, save, times, resume]
+ALL = [readme, large, fork, restart, save, times, resume]

@@ -67,6 +67,10 @@ class Installation:
     def state(self):
         return json.loads(on_machine("cat", DATA / "cocoon-local.json"))
 
+    def has_tracked_writes(self):
+        """By the mark that cocoon-qemu leaves beside a guest's disk, which only root can see."""
+        return bool(subprocess.check_output([*AS_ROOT, "find", f"{DATA}/vms/run/qemu", "-name", "writes-tracked"], text=True))
+
     def node_traits(self):
         """With their values. `runtime` names what new guests use."""
         labels = self.get("node local")["metadata"]["labels"]

@@ -48,7 +48,7 @@ class DraftOracle(RuntimeOracle):
         self.run(f"cd {self.tools}; : > copies; printf '%s\\n' {shlex.join(scripts)} > work")
 
     def save_command(self, name: str, tracks: bool, shares: bool) -> str:
-        return (f"COCOON_QEMU_TEST=new-base{',no-tracking' * (not tracks)} {self.tools}/cocoon "
+        return (f"COCOON_QEMU_TEST=new-base COCOON_QEMU_TRACK_WRITES={str(tracks).lower()} {self.tools}/cocoon "
                 f"snapshot save {'--share' * shares} --name {name} {self.name}")
 
     def save_and_compare(self, tracks: bool, shares: bool) -> None:

@@ -1,5 +1,7 @@
 #include "machine/tracker.h"
 
+#include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
@@ -7,10 +9,12 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "base/text.h"
+#include "host/files.h"
+#include "host/util.h"
 #include "machine/platform.h"
 #include "machine/ram.h"
 #include "machine/remap.h"
-#include "machine/sharing.h"
 
 /* These declare the ioctl PAGEMAP_SCAN of /proc/PID/pagemap, which the headers of Debian 12 lack. */
 struct region {
@@ -32,10 +36,20 @@ static bool has_sound_kernel(void) {
     return uname(&system) == 0 && strverscmp(system.release, "6.9") >= 0;
 }
 
+static bool is_wanted(void) {
+    const char *setting = env_or("COCOON_QEMU_TRACK_WRITES", "true");
+    bool is_on = cc_text_equal(setting, "true");
+    /* A typing error must not fail a save. */
+    if (!is_on && !cc_text_equal(setting, "false"))
+        fprintf(stderr, "warning: COCOON_QEMU_TRACK_WRITES must be true or false, so writes are not tracked\n");
+    return is_on;
+}
+
 struct tracker tracker_start(const json_t *vm, const char *directory) {
-    struct tracker tracker = {.is_on = true, .is_mapped = ram_is_mapped(vm), .ram = ram_of(vm)};
+    struct tracker tracker = {.is_on = true, .directory = directory, .is_mapped = ram_is_mapped(vm), .ram = ram_of(vm)};
+    remove_file(directory, TRACKER_MARK);
     /* While a guest runs a VM of its own, the processor writes that VM's APIC page without a page fault. */
-    if (test_asks_for("no-tracking") || platform_may_nest(vm) || !has_sound_kernel() || !ram_can_rebase(vm))
+    if (!is_wanted() || platform_may_nest(vm) || !has_sound_kernel() || !ram_can_rebase(vm))
         return (struct tracker){0};
     tracker.pagemap = ram_open_pagemap(tracker.ram.pid);
     tracker.connection = remap_track(directory, tracker.ram, &tracker.freed_address);
@@ -102,8 +116,17 @@ static bool forget_freed(const struct tracker *tracker, struct draft *draft) {
     return true;
 }
 
+/* The mark only informs, so a full disk does not fail the save here. */
+static void mark_as_tracked(const char *directory) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/" TRACKER_MARK, directory);
+    cc_fd_close(open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
+}
+
 void tracker_finish(struct tracker *tracker, struct draft *draft) {
     if (!tracker->is_on || !scan(tracker, draft, false) || !forget_freed(tracker, draft))
         draft_forget(draft, 0, draft->bytes);
+    else
+        mark_as_tracked(tracker->directory);
     tracker_end(tracker);
 }

@@ -10,10 +10,13 @@
 #include "machine/draft.h"
 #include "machine/ram_scan.h"
 
+#define TRACKER_MARK "writes-tracked" /* in the guest's directory, if its last draft was tracked to the end */
+
 /* A zeroed tracker tracks nothing. */
 struct tracker {
     bool is_on;
     bool is_mapped;
+    const char *directory; /* borrowed */
     struct ram ram;
     int connection, pagemap;
     int64_t freed_address;

@@ -335,7 +335,7 @@ demo: ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIA
 credentials-check: ## keys that hosts add to HTTPS requests, and the manual's recipes; needs root; ONLY=case limits it
 	@test/run credentials $(ONLY)
 .PHONY: kvm-check
-kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, nic, hardware, two-vcpus, upgrade, tracking or oracle
+kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, refused-cpu, nic, hardware, two-vcpus, upgrade, tracking or oracle
 	@VARIANT=release test/run kvm $(ONLY)
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"
 	@python3 test/cluster/demo.py env

@@ -70,6 +70,13 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_qemu_check *check, c
                             "this host cannot provide the CPU model %s; set node.cpuModel (COCOON_QEMU_CPU_MODEL) to "
                             "host, or to a model in this Node's labels " CC_TRAIT_LABEL_PREFIX CC_TRAIT_MODEL "*",
                             model)};
+    if (*cli->features.cpu_obstacle)
+        return (struct vk_node_condition){
+            "False", "NoCPUModel",
+            cc_arena_printf(arena,
+                            "%s; set node.cpuModel (COCOON_QEMU_CPU_MODEL) to a model in this Node's "
+                            "labels " CC_TRAIT_LABEL_PREFIX CC_TRAIT_MODEL "*",
+                            cli->features.cpu_obstacle)};
     int count = vk_old_qemu_count(root, cli->binary);
     const char *old = count > 0 ? cc_arena_printf(arena, "%d guest(s) still run on an older QEMU", count) : "";
 

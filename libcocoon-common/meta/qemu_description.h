@@ -7,6 +7,7 @@
 #define CC_QEMU_HYPERVISOR "hypervisor"
 #define CC_QEMU_PLATFORM "platform"         /* the host's traits (meta/platform.h); never empty */
 #define CC_QEMU_KVM_OBSTACLE "kvm_obstacle" /* why guests are emulated, with the remedy; absent with KVM */
+#define CC_QEMU_CPU_OBSTACLE "cpu_obstacle" /* why QEMU refuses the CPU of new guests; absent if it does not */
 
 /* Booleans, which are false when absent. */
 #define CC_QEMU_LIMITS_CPU "limits_cpu" /* the flags --cpu-weight, --cpu-quota-us and --cpu-period-us */

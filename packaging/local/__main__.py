@@ -34,6 +34,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--image", default=os.environ.get("IMAGE", ""))
     parser.add_argument("--e2b", default=os.environ.get("E2B", ""))
     parser.add_argument("--runtime", default=os.environ.get("HOST_RUNTIME", ""))
+    parser.add_argument("--qemu", type=json.loads, default={}, help="set by the unprivileged half for the privileged one")
     parser.add_argument("--delete", default="")
     parser.add_argument("--parts", type=json.loads, help="set by the unprivileged half for the privileged one")
     return parser.parse_args()
@@ -65,10 +66,12 @@ def unprivileged(options: argparse.Namespace) -> None:
             raise Failure(f"COCOON_DATA={data.root}: cleaning the checkout would delete the guests; use a directory outside it")
         image.check(options.image)
         runtime.check(data, options.runtime)
+        options.qemu = runtime.given_settings()
         if not data.exists:
             kernel.require(build.as_root())
         parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options), runtime.wanted(data, options.runtime))
-    verb, name, choices = options.verb, options.image, (f"--e2b={options.e2b}", f"--runtime={options.runtime}")
+    verb, name, choices = options.verb, options.image, (f"--e2b={options.e2b}", f"--runtime={options.runtime}",
+                                                        f"--qemu={json.dumps(options.qemu)}")
     if verb == "up" and image.may_be_local(name):
         if status := subprocess.Popen(_as_root(data, "start", parts, "--image=", *choices)).wait():
             sys.exit(status)
@@ -80,7 +83,7 @@ def unprivileged(options: argparse.Namespace) -> None:
 def _up(data: Data, options: argparse.Namespace) -> None:
     if options.verb != "fill":
         lifecycle.start(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image,
-                        _wants_e2b(data, options), options.runtime)
+                        _wants_e2b(data, options), options.runtime, options.qemu)
     if options.verb != "start":
         lifecycle.fill(data, options.image)
         # WSL allows a shutdown only 10 seconds, which is too short to save the guests.

@@ -49,6 +49,7 @@ class State:
     owner: int = 0  # the user who has the kubeconfig
     cli: str = ""  # the cocoon CLI's path, if that is the runtime
     accelerator: str = ""  # kvm or tcg, if cocoon-qemu is
+    qemu_settings: dict[str, str] = dataclasses.field(default_factory=dict)  # runtime.SETTINGS
     subnet: str = ""
     ports: dict[str, int] = dataclasses.field(default_factory=dict)
     sources: str = ""  # the digest of what the programs and the client were made from
@@ -112,7 +113,10 @@ class Data:
             folder.mkdir(0o700, exist_ok=True)
 
     def save(self) -> None:
-        write(self.root / MARKER, json.dumps(dataclasses.asdict(self.state), indent=2) + "\n", 0o644)
+        fields = dataclasses.asdict(self.state)
+        if not self.state.qemu_settings:  # a checkout of 0.7.0 refuses a field that it does not know
+            del fields["qemu_settings"]
+        write(self.root / MARKER, json.dumps(fields, indent=2) + "\n", 0o644)
 
     def delete(self) -> None:
         """Deletes only what create() and its callers made. The marker goes last, so an interrupted deletion can be repeated."""

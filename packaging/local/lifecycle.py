@@ -46,7 +46,8 @@ def _resume(data: Data) -> None:
         say(f"warning: {loss}")
 
 
-def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool, requested_runtime: str) -> None:
+def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool, requested_runtime: str,
+          qemu_settings: dict[str, str]) -> None:
     firewall.check_unused(data)
     if data.exists:
         space.adjust_reserve(data)
@@ -56,7 +57,7 @@ def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool
     data.create(user)
     programs.install(data, parts)
     network.choose_subnet(data)
-    runtime.choose(data, requested_runtime)
+    runtime.choose(data, requested_runtime, qemu_settings)
     pool.allow_image(data, image)
     say(f"Starting the control plane and the registry, with the data in {data.root}")
     _start_base(data)

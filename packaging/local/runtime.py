@@ -12,6 +12,8 @@ from .commands import SYSTEM_PATH, Failure, run, say
 from .data import Data
 
 Record = dict[str, Any]
+# Settings of cocoon-qemu that an installation remembers, with the pattern of their values. An empty value forgets one.
+SETTINGS = {"COCOON_QEMU_ACCELERATOR": "kvm|tcg", "COCOON_QEMU_CPU_MODEL": r"host|[\w-]+-v\d+", "COCOON_QEMU_TRACK_WRITES": "true|false"}
 
 
 def _cni_plugins() -> str:
@@ -59,13 +61,27 @@ def program(data: Data) -> str:
 def environment(data: Data) -> dict[str, str]:
     return {"PATH": SYSTEM_PATH, "COCOON_ROOT_DIR": str(data.vms), "COCOON_RUN_DIR": f"{data.vms}/run",
             "COCOON_LOG_DIR": f"{data.vms}/log", "COCOON_CNI_CONF_DIR": f"{data.private}/cni", "COCOON_DNS": network.gateway(data),
-            **({"COCOON_CNI_BIN_DIR": _cni_plugins()} if data.state.cli else {"COCOON_QEMU_ACCELERATOR": data.state.accelerator})}
+            **({"COCOON_CNI_BIN_DIR": _cni_plugins()} if data.state.cli else
+               data.state.qemu_settings | {"COCOON_QEMU_ACCELERATOR": data.state.accelerator})}
+
+
+def given_settings() -> dict[str, str]:
+    """Those of SETTINGS that the user's environment has."""
+    given = {name: os.environ[name] for name in SETTINGS if name in os.environ}
+    for name, value in given.items():
+        if value and not re.fullmatch(SETTINGS[name], value):
+            raise Failure(f"{name}={value}: this value is not valid; see docs/reference/qemu.md")
+    return given
 
 
 def _kvm_obstacle(data: Data) -> str:
-    """Why cocoon-qemu cannot use KVM, with the remedy; empty if it can."""
-    version = run(program(data), "version", env=environment(data) | {"COCOON_QEMU_ACCELERATOR": ""})
+    """Why cocoon-qemu cannot use KVM, with the remedy; empty if it can. Fails if KVM works, but no guest could start."""
+    version = run(program(data), "version", env=environment(data) | {"COCOON_QEMU_ACCELERATOR": ""} | data.state.qemu_settings)
     fields = dict(re.findall(r"^(\w+):\s+(.*)$", version, re.M))
+    if "CPU" in fields:
+        models = [trait.removeprefix("model.") for trait in fields["Platform"].split(",") if trait.startswith("model.")]
+        raise Failure(f"{fields['CPU']}. Run make up with COCOON_QEMU_ACCELERATOR=tcg to emulate guests, or with "
+                      f"COCOON_QEMU_CPU_MODEL set to one of: {', '.join(['host', *models])}")
     return "" if fields.get("Hypervisor") == "qemu-kvm" else str(fields.get("KVM", "it does not work; enable it"))
 
 
@@ -90,7 +106,9 @@ def check(data: Data, requested: str) -> None:
                       f"or {'set another COCOON_DATA' if data.state.cli else 'leave out HOST_RUNTIME=cli'}")
 
 
-def choose(data: Data, requested: str) -> None:
+def choose(data: Data, requested: str, settings: dict[str, str]) -> None:
+    """The settings are remembered only if they work."""
+    data.state.qemu_settings = {name: value for name, value in (data.state.qemu_settings | settings).items() if value}
     if wanted(data, requested) == "cli":
         data.state.cli = str(shutil.which("cocoon", path=SYSTEM_PATH))
         say(f"Runtime: the cocoon CLI, {data.state.cli}")

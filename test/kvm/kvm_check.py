@@ -213,11 +213,26 @@ def says_why_it_does_not_use_kvm(host):
     expect("with one that only root can open", version.splitlines()[-1], "Hypervisor: qemu-kvm")
 
 
+def leaves_out_a_feature_that_qemu_refuses(host):
+    overstated = f"COCOON_QEMU_TEST=overstated-cpu {NEW}"
+    version = host.run(f"{overstated} version 2>&1")
+    expect_in("the warning", "guests lack the CPU feature ia64", version)
+    expect("the trait, and a refusal", ("cpuid.ia64" in version, "\nCPU:" in version), (False, False))
+    host.run(f"{overstated} vm run --name modest {SIZE} busybox")
+    expect("the guest runs", shell(host, "modest", "echo yes").strip(), "yes")
+    host.run(f"{NEW} vm rm --force modest")
+    expect_in("a model that the host lacks", "\nCPU: a test machine with the guests' CPU did not run",
+              host.run(f"COCOON_QEMU_CPU_MODEL=Icelake-Server-v1 {NEW} version"))
+
+
 def boots_without_svm_and_with_huge_pages(host):
     host.run(f"{NEW} vm run --name main {SIZE} --cpu-weight 39 --cpu-quota-us 150000 --cpu-period-us 100000 busybox")
     flags = shell(host, "main", f"{FILL}; grep ^flags /proc/cpuinfo").split()
     expect("svm, and a feature of the host", ("svm" in flags, "bmi2" in flags), (False, True))
     expect("huge pages", huge_kib(host, "main") > 0, True)
+    main = record(host, "main")
+    blocks, block_bytes = map(int, host.run(f"stat -fc '%b %S' /proc/{main['pid']}/fd/3").split())
+    expect("the size of the memory's file system", blocks * block_bytes, 2 * main["config"]["memory"])
 
 
 def hibernates_resumes_and_clones(host):
@@ -324,6 +339,7 @@ def resumes_only_the_named_model_on_another_cpu(host):
     host.run(f"{NEW} vm clone --name moved named")
     is_intact(host, "moved")
     expect("its CPU", processor_of(host, "moved"), "Opteron_G1-v1,enforce,-vmx,-svm")
+    expect("its topology", cases_hardware.option(host, "moved", "1,cores="), ["1", "cores=1"])
     expect("named lacks", lacking(host, "named"), set())
     host.run(f"{NEW} vm hibernate --name moved moved")
     expect("its next snapshot needs", json.loads(host.run(f"{NEW} disk inspect moved"))["platform"],
@@ -450,6 +466,7 @@ BOOTS = [
     ("snapshots", PROCESSOR, [resumes_it_when_the_feature_is_back]),
     ("cpu-model", f"{WITH_MODELS},model=1", [boots_with_a_named_model]),
     ("cpu-model", f"{WITH_MODELS},model=3,-avx2", [resumes_only_the_named_model_on_another_cpu]),
+    ("refused-cpu", PROCESSOR, [leaves_out_a_feature_that_qemu_refuses]),
     ("cpu-model", PROCESSOR, [refuses_a_model_that_it_lacks]),
     ("nic", PROCESSOR, [keeps_its_network_over_a_hibernate]),
     *cases_hardware.BOOTS,

@@ -32,6 +32,7 @@ void vk_cocoon_cli_refuse_boots(struct vk_cocoon_cli *cli, const char *reason);
 #define VK_CLI_OBSTACLE_BYTES 512
 struct vk_cli_features {
     char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES], kvm_obstacle[VK_CLI_OBSTACLE_BYTES];
+    char cpu_obstacle[VK_CLI_OBSTACLE_BYTES];
     unsigned missing;                                 /* mask of enum vk_feature */
     bool can_share;                                   /* `--share` and `vm compact` of cocoon-qemu */
     bool has_drafts;                                  /* `snapshot import --draft` and `--onto` */

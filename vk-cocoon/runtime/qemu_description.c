@@ -37,6 +37,7 @@ int vk_qemu_description_parse(const char *text, size_t bytes, struct cc_arena *a
     copy_printable(document, CC_QEMU_VERSION, features.version, sizeof features.version);
     copy_printable(document, CC_QEMU_HYPERVISOR, features.hypervisor, sizeof features.hypervisor);
     copy_printable(document, CC_QEMU_KVM_OBSTACLE, features.kvm_obstacle, sizeof features.kvm_obstacle);
+    copy_printable(document, CC_QEMU_CPU_OBSTACLE, features.cpu_obstacle, sizeof features.cpu_obstacle);
     if (!cc_hypervisor_is_cocoon_qemu(features.hypervisor) || !*platform)
         return cc_err_set(err, CC_PROTOCOL, "its description lacks the hypervisor or the platform");
     *ret = features;

@@ -35,6 +35,11 @@ json_t *cpu_identity(void) {
     return values;
 }
 
+bool cpu_is_intel(void) {
+    json_t *identity cc_cleanup(cc_json_decref_p) = cpu_identity();
+    return cc_text_equal(json_string_value(json_array_get(identity, 0)), "GenuineIntel");
+}
+
 json_t *cpu_features(void) {
     int fd cc_cleanup(cc_fd_close_p) = open_file("/proc", "cpuinfo", O_RDONLY);
     json_t *features = json_object();
@@ -54,11 +59,23 @@ const char *cpu_boot_model(void) {
     return model;
 }
 
-/* QEMU's responses, one on each line. The caller frees them. */
-static char *run_commands(const char *commands) {
-    const char *const words[] = {QEMU_PROGRAM, "-nodefaults", "-no-user-config", "-display", "none",
-                                 "-machine",   "none",        "-accel",          "kvm",      "-qmp",
-                                 "stdio",      NULL};
+/* QEMU's responses, one on each line. The caller frees them. With a cpu, that QEMU has a machine which never runs. */
+static char *run_commands(const char *commands, const char *cpu) {
+    const char *const words[] = {QEMU_PROGRAM,
+                                 "-nodefaults",
+                                 "-no-user-config",
+                                 "-display",
+                                 "none",
+                                 "-accel",
+                                 "kvm",
+                                 "-qmp",
+                                 "stdio",
+                                 "-S",
+                                 "-machine",
+                                 cpu ? "q35" : "none",
+                                 cpu ? "-cpu" : NULL,
+                                 cpu,
+                                 NULL};
     int output cc_cleanup(cc_fd_close_p) = memfd_create("output", MFD_CLOEXEC), input[2];
     char *text = cc_xcalloc(1, RESPONSES_BYTES_MAX + 1);
     if (pipe2(input, O_CLOEXEC) || !write_all(input[1], commands, strlen(commands)))
@@ -72,18 +89,28 @@ static char *run_commands(const char *commands) {
     return text;
 }
 
-json_t *cpu_query(const char *command, json_t *take_arguments) {
+static json_t *query_with(const char *cpu, const char *command, json_t *take_arguments) {
     json_t *request cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s,s:s,s:o*}", "execute", command, "id", command, "arguments", take_arguments);
     char *query cc_cleanup(cc_free_p) = cc_json_dump(request);
     char *commands cc_cleanup(cc_free_p) = cc_xasprintf("{'execute':'qmp_capabilities'}%s{'execute':'quit'}", query);
-    char *text cc_cleanup(cc_free_p) = run_commands(commands);
+    char *text cc_cleanup(cc_free_p) = run_commands(commands, cpu);
     for (char *rest = text, *line; (line = strsep(&rest, "\n"));) {
         json_t *response cc_cleanup(cc_json_decref_p) = json_loads(line, 0, NULL);
         if (cc_text_equal(cc_json_text(response, "id"), command))
             return json_incref(json_object_get(response, "return"));
     }
     return NULL;
+}
+
+json_t *cpu_query(const char *command, json_t *take_arguments) {
+    return query_with(NULL, command, take_arguments);
+}
+
+json_t *cpu_unavailable_features(const char *cpu) {
+    return query_with(
+        cpu, "qom-get",
+        json_pack("{s:s,s:s}", "path", "/machine/unattached/device[0]", "property", "unavailable-features"));
 }
 
 static json_t *usable_of(const json_t *definitions) {

@@ -3,6 +3,7 @@
 #define CQ_MACHINE_CPU_H
 
 #include <jansson.h>
+#include <stdbool.h>
 
 /* A name without a version means different CPUs in different releases of QEMU. */
 #define CPU_MODEL_PATTERN "^[A-Za-z][A-Za-z0-9_-]{0,39}-v[1-9][0-9]?$"
@@ -11,6 +12,7 @@
 
 /* An array of the vendor, family and model of the host's first CPU. */
 json_t *cpu_identity(void);
+bool cpu_is_intel(void);
 /* An object with a key for each of the host's features that a guest with QEMU's CPU `host` may depend on. Releases up
  * to 0.6.0 booted such guests; new ones get a description (machine/cpuid.h). */
 json_t *cpu_features(void);
@@ -18,6 +20,8 @@ json_t *cpu_features(void);
 const char *cpu_boot_model(void);
 /* Returns the result of a QMP command in a new QEMU with KVM, or NULL if it fails. take_arguments may be NULL. */
 json_t *cpu_query(const char *command, json_t *take_arguments);
+/* An array of the features that KVM cannot give a CPU with that value of -cpu. Starts QEMU; NULL if that fails. */
+json_t *cpu_unavailable_features(const char *cpu);
 /* An object with a key for each model that KVM can provide here. Starts QEMU; NULL if that fails. */
 json_t *cpu_usable_models(void);
 

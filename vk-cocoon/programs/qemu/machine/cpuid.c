@@ -1,6 +1,8 @@
 #include "machine/cpuid.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/json.h"
@@ -8,6 +10,7 @@
 #include "host/process.h"
 #include "host/util.h"
 #include "machine/cpu.h"
+#include "machine/sharing.h"
 #include "store/store.h"
 
 /* No guest gets these features, because QEMU takes their state or parameters from the host, beyond the feature's bit:
@@ -36,7 +39,20 @@ static json_t *plain_text(const char *text) {
     return json_string(copy);
 }
 
-json_t *cpuid_of_host(void) {
+static char *option_of(const char *model, json_t *description) {
+    char *option = cc_xstrdup(model);
+    const char *name;
+    json_t *value;
+    json_object_foreach (description, name, value) {
+        char *before cc_cleanup(cc_free_p) = option;
+        option = json_is_integer(value)
+                     ? cc_xasprintf("%s,%s=%lld", before, name, json_integer_value(value))
+                     : cc_xasprintf("%s,%s=%s", before, name, json_is_true(value) ? "on" : json_string_value(value));
+    }
+    return option;
+}
+
+static json_t *describe_host(void) {
     json_t *expansion cc_cleanup(cc_json_decref_p) =
         cpu_query("query-cpu-model-expansion", json_pack("{s:s,s:{s:s,s:o}}", "type", "static", "model", "name", "host",
                                                          "props", hidden_with_dependents()));
@@ -46,7 +62,48 @@ json_t *cpuid_of_host(void) {
         if (!json_is_false(value) && !matches(HIDDEN, name))
             cc_json_set_new(description, name,
                             json_is_string(value) ? plain_text(json_string_value(value)) : json_incref(value));
+    if (description && test_asks_for("overstated-cpu"))
+        cc_json_set_bool(description, "ia64", true);
     return description;
+}
+
+/* Removes the features that a CPU with this description would lack, and adds them to `refused`. Removing one can make
+ * QEMU refuse those that depend on it. False if QEMU does not respond. */
+static bool drop_refused(json_t *description, json_t *refused) {
+    for (size_t before = SIZE_MAX; json_array_size(refused) != before;) {
+        char *option cc_cleanup(cc_free_p) = option_of("base", description);
+        json_t *names cc_cleanup(cc_json_decref_p) = cpu_unavailable_features(option), *name;
+        size_t i;
+        if (!names)
+            return false;
+        before = json_array_size(refused);
+        json_array_foreach (names, i, name)
+            if (json_object_del(description, cc_text_or(json_string_value(name), "")) == 0)
+                json_array_append(refused, name);
+    }
+    return true;
+}
+
+/* QEMU does not check its description of the host against KVM. The check starts another QEMU, so its result is stored.
+ */
+json_t *cpuid_of_host(void) {
+    json_t *listed cc_cleanup(cc_json_decref_p) = describe_host();
+    json_t *known cc_cleanup(cc_json_decref_p) = listed ? store_load("host", "features") : NULL;
+    if (cc_text_equal(cc_json_text(known, "boot_id"), host_boot_id()) &&
+        json_equal(json_object_get(known, "listed"), listed))
+        return json_incref(json_object_get(known, "usable"));
+    json_t *usable cc_cleanup(cc_json_decref_p) = json_copy(listed),
+                   *refused cc_cleanup(cc_json_decref_p) = json_array();
+    if (!usable || !drop_refused(usable, refused))
+        return NULL;
+    for (size_t i = 0; i < json_array_size(refused); i++)
+        fprintf(stderr, "warning: guests lack the CPU feature %s, which QEMU lists but KVM does not provide\n",
+                json_string_value(json_array_get(refused, i)));
+    json_t *now cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s,s:O,s:O}", "boot_id", host_boot_id(), "listed", listed, "usable", usable);
+    if (access(root_dir(), F_OK) == 0) /* `version` creates no installation */
+        store_save("host", "features", now);
+    return json_incref(usable);
 }
 
 /* Numbers are bounded because QEMU visits every CPUID leaf up to the highest. Strings are restricted because a comma
@@ -97,16 +154,7 @@ void cpuid_check(json_t *saved) {
 /* Unlike `host`, `base` has no performance counters, and takes neither the width of physical addresses nor the
  * microcode's revision from the host. Without `enforce`, QEMU would leave out what the host lacks. */
 char *cpuid_option(json_t *description) {
-    char *option = cc_xstrdup("base,enforce");
-    const char *name;
-    json_t *value;
-    json_object_foreach (description, name, value) {
-        char *before cc_cleanup(cc_free_p) = option;
-        option = json_is_integer(value)
-                     ? cc_xasprintf("%s,%s=%lld", before, name, json_integer_value(value))
-                     : cc_xasprintf("%s,%s=%s", before, name, json_is_true(value) ? "on" : json_string_value(value));
-    }
-    return option;
+    return option_of("base,enforce", description);
 }
 
 /* QEMU 10.0 adds cmp-legacy to an AMD processor with several cores, and `enforce` then requires it of the host. A host
@@ -114,5 +162,5 @@ char *cpuid_option(json_t *description) {
 const char *cpuid_topology(const json_t *description) {
     bool allows_cores = !description || cc_json_bool(description, "cmp-legacy") ||
                         cc_text_equal(cc_json_text(description, "vendor"), "GenuineIntel");
-    return allows_cores ? "" : ",cores=1";
+    return allows_cores ? "" : CPUID_ONE_CORE;
 }

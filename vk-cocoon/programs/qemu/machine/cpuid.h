@@ -6,8 +6,10 @@
 
 #include <jansson.h>
 
-/* Describes the CPU that KVM offers on this host, without the features that no guest gets. It starts a QEMU, and
- * returns NULL if that fails. */
+#define CPUID_ONE_CORE ",cores=1"
+
+/* Describes the CPU that KVM offers on this host, without the features that no guest gets. Features that QEMU lists
+ * but then refuses are left out too, with a warning. It starts QEMU, and returns NULL if that fails. */
 json_t *cpuid_of_host(void);
 /* Dies with the cause unless this host offers each feature of a snapshot's description, and the rest is well-formed. */
 void cpuid_check(json_t *saved);

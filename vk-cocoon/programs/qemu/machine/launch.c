@@ -22,7 +22,6 @@
 #include "host/util.h"
 #include "machine/cgroup.h"
 #include "machine/child.h"
-#include "machine/cpuid.h"
 #include "machine/disk.h"
 #include "machine/drive.h"
 #include "machine/layer.h"
@@ -91,7 +90,7 @@ static void add_machine(struct command *command, const json_t *vm, const struct 
     add(command, "-machine", "%s,memory-backend=ram,smm=off,vmport=off,i8042=off,sata=off,smbus=off",
         hardware->machine);
     add(command, "-cpu", "%s", cpu);
-    add(command, "-smp", "%lld%s", (long long)cc_json_int(config, "cpu", 0), cpuid_topology(hardware->cpuid));
+    add(command, "-smp", "%lld%s", (long long)cc_json_int(config, "cpu", 0), hardware_topology(hardware));
     add(command, "-m", "%lldB", memory);
     add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld%s,mem-path=" JAIL_PATH(MEMORY_FD), memory,
         memory % HUGE_PAGE_BYTES == 0 ? ",align=2M" : "");

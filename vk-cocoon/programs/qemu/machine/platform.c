@@ -22,6 +22,7 @@
 #include "machine/layer.h"
 #include "machine/program.h"
 #include "machine/saved_file.h"
+#include "machine/test_machine.h"
 #include "meta/traits.h"
 #include "store/store.h"
 
@@ -32,6 +33,7 @@
 #define MACHINE "machine"
 #define CPU_MODEL "cpu_model"
 #define HIDES_VIRTUALIZATION "hides_virtualization"
+#define ONE_CORE "one_core_per_socket"
 #define HAS_BOOTED "has_booted" /* only in the file */
 #define IS_PINNED "is_pinned"   /* only in the record */
 /* The default, and the type of each guest whose record names none. */
@@ -41,9 +43,6 @@
 #define MACHINE_RULE FIRST_MACHINE " or a later version of it"
 #define MACHINES_WITHOUT_USO "^pc-q35-(7\\.2|8\\.[01])$"
 #define HOST_CPU_WITHOUT_VIRTUALIZATION "host,-vmx,-svm"
-#define PROBE_S 20
-#define FIRMWARE_BYTES 65536
-#define PROBE_STATUS 85 /* isa-debug-exit: 2 * 42 + 1 */
 #define EMULATION "tcg,tb-size=256"
 #define KEPT "; the snapshot is kept"
 
@@ -118,41 +117,6 @@ const char *platform_test_qemu(void) {
     return version;
 }
 
-/* /dev/kvm may exist and still run nothing, as under some nested hypervisors. Returns NULL, or QEMU's messages. */
-static const char *run_test_machine(void) {
-    static const uint8_t reset_vector[16] = {0xB0, 42, 0xE6, 0xF4, 0xF4}; /* mov al, 42; out 0xF4, al; hlt */
-    const char *const words[] = {QEMU_PROGRAM,
-                                 "-nodefaults",
-                                 "-no-user-config",
-                                 "-display",
-                                 "none",
-                                 "-machine",
-                                 boot_machine(),
-                                 "-accel",
-                                 "kvm",
-                                 "-cpu",
-                                 HOST_CPU_WITHOUT_VIRTUALIZATION,
-                                 "-bios",
-                                 JAIL_PATH(3),
-                                 "-device",
-                                 "isa-debug-exit,iobase=0xf4",
-                                 NULL};
-    int firmware cc_cleanup(cc_fd_close_p) = memfd_create("firmware", MFD_CLOEXEC);
-    if (pwrite(firmware, reset_vector, sizeof reset_vector, FIRMWARE_BYTES - sizeof reset_vector) < 0)
-        die("test KVM: %m");
-    int messages[2];
-    messages_open(messages);
-    pid_t pid = child_start(&(struct child){.words = words,
-                                            .files = {-1, -1, messages[1], firmware},
-                                            .file_count = 4,
-                                            .uses_kvm = true,
-                                            .ends_with_caller = true});
-    const char *failure = child_wait_at_most(pid, PROBE_S) == PROBE_STATUS ? NULL : messages_read(messages[0]);
-    close(messages[0]);
-    close(messages[1]);
-    return failure;
-}
-
 static const char *device_obstacle(void) {
     if (access("/dev/kvm", F_OK))
         return "/dev/kvm does not exist; enable virtualization in the firmware, or nested virtualization for this "
@@ -162,14 +126,15 @@ static const char *device_obstacle(void) {
     return NULL;
 }
 
-/* Success holds until the next boot. A failure may be temporary, and is not remembered. */
+/* /dev/kvm may exist and still run nothing, as under some nested hypervisors. Success holds until the next boot. A
+ * failure may be temporary, and is not remembered. */
 static const char *test_obstacle(void) {
     static char text[512];
     json_t *known cc_cleanup(cc_json_decref_p) = store_load("host", "kvm");
     json_t *now cc_cleanup(cc_json_decref_p) = json_pack("{s:s}", "boot_id", host_boot_id());
     if (json_equal(known, now))
         return NULL;
-    const char *failure = run_test_machine();
+    const char *failure = test_machine_run(boot_machine(), HOST_CPU_WITHOUT_VIRTUALIZATION, "");
     if (failure) {
         snprintf(text, sizeof text,
                  "a test machine did not run (%.300s); stop other hypervisors, or enable nested "
@@ -253,14 +218,37 @@ static size_t count_nics(const json_t *vm) {
 }
 
 /* A guest is pinned only if that changes its hardware, so that earlier releases can resume all others. */
-static struct hardware choose_hardware(const json_t *vm) {
+static struct hardware choose_hardware(bool uses_kvm, size_t nics) {
     struct hardware hardware = {.hides_virtualization = true};
     snprintf(hardware.machine, sizeof hardware.machine, "%s", boot_machine());
     snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", cpu_boot_model());
-    if (platform_uses_kvm(vm) && !*hardware.cpu_model && !(hardware.cpuid = cpuid_of_host()))
+    if (uses_kvm && !*hardware.cpu_model && !(hardware.cpuid = cpuid_of_host()))
         die("launch: QEMU did not describe this host's CPU; run `cocoon-qemu version` to test KVM");
-    hardware.is_pinned = hardware.cpuid || (count_nics(vm) > 0 && !matches(MACHINES_WITHOUT_USO, hardware.machine));
+    hardware.is_pinned = hardware.cpuid || (nics > 0 && !matches(MACHINES_WITHOUT_USO, hardware.machine));
+    /* The guest may move to any host with this vendor and model, so its own host's features do not decide. */
+    hardware.has_one_core_per_socket = uses_kvm && *hardware.cpu_model && !cpu_is_intel();
     return hardware;
+}
+
+const char *hardware_topology(const struct hardware *hardware) {
+    return hardware->has_one_core_per_socket ? CPUID_ONE_CORE : cpuid_topology(hardware->cpuid);
+}
+
+/* As for KVM itself, only success is remembered, until the host boots again. */
+const char *platform_cpu_obstacle(void) {
+    static char text[512];
+    struct hardware hardware cc_cleanup(hardware_done) = choose_hardware(true, 0);
+    char *cpu cc_cleanup(cc_free_p) = platform_cpu(true, &hardware);
+    json_t *known cc_cleanup(cc_json_decref_p) = store_load("host", "cpu");
+    json_t *now cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s,s:s,s:s}", "boot_id", host_boot_id(), MACHINE, hardware.machine, "cpu", cpu);
+    if (json_equal(known, now))
+        return NULL;
+    const char *failure = test_machine_run(hardware.machine, cpu, hardware_topology(&hardware));
+    if (!failure && access(root_dir(), F_OK) == 0)
+        store_save("host", "cpu", now);
+    snprintf(text, sizeof text, "a test machine with the guests' CPU did not run (%.300s)", cc_text_or(failure, ""));
+    return failure ? text : NULL;
 }
 
 static bool has_cpuid(const json_t *saved, bool uses_kvm) {
@@ -269,10 +257,11 @@ static bool has_cpuid(const json_t *saved, bool uses_kvm) {
 
 struct hardware platform_hardware(const json_t *vm, const char *files) {
     if (!files)
-        return choose_hardware(vm);
+        return choose_hardware(platform_uses_kvm(vm), count_nics(vm));
     json_t *saved cc_cleanup(cc_json_decref_p) = read_description(files);
     struct hardware hardware = {.hides_virtualization = cc_json_bool(saved, HIDES_VIRTUALIZATION),
                                 .is_pinned = is_pinned(saved),
+                                .has_one_core_per_socket = cc_json_bool(saved, ONE_CORE),
                                 .has_booted = cc_json_bool(saved, HAS_BOOTED)};
     snprintf(hardware.machine, sizeof hardware.machine, "%s", saved_machine(saved));
     snprintf(hardware.cpu_model, sizeof hardware.cpu_model, "%s", saved_model(saved));
@@ -294,6 +283,10 @@ void platform_record(json_t *vm, const struct hardware *hardware) {
         cc_json_set_text_nonempty(process, CPU_MODEL, hardware->cpu_model);
     cc_json_set_bool(process, HIDES_VIRTUALIZATION, hardware->hides_virtualization || hardware->is_pinned);
     cc_json_set_bool(process, IS_PINNED, hardware->is_pinned);
+    if (hardware->has_one_core_per_socket)
+        cc_json_set_bool(process, ONE_CORE, true);
+    else
+        json_object_del(process, ONE_CORE);
     if (hardware->cpuid)
         json_object_set(process, PLATFORM_CPUID, hardware->cpuid);
 }
@@ -333,6 +326,8 @@ void platform_save(const json_t *vm, const char *files, bool has_booted) {
     cc_json_set_bool(machine, HAS_BOOTED, has_booted);
     cc_json_set_text(machine, pinned ? PLATFORM_PINNED_MACHINE : MACHINE,
                      cc_text_or(cc_json_text(process, MACHINE), FIRST_MACHINE));
+    if (cc_json_bool(process, ONE_CORE))
+        cc_json_set_bool(machine, ONE_CORE, true);
     if (pinned)
         cc_json_set_text(machine, MACHINE, CC_TRAIT_HARDWARE);
     if (json_object_get(process, PLATFORM_CPUID)) {

@@ -22,12 +22,15 @@ struct hardware {
     /* A pinned guest has a CPUID description, or a NIC without USO. Releases up to 0.6.0 would give it the host's CPU
      * and USO instead, so its snapshots need CC_TRAIT_HARDWARE. */
     bool is_pinned;
-    bool has_booted; /* the guest had booted before its snapshot, so it never loads its kernel again */
-    json_t *cpuid;   /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
+    bool has_one_core_per_socket; /* of a guest with a named model; a description decides that by itself */
+    bool has_booted;              /* the guest had booted before its snapshot, so it never loads its kernel again */
+    json_t *cpuid;                /* owned (machine/cpuid.h); NULL unless it is pinned and has the host's CPU */
 };
 void hardware_done(struct hardware *hardware);
 /* Returns the constant string that follows the other properties of virtio-net-pci. */
 const char *hardware_nic_options(const struct hardware *hardware);
+/* Returns the constant string that follows the number of vCPUs in the value of -smp. */
+const char *hardware_topology(const struct hardware *hardware);
 
 /* Dies with the cause unless QEMU runs in its jail and has the machine type for new guests. Returns QEMU's version, in
  * static storage. */
@@ -38,6 +41,8 @@ json_t *platform_machines(void);
 const char *platform_hypervisor(void);
 /* Why that is not KVM, as "cause; remedy" in static storage; NULL if it is. */
 const char *platform_kvm_obstacle(void);
+/* On a host with KVM: why QEMU refuses the CPU that new guests get, in static storage; NULL if it starts it. */
+const char *platform_cpu_obstacle(void);
 /* record: of a VM or a snapshot. */
 bool platform_uses_kvm(const json_t *record);
 /* Whether the running guest may have VMX or SVM, as one that release 0.4.0 or earlier booted with KVM. */

@@ -6,6 +6,8 @@
 #include "meta/epoch.h"
 
 #define CC_ANNOTATION_POSITION "cocoonstack.snapshot.position" /* of a manifest */
+/* Of a manifest: the id of the VM that was saved. A resume gives a guest another id, and a cold boot does not. */
+#define CC_ANNOTATION_SAVED_FROM "cocoonstack.snapshot.saved-from"
 #define CC_POSITION_UID_BYTES 64
 
 /* In their order within one epoch. */

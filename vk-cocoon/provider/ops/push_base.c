@@ -206,7 +206,7 @@ static struct cc_page_table *open_baseline(struct vk_op *op) {
 }
 
 /* A fork of a local capture has no base of its own before its first push. That of its source serves, if the namespace
- * owns it: sharing with another does not extend to a base. */
+ * owns it: sharing with another does not extend to a base, and an earlier namespace of this name is another. */
 static struct cc_page_table *open_source(struct vk_op *op) {
     const char *source = cc_capture_ref_parse(cc_pod_annotation(op->pod, CC_KEY_FROM_CAPTURE), &op->arena).vm_name;
     struct cc_snapshot_owner user = user_of(op), owner;
@@ -220,7 +220,9 @@ static struct cc_page_table *open_source(struct vk_op *op) {
     if (base.found.kind != CC_BASE_TAG_BASE)
         return NULL;
     cc_snapshot_owner_parse(&base.found.manifest->annotations, &owner);
-    return cc_text_equal(owner.namespace, user.namespace) && cc_text_equal(owner.cluster, user.cluster)
+    user.set = owner.set;
+    return cc_text_equal(owner.namespace, user.namespace) && cc_text_equal(owner.cluster, user.cluster) &&
+                   !cc_snapshot_is_of_namesake(&owner, &user)
                ? open_for(op, &base, op->spec.vm_name)
                : NULL;
 }
@@ -257,7 +259,8 @@ static int push(struct vk_op *op, const struct vk_push_target *target, struct cc
     struct vk_base own cc_cleanup(vk_base_done) = {0};
 
     vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
-    bool writes_base = is_own(op, &own);
+    /* Once the pod is gone, the base may be the only state of its successor. */
+    bool writes_base = is_own(op, &own) && !op->entry->has_left;
     json_t *record = writes_base ? vk_base_write_begin(op->provider, op->pod, &own) : NULL;
     int rc = vk_snapshots_push_pages(snapshots_of(op), target, cc_take(op->base), writes_base ? &own : NULL, err);
 
@@ -315,6 +318,6 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_s
 }
 
 void vk_push_base_drop(struct vk_op *op) {
-    if (vk_push_is_incremental(op))
+    if (vk_push_is_incremental(op) && !op->entry->has_left)
         drop(op, CC_TAG_BASE, false);
 }

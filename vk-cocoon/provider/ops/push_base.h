@@ -18,7 +18,8 @@ CC_YIELDS CC_MUST_USE int vk_push_incremental(struct vk_op *op, const struct vk_
  * annotations must name the snapshot's owner. */
 CC_YIELDS CC_MUST_USE int vk_push_base_renew(struct vk_op *op, const char *snapshot,
                                              const struct cc_strmap *annotations, struct cc_err *err);
-/* For a guest that ends with its pod. Best effort: the deletion of the set drops what is left. */
+/* For a guest that ends with its pod, unless the pod is gone and may have a successor. Best effort: the deletion of the
+ * set drops what is left. */
 CC_YIELDS void vk_push_base_drop(struct vk_op *op);
 
 #endif

@@ -4,6 +4,7 @@
 #include "kube/patch.h"
 #include "meta/claim.h"
 #include "meta/guest_size.h"
+#include "meta/position.h"
 #include "provider/state/transition.h"
 
 #define AGENT_ABSENT "absent"
@@ -58,6 +59,8 @@ void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annot
         size = cc_guest_size_make(entry->vm->memory_bytes, entry->vm->cpus);
     if (size.is_counted)
         cc_strmap_set(annotations, arena, CC_ANNOTATION_GUEST_SIZE, cc_guest_size_encode(size, arena));
+    if (entry->vm)
+        cc_strmap_set(annotations, arena, CC_ANNOTATION_SAVED_FROM, entry->vm->id);
     if (vk_guest_lacks_agent(entry))
         cc_strmap_set(annotations, arena, VK_ANNOTATION_NO_AGENT, "true");
 }

@@ -21,7 +21,7 @@ void vk_guest_set_confirmed(struct vk_entry *entry, bool is_confirmed);
 
 /* Adds the facts, and a loss that is not written yet, to a patch of the pod's annotations. */
 void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch);
-/* Adds them, and the size of a counted guest, to the annotations of a snapshot's manifest. */
+/* Adds them, the VM's id and the size of a counted guest to the annotations of a snapshot's manifest. */
 void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annotations, struct cc_arena *arena);
 
 #endif

@@ -1,17 +1,20 @@
-/* Invariant (j), of a failover to a guest's base or to a user's CocoonSnapshot:
+/* Invariant (j), of a failover to a guest's base or to a user's CocoonSnapshot. It is judged by the memory that each VM
+ * has had and by what the registry holds, and never by the set's status:
  *
- * - a guest that is lost with its host does not boot fresh while :base is the whole snapshot that its VM resumed from;
- * - nor does it come up with less than a ready CocoonSnapshot of that VM has;
- * - a failover copies only memory that the lost VM had, and none from before a cold boot that was reported. */
+ * - a guest that is lost with its host comes up with the newest complete state of its VM, or else with the snapshot
+ *   that the VM started from, whichever save has written it;
+ * - a failover copies only memory that the lost VM has had. */
 #ifndef SIM_BASE_FAILOVERS_H
 #define SIM_BASE_FAILOVERS_H
 
 #include "sim.h"
 
+/* Notes the memory of each VM. Call it after every change of an object or a tag. */
+void sim_base_observe(struct sim_world *world);
 /* Returns the memory that the guest must resume with if its pod is removed now because its host is lost; 0 = none. */
 uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
 /* Records that the guest must resume with that memory. If the pod goes because its Node was deleted, deleted_node names
- * it, and the promise holds only while that Node is absent. It is NULL if the pod goes for a taint. */
+ * it, and a fresh boot is excused once that Node is back. It is NULL if the pod goes for a taint. */
 void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod,
                       const char *deleted_node);
 /* Notes the memory that a VM has started with, which is 0 after a boot. Call it before sim_named_note_birth. */

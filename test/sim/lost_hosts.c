@@ -176,8 +176,8 @@ static void check_node(struct sim_world *world, const char *name) {
 
 static void check_pod(struct sim_world *world, const char *name) {
     struct sim_vm *vm = sim_ledger_of_pod(world, name);
+    uint64_t owed = sim_base_owed(world, vm, sim_pod(world, name));
 
-    sim_base_promise(world, vm, sim_base_owed(world, vm, sim_pod(world, name)), sim_pod(world, name), NULL);
     /* A macOS guest, which the ledger does not follow, is still there when its host returns. */
     if (!vm)
         sim_note_forced(world, name, cc_json_text(cc_json_member(sim_pod(world, name), "spec"), "nodeName"));
@@ -191,6 +191,7 @@ static void check_pod(struct sim_world *world, const char *name) {
         else if (guest && vk_vm_is_running(guest->record))
             sim_violation(world, "j", "pod %s is deleted by force, and its guest runs", name);
     }
+    sim_base_promise(world, vm, owed, sim_pod(world, name), NULL);
 }
 
 void sim_lost_hosts_note_late_delete(struct sim_world *world, const char *path, const json_t *options) {

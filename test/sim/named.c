@@ -100,6 +100,7 @@ void sim_named_check(struct sim_world *world) {
     if (changes == world->named_seen)
         return;
     world->named_seen = changes;
+    sim_base_observe(world);
     json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
 
     for (size_t i = 0; i < json_array_size(snapshots); i++) {

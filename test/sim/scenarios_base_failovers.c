@@ -1,4 +1,4 @@
-/* Guests that have been hibernated before, and are then lost with their hosts. */
+/* Guests that are lost with their hosts, and have a base or a CocoonSnapshot. */
 #include "api/cocoonset.h"
 #include "base/alloc.h"
 #include "base/json.h"
@@ -41,6 +41,18 @@ static const char *name_of(struct sim_world *world, const char *pod) {
 
 static uint64_t base_of(struct sim_world *world, const char *pod) {
     return sim_ledger_value_at(world, name_of(world, pod), CC_TAG_BASE);
+}
+
+static uint64_t in_snapshot(struct sim_world *world, const char *snapshot) {
+    const char *tag = cc_json_text(cc_json_member(sim_snapshot(world, snapshot), "status"), "tag");
+
+    return sim_ledger_value_at(world, name_of(world, "a-0"), cc_text_or(tag, ""));
+}
+
+CC_YIELDS static uint64_t capture(struct sim_world *world, const char *snapshot) {
+    sim_user_snapshot(world, snapshot, "CocoonSet", "a", 0);
+    story_settle(world);
+    return in_snapshot(world, snapshot);
 }
 
 static size_t lose_host_of(struct sim_world *world, const char *pod) {
@@ -109,7 +121,6 @@ void story_base_failover(struct sim_world *world) {
 
 /* The host is lost after the pre-copy has replaced the base, and before the guest is stopped. */
 CC_YIELDS static void lose_after_pre_copy(struct sim_world *world, bool drains) {
-    begin(world);
     struct fake_host *home = story_host_of(world, "a-0");
     size_t hibernates = fake_host_calls(home, "vm hibernate");
     uint64_t recorded = base_of(world, "a-0");
@@ -125,15 +136,18 @@ CC_YIELDS static void lose_after_pre_copy(struct sim_world *world, bool drains) 
 
     expect(world, memory > recorded, "the pre-copy has replaced the base");
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
-    story_delete_set(world);
 }
 
 void story_base_of_pre_copy(struct sim_world *world) {
+    begin(world);
     lose_after_pre_copy(world, false);
+    story_delete_set(world);
 }
 
 void story_base_of_drain(struct sim_world *world) {
+    begin(world);
     lose_after_pre_copy(world, true);
+    story_delete_set(world);
 }
 
 /* The move is cancelled once the base has been replaced. */
@@ -167,12 +181,11 @@ void story_base_of_outdated_pre_copy(struct sim_world *world) {
     expect(world, memory > pre_copy, "the reboot has replaced the base");
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
     hibernate_and_resume(world);
-    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
-    story_settle(world);
+    memory = capture(world, "s");
     leave_pre_copy(world);
     sim_user_restore(world, "a", "s");
     story_settle(world);
-    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
     sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
 }
@@ -221,36 +234,47 @@ CC_YIELDS static void reboot(struct sim_world *world) {
     story_settle(world);
 }
 
-/* After a cold boot, a failover uses the base only if the guest has been hibernated since. */
+/* A cold boot keeps the guest's files, so its earlier states still count. */
 void story_base_after_reboot(struct sim_world *world) {
     begin(world);
-    reboot(world);
-    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
-    reboot(world);
-    hibernate_and_resume(world);
     uint64_t memory = base_of(world, "a-0");
 
+    reboot(world);
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    reboot(world);
+    hibernate_and_resume(world);
+    memory = base_of(world, "a-0");
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
     story_delete_set(world);
 }
 
-/* The guest must not resume from a base with the state that a rollback has replaced, nor from that of a capture whose
- * CocoonSnapshot was deleted. */
+CC_YIELDS static int refuse_copy_as_base(void *world, enum cc_registry_op op, const char *repository,
+                                         const char *reference, struct cc_err *err) {
+    if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_equal(reference, CC_TAG_BASE))
+        return 0;
+    char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(world, repository);
+
+    return cc_text_contains(manifest, CC_ANNOTATION_COPIED_FROM) ? cc_err_set(err, CC_UNAVAILABLE, "503") : 0;
+}
+
+/* A guest fails over to the state of its rollback. If that could not become its base, the base still has the state
+ * that the rollback has replaced, and the guest must not resume that. */
 void story_base_of_other_state(struct sim_world *world) {
     begin(world);
-    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
-    story_settle(world);
+    uint64_t memory = capture(world, "s");
+
     sim_user_restore(world, "a", "s");
     story_settle(world);
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    capture(world, "t");
+    capture(world, "u");
+    cc_memory_registry_set_hook(world->store, refuse_copy_as_base, world);
+    sim_user_restore(world, "a", "t");
+    story_settle(world);
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
     expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
     expect(world, cc_text_equal(sim_condition(sim_set(world, "a"), "Restored", "reason"), CC_RESTORE_REASON_STATE_LOST),
            "the rollback no longer shows as restored");
-    hibernate_and_resume(world);
-    sim_user_snapshot(world, "t", "CocoonSet", "a", 0);
-    story_settle(world);
-    sim_user_delete_snapshot(world, "t");
-    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
-    sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
 }
 
@@ -358,16 +382,6 @@ void story_base_of_fork(struct sim_world *world) {
     story_settle(world);
 }
 
-static const char *tag_of(struct sim_world *world, const char *snapshot) {
-    return cc_text_or(cc_json_text(cc_json_member(sim_snapshot(world, snapshot), "status"), "tag"), "");
-}
-
-CC_YIELDS static uint64_t capture(struct sim_world *world, const char *snapshot) {
-    sim_user_snapshot(world, snapshot, "CocoonSet", "a", 0);
-    story_settle(world);
-    return sim_ledger_value_at(world, name_of(world, "a-0"), tag_of(world, snapshot));
-}
-
 static void expect_capture(struct sim_world *world, size_t host, const char *snapshot, uint64_t memory) {
     char *source cc_cleanup(cc_free_p) = cc_xasprintf("CocoonSnapshot %s of ", snapshot);
 
@@ -423,12 +437,13 @@ void story_capture_or_checkpoint(struct sim_world *world) {
     uint64_t memory = capture(world, "t");
 
     expect_capture(world, fail_over(world, lose_host_of(world, "a-0")), "t", memory);
-    /* The newest snapshot is deleted, so the failover uses the one before it. */
+    /* The newest snapshot is deleted and the base is gone, so the failover uses the one before it. */
     memory = capture(world, "u");
     capture(world, "v");
     size_t host = lose_host_of(world, "a-0");
 
     sim_user_delete_snapshot(world, "v");
+    cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE);
     expect_capture(world, fail_over(world, host), "u", memory);
     story_delete_set(world);
 }
@@ -441,12 +456,45 @@ void story_capture_given_up(struct sim_world *world) {
 
     sim_user_delete_pod(world, "a-0");
     expect_fresh(world, "a-0", fail_over(world, host));
-    capture(world, "t");
-    reboot(world);
-    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
-    reboot(world);
-    uint64_t memory = capture(world, "u");
+    uint64_t memory = capture(world, "t");
 
+    reboot(world);
+    expect_capture(world, fail_over(world, lose_host_of(world, "a-0")), "t", memory);
+    reboot(world);
+    memory = capture(world, "u");
     expect_capture(world, fail_over(world, lose_host_of(world, "a-0")), "u", memory);
     story_delete_set(world);
 }
+
+/* The guest has never been hibernated. */
+CC_YIELDS static void first_drain(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    lose_after_pre_copy(world, true);
+    story_delete_set(world);
+}
+
+/* The CocoonSnapshot and the later pre-copy have the same position. */
+CC_YIELDS static void pre_copy_after_capture(struct sim_world *world) {
+    begin(world);
+    capture(world, "s");
+    lose_after_pre_copy(world, true);
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+/* A fork to another host uploads such a capture, and its client then deletes the CocoonSnapshot. */
+CC_YIELDS static void deleted_capture(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = capture(world, "s");
+
+    sim_user_delete_snapshot(world, "s");
+    story_settle(world);
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
+SIM_SCENARIOS = {
+    {"v3-base-of-first-drain", "a guest that was never hibernated is lost in a drain", 2, first_drain},
+    {"v3-base-after-capture", "a lost guest has a pre-copy and an older CocoonSnapshot", 2, pre_copy_after_capture},
+    {"v3-base-of-deleted-capture", "a capture has replaced the base, and was deleted", 2, deleted_capture},
+};

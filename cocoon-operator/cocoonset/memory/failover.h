@@ -1,7 +1,6 @@
-/* A guest whose pod went with its Node, or whose VM vanished, resumes from its newest checkpoint. One whose host is
- * lost resumes from its base or a user's CocoonSnapshot instead if that is newer (recorded_base.h, user_captures.h).
- * Silence alone never starts this: the pod must be gone from the API server, or its host be marked as lost
- * (lost_pods.h). */
+/* Decides which guests fail over. One whose host is lost resumes from its newest saved state (failover_resume.h), and
+ * one whose VM vanished from its newest checkpoint. Silence alone never starts this: the pod must be gone from the API
+ * server, or its host be marked as lost (lost_pods.h). */
 #ifndef OP_COCOONSET_MEMORY_FAILOVER_H
 #define OP_COCOONSET_MEMORY_FAILOVER_H
 

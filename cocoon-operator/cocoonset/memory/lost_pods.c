@@ -4,10 +4,10 @@
 #include "base/text.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
-#include "cocoonset/memory/user_captures.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "guest/reclaim.h"
+#include "guest/saved_states.h"
 #include "kube/work_queue.h"
 #include "meta/host_loss.h"
 #include "meta/vm_spec.h"
@@ -83,11 +83,9 @@ static struct cc_guest_status *guest_in(struct op_pass *pass, const struct cc_po
     return guest && op_guest_is_in(guest, pod) ? guest : NULL;
 }
 
-/* Records that neither the base nor a user's CocoonSnapshot may bring the guest back. If the guest has neither, nothing
- * is written. */
+/* Records that neither the base nor a user's CocoonSnapshot may bring the guest back. */
 CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_status *guest, struct cc_err *err) {
-    if (guest->hibernated || cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP) ||
-        (!op_guest_has_snapshot(guest) && pass->snapshots.count == 0))
+    if (guest->hibernated || cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP) || !op_pass_registry(pass))
         return 0;
     guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
     return op_losses_store(pass, err);

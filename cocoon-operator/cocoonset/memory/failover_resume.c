@@ -1,0 +1,168 @@
+#include "cocoonset/memory/failover_resume.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "cocoonset/memory/deferred_read.h"
+#include "cocoonset/memory/failover_states.h"
+#include "cocoonset/memory/losses.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/seed.h"
+#include "cocoonset/memory/undo.h"
+#include "meta/keys.h"
+#include "meta/state_loss.h"
+#include "obs/log.h"
+#include "oci/kept_tags.h"
+#include "oci/reference.h"
+
+#define KEPT_TAG_DIGITS 10 /* as in cc_is_kept_tag */
+
+struct attempt {
+    struct op_seed seed;
+    const struct op_saved_state *state;
+    struct op_stored stored;
+};
+
+static void attempt_done(struct attempt *attempt) {
+    op_stored_done(&attempt->stored);
+}
+
+static const char *name_of(struct op_pass *pass, const struct op_saved_state *state) {
+    if (state->kind == OP_STATE_BASE)
+        return "its snapshot";
+    return cc_arena_printf(&pass->arena, "%s %s", state->kind == OP_STATE_CHECKPOINT ? "checkpoint" : "CocoonSnapshot",
+                           state->snapshot->base.meta.name);
+}
+
+/* :hibernate may still hold the snapshot from which the VM resumed. If that is a copy, it has no position to show that
+ * it is older, so the offer supersedes it by digest. */
+static struct op_offer offer_of(struct op_pass *pass, const struct cc_guest_status *guest,
+                                const struct attempt *attempt) {
+    const struct op_saved_state *state = attempt->state;
+    struct cc_memory_id origin = cc_memory_id_parse(guest->snapshot);
+    struct op_offer offer = {OP_OFFER_CHECKPOINT, .supersedes = "",
+                             .position = cc_position_of_manifest(&attempt->stored.manifest->annotations),
+                             .is_of_lost_vm = state->age >= OP_STATE_ORIGIN};
+
+    if (state->kind == OP_STATE_CHECKPOINT) {
+        offer.mark = op_seed_mark(pass, state->snapshot, CC_KIND_CHECKPOINT);
+        offer.supersedes = cc_strmap_text(&state->snapshot->base.meta.annotations, CC_KEY_SUPERSEDES);
+        return offer;
+    }
+    offer.mark = state->kind == OP_STATE_BASE ? cc_arena_printf(&pass->arena, "%s/" OP_MARK_RECORDED_BASE, guest->vm_id)
+                                              : cc_arena_printf(&pass->arena, "%s/%s/" OP_MARK_USER_CAPTURE,
+                                                                guest->vm_id, state->snapshot->base.meta.uid);
+    if (state->age == OP_STATE_OF_LOST_VM && cc_epoch_compare(origin.epoch, offer.position.epoch) <= 0)
+        offer.supersedes = cc_arena_strdup(&pass->arena, origin.digest);
+    return offer;
+}
+
+/* The blobs are read back first, because no node repairs them, and a damaged snapshot in :hibernate would keep the
+ * guest from resuming any other state. */
+CC_YIELDS static int write_tag(struct op_pass *pass, struct attempt *attempt, const struct op_offer *offer,
+                               struct cc_err *err) {
+    const struct op_seed *seed = &attempt->seed;
+    int rc = op_pass_read_back(pass, seed->member ? seed->member->vm_name : seed->vm_name, NULL, &attempt->stored, err);
+
+    if (rc != 0)
+        return rc;
+    return seed->member ? op_seed_write(pass, attempt->state->snapshot, seed, offer, err)
+                        : op_seed_write_own(pass, &attempt->stored, seed, offer, err);
+}
+
+/* The next upload would replace the base. A registry refuses the tag if a blob is missing. */
+CC_YIELDS static int keep_base(struct op_pass *pass, struct attempt *attempt, const char **ret_note,
+                               struct cc_err *err) {
+    const char *vm_name = attempt->seed.vm_name;
+    const char *tag =
+        cc_arena_printf(&pass->arena, "discarded-%.*s", KEPT_TAG_DIGITS, attempt->state->digest + strlen("sha256:"));
+    int rc = op_stored_copy(op_pass_registry(pass), vm_name, &attempt->stored, vm_name, tag,
+                            (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+
+    if (rc == 0)
+        *ret_note = cc_arena_printf(&pass->arena, ", and is kept as %s:%s", vm_name, tag);
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+}
+
+/* A backup of the registry may have the blob. Newer checkpoints would replace a damaged one, and a user's
+ * CocoonSnapshot stays anyway. *err has the damage. */
+CC_YIELDS static int keep_damaged(struct op_pass *pass, struct attempt *attempt, struct cc_err *err) {
+    const struct op_saved_state *state = attempt->state;
+    const char *damage = cc_arena_strdup(&pass->arena, err->msg), *note = "";
+    int rc = state->kind == OP_STATE_BASE         ? keep_base(pass, attempt, &note, err)
+             : state->kind == OP_STATE_CHECKPOINT ? op_undo_keep_checkpoint(pass, state->snapshot, err)
+                                                  : 0;
+
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STATE_DAMAGED,
+                      "the failover of pod %s skips %s, which is damaged%s: %s", attempt->seed.pod_name,
+                      name_of(pass, state), note, damage);
+    return rc;
+}
+
+/* If the operator crashes before this, the loss is still reported when the new pod is seen, as for any older tag. */
+CC_YIELDS static int report(struct op_pass *pass, const struct attempt *attempt, struct cc_epoch epoch,
+                            struct cc_err *err) {
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, attempt->seed.pod_name);
+    const struct op_saved_state *state = attempt->state;
+    const char *note = op_guest_mark_failed_over(guest, pass->set, epoch, &pass->arena);
+
+    op_loss_record_failover(pass, guest, attempt->seed.vm_name,
+                            state->kind == OP_STATE_CHECKPOINT ? CC_LOSS_CHECKPOINT : CC_LOSS_OLDER_SNAPSHOT,
+                            name_of(pass, state), state->saved);
+    if (*note) {
+        struct cc_loss_status *loss = &pass->new_losses[pass->new_loss_count - 1];
+        loss->message = cc_arena_printf(&pass->arena, "%s%s", loss->message, note);
+    }
+    return op_losses_store(pass, err);
+}
+
+/* *ret_is_skipped: the registry has lost or damaged that state. */
+CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, bool *ret_is_skipped,
+                               struct cc_err *err) {
+    const struct op_seed *seed = &attempt->seed;
+    int rc = op_saved_state_read_manifest(pass, seed->vm_name, attempt->state, &attempt->stored, err);
+
+    *ret_is_skipped = rc == 0 && !attempt->stored.manifest;
+    if (*ret_is_skipped)
+        cc_log_warn("the registry has lost a saved state", CC_KV("vm", seed->vm_name),
+                    CC_KV("tag", attempt->state->tag));
+    if (rc != 0 || *ret_is_skipped)
+        return rc;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, seed->pod_name);
+    const struct op_offer offer = offer_of(pass, guest, attempt);
+    bool is_reported = guest->hibernated;
+    struct op_choice choice;
+
+    rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = offer}, &choice, err);
+    if (rc != 0 || (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || is_reported)))
+        return rc;
+    rc = choice.source == OP_SOURCE_OFFER ? write_tag(pass, attempt, &offer, err)
+                                          : op_seed_renew_base(pass, seed->vm_name, choice.stored->id.digest, err);
+    *ret_is_skipped = cc_snapshot_is_unusable(rc, err);
+    if (*ret_is_skipped)
+        return keep_damaged(pass, attempt, err);
+    return rc != 0 ? rc : report(pass, attempt, offer.position.epoch, err);
+}
+
+int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    struct op_saved_states states = {0};
+    bool is_skipped = false;
+    int rc = op_saved_states_read(pass, op_guests_find(&pass->guests, pod_name), &states, err);
+
+    for (size_t i = 0; i < states.count && rc == 0 && (i == 0 || is_skipped); i++) {
+        struct attempt attempt cc_cleanup(attempt_done) = {{states.items[i].member, pod_name, vm_name},
+                                                           .state = &states.items[i]};
+        rc = try_state(pass, &attempt, &is_skipped, err);
+    }
+    if (rc != 0 || !is_skipped)
+        return rc;
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+
+    if (!op_guest_may_resume_any_state(guest))
+        return 0;
+    /* The new pod may have to wait, and each reconcile would download the damaged states again. */
+    guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
+    return op_losses_store(pass, err);
+}

@@ -231,7 +231,7 @@ SUITES = [
     integration("hosts", SLOW, 120, HOSTS),
     integration("image-commands", SLOW, 60, f"{PLUGIN}images/", prepare=VMS),
     *(integration(f"kubelet-{name}", SLOW, 90, KUBELET, "$*", prepare=(*CLUSTER, CLIENTS)) for name in ("clients", "scrape", "serving", "stop")),
-    integration("lost-hosts", SLOW, 120, f"{HOSTS} {OP}cocoonset/memory/failover {OP}cocoonset/memory/recorded_base {OP}cocoonset/memory/user_captures"),
+    integration("lost-hosts", SLOW, 120, f"{HOSTS} {OP}cocoonset/memory/failover {OP}guest/saved_states"),
     integration("lost-vms", SLOW, 90, f"{OP}snapshot/lost {VK}provider/host/set_aside"),
     integration("month", SLOW, 300, f"{OP}cocoonset/ {POOLS}"),
     integration("pre-copy", SLOW, 90, f"{VK}snapshots/ {VK}provider/ops/"),

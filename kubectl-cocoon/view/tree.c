@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "meta/credentials.h"
 #include "meta/keys.h"
+#include "meta/last_copy.h"
 #include "meta/pod_reason.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
@@ -331,6 +332,14 @@ static void add_set(struct builder *builder, const struct cc_cocoonset *set) {
     line->times = remarks_of(set, builder->view->now, builder->arena);
 }
 
+static const char *copy_remark(const struct cc_pod *pod, struct cc_wall now, struct cc_arena *arena) {
+    struct cc_wall time = cc_pod_last_copy(pod);
+    const char *age = cc_wall_is_set(time) ? cc_arena_printf(arena, "copied %s ago", kc_age(time, now, arena)) : "";
+    const char *cause = cc_pod_copy_overdue(pod);
+
+    return *cause ? cc_arena_printf(arena, "%s; its copy is overdue: %s", *age ? age : "never copied", cause) : age;
+}
+
 static void add_pod(struct builder *builder, const struct cc_pod *pod) {
     struct kc_line *line = add_line(builder);
     const struct cc_object_meta *meta = &pod->base.meta;
@@ -346,6 +355,7 @@ static void add_pod(struct builder *builder, const struct cc_pod *pod) {
     line->node = pod->node_name;
     line->age = kc_age(meta->creation, builder->view->now, builder->arena);
     line->waits_for = pod_waits_for(builder->view, pod, builder->arena);
+    line->times = copy_remark(pod, builder->view->now, builder->arena);
 }
 
 /* The pod of that name when it belongs to the set; it counts as shown then. */
@@ -593,6 +603,14 @@ static json_t *set_json(const struct kc_line *line) {
     return json;
 }
 
+static void add_copy_json(json_t *json, const struct cc_pod *pod) {
+    char text[CC_RFC3339_BYTES];
+    struct cc_wall time = cc_pod_last_copy(pod);
+
+    cc_json_set_text_nonempty(json, "lastCopyTime", cc_wall_is_set(time) ? cc_rfc3339_seconds(time, text) : "");
+    cc_json_set_text_nonempty(json, "copyOverdue", cc_pod_copy_overdue(pod));
+}
+
 static json_t *pod_json(const struct kc_line *line) {
     json_t *json = json_object();
 
@@ -605,6 +623,8 @@ static json_t *pod_json(const struct kc_line *line) {
     cc_json_set_text_nonempty(json, "ip", line->address);
     cc_json_set_text_nonempty(json, "node", line->node);
     cc_json_set_text_nonempty(json, "waitsFor", line->waits_for);
+    if (line->object)
+        add_copy_json(json, cc_pod_of(line->object));
     return json;
 }
 

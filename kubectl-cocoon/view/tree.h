@@ -24,7 +24,7 @@ struct kc_line {
     const char *name, *role; /* role: "set", "main", "sub-agent", "toolbox" */
     const char *state, *ready, *vm, *vm_id, *address, *node, *age;
     const char *waits_for;
-    const char *times; /* of a set: "idle for 12m, expires in 3h, claim c". Not in JSON, which a watch compares */
+    const char *times; /* "idle for 12m, claim c", or a pod's "copied 5m ago". Not in JSON, which a watch compares */
     bool is_last;      /* pod of its set */
     const struct cc_object *object; /* NULL: a pod that is not there */
 };

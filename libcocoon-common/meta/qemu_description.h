@@ -1,6 +1,9 @@
-/* The fields of the JSON document that `cocoon-qemu host describe` prints, and vk-cocoon reads. */
+/* What vk-cocoon knows about cocoon-qemu: a signal, and the fields of the document that `host describe` prints. */
 #ifndef CC_META_QEMU_DESCRIPTION_H
 #define CC_META_QEMU_DESCRIPTION_H
+
+/* Asks `snapshot save` to fail unless it has stopped its guest already. Programs that do not know it ignore it. */
+#define CC_QEMU_CANCEL_SIGNAL SIGWINCH
 
 /* Strings. */
 #define CC_QEMU_VERSION "version"

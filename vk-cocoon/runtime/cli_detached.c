@@ -1,13 +1,16 @@
 /* Calls that pause or replace a guest's hypervisor. Killed halfway they leave the guest paused or gone, so they run to
- * their end whatever happens to the caller or to this process. */
+ * their end whatever happens to the caller or to this process. Only a save that has not yet stopped its guest may end
+ * early, when its caller has left. */
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "meta/qemu_description.h"
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
 #include "runtime/save_lock.h"
@@ -127,6 +130,8 @@ int vk_cli_run_detached(const struct vk_cli_claim *claim, const struct cc_proces
         rc = cc_process_wait(process, ret, err);
     if (rc == 0)
         read_output(fd, output);
+    else if (process)
+        cc_process_kill(process, CC_QEMU_CANCEL_SIGNAL);
     cc_process_detach(process);
     return rc;
 }

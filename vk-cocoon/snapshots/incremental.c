@@ -31,6 +31,7 @@ static void warn(const struct vk_base *base, const char *what, const struct cc_e
 
 static void note_failed_write(struct vk_base *base, const char *what, const struct cc_err *err) {
     base->may_arrive_late = err->code == CC_CANCELED || cc_write_may_arrive_late(err);
+    base->failure = *err;
     warn(base, what, err);
 }
 
@@ -98,11 +99,9 @@ struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct 
     return open_base(snapshots, base, target, vm_name, check, has_skipped);
 }
 
-struct cc_page_table *vk_base_open_for_checkpoint(struct vk_snapshots *snapshots, const struct vk_base *base,
-                                                  const char *target, const char *vm_name) {
-    return snapshots->checkpoints_read_daily
-               ? open_base(snapshots, base, target, vm_name, CC_BASE_CHECK_DEFERRED, &(bool){false})
-               : vk_base_open(snapshots, base, target, vm_name, NULL);
+struct cc_page_table *vk_base_open_daily(struct vk_snapshots *snapshots, const struct vk_base *base, const char *target,
+                                         const char *vm_name) {
+    return open_base(snapshots, base, target, vm_name, CC_BASE_CHECK_DEFERRED, &(bool){false});
 }
 
 /* Without this, a registry that keeps untagged manifests would keep every pack for ever. */
@@ -118,7 +117,7 @@ static void release(struct vk_snapshots *snapshots, const struct vk_base *replac
 struct push {
     struct vk_base_content content;
     const struct cc_push_fence *before_repeat;
-    bool as_base;
+    bool as_base, defers_repack;
     struct cc_page_table *pages; /* for the first attempt */
     struct cc_snapshot_key key;  /* without a name: not encrypted */
 };
@@ -133,6 +132,8 @@ static int push_pages(struct vk_snapshots *snapshots, const struct cc_snapshot_p
         .snapshot = *snapshot,
         .cache = snapshots->cache,
         .as_base = push->as_base,
+        .defers_repack = push->defers_repack,
+        .pace = push->content.pace,
         .key = *push->key.name ? &push->key : NULL,
         .store_directory = export.snapshot ? snapshots->store_directory : NULL,
         .store_progress = &export.meter.counts,
@@ -182,8 +183,7 @@ static int push_encrypted(struct vk_snapshots *snapshots, struct cc_snapshot_pus
 static void trust_uploaded(struct vk_snapshots *snapshots, const char *repository, const char *digest) {
     struct cc_base_tag pushed cc_cleanup(cc_base_tag_done) = {0};
 
-    if (snapshots->checked_packs &&
-        cc_base_tag_read(&snapshots->registry, repository, digest, &pushed, &(struct cc_err){0}) == 0 &&
+    if (cc_base_tag_read(&snapshots->registry, repository, digest, &pushed, &(struct cc_err){0}) == 0 &&
         pushed.manifest)
         cc_checked_packs_add_uploaded(snapshots->checked_packs, pushed.manifest);
 }
@@ -210,16 +210,32 @@ static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *
     return 0;
 }
 
+struct manifest_write {
+    const struct cc_push_fence *fence;
+    bool has_begun;
+};
+
+CC_YIELDS static int begin_manifest_write(void *ctx, struct cc_err *err) {
+    struct manifest_write *write = ctx;
+    int rc = write->fence ? write->fence->check(write->fence->ctx, err) : 0;
+
+    write->has_begun |= rc == 0;
+    return rc;
+}
+
 void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const struct vk_base_content *content,
                      struct cc_page_table *take_pages) {
+    struct manifest_write write = {.fence = content->fence};
+    const struct cc_push_fence fence = {begin_manifest_write, &write};
     struct cc_snapshot_push_options options = {
-        .repository = base->repository, .tag = base->tag, .base_image = content->base_image, .fence = content->fence};
+        .repository = base->repository, .tag = base->tag, .base_image = content->base_image, .fence = &fence};
     struct cc_snapshot_push_result result = {0};
     struct cc_err err = {0};
 
     if (run(snapshots, &options, &(struct push){.content = *content, .as_base = true, .pages = take_pages}, &result,
             &err) != 0) {
         note_failed_write(base, "base not pushed", &err);
+        base->may_arrive_late &= write.has_begun;
         return;
     }
     release(snapshots, base);
@@ -238,6 +254,7 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
                                     .vm_name = vm_name,
                                     .namespace = target->namespace},
                         .before_repeat = target->before_repeat,
+                        .defers_repack = target->defers_repack,
                         .pages = take_pages};
     struct cc_snapshot_push_result result = {0};
     struct cc_err why = {0};

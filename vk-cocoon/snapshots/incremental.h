@@ -9,9 +9,10 @@
 struct vk_base {
     const char *repository, *tag; /* borrowed */
     struct cc_base_tag found;
-    bool is_known;        /* false: the tag could not be read */
-    bool is_fresh;        /* this push has just written it, so its content is not read back */
-    bool may_arrive_late; /* a write of it has failed, and may still take effect */
+    bool is_known;         /* false: the tag could not be read */
+    bool is_fresh;         /* this push has just written it, so its content is not read back */
+    bool may_arrive_late;  /* a write of it has failed, and may still take effect */
+    struct cc_err failure; /* of that write */
 };
 /* The caller calls vk_base_done. */
 CC_YIELDS void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag,
@@ -29,10 +30,10 @@ const char *vk_base_key(const struct vk_base *base);
  * set it to true; the caller then has to read the pushed snapshot back (snapshots/repair.h). */
 CC_YIELDS struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base,
                                              const char *target, const char *vm_name, bool *has_skipped);
-/* Like vk_base_open, for a checkpoint. With SNAPSHOT_CHECKPOINT_READ_BACK=daily it skips the packs that were intact
- * within a day. No read-back follows, since the VM keeps running. */
-CC_YIELDS struct cc_page_table *vk_base_open_for_checkpoint(struct vk_snapshots *snapshots, const struct vk_base *base,
-                                                            const char *target, const char *vm_name);
+/* Like vk_base_open, for a checkpoint or a periodic copy. It skips the packs that were intact within a day. No
+ * read-back follows, since the VM keeps running. */
+CC_YIELDS struct cc_page_table *vk_base_open_daily(struct vk_snapshots *snapshots, const struct vk_base *base,
+                                                   const char *target, const char *vm_name);
 
 /* Gives a base that is absent or outdated new content, and reads it again. */
 struct vk_base_content {
@@ -43,6 +44,7 @@ struct vk_base_content {
     const struct cc_push_fence *fence; /* NULL = none */
     const char *namespace;             /* whose key encrypts a local snapshot */
     const char *base_image;            /* for the manifest; NULL = none */
+    const struct cc_push_fence *pace;  /* as in cc_pages_push_options */
 };
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);

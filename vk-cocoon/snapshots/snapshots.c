@@ -47,9 +47,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
     snapshots->base_check = options->base_check;
-    snapshots->checkpoints_read_daily = options->checkpoints_read_daily;
-    if (options->base_check == CC_BASE_CHECK_DEFERRED || snapshots->checkpoints_read_daily)
-        snapshots->checked_packs = cc_checked_packs_new();
+    snapshots->checked_packs = cc_checked_packs_new();
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
     snapshots->cache =
         (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20, options->cache_free_percent};

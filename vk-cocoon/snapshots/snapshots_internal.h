@@ -34,8 +34,7 @@ struct vk_snapshots {
     struct vk_push_progress progress;
     bool needs_small_packs; /* the registry or its proxy has refused an upload as too large */
     enum cc_base_check base_check;
-    bool checkpoints_read_daily;
-    struct cc_checked_packs *checked_packs; /* NULL unless one of the two fields above lets a push skip packs */
+    struct cc_checked_packs *checked_packs;
     char *cache_directory;
     struct cc_pack_cache cache;
     struct cc_metric *moved_bytes, *base_uses, *repacks, *draft_uses; /* NULL without metrics */

@@ -71,6 +71,13 @@ groups:
     annotations:
       summary: Snapshots of {{ $labels.instance }} do not reach the registry
       description: The VMs keep running. Look at the agent's log, the registry's space and the credentials.
+  - alert: CocoonCopiesOverdue
+    expr: sum by (instance) (cocoon_vk_copies_overdue) > 0
+    for: 20m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} guests of {{ $labels.instance }} have no recent copy in the registry'
+      description: Losing that host would lose all their work since their last copy. `kubectl cocoon status -A` shows each guest's cause.
   - alert: CocoonWakeFailures
     expr: >-
       sum by (instance) (increase(cocoon_vk_wake_total{result="failed"}[30m])) > 0

@@ -10,6 +10,7 @@
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/space_pauses.h"
 #include "provider/host/space_relief.h"
+#include "provider/state/inbox.h"
 #include "snapshots/drafts.h"
 
 #define MIB (INT64_C(1) << 20)
@@ -79,6 +80,22 @@ bool vk_space_is_refusal(const struct cc_err *err) {
     return err->code == CC_LIMIT && cc_text_equal(err->reason, CC_REASON_DISK_FULL);
 }
 
+/* Interrupts the periodic copies, which then free what they have written. False if none runs, or the caller is one. */
+static bool interrupt_copies(struct vk_provider *provider) {
+    bool has_copy = false;
+
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        if (entry->inbox.action == VK_ACTION_COPY && entry->inbox.worker == cc_fiber_current())
+            return false;
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        if (entry->inbox.action != VK_ACTION_COPY)
+            continue;
+        entry->capture.copy.must_yield = has_copy = true;
+        vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+    }
+    return has_copy;
+}
+
 /* What others have written so far counts twice, in the free space and in their claims. So they are a reason to wait. A
  * shutdown ends the wait, because it needs the pod's worker. */
 CC_YIELDS static int admit(struct vk_provider *provider, const struct request *request, struct vk_space_claim *claim,
@@ -86,6 +103,13 @@ CC_YIELDS static int admit(struct vk_provider *provider, const struct request *r
     struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_SPACE_WAIT_MS);
 
     vk_space_release(claim);
+    while (provider->space_claims && !fits_now(provider, &request->demand) && interrupt_copies(provider) &&
+           !provider->is_quiet && cc_mono_is_before(cc_now_mono(), end)) {
+        int rc = cc_sleep_ms(POLL_MS, err);
+
+        if (rc != 0)
+            return rc;
+    }
     for (;;) {
         struct vk_space_balance alone = make_space(provider, &request->demand);
         struct vk_space_balance now = vk_space_weigh(provider, &request->demand, true);

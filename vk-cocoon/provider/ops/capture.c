@@ -18,6 +18,7 @@
 #include "provider/host/space.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/guest_clock.h"
+#include "provider/monitor/periodic_copies.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/fork_capture.h"
 #include "provider/ops/live_pod.h"
@@ -113,6 +114,18 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
         entry->capture.waiting_since = (struct cc_mono){0};
+}
+
+bool vk_capture_is_pending(const struct vk_entry *entry) {
+    const struct cc_strmap *annotations = &vk_entry_newest(entry, entry->pod)->base.meta.annotations;
+
+    for (size_t i = 0; i < annotations->count; i++) {
+        const char *tag = tag_of(entry, &annotations->items[i]);
+
+        if (tag && cc_json_int(entry->capture.next_tries, tag, 0) == 0)
+            return true;
+    }
+    return false;
 }
 
 void vk_capture_end_if_unwanted(struct vk_entry *entry) {
@@ -275,12 +288,13 @@ int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     return 0;
 }
 
-/* Never interrupted: whatever comes next for this VM would have to wait for the save in any case. */
+/* Only a periodic copy is interrupted here, because nobody needs its snapshot. */
 static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
 
-    vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
+    if (op->event != VK_ON_COPY)
+        vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
     /* A save that reports success and did nothing would let the leftover of an earlier one be pushed. */
     int rc = vk_snapshot_inspect(op->provider, name, &record, err);
     struct cc_mono start = cc_now_mono();
@@ -318,6 +332,13 @@ int vk_capture_save(struct vk_op *op, struct cc_err *err) {
     op->entry->activity.skips_cpu = true;
     int rc = save(op, vk_capture_name(op), err);
 
+    /* The runtime ends that save early unless it has stopped the guest. */
+    if (rc == CC_CANCELED && op->event == VK_ON_COPY) {
+        const struct vk_runtime *runtime = &op->provider->options.runtime;
+
+        vk_interrupts_end(op->entry);
+        cc_ignore(runtime->ops->await_save(runtime->ctx, op->vm_id, &(struct cc_err){0}), "the next save waits too");
+    }
     vk_space_note_saved(&op->space);
     op->entry->capture.pause = before;
     vk_guest_clock_correct(op->entry);
@@ -339,7 +360,7 @@ void vk_capture_describe(struct vk_op *op, const char *name, const char *tag, st
 static int push(struct vk_op *op, const char *name, const char *tag, struct cc_err *err) {
     struct cc_strmap annotations = {0};
     const struct cc_push_fence fence = {before_manifest, op};
-    const struct vk_push_target target = {name,       op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
+    const struct vk_push_target target = {name,       op->spec.vm_name,     tag,  op->spec.image, &fence, &annotations,
                                           op->pushed, op->entry->namespace, NULL, false};
 
     vk_capture_describe(op, name, tag, &annotations);
@@ -489,6 +510,8 @@ static void run(struct vk_op *op, const char *tag) {
     state->tag = NULL;
     if (is_new)
         vk_count2(op->provider->metrics.captures, is_checkpoint(tag) ? "checkpoint" : "snapshot", result);
+    if (is_new && failure.code == 0 && is_checkpoint(tag))
+        vk_copies_note_state(op->entry, op->saved);
     end_turn(op->entry);
     struct vk_entry *next = first_in_line(op->provider, state->line);
 

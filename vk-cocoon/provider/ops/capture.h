@@ -14,6 +14,8 @@
 CC_YIELDS CC_MUST_USE int vk_op_capture(struct vk_op *op, struct cc_err *err);
 /* For the worker, after any other action: posts VK_ON_CAPTURE if the pod has a request for its VM. */
 void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event);
+/* Whether the pod has a request that the worker has not yet tried, or that waits for its turn. */
+bool vk_capture_is_pending(const struct vk_entry *entry);
 /* Interrupts the capture under way if its request is withdrawn or its pod is going. */
 void vk_capture_end_if_unwanted(struct vk_entry *entry);
 

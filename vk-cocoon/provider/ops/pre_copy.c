@@ -1,6 +1,7 @@
 #include "provider/ops/pre_copy.h"
 
 #include "meta/drain_target.h"
+#include "meta/last_copy.h"
 #include "obs/log.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/capture.h"
@@ -54,10 +55,13 @@ void vk_pre_copy_end_if_unwanted(struct vk_entry *entry) {
         vk_inbox_interrupt(entry, VK_INTERRUPT_PRE_COPY);
 }
 
-/* The operator leaves its annotation on the pod of a cancelled move. */
+/* The operator leaves its annotation on the pod of a cancelled move. While periodic copies are on, their loop recovers
+ * the guests that have them, one at a time. */
 void vk_pre_copy_recover(struct vk_op *op) {
+    bool had_copies = op->provider->options.copy_interval_ms == 0 && cc_wall_is_set(cc_pod_last_copy(op->pod));
+
     if (op->entry->capture.pause == VK_PAUSE_UNKNOWN && is_possible(op) &&
-        (op->entry->is_evicted || *cc_pod_annotation(op->pod, CC_KEY_MOVE_TO)))
+        (op->entry->is_evicted || *cc_pod_annotation(op->pod, CC_KEY_MOVE_TO) || (had_copies && !is_paused(op->entry))))
         cc_ignore(vk_capture_end_pause(op, &(struct cc_err){0}), "the pod's next update tries again");
 }
 
@@ -84,7 +88,7 @@ CC_YIELDS static int run_bounded(struct vk_op *op, step_fn step, struct cc_err *
     return check_may_continue(op, err) != 0 ? err->code : rc;
 }
 
-CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
+int vk_pre_copy_prepare(struct vk_op *op, struct cc_err *err) {
     const struct cc_pod *live = NULL;
     int rc = vk_tag_check_owner(op, err);
 
@@ -102,14 +106,18 @@ CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
 }
 
 /* The upload replaces the base from which a failover would resume the guest, so it needs all that a resume needs. */
-CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
+int vk_pre_copy_upload(struct vk_op *op, const struct vk_background *background, struct cc_err *err) {
     const char *name = vk_capture_name(op);
     struct cc_strmap annotations = {0};
 
     vk_capture_describe(op, name, NULL, &annotations);
     int rc = vk_push_confirm_image(op, name, &annotations, err);
 
-    return rc != 0 ? rc : vk_push_base_renew(op, name, &annotations, err);
+    return rc != 0 ? rc : vk_push_base_renew(op, name, &annotations, background, err);
+}
+
+CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
+    return vk_pre_copy_upload(op, NULL, err);
 }
 
 CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
@@ -137,7 +145,7 @@ CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
 }
 
 CC_YIELDS static int copy(struct vk_op *op, struct cc_err *err) {
-    int rc = run_bounded(op, prepare, err);
+    int rc = run_bounded(op, vk_pre_copy_prepare, err);
 
     if (rc != 0)
         return rc;

@@ -6,7 +6,7 @@
 #ifndef VK_PROVIDER_OPS_PRE_COPY_H
 #define VK_PROVIDER_OPS_PRE_COPY_H
 
-#include "provider/ops/op.h"
+#include "provider/ops/push_base.h"
 
 /* At most one attempt for each request, within options.pre_copy_ms of it. True: the hibernate continues, whatever the
  * outcome. False: the pod waits for a push slot, the hibernate was cancelled, or the host is shutting down. */
@@ -15,5 +15,10 @@ CC_YIELDS bool vk_pre_copy(struct vk_op *op);
 void vk_pre_copy_end_if_unwanted(struct vk_entry *entry);
 /* Unpauses a guest whose save for a pre-copy may have been killed with the last process. */
 CC_YIELDS void vk_pre_copy_recover(struct vk_op *op);
+
+/* The steps before and after vk_capture_save, which a periodic copy shares. background: as for vk_push_base_renew. */
+CC_YIELDS CC_MUST_USE int vk_pre_copy_prepare(struct vk_op *op, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_pre_copy_upload(struct vk_op *op, const struct vk_background *background,
+                                             struct cc_err *err);
 
 #endif

@@ -58,8 +58,8 @@ static bool has_same_encryption(const struct vk_op *op, const struct vk_base *ba
 }
 
 static struct cc_page_table *open_base(struct vk_op *op, const struct vk_base *base, const char *target) {
-    if (op->entry->capture.tag && op->entry->capture.line == VK_LINE_CHECKPOINT)
-        return vk_base_open_for_checkpoint(snapshots_of(op), base, target, op->spec.vm_name);
+    if (op->event == VK_ON_COPY || (op->entry->capture.tag && op->entry->capture.line == VK_LINE_CHECKPOINT))
+        return vk_base_open_daily(snapshots_of(op), base, target, op->spec.vm_name);
     return vk_base_open(snapshots_of(op), base, target, op->spec.vm_name,
                         vk_push_may_defer(op) ? &op->has_skipped_packs : NULL);
 }
@@ -295,7 +295,7 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
 }
 
 int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_strmap *annotations,
-                       struct cc_err *err) {
+                       const struct vk_background *background, struct cc_err *err) {
     const char *vm_name = op->spec.vm_name;
     struct vk_base own cc_cleanup(vk_base_done) = {0};
     const struct cc_push_fence still_there = {confirm_pod, op};
@@ -303,7 +303,8 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_s
                                             .annotations = annotations,
                                             .base_image = op->spec.image,
                                             .vm_name = vm_name,
-                                            .fence = &still_there,
+                                            .fence = background ? &background->before_manifest : &still_there,
+                                            .pace = background ? &background->pace : NULL,
                                             .namespace = op->entry->namespace};
 
     vk_base_read(snapshots_of(op), vm_name, CC_TAG_BASE, &own);
@@ -313,6 +314,10 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_s
 
     vk_base_replace(snapshots_of(op), &own, &content, cc_take(op->base));
     vk_base_write_end(op->provider, write, &own, op->entry->has_left);
+    if (own.failure.code != 0)
+        return cc_err_set(err, CC_UNAVAILABLE, "%s", own.failure.msg);
+    if (background)
+        return 0;
     op->base = own.is_fresh ? open_for(op, &own, vm_name) : NULL;
     return op->base ? 0 : cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " was not pushed", vm_name);
 }

@@ -16,6 +16,18 @@ enum vk_capture_line {
     VK_LINE_NAMED,
     VK_LINE_CHECKPOINT,
 };
+/* The periodic copies of one VM (monitor/periodic_copies.h). */
+struct vk_copy_state {
+    char vm_id[64];                         /* "" = the pod has no VM */
+    struct cc_mono begun;                   /* when the VM was created, or the guest was last seen unclaimed */
+    struct cc_mono covered;                 /* what the guest has done since then exists only on this host */
+    struct cc_wall saved, reported;         /* that time, and what the pod shows; unset = there is no state yet */
+    struct cc_mono not_before, next_report; /* of the next attempt, and of the next write */
+    int64_t delay_ms;                       /* after the last failure; 0 = none */
+    bool is_overdue, is_overdue_reported;
+    bool must_yield; /* another operation needs the space of the copy that runs */
+    char cause[256]; /* of the last attempt, if it did not complete */
+};
 /* Snapshots of the running guest (ops/capture.h). */
 struct vk_capture {
     json_t *next_tries;           /* by tag, monotonic nanoseconds; NULL = none has been tried */
@@ -28,6 +40,7 @@ struct vk_capture {
     struct cc_mono pre_copy_ends; /* for the present hibernate (ops/pre_copy.h); 0 = none was considered */
     bool is_pre_copying;
     bool is_drafted; /* on the target of its drain */
+    struct vk_copy_state copy;
 };
 
 #endif

@@ -96,8 +96,9 @@ enum vk_action vk_next_action(const struct vk_state *state, struct vk_desired de
             return VK_ACTION_CHECK_COMMAND;
         break;
     case VK_ON_CAPTURE:
+    case VK_ON_COPY:
         if (stays_ready(state, desired) && desired.control == VK_CONTROL_FULL)
-            return VK_ACTION_CAPTURE;
+            return observed == VK_ON_COPY ? VK_ACTION_COPY : VK_ACTION_CAPTURE;
         break;
     case VK_ON_COUNT:
         break;

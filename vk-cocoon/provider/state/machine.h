@@ -92,6 +92,7 @@ enum vk_pod_event {
     VK_ON_ENVIRONMENT, /* the guest of a ready pod may lack its variables */
     VK_ON_COMMAND,     /* its command is to be started or checked */
     VK_ON_CAPTURE,     /* a snapshot of the running guest is requested, and may be due */
+    VK_ON_COPY,        /* it is the guest's turn for a periodic copy */
     VK_ON_COUNT,
 };
 
@@ -118,6 +119,7 @@ enum vk_action {
     VK_ACTION_DELIVER_ENVIRONMENT,
     VK_ACTION_CHECK_COMMAND,
     VK_ACTION_CAPTURE,
+    VK_ACTION_COPY,
     VK_ACTION_COUNT,
 };
 

@@ -71,6 +71,8 @@ void vk_metrics_declare(struct cc_metrics *metrics, struct vk_provider_metrics *
         HISTOGRAM("probe_duration_seconds", "Time of one readiness probe.", by_namespace, probe_bounds);
     ret->vm_table_size =
         cc_metrics_gauge(metrics, "cocoon_vk_vm_table_size", "Tracked VMs of a namespace.", by_namespace);
+    ret->copies_overdue =
+        cc_metrics_gauge(metrics, "cocoon_vk_copies_overdue", "Guests whose periodic copy is overdue.", no_labels);
     ret->orphan_vm = COUNTER("orphan_vm_total", "VMs without a pod found at start.", no_labels);
     ret->inspect_transient_fail =
         COUNTER("vm_inspect_transient_fail_total", "Inconclusive inspects after a VM event.", no_labels);

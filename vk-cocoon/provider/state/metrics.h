@@ -10,7 +10,8 @@ struct vk_provider_metrics {
         *push_seconds, *pull_seconds, *peer_restore, *peer_seconds, *snapshot_verify, *clone_from_dir, *lease_release,
         *wake_renew_nudge, *hibernate_evidence, *hibernate, *wake, *wake_ip_wait, *post_clone, *post_clone_attempts,
         *probe_seconds, *vm_table_size, *orphan_vm, *inspect_transient_fail, *evict_failure, *adopt_by_name,
-        *stale_create, *startup_resume, *captures, *capture_pause_seconds, *snapshot_cache, *snapshot_check;
+        *stale_create, *startup_resume, *captures, *capture_pause_seconds, *snapshot_cache, *snapshot_check,
+        *copies_overdue;
 };
 
 void vk_metrics_declare(struct cc_metrics *metrics, struct vk_provider_metrics *ret);

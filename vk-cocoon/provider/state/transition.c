@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/text.h"
+#include "meta/last_copy.h"
 #include "meta/write_fence.h"
 #include "provider/state/names.h"
 #include "provider/state/network_rules.h"
@@ -29,7 +30,8 @@ bool vk_is_own_annotation(const char *key) {
         if (cc_text_equal(key, own_keys[i]))
             return true;
     }
-    return cc_text_equal(key, CC_KEY_POST_CLONE_HINT) || cc_text_equal(key, CC_KEY_POST_CLONE_ERRORS);
+    return cc_text_equal(key, CC_KEY_POST_CLONE_HINT) || cc_text_equal(key, CC_KEY_POST_CLONE_ERRORS) ||
+           cc_text_equal(key, CC_KEY_LAST_COPY) || cc_text_equal(key, CC_KEY_COPY_OVERDUE);
 }
 
 static void transition(struct vk_entry *entry, struct vk_state next) {

@@ -15,6 +15,7 @@
 #include "provider/ops/environment.h"
 #include "provider/ops/hibernate.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/periodic_copy.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/recover.h"
 #include "provider/ops/shutdown.h"
@@ -55,6 +56,7 @@ static const struct {
     [VK_ACTION_DELIVER_ENVIRONMENT] = {.run = vk_op_deliver_environment},
     [VK_ACTION_CHECK_COMMAND] = {.run = vk_op_check_command},
     [VK_ACTION_CAPTURE] = {.run = vk_op_capture},
+    [VK_ACTION_COPY] = {.run = vk_op_periodic_copy},
 };
 
 bool vk_worker_is_operating(const struct vk_entry *entry) {

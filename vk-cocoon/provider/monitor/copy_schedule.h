@@ -1,0 +1,43 @@
+/* Which guest of a host gets its periodic copy next. Pure. Times are in milliseconds.
+ *
+ * A host starts one copy in each Nth of the interval, for N guests, and takes the guest with the oldest state. So the
+ * copies spread out evenly, and each guest has one in every interval. While a state is older than the interval, as
+ * after a restart or when many guests have started together, copies start four times as often. */
+#ifndef VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
+#define VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define VK_COPIES_AT_ONCE_MAX 3 /* of late guests; other copies run alone */
+
+enum vk_copy_need {
+    VK_COPY_NOT_NEEDED, /* the guest is younger than the interval, or its state is recent */
+    VK_COPY_POSSIBLE,   /* its state is half an interval old */
+    VK_COPY_DUE,        /* one interval */
+    VK_COPY_LATE,       /* 1.125 intervals: the copy no longer waits for an idle host */
+    VK_COPY_OVERDUE,    /* 1.5 intervals: that is reported */
+};
+
+/* A guest that periodic copies protect. */
+struct vk_copy_guest {
+    const char *namespace;
+    int64_t age_ms;       /* since its VM was created, or since it was claimed */
+    int64_t state_age_ms; /* of its newest state outside the host; at most age_ms */
+    bool is_checkpointed; /* it is copied only if its checkpoints are late */
+    bool can_start;       /* its worker is free, and no retry delay is pending */
+    bool is_copying;
+};
+enum vk_copy_need vk_copy_need_of(const struct vk_copy_guest *guest, int64_t interval_ms);
+
+struct vk_copy_host {
+    int64_t interval_ms;
+    int64_t since_last_start_ms; /* of any copy, or since the agent started */
+    bool is_busy;                /* with operations that users wait for */
+};
+/* The guest whose copy starts now, or NULL. */
+const struct vk_copy_guest *vk_copy_choose(const struct vk_copy_host *host, const struct vk_copy_guest *guests,
+                                           size_t count);
+
+#endif

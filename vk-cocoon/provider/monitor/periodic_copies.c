@@ -1,0 +1,290 @@
+#include "provider/monitor/periodic_copies.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "api/cocoonpool.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "kube/patch.h"
+#include "meta/epoch.h"
+#include "meta/last_copy.h"
+#include "provider/monitor/copy_schedule.h"
+#include "provider/publish/patch.h"
+#include "provider/state/backoff.h"
+#include "provider/state/inbox.h"
+#include "runtime/resumable.h"
+#include "snapshots/drafts.h"
+
+/* Divisors of the interval, with their results for an hour. */
+#define INTERRUPTED_RETRY 60 /* 1 minute */
+#define FIRST_RETRY 30       /* 2 minutes */
+#define LONGEST_RETRY 4      /* 15 minutes */
+#define REPORT_DELAY 12      /* 5 minutes, after a resume or a failed write */
+
+#define PASS_MS_MIN 100
+#define PASS_MS_MAX 1000
+#define RECOVERY_WAIT_MS 5000
+
+static int64_t interval_of(const struct vk_entry *entry) {
+    return entry->provider->options.copy_interval_ms;
+}
+
+static int64_t ms_since(struct cc_mono time) {
+    return cc_mono_diff_ms(cc_now_mono(), time);
+}
+
+static struct cc_mono after_ms(int64_t delay_ms) {
+    return cc_mono_add_ms(cc_now_mono(), delay_ms);
+}
+
+/* --- one guest ---------------------------------------------------------------------------------------------------- */
+
+static bool is_unclaimed(const struct cc_pod *pod) {
+    return cc_strmap_has(&pod->base.meta.labels, CC_KEY_POOL_NAME);
+}
+
+/* Only the runtime that has drafts saves a guest while it runs. A base needs a set, with which it is deleted. */
+static bool can_be_copied(const struct vk_entry *entry) {
+    return entry->state.vm == VK_VM_UP && cc_pod_is_managed(entry->pod) && !vk_vm_is_macos(entry->vm) &&
+           vk_vm_is_resumable(entry->vm) && vk_drafts_are_supported(entry->provider->options.snapshots) &&
+           *vk_entry_annotation(entry, CC_KEY_CLUSTER) && !cc_text_is_empty(cc_owner_set(&entry->pod->base.meta));
+}
+
+bool vk_copies_protect(const struct vk_entry *entry) {
+    if (!can_be_copied(entry) || entry->has_left)
+        return false;
+    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+
+    return !is_unclaimed(pod) && !cc_object_is_deleting(&pod->base.meta) &&
+           !cc_text_equal(cc_pod_annotation(pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_DISCARD);
+}
+
+/* Both times are of this host's clock. One in the future says nothing, since the clock has been set back. */
+static bool is_past(struct cc_wall time) {
+    return cc_wall_is_set(time) && time.ns <= cc_now_wall().ns;
+}
+
+static struct cc_mono mono_of(struct cc_wall past) {
+    return (struct cc_mono){cc_now_mono().ns - (cc_now_wall().ns - past.ns)};
+}
+
+/* The state of the pod's present VM. At the first call for a VM, it is taken from the VM's record and from the pod. */
+static struct vk_copy_state *state_of(struct vk_entry *entry) {
+    struct vk_copy_state *state = &entry->capture.copy;
+    char vm_id[sizeof state->vm_id];
+
+    snprintf(vm_id, sizeof vm_id, "%s", entry->vm ? entry->vm->id : "");
+    if (cc_text_equal(vm_id, state->vm_id))
+        return state;
+    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+    struct cc_wall saved = cc_pod_last_copy(pod);
+
+    *state = (struct vk_copy_state){.is_overdue_reported = *cc_pod_annotation(pod, CC_KEY_COPY_OVERDUE) != '\0'};
+    memcpy(state->vm_id, vm_id, sizeof vm_id);
+    state->begun = entry->vm && is_past(entry->vm->created) ? mono_of(entry->vm->created) : cc_now_mono();
+    state->covered = state->begun;
+    if (entry->vm && cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_ID), entry->vm->id) && is_past(saved)) {
+        state->saved = state->reported = saved;
+        state->covered = mono_of(saved);
+    }
+    return state;
+}
+
+void vk_copies_note_state(struct vk_entry *entry, struct cc_wall saved) {
+    struct vk_copy_state *state = state_of(entry);
+
+    state->saved = saved;
+    state->covered = is_past(saved) ? mono_of(saved) : cc_now_mono();
+    state->delay_ms = 0;
+    state->cause[0] = '\0';
+}
+
+void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure) {
+    struct vk_copy_state *state = state_of(entry);
+    char *cause cc_cleanup(cc_free_p) = cc_utf8_publishable(failure->msg, sizeof state->cause - 1);
+    int64_t interval_ms = interval_of(entry);
+
+    snprintf(state->cause, sizeof state->cause, "%s", cause);
+    if (failure->code != CC_CANCELED)
+        state->delay_ms = vk_backoff_ms(state->delay_ms, interval_ms / FIRST_RETRY, interval_ms / LONGEST_RETRY);
+    state->not_before = after_ms(failure->code == CC_CANCELED ? interval_ms / INTERRUPTED_RETRY : state->delay_ms);
+}
+
+/* The snapshot that a VM has resumed is its state until the first copy. A short-lived guest costs no write for that. */
+static void note_resume(const struct vk_entry *entry, struct vk_copy_state *state) {
+    if (!cc_wall_is_set(state->saved) && ms_since(state->begun) >= interval_of(entry) / REPORT_DELAY &&
+        *cc_pod_memory(entry->pod).digest && !*vk_entry_annotation(entry, CC_KEY_STATE_LOSS))
+        state->saved = entry->vm->created;
+}
+
+static bool is_free(const struct vk_entry *entry) {
+    return entry->state.phase == VK_PHASE_READY && vk_entry_goal(entry) == VK_GOAL_RUN &&
+           entry->inbox.action == VK_ACTION_NONE && !entry->inbox.requests && !entry->inbox.update &&
+           entry->inbox.events == 0;
+}
+
+static struct vk_copy_guest describe(const struct vk_entry *entry, const struct vk_copy_state *state) {
+    return (struct vk_copy_guest){
+        .namespace = entry->namespace,
+        .age_ms = ms_since(state->begun),
+        .state_age_ms = MIN(ms_since(state->covered), ms_since(state->begun)),
+        .is_checkpointed = cc_pod_is_checkpointed(entry->pod),
+        .can_start = is_free(entry) && !cc_mono_is_before(cc_now_mono(), state->not_before),
+        .is_copying = entry->inbox.action == VK_ACTION_COPY || vk_inbox_expects(entry, VK_ON_COPY),
+    };
+}
+
+/* --- reports ------------------------------------------------------------------------------------------------------ */
+
+static bool needs_report(const struct vk_entry *entry) {
+    const struct vk_copy_state *state = &entry->capture.copy;
+
+    return entry->pod && !entry->has_left && !cc_mono_is_before(cc_now_mono(), state->next_report) &&
+           (state->saved.ns != state->reported.ns || state->is_overdue != state->is_overdue_reported);
+}
+
+CC_YIELDS static int write_report(struct vk_entry *entry, const void *unused CC_UNUSED, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (!entry->pod)
+        return 0;
+    struct vk_copy_state *state = state_of(entry);
+    const struct vk_copy_state sent = *state;
+    const char *cause = *sent.cause ? sent.cause : "the host has not yet completed the copy";
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);
+
+    if (cc_wall_is_set(sent.saved))
+        cc_patch_annotation(patch, CC_KEY_LAST_COPY, cc_last_copy_encode(sent.saved, sent.vm_id, &arena));
+    cc_patch_annotation(patch, CC_KEY_COPY_OVERDUE, sent.is_overdue ? cause : NULL);
+    int rc = vk_patch_pod(entry, NULL, patch, NULL, err);
+
+    if (rc != 0) {
+        state->next_report = after_ms(interval_of(entry) / REPORT_DELAY);
+    } else if (cc_text_equal(state->vm_id, sent.vm_id)) {
+        state->reported = sent.saved;
+        state->is_overdue_reported = sent.is_overdue;
+    }
+    return rc;
+}
+
+/* One write in each pass bounds the load on the API server, also when all guests become overdue together. */
+CC_YIELDS static void report_next(struct vk_provider *provider) {
+    struct vk_entry *entry = provider->entries;
+
+    while (entry && !needs_report(entry))
+        entry = entry->hh.next;
+    if (!entry)
+        return;
+    vk_entry_pin(entry);
+    cc_ignore(vk_publish(entry, "time of the last copy", 1, write_report, NULL), "a later pass tries again");
+    vk_entry_unpin(entry);
+}
+
+/* --- the host ----------------------------------------------------------------------------------------------------- */
+
+static bool is_awaited(const struct vk_entry *entry) {
+    switch (entry->inbox.action) {
+    case VK_ACTION_CREATE:
+    case VK_ACTION_DELETE:
+    case VK_ACTION_HIBERNATE:
+    case VK_ACTION_RETRY_HIBERNATE:
+    case VK_ACTION_RESUME_HIBERNATE:
+    case VK_ACTION_WAKE:
+    case VK_ACTION_SET_UP:
+        return true;
+    case VK_ACTION_CAPTURE:
+        return entry->capture.tag && entry->capture.line != VK_LINE_CHECKPOINT;
+    default:
+        return false;
+    }
+}
+
+bool vk_copies_should_yield(const struct vk_provider *provider) {
+    const struct vk_entry *entry = provider->entries;
+
+    while (entry && !is_awaited(entry))
+        entry = entry->hh.next;
+    return entry || provider->push_queue;
+}
+
+/* Brings each pod's state up to date, and returns the pod whose copy is to start, or NULL. */
+static struct vk_entry *survey(struct vk_provider *provider, struct cc_mono last_start) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_copy_guest *guests = CC_ARENA_ARRAY(&arena, struct vk_copy_guest, HASH_COUNT(provider->entries) + 1);
+    const struct vk_copy_host host = {provider->options.copy_interval_ms, ms_since(last_start),
+                                      vk_copies_should_yield(provider)};
+    struct vk_entry **entries = CC_ARENA_ARRAY(&arena, struct vk_entry *, HASH_COUNT(provider->entries) + 1);
+    size_t count = 0, overdue = 0;
+
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        if (!entry->pod)
+            continue;
+        struct vk_copy_state *state = state_of(entry);
+
+        state->is_overdue = false;
+        if (is_unclaimed(vk_entry_newest(entry, entry->pod)))
+            state->begun = cc_now_mono();
+        if (!vk_copies_protect(entry))
+            continue;
+        note_resume(entry, state);
+        guests[count] = describe(entry, state);
+        state->is_overdue = vk_copy_need_of(&guests[count], host.interval_ms) == VK_COPY_OVERDUE;
+        overdue += state->is_overdue;
+        entries[count++] = entry;
+    }
+    cc_metric_set(provider->metrics.copies_overdue, (double)overdue, NULL);
+    const struct vk_copy_guest *chosen = vk_copy_choose(&host, guests, count);
+
+    return chosen ? entries[chosen - guests] : NULL;
+}
+
+/* Of the guests that the last process may have been copying, the one with the oldest state, which is the likeliest. */
+static struct vk_entry *next_to_recover(struct vk_provider *provider) {
+    struct vk_entry *oldest = NULL;
+
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        if (entry->capture.pause != VK_PAUSE_UNKNOWN || !can_be_copied(entry) || !is_free(entry))
+            continue;
+        const struct vk_copy_state *state = state_of(entry);
+
+        if ((cc_wall_is_set(state->saved) || ms_since(state->begun) >= interval_of(entry)) &&
+            !cc_mono_is_before(cc_now_mono(), state->not_before) &&
+            (!oldest || cc_mono_is_before(state->covered, oldest->capture.copy.covered)))
+            oldest = entry;
+    }
+    return oldest;
+}
+
+/* A save that was killed with the last process may have left its guest paused. VK_ON_COPY then only ends that pause. */
+CC_YIELDS static void recover_next(struct vk_provider *provider) {
+    struct vk_entry *entry = next_to_recover(provider);
+
+    if (!entry)
+        return;
+    CC_DEADLINE_MS(RECOVERY_WAIT_MS);
+
+    vk_entry_pin(entry);
+    vk_inbox_post(entry, VK_ON_COPY);
+    cc_ignore(vk_inbox_await_idle(entry, NULL), "the other guests do not wait for it");
+    vk_entry_unpin(entry);
+}
+
+void vk_periodic_copies_loop(void *argument) {
+    struct vk_provider *provider = argument;
+    int64_t pass_ms = MAX(PASS_MS_MIN, MIN(provider->options.copy_interval_ms / 1000, PASS_MS_MAX));
+    struct cc_mono last_start = cc_now_mono();
+
+    while (cc_sleep_ms(pass_ms, NULL) == 0 && !provider->is_quiet) {
+        recover_next(provider);
+        struct vk_entry *chosen = survey(provider, last_start);
+
+        if (chosen) {
+            last_start = cc_now_mono();
+            vk_inbox_post(chosen, VK_ON_COPY);
+        }
+        report_next(provider);
+    }
+}

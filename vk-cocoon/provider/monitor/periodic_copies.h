@@ -1,0 +1,21 @@
+/* Keeps a recent state of each running guest in the registry. It posts VK_ON_COPY by monitor/copy_schedule.h, and
+ * reports each state's age on its pod (meta/last_copy.h), from which the next process takes up the schedule.
+ * ops/pre_copy.h makes the copies. Only the loop yields. */
+#ifndef VK_PROVIDER_MONITOR_PERIODIC_COPIES_H
+#define VK_PROVIDER_MONITOR_PERIODIC_COPIES_H
+
+#include "provider/state/entry.h"
+
+/* Needs a registry and options.copy_interval_ms. Until cancelled. */
+CC_YIELDS void vk_periodic_copies_loop(void *provider);
+
+/* Whether the pod's guest is of a kind that gets copies, whatever its age. */
+bool vk_copies_protect(const struct vk_entry *entry);
+/* Whether the host is doing something that a user waits for, such as a start, a hibernate, a fork or a delete. */
+bool vk_copies_should_yield(const struct vk_provider *provider);
+/* The registry has the state that the pod's VM had at that time, from a copy or a checkpoint. */
+void vk_copies_note_state(struct vk_entry *entry, struct cc_wall saved);
+/* Sets the delay before the next attempt. CANCELED means that the copy was interrupted. */
+void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure);
+
+#endif

@@ -1,0 +1,153 @@
+#include "provider/ops/periodic_copy.h"
+
+#include <sys/param.h>
+
+#include "base/text.h"
+#include "obs/log.h"
+#include "provider/monitor/periodic_copies.h"
+#include "provider/ops/capture.h"
+#include "provider/ops/live_pod.h"
+#include "provider/ops/pre_copy.h"
+#include "provider/publish/events.h"
+
+#define PAUSE_POLL_MS 50
+
+struct copy {
+    struct vk_op *op;
+    int64_t pause_ms_left;
+};
+
+/* --- whether ------------------------------------------------------------------------------------------------------ */
+
+/* The operator waits until the worker has confirmed a new generation. */
+static bool is_wanted(const struct vk_entry *entry) {
+    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+
+    return vk_copies_protect(entry) && !entry->provider->is_quiet && !entry->capture.copy.must_yield &&
+           !cc_pod_is_hibernating(pod) && !vk_capture_is_pending(entry) &&
+           cc_text_equal(cc_pod_annotation(pod, CC_KEY_GENERATION), vk_entry_annotation(entry, CC_KEY_GENERATION));
+}
+
+void vk_periodic_copy_end_if_unwanted(struct vk_entry *entry) {
+    if (entry->inbox.action == VK_ACTION_COPY && !is_wanted(entry))
+        vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+}
+
+/* Both a save and the recovery from one would end that pause. */
+static int check_guest(const struct vk_entry *entry, struct cc_err *err) {
+    struct vk_guest_disk disk;
+
+    if (entry->space.stop != VK_STOP_NONE || (vk_space_inspect(entry, &disk) && disk.is_paused))
+        return cc_err_set(err, CC_UNAVAILABLE, "the host has paused the guest");
+    return 0;
+}
+
+static int check_host(const struct vk_entry *entry, struct cc_err *err) {
+    return entry->provider->memory.is_short ? cc_err_set(err, CC_UNAVAILABLE, "the host is short of memory")
+                                            : check_guest(entry, err);
+}
+
+static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_SETUP);
+    vk_periodic_copy_end_if_unwanted(op->entry);
+    return cc_fiber_is_canceled() ? cc_err_set(err, CC_CANCELED, "the copy was interrupted") : 0;
+}
+
+/* --- the steps ---------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int pace(void *ctx, struct cc_err *err) {
+    struct copy *copy = ctx;
+    int rc = allow_interrupts(copy->op, err);
+
+    for (; rc == 0 && copy->pause_ms_left > 0 && vk_copies_should_yield(copy->op->provider);
+         copy->pause_ms_left -= PAUSE_POLL_MS)
+        rc = cc_sleep_ms(PAUSE_POLL_MS, err);
+    return rc;
+}
+
+/* An interrupted write of the manifest could still arrive, and the deletion of the set would have to wait for it. */
+CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
+    struct copy *copy = ctx;
+    int rc = vk_pod_read(copy->op, NULL, err);
+
+    if (rc == 0)
+        rc = allow_interrupts(copy->op, err);
+    if (rc == 0)
+        vk_interrupts_allow(copy->op->entry, VK_INTERRUPT_NEVER);
+    return rc;
+}
+
+/* A base makes later copies cheap, but its space stays in use. So a guest gets more than it already has for itself only
+ * while a quarter of the disk remains for what users start. */
+static bool may_write_base(const struct vk_op *op) {
+    const struct vk_disk_space *port = &op->provider->options.disk_space;
+    struct vk_guest_disk disk;
+    int64_t size, available;
+
+    if (!vk_space_inspect(op->entry, &disk) || !port->ops->measure(port->ctx, &size, &available))
+        return true;
+    return (disk.base_bytes > 0 && disk.own_base_bytes == disk.base_bytes) ||
+           vk_space_spare(op->provider) - op->space.bytes >= size / 4;
+}
+
+CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
+    struct copy copy = {op, MIN(VK_COPY_PAUSE_MS_MAX, op->provider->options.copy_interval_ms / 4)};
+    const struct vk_background background = {.pace = {pace, &copy}, .before_manifest = {before_manifest, &copy}};
+    int rc = allow_interrupts(op, err);
+
+    if (rc == 0)
+        rc = check_host(op->entry, err);
+    if (rc == 0)
+        rc = vk_pre_copy_prepare(op, err);
+    if (rc == 0)
+        rc = pace(&copy, err);
+    if (rc == 0)
+        rc = check_host(op->entry, err);
+    if (rc != 0)
+        return rc;
+    op->space.allows_base = op->space.allows_base && may_write_base(op);
+    rc = vk_capture_save(op, err);
+    if (rc == 0)
+        rc = allow_interrupts(op, err);
+    if (rc == 0)
+        rc = vk_pre_copy_upload(op, &background, err);
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
+    vk_capture_remove(op);
+    return rc;
+}
+
+CC_YIELDS static void attempt(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
+    struct cc_err failure = {0};
+
+    entry->capture.is_pre_copying = true;
+    entry->capture.copy.must_yield = false;
+    failure.code = copy_guest(op, &failure);
+    if (failure.code != 0 && (cc_fiber_is_canceled() || failure.code == CC_CANCELED || failure.code == CC_CONFLICT))
+        cc_err_set(&failure, CC_CANCELED, "other operations have interrupted the copy");
+    vk_interrupts_end(entry);
+    entry->capture.is_pre_copying = false;
+    vk_count2(op->provider->metrics.captures, "copy",
+              failure.code == 0             ? "ok"
+              : failure.code == CC_CANCELED ? "interrupted"
+                                            : "failed");
+    if (failure.code == 0) {
+        vk_copies_note_state(entry, op->saved);
+        return;
+    }
+    vk_copies_note_failure(entry, &failure);
+    if (failure.code == CC_CANCELED)
+        return;
+    cc_log_warn("periodic copy failed", CC_KV("pod", entry->key), CC_KV("error", failure.msg));
+    vk_event_warn(op->provider, op->pod, "CaptureFailed", "periodic copy: %s", failure.msg);
+}
+
+int vk_op_periodic_copy(struct vk_op *op, struct cc_err *err CC_UNUSED) {
+    struct cc_err failure = {0};
+
+    if (op->entry->capture.pause != VK_PAUSE_UNKNOWN)
+        attempt(op);
+    else if (check_guest(op->entry, &failure) != 0 || vk_capture_end_pause(op, &failure) != 0)
+        vk_copies_note_failure(op->entry, &failure);
+    return 0;
+}

@@ -360,7 +360,6 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .peers = vk_peers_port(app->peers),
         .keys = {app->options.encryption, &app->kube, app->options.key_namespace},
         .base_check = app->options.base_check,
-        .checkpoints_read_daily = app->options.checkpoints_read_daily,
         .cache_directory = cc_arena_printf(&app->arena, "%s/packs", app->options.staging_directory),
         .cache_mib = app->options.cache_mib,
         .cache_free_percent = app->options.cache_free_percent,
@@ -513,6 +512,7 @@ static void open_provider(struct app *app) {
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
         .pre_copy_ms = options->pre_copy_s * 1000,
+        .copy_interval_ms = options->copy_interval_s * 1000,
         .copy_limit_bytes = options->local_copies_mib << 20,
     };
     app->provider = vk_provider_new(app->loop, &provider);

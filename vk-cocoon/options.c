@@ -218,10 +218,6 @@ static int read_choice(const struct reader *reader, const char *name, const char
 }
 
 static int read_base_check(const struct reader *reader, struct cc_err *err) {
-    const char *read_back = text_of(reader, "SNAPSHOT_CHECKPOINT_READ_BACK", "always");
-    reader->options->checkpoints_read_daily = cc_text_equal_fold(read_back, "daily");
-    if (!reader->options->checkpoints_read_daily && !cc_text_equal_fold(read_back, "always"))
-        return cc_err_set(err, CC_INVALID, "SNAPSHOT_CHECKPOINT_READ_BACK=\"%s\": must be always or daily", read_back);
     bool reads_at_once;
     int rc = read_choice(reader, "SNAPSHOT_BASE_CHECK", "deferred", "content", &reads_at_once, err);
     reader->options->base_check = reads_at_once ? CC_BASE_CHECK_CONTENT : CC_BASE_CHECK_DEFERRED;
@@ -262,6 +258,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         {"VK_LOCAL_COPIES_MIB", 0, INT32_MAX, false, &options->local_copies_mib},
         {"VK_LATE_WRITE_SECONDS", CC_LATE_WRITE_MS / 1000, CC_LATE_WRITE_MS / 1000, false, &options->late_write_s},
         {"VK_PRE_COPY_SECONDS", 120, VK_PREFETCH_MS_MAX / 1000, false, &options->pre_copy_s},
+        {"VK_COPY_INTERVAL_SECONDS", 3600, INT64_C(7) * 24 * 3600, false, &options->copy_interval_s},
         {"SNAPSHOT_PUSH_CONCURRENCY", VK_PUSHES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pushes_at_once},
         {"SNAPSHOT_PULL_CONCURRENCY", VK_PULLS_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pulls_at_once},
         {"SNAPSHOT_PEER_CONCURRENCY", VK_PEER_RESTORES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true,

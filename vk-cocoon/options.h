@@ -71,9 +71,8 @@ struct vk_options {
     struct cc_registry_base registry_base;
     int64_t chunk_size_mib, transfer_concurrency, pull_budget_mib;
     enum cc_base_check base_check; /* SNAPSHOT_BASE_CHECK */
-    bool checkpoints_read_daily;   /* SNAPSHOT_CHECKPOINT_READ_BACK */
     int64_t cache_mib, cache_free_percent, local_copies_mib;
-    int64_t late_write_s, pre_copy_s;
+    int64_t late_write_s, pre_copy_s, copy_interval_s;
     int64_t pushes_at_once, pulls_at_once, peer_restores_at_once; /* decision 58 */
     bool has_default_pushes;
     const char *cocoon_binary, *cocoon_macos_binary;

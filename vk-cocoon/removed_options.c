@@ -7,6 +7,7 @@ static const struct {
 } removed[] = {
     {"COCOON_K8S_BURST", "the limit is fixed"},
     {"COCOON_K8S_QPS", "the limit is fixed"},
+    {"SNAPSHOT_CHECKPOINT_READ_BACK", "checkpoints always read reused packs back once a day"},
     {"SNAPSHOT_FORMAT", "snapshots are always incremental"},
     {"SNAPSHOT_MEMORY_BUDGET_MIB", "a push spools only a few packs"},
     {"SNAPSHOT_ZSTD_LEVEL", "snapshots are always compressed"},

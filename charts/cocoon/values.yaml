@@ -192,9 +192,9 @@ node:
   hibernateMethod: auto
   # When an incremental snapshot reads back the packs that it reuses. deferred: after a pause or fork. content: before each push.
   snapshotBaseCheck: deferred
-  # daily: checkpoints read each of those packs at most once a day. That saves most of their downloads, but those of one day may
-  # all depend on a pack that the registry has damaged. Hibernates are not affected (docs/reference/registries.md).
-  checkpointReadBack: always
+  # How often each running guest is copied to the registry, from which it resumes if its host is lost. 0 turns the copies off
+  # (docs/reference/lost-hosts.md).
+  copyIntervalSeconds: 3600
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
   # What pods may name on a host (docs/reference/isolation.md). An item is VALUE or NAMESPACE=VALUE.

@@ -4,6 +4,7 @@
 #include "api/summary.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/last_copy.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
@@ -30,6 +31,7 @@ static void fill_agent(const struct op_owned_pod *owned, int32_t slot, const cha
         .ip = cc_pod_annotation(owned->pod, CC_KEY_IP),
         .phase = owned->pod->phase,
         .forked_from = forked_from,
+        .last_copy = cc_pod_last_copy(owned->pod),
     };
 }
 
@@ -68,6 +70,7 @@ static void list_toolboxes(const struct op_pods *pods, struct cc_arena *arena, s
             .ip = runtime.ip,
             .phase = owned->pod->phase,
             .vnc_port = vnc_port,
+            .last_copy = cc_pod_last_copy(owned->pod),
             .conn_type = cc_connection_type(cc_pod_annotation(owned->pod, CC_KEY_OS), vnc_port > 0,
                                             cc_pod_annotation(owned->pod, CC_KEY_CONN_TYPE)),
         };

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/registry.h"
+#include "doctor/copies.h"
 #include "meta/host_loss.h"
 #include "meta/keys.h"
 #include "meta/node_fit.h"
@@ -38,6 +39,7 @@ struct node {
 };
 
 struct survey {
+    struct kc_overdue_copies overdue; /* counted here, so that doctor lists the pods only once */
     struct kc_doctor *doctor;
     struct cc_arena arena;
     struct node *nodes;
@@ -157,6 +159,7 @@ static int add_pod(void *ctx, const json_t *pod, struct cc_err *err CC_UNUSED) {
     if (!node || is_repeated(survey, guest.key))
         return 0;
     cc_fit_add_guest(&node->now, pod);
+    kc_overdue_copies_add(survey->doctor, &survey->overdue, pod);
     /* A pod that has ended requests none of the resource "pods". */
     if (cc_pod_request(pod, "pods") > 0 && cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_NAME, NULL) &&
         !cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
@@ -316,6 +319,7 @@ void kc_doctor_check_drain(struct kc_doctor *doctor) {
         check_hosts(&survey);
     else
         kc_doctor_add(doctor, KC_CHECK_DRAIN, KC_SKIPPED, NULL, "not checked: %s", why.msg);
+    kc_overdue_copies_report(doctor, &survey.overdue);
     for (struct node *node = survey.nodes; node; node = node->next)
         cc_object_unref(node->object);
     json_decref(survey.borrowed);

@@ -42,10 +42,12 @@ struct cc_toolbox_spec {
 struct cc_agent_status {
     int32_t slot;
     const char *role, *pod_name, *vm_name, *vm_id, *ip, *phase, *forked_from;
+    struct cc_wall last_copy; /* meta/last_copy.h; in whole seconds */
 };
 struct cc_toolbox_status {
     const char *name, *pod_name, *vm_name, *vm_id, *ip, *phase, *conn_type;
     int32_t vnc_port;
+    struct cc_wall last_copy;
 };
 /* The guest that a slot has, or had when its pod was last seen. */
 struct cc_guest_status {

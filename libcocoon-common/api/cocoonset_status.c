@@ -29,6 +29,7 @@ static void decode_agents(const json_t *array, struct cc_arena *arena, struct cc
         agent->ip = cc_api_text(item, "ip", arena);
         agent->phase = cc_api_text(item, "phase", arena);
         agent->forked_from = cc_api_text(item, "forkedFrom", arena);
+        agent->last_copy = cc_api_time(item, "lastCopyTime");
     }
 }
 
@@ -50,6 +51,7 @@ static void decode_toolboxes(const json_t *array, struct cc_arena *arena, struct
         toolbox->phase = cc_api_text(item, "phase", arena);
         toolbox->conn_type = cc_api_text(item, "connType", arena);
         toolbox->vnc_port = cc_api_int32(item, "vncPort", 0);
+        toolbox->last_copy = cc_api_time(item, "lastCopyTime");
     }
 }
 
@@ -117,6 +119,13 @@ void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, stru
 
 /* ---- To JSON ---- */
 
+static void encode_last_copy(json_t *object, struct cc_wall time) {
+    char text[CC_RFC3339_BYTES];
+
+    if (cc_wall_is_set(time))
+        cc_json_set_text(object, "lastCopyTime", cc_rfc3339_seconds(time, text));
+}
+
 static json_t *encode_agent(const struct cc_agent_status *agent) {
     json_t *object = json_object();
 
@@ -128,6 +137,7 @@ static json_t *encode_agent(const struct cc_agent_status *agent) {
     cc_json_set_text_nonempty(object, "ip", agent->ip);
     cc_json_set_text_nonempty(object, "phase", agent->phase);
     cc_json_set_text_nonempty(object, "forkedFrom", agent->forked_from);
+    encode_last_copy(object, agent->last_copy);
     return object;
 }
 
@@ -143,6 +153,7 @@ static json_t *encode_toolbox(const struct cc_toolbox_status *toolbox) {
     cc_json_set_text_nonempty(object, "connType", toolbox->conn_type);
     if (toolbox->vnc_port != 0)
         cc_json_set_int(object, "vncPort", toolbox->vnc_port);
+    encode_last_copy(object, toolbox->last_copy);
     return object;
 }
 
@@ -240,7 +251,7 @@ static bool agents_are_equal(const struct cc_cocoonset_status *a, const struct c
         if (x->slot != y->slot || !cc_text_equal(x->role, y->role) || !cc_text_equal(x->pod_name, y->pod_name) ||
             !cc_text_equal(x->vm_name, y->vm_name) || !cc_text_equal(x->vm_id, y->vm_id) ||
             !cc_text_equal(x->ip, y->ip) || !cc_text_equal(x->phase, y->phase) ||
-            !cc_text_equal(x->forked_from, y->forked_from))
+            !cc_text_equal(x->forked_from, y->forked_from) || x->last_copy.ns != y->last_copy.ns)
             return false;
     }
     return true;
@@ -254,7 +265,7 @@ static bool toolboxes_are_equal(const struct cc_cocoonset_status *a, const struc
         if (x->vnc_port != y->vnc_port || !cc_text_equal(x->name, y->name) ||
             !cc_text_equal(x->pod_name, y->pod_name) || !cc_text_equal(x->vm_name, y->vm_name) ||
             !cc_text_equal(x->vm_id, y->vm_id) || !cc_text_equal(x->ip, y->ip) || !cc_text_equal(x->phase, y->phase) ||
-            !cc_text_equal(x->conn_type, y->conn_type))
+            !cc_text_equal(x->conn_type, y->conn_type) || x->last_copy.ns != y->last_copy.ns)
             return false;
     }
     return true;

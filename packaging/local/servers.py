@@ -77,6 +77,7 @@ def start_node_agent(data: Data) -> None:
         "VK_COCOON_BIN": runtime.program(data), "VK_COCOON_MACOS_BIN": str(data.bin / "cocoon-macos"),
         "VK_STAGING_DIR": f"{data.private}/staging", "VK_COCOON_SNAPSHOT_DIR": f"{data.vms}/snapshot/localfile",
         "VK_LEASES_PATH": f"{data.vms}/net/leases.json", "VK_COCOON_NET_CONTROL_SOCKET": "none",
+        "VK_COPY_INTERVAL_SECONDS": "0",  # the registry is on the guests' own disk
         "VK_HIBERNATE_ON_SHUTDOWN": "always", "VK_REQUIRE_KVM": "false",
         "VK_ALLOWED_IMAGE_REGISTRIES": ",".join([registry.images(data), *data.state.local_registries]),
         "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_CIDRS": data.state.subnet, "VK_GUEST_DNS_PORT": str(ports["dns"]),

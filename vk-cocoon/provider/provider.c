@@ -23,10 +23,12 @@
 #include "provider/monitor/guest_clock.h"
 #include "provider/monitor/new_leases.h"
 #include "provider/monitor/pauses.h"
+#include "provider/monitor/periodic_copies.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
 #include "provider/ops/image_wait.h"
+#include "provider/ops/periodic_copy.h"
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/shutdown.h"
 #include "provider/ops/trust.h"
@@ -172,14 +174,18 @@ void vk_provider_start(struct vk_provider *provider) {
         vk_task_start(provider, "draft review", vk_draft_review_loop, provider, NULL);
     if (vk_registry(provider) && provider->options.capture_journal.store)
         vk_task_start(provider, "fork captures", vk_fork_capture_review_loop, provider, NULL);
+    if (vk_registry(provider) && provider->options.copy_interval_ms > 0)
+        vk_task_start(provider, "periodic copies", vk_periodic_copies_loop, provider, NULL);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }
 
 void vk_provider_quiesce(struct vk_provider *provider) {
     provider->is_quiet = true;
-    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
         vk_pre_copy_end_if_unwanted(entry);
+        vk_periodic_copy_end_if_unwanted(entry);
+    }
 }
 
 size_t vk_provider_hibernate_for_shutdown(struct vk_provider *provider) {
@@ -389,6 +395,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
         if (vk_confirmation_note_watched(entry, pod))
             vk_refresh(entry);
         expedite_claim(entry, pod);
+        vk_periodic_copy_end_if_unwanted(entry);
         vk_pre_copy_end_if_unwanted(entry);
     }
     if (entry && vk_entry_is_hibernate_cancelled(entry))
@@ -409,6 +416,7 @@ void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod 
     if (!entry)
         return;
     entry->has_left = true;
+    vk_periodic_copy_end_if_unwanted(entry);
     vk_pre_copy_end_if_unwanted(entry);
     vk_capture_end_if_unwanted(entry);
     vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);

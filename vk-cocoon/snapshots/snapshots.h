@@ -29,7 +29,6 @@ struct vk_snapshots_options {
     const char *store_directory;   /* the runtime's snapshots, for pushes; NULL = they read the export */
     struct vk_peer_port peers;     /* zeroed = none */
     enum cc_base_check base_check;
-    bool checkpoints_read_daily; /* a checkpoint skips the packs that were intact within a day */
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
     int64_t cache_mib, cache_free_percent;
     struct cc_metrics *metrics; /* NULL = none */

@@ -1297,6 +1297,12 @@ spec:
                       description: >-
                         Phase of the pod.
                       type: string
+                    lastCopyTime:
+                      description: >-
+                        When the running guest's newest state outside its host was saved. If the host is lost, the guest
+                        resumes that state. Absent before the first copy or checkpoint, and while copies are off.
+                      type: string
+                      format: date-time
                     forkedFrom:
                       description: >-
                         Name of the VM that a sub-agent was forked from.
@@ -1346,6 +1352,12 @@ spec:
                       - rdp
                       - vnc
                       - adb
+                    lastCopyTime:
+                      description: >-
+                        When the running guest's newest state outside its host was saved. If the host is lost, the guest
+                        resumes that state. Absent before the first copy or checkpoint, and while copies are off.
+                      type: string
+                      format: date-time
                     vncPort:
                       description: >-
                         VNC port of the VM.

@@ -125,8 +125,8 @@ spec:
         {{- if ne $n.snapshotBaseCheck "deferred" }}
         - {name: SNAPSHOT_BASE_CHECK, value: {{ $n.snapshotBaseCheck }}}
         {{- end }}
-        {{- if eq $n.checkpointReadBack "daily" }}
-        - {name: SNAPSHOT_CHECKPOINT_READ_BACK, value: daily}
+        {{- if not (has (toString $n.copyIntervalSeconds) (list "3600" "<nil>")) }}
+        - {name: VK_COPY_INTERVAL_SECONDS, value: {{ int $n.copyIntervalSeconds | quote }}}
         {{- end }}
         {{- with include "cocoon.encryption.mode" . }}
         - {name: SNAPSHOT_ENCRYPTION, value: {{ . }}}

@@ -6,6 +6,7 @@
 {{- range $name, $reason := dict
       "admission.policies" "the admission policies are always installed"
       "operator.tmpVolume" "the operator writes no files"
+      "node.checkpointReadBack" "checkpoints always read reused packs back once a day"
       "node.snapshotFormat" "snapshots are always incremental"
       "node.peerAllowPlaintext" "nodes always exchange snapshots over TLS"
       "node.orphanPolicy" "a VM without a pod is always kept and reported"
@@ -30,7 +31,7 @@
 {{- $problems = append $problems (printf "Correct your values files. For the values that the release has stored, upgrade with --reset-then-reuse-values, not --reuse-values, and add:\n  --set %s" (join "," .)) }}
 {{- end }}
 
-{{- $variables := list "COCOON_K8S_BURST" "COCOON_K8S_QPS" "SNAPSHOT_FORMAT" "SNAPSHOT_MEMORY_BUDGET_MIB" "SNAPSHOT_ZSTD_LEVEL"
+{{- $variables := list "COCOON_K8S_BURST" "COCOON_K8S_QPS" "SNAPSHOT_CHECKPOINT_READ_BACK" "SNAPSHOT_FORMAT" "SNAPSHOT_MEMORY_BUDGET_MIB" "SNAPSHOT_ZSTD_LEVEL"
       "VK_CLOUD_IMAGE_PASSWORD" "VK_GUEST_DNS_NXDOMAIN" "VK_GUEST_ISOLATE_NAMESPACES" "VK_GUEST_PROTECT_HOST" "VK_NFT_BIN"
       "VK_ORPHAN_POLICY" "VK_PEER_ALLOW_PLAINTEXT" "SNAPSHOT_BASE_CHECK=size" "VK_RESTORE_MODE=ondemand" }}
 {{- range $component := list "operator" "node" }}

@@ -188,6 +188,7 @@ START_TEST(options__a_removed_variable_is_refused_by_name) {
         {"VK_GUEST_ISOLATE_NAMESPACES", "false"},
         {"VK_GUEST_PROTECT_HOST", "true"},
         {"VK_NFT_BIN", "nft"},
+        {"SNAPSHOT_CHECKPOINT_READ_BACK", "daily"},
         {"SNAPSHOT_FORMAT", "auto"},
         {"SNAPSHOT_MEMORY_BUDGET_MIB", "9216"},
         {"SNAPSHOT_ZSTD_LEVEL", "3"},
@@ -263,9 +264,8 @@ START_TEST(options__the_read_back_of_a_base_is_deferred_by_default) {
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
     ck_assert(options.base_check == CC_BASE_CHECK_DEFERRED && options.cache_mib == 4096);
     ck_assert_int_eq(options.cache_free_percent, 20);
-    ck_assert(!options.checkpoints_read_daily);
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_CHECKPOINT_READ_BACK", "never"),
-                      "must be always or daily");
+    ck_assert_int_eq(options.copy_interval_s, 3600);
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "VK_COPY_INTERVAL_SECONDS", "1h"), "VK_COPY_INTERVAL_SECONDS");
     vk_options_done(&options);
     ck_assert_int_eq(
         read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "Content", "SNAPSHOT_CACHE_MIB", "0"),

@@ -30,6 +30,11 @@ struct update {
 };
 
 static char fresh[CHUNK_BYTES], old[CHUNK_BYTES];
+static const volatile sig_atomic_t *cancel_flag;
+
+void draft_cancel_by(const volatile sig_atomic_t *flag) {
+    cancel_flag = flag;
+}
 
 struct draft draft_create(const char *files, const char *name, int64_t bytes) {
     return (struct draft){.files = files,
@@ -133,7 +138,7 @@ static void flush(struct update *update) {
     struct draft_chunk *chunk = &update->draft->chunks[update->offset / CHUNK_BYTES];
     if (!update->collected)
         return;
-    if (!(chunk->used ? patch(update) : fill(update)))
+    if ((cancel_flag && *cancel_flag) || !(chunk->used ? patch(update) : fill(update)))
         update->has_failed = true;
     write_behind(update->draft->fd, &update->submitted, update->offset);
     chunk->used |= update->collected;

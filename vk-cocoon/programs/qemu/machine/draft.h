@@ -4,6 +4,7 @@
 #ifndef CQ_MACHINE_DRAFT_H
 #define CQ_MACHINE_DRAFT_H
 
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -28,6 +29,8 @@ bool draft_exists(const struct draft *draft);
  * The save then continues without it. */
 bool draft_update(struct draft *draft, const struct changes *changes);
 bool draft_sync(struct draft *draft);
+/* While *flag is not zero, each update fails at once. NULL = none. It is meant for a signal handler. */
+void draft_cancel_by(const volatile sig_atomic_t *flag);
 /* Marks the pages of this range as possibly changed, so that the next update reads them from the guest again. */
 void draft_forget(struct draft *draft, int64_t begin, int64_t end);
 /* Closes the draft, and keeps its file. */

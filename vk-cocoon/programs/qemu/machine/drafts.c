@@ -1,12 +1,15 @@
 #include "machine/drafts.h"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include "host/monitor.h"
+#include "host/util.h"
 #include "machine/plan.h"
 #include "machine/qcow2.h"
 #include "machine/saved_file.h"
 #include "machine/space.h"
+#include "meta/qemu_description.h"
 
 #define DRAFT_BYTES_MIN (64 << 20) /* a smaller amount is written while the guest is stopped */
 #define ROUNDS_MAX 3               /* after the first copy of the memory */
@@ -70,9 +73,17 @@ static void draft_memory(struct drafts *drafts, struct ram_changes *ram, const c
     }
 }
 
+static volatile sig_atomic_t is_cancelled;
+
+static void note_cancel(int signal_number CC_UNUSED) {
+    is_cancelled = 1;
+}
+
 /* The memory is drafted after the disk, because it changes faster. */
 struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct disk own_disk, const char *directory,
                            const char *files) {
+    sigaction(CC_QEMU_CANCEL_SIGNAL, &(struct sigaction){.sa_handler = note_cancel, .sa_flags = SA_RESTART}, NULL);
+    draft_cancel_by(&is_cancelled);
     struct drafts drafts = {0};
     struct cc_layered_file listed = {0};
     struct part memory = {.own = ram->base < 0 ? ram->file : -1, .changes = foresee_memory(vm, ram, files)};
@@ -88,10 +99,14 @@ struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct dis
         draft_disk(&drafts.disk, own_disk.base < 0 ? changes_of_flat(own_disk.top, DISK_FILE) : disk.changes,
                    own_disk.top, files);
     cc_layered_extents_done(&listed.extents);
-    if (is_worth_it && drafts_memory) {
+    if (is_worth_it && drafts_memory && !is_cancelled) {
         drafts.tracker = tracker_start(vm, directory);
         draft_memory(&drafts, ram, files);
     }
+    /* From here on the save runs to its end, since the guest is about to stop. */
+    signal(CC_QEMU_CANCEL_SIGNAL, SIG_DFL);
+    if (is_cancelled)
+        die("save: cancelled before the guest was stopped");
     return drafts;
 }
 

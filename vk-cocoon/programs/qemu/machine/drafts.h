@@ -19,7 +19,7 @@ struct drafts {
 
 /* Drafts each part that a save at this moment would write as a flat file, if they are large and the host has the space.
  * Whatever the guest does, this copies its disk once and its memory at most four times. The caller calls drafts_close.
- */
+ * CC_QEMU_CANCEL_SIGNAL during this call ends the program with an error. */
 struct drafts drafts_write(const json_t *vm, struct ram_changes *ram, struct disk own_disk, const char *directory,
                            const char *files);
 /* Call these once the guest is stopped and its devices are saved. They return true if the snapshot now has the exact

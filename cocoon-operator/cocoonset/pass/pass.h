@@ -81,7 +81,8 @@ struct op_pass {
     bool hibernations_listed;
     struct op_limit_ranges limit_ranges; /* likewise */
     struct cc_object_list retired;       /* replaced versions */
-    struct cc_strlist postponed_pods;    /* not to be created yet: their guests may fail over */
+    struct cc_strlist postponed_pods;    /* not to be created yet: their guests may fail over, or are being kept */
+    struct cc_strmap discard_notes;      /* by pod name: how to get its last guest back (memory/discards.h) */
 
     /* The set's records, with the changes that are not stored yet. */
     struct cc_reclaim_record record;

@@ -1,6 +1,7 @@
 #include "hosts/evict.h"
 
 #include "aio/fiber.h"
+#include "aio/loop.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
@@ -10,6 +11,10 @@
 
 /* Shorter than the Retry-After of a budget whose status is out of date, so that one pod does not delay the others. */
 #define REQUEST_MS 8000
+#define DISRUPTION_TARGET "DisruptionTarget"
+/* With any other reason, Kubernetes resets the condition of a pod that is not yet being deleted after two minutes. A
+ * late DELETE would then be a plain one, after which the guest does not resume. */
+#define LASTING_REASON "TerminationByKubelet"
 
 /* Checked here too, because the admission policy is optional. NULL when the pod may be evicted. */
 static const char *refusal_of(struct op_host *host, const struct cc_pod *pod) {
@@ -46,6 +51,36 @@ int op_evict_pod(const struct cc_kube *kube, const struct cc_pod *pod, const cha
                     CC_KV("node", pod->node_name));
     /* The pod is gone or replaced, and its watch event starts the next reconcile. */
     return rc != 0 && (err->status == 404 || err->status == 409) ? 0 : rc;
+}
+
+bool op_pod_is_half_evicted(const struct cc_pod *pod) {
+    const struct cc_condition *target = cc_condition_find(pod->conditions, pod->condition_count, DISRUPTION_TARGET);
+
+    return target && cc_text_equal(target->status, "True") && cc_text_equal(target->reason, LASTING_REASON) &&
+           !cc_object_is_deleting(&pod->base.meta);
+}
+
+/* Neither request names a resourceVersion, or the pod's owner could defeat it by editing the pod all the time. */
+int op_evict_pod_despite_budgets(const struct cc_kube *kube, const struct cc_pod *pod, const char *message,
+                                 struct cc_err *err) {
+    const struct cc_object_meta *meta = &pod->base.meta;
+    struct cc_kube_ref ref = {
+        .resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name, .subresource = "status"};
+    char now[CC_RFC3339_BYTES];
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s},s:{s:[{s:s,s:s,s:s,s:s,s:s}]}}", "metadata", "uid", meta->uid, "status", "conditions",
+                  "type", DISRUPTION_TARGET, "status", "True", "reason", LASTING_REASON, "message", message,
+                  "lastTransitionTime", cc_rfc3339_seconds(cc_now_wall(), now));
+    CC_DEADLINE_MS(REQUEST_MS);
+    int rc = op_pod_is_half_evicted(pod) ? 0 : cc_kube_patch(kube, &ref, CC_PATCH_STRATEGIC, patch, NULL, err);
+
+    ref.subresource = NULL;
+    if (rc == 0)
+        rc = cc_kube_delete(kube, &ref, &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = -1}, err);
+    if (rc == 0)
+        cc_log_info(message, CC_KV("namespace", meta->namespace), CC_KV("pod", meta->name),
+                    CC_KV("node", pod->node_name));
+    return rc == CC_NOT_FOUND || (rc != 0 && err->uid_mismatch) ? 0 : rc;
 }
 
 CC_YIELDS static int evict(struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {

@@ -22,10 +22,23 @@ struct op_memory_evictions {
     struct cc_work_queue *queue;
 };
 
+static bool is_above_request(const struct cc_pod *pod) {
+    return cc_text_equal(cc_pod_eviction_request(pod), CC_REASON_ABOVE_REQUEST);
+}
+
+/* An eviction that was interrupted is completed even if the shortage has ended, since its DELETE may still arrive. */
 static bool is_due(const struct cc_pod *pod) {
-    const char *request = pod ? cc_pod_eviction_request(pod) : NULL;
-    return request && op_pod_is_guest(pod) && !cc_object_is_deleting(&pod->base.meta) &&
-           cc_pod_may_be_evicted_for_memory(pod, cc_text_equal(request, CC_REASON_ABOVE_REQUEST));
+    if (!pod || !op_pod_is_guest(pod) || cc_object_is_deleting(&pod->base.meta))
+        return false;
+    if (op_pod_is_half_evicted(pod))
+        return cc_pod_may_be_evicted_for_memory(pod, true);
+    return cc_pod_eviction_request(pod) && cc_pod_may_be_evicted_for_memory(pod, is_above_request(pod));
+}
+
+/* A budget must not let a guest above its request keep its neighbours paused. A guest that is paused for memory is
+ * already unavailable, and a budget that counts it as such would refuse the only step that makes it run again. */
+static bool overrides_budgets(const struct cc_pod *pod) {
+    return is_above_request(pod) || cc_pod_is_paused_for_memory(pod) || op_pod_is_half_evicted(pod);
 }
 
 CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before CC_UNUSED, const struct cc_object *after,
@@ -37,8 +50,16 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before CC_UNUS
 }
 
 /* The conditions of a Node that is not Ready may be out of date, and so may the requests on its pods. */
-static bool is_short(const struct cc_node *node) {
-    return op_node_is_up(node) && !op_node_is_unsupported(node) && cc_node_has_memory_pressure(node);
+static bool may_evict_from(const struct cc_node *node, const struct cc_pod *pod) {
+    return op_node_is_up(node) && !op_node_is_unsupported(node) &&
+           (cc_node_has_memory_pressure(node) || op_pod_is_half_evicted(pod));
+}
+
+CC_YIELDS static int evict(const struct cc_kube *kube, const struct cc_pod *pod, struct cc_err *err) {
+    static const char message[] = "pod evicted because its host is short of memory";
+
+    return overrides_budgets(pod) ? op_evict_pod_despite_budgets(kube, pod, message, err)
+                                  : op_evict_pod(kube, pod, message, err);
 }
 
 /* The cache may lag, and an eviction cannot be undone. So the pod is read from the API server, just before it is
@@ -52,13 +73,13 @@ CC_YIELDS static int evict_if_due(const struct op_hosts_options *options, const 
     struct cc_object *live = NULL;
 
     int rc = op_host_read(&host, err);
-    if (rc != 0 || !is_short(host.node))
+    if (rc != 0 || !may_evict_from(host.node, cached))
         return rc;
     rc = cc_kube_get(options->kube, &ref, &json, err);
     if (rc == 0)
         rc = cc_pod_resource.decode(json, &live, err);
     if (rc == 0 && cc_text_equal(live->meta.uid, meta->uid) && is_due(cc_pod_of(live)))
-        rc = op_evict_pod(options->kube, cc_pod_of(live), "pod evicted because its host is short of memory", err);
+        rc = evict(options->kube, cc_pod_of(live), err);
     cc_object_unref(live);
     return rc;
 }

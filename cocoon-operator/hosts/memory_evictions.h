@@ -1,5 +1,6 @@
 /* Evicts the pods whose nodes ask for that because they are short of memory (meta/memory_pressure.h). A node can ask
- * only on the pods that are bound to it, and only while it reports MemoryPressure itself. */
+ * only on the pods that are bound to it, and only while it reports MemoryPressure itself. It may delete
+ * those pods anyway, so a false request gives it nothing more. Tenants can write neither condition. */
 #ifndef OP_HOSTS_MEMORY_EVICTIONS_H
 #define OP_HOSTS_MEMORY_EVICTIONS_H
 

@@ -83,6 +83,7 @@ static json_t *list_rights(const struct op_options *options, const char *lease_n
         {GROUP, "cocoonsets/finalizers cocoonpools/finalizers cocoonclaims/finalizers", .verbs = "update"},
         {"", "pods services", .verbs = "get list watch create patch delete"},
         {"", "pods/eviction", .verbs = "create"},
+        {"", "pods/status", .verbs = "patch"},
         {"", "limitranges resourcequotas", .verbs = "list"},
         {"", "namespaces", .verbs = "list watch"},
         {"", "namespaces", "get", .names = "kube-system", .is_unused = !cc_text_is_empty(options->cluster_id)},

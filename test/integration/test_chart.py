@@ -38,6 +38,7 @@ USED_FOR_SERVICES = [(resource, verb) for resource, change in (("services", "pat
 UNUSED = {
     **{(OPERATOR, *permission): "test_hosts" for permission in USED_FOR_HOSTS},
     (OPERATOR, "nodes/status", "patch"): "while a host is unprotected: test_hosts",
+    (OPERATOR, "pods/status", "patch"): "a guest that must leave its host despite a budget: test_memory_pressure",
     (OPERATOR, "nodes", "delete"): "test_lost_hosts",
     **{(OPERATOR, *permission): "test_activator" for permission in USED_FOR_SERVICES},
     (OPERATOR, "cocoonsets/finalizers", "update"): "asked by OwnerReferencesPermissionEnforcement inside the API server, which "
@@ -63,7 +64,8 @@ UNUSED = {
 }
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
-            "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
+            "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/memory-pressure",
+            "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",

@@ -26,6 +26,8 @@
 struct sim_memory {
     json_t *used;                  /* bytes by VM name, so they follow a guest that moves */
     json_t *evictable;             /* its keys: the UIDs of the pods whose eviction invariant (r) has ever allowed */
+    json_t *paused;                /* its keys: the UIDs of the pods whose guests have ever been paused */
+    bool has_budget;               /* a PodDisruptionBudget refuses every eviction */
     int64_t others[SIM_NODES_MAX]; /* what other programs take */
     unsigned evictions;
 };
@@ -82,10 +84,33 @@ static void note_evictable(struct sim_world *world, size_t node) {
     }
 }
 
-int sim_memory_serve_eviction(struct sim_world *world, const char *body, size_t bytes) {
-    json_t *eviction cc_cleanup(cc_json_decref_p) = json_loadb(body, bytes, 0, NULL);
-    const char *name = cc_json_text(cc_json_member(eviction, "metadata"), "name");
-    const char *uid = cc_json_text(cc_json_path(eviction, "deleteOptions", "preconditions", NULL), "uid");
+static void note_paused(struct sim_world *world, size_t node) {
+    for (const struct fake_vm *vm = world->hosts[node]->vms; vm; vm = vm->next) {
+        const json_t *pod = vm->is_paused ? pod_of(world, node, vm) : NULL;
+
+        if (pod)
+            cc_json_set_bool(world->memory->paused, cc_json_text(cc_json_member(pod, "metadata"), "uid"), true);
+    }
+}
+
+bool sim_memory_is_eviction(const struct sim_daemon *daemon, const struct cc_kube_exchange *exchange) {
+    bool deletes_pod = daemon->kind == SIM_OPERATOR && cc_text_equal(exchange->method, "DELETE") &&
+                       strstr(exchange->path, "/namespaces/" SIM_NAMESPACE "/pods/");
+    const json_t *pod = deletes_pod ? sim_pod(daemon->world, strrchr(exchange->path, '/') + 1) : NULL;
+
+    return daemon->world->memory &&
+           (strstr(exchange->path, "/eviction") ||
+            (pod && !sim_is_deleting(pod) &&
+             cc_text_equal(sim_condition(pod, "DisruptionTarget", "reason"), "TerminationByKubelet")));
+}
+
+int sim_memory_serve_eviction(struct sim_world *world, const struct cc_kube_exchange *exchange) {
+    json_t *body cc_cleanup(cc_json_decref_p) = json_loadb(exchange->body, exchange->body_bytes, 0, NULL);
+    bool is_forced = cc_text_equal(exchange->method, "DELETE");
+    const char *name =
+        is_forced ? strrchr(exchange->path, '/') + 1 : cc_json_text(cc_json_member(body, "metadata"), "name");
+    const json_t *options = is_forced ? body : cc_json_member(body, "deleteOptions");
+    const char *uid = cc_json_text(cc_json_member(options, "preconditions"), "uid");
     const json_t *pod = sim_pod(world, name);
 
     if (!pod || !cc_text_equal(uid, cc_json_text(cc_json_member(pod, "metadata"), "uid")))
@@ -97,7 +122,14 @@ int sim_memory_serve_eviction(struct sim_world *world, const char *body, size_t 
     if (cc_text_equal(allowed, "within") &&
         cc_text_equal(sim_annotation(pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_DISCARD))
         sim_violation(world, "r", "the guest of pod %s is discarded although it is within its request", name);
+    if (is_forced && cc_text_equal(allowed, "within") && !cc_json_member(world->memory->paused, uid))
+        sim_violation(world, "r", "the budget of pod %s is overridden although its guest runs within its request",
+                      name);
+    if (!is_forced && world->memory->has_budget)
+        return 429;
     world->memory->evictions++;
+    if (is_forced)
+        return sim_finish_eviction(world, name) ? 200 : 500;
     return sim_is_deleting(pod) || sim_user_evict_pod(world, name) ? 201 : 500;
 }
 
@@ -108,6 +140,7 @@ static bool measure(void *ctx, int64_t *ret_total, int64_t *ret_available) {
 
     *ret_total = HOST_BYTES;
     *ret_available = MAX(0, available_on(daemon->world, daemon->index));
+    note_paused(daemon->world, daemon->index);
     if (*ret_available < SHORT_BYTES)
         note_evictable(daemon->world, daemon->index);
     return true;
@@ -141,7 +174,7 @@ int64_t sim_memory_share(void *ctx CC_UNUSED) {
 
 static void watch_hosts(struct sim_world *world) {
     world->memory = CC_NEW(struct sim_memory);
-    *world->memory = (struct sim_memory){.used = json_object(), .evictable = json_object()};
+    *world->memory = (struct sim_memory){.used = json_object(), .evictable = json_object(), .paused = json_object()};
     for (size_t i = 0; i < world->node_count; i++) {
         fake_host_set_vm_size(world->hosts[i], 1, GUEST_BYTES);
         sim_watch_host(world, i);
@@ -155,6 +188,7 @@ void sim_full_memory_free(struct sim_world *world) {
         return;
     json_decref(world->memory->used);
     json_decref(world->memory->evictable);
+    json_decref(world->memory->paused);
     free(cc_take(world->memory));
 }
 
@@ -178,6 +212,7 @@ void sim_full_memory_run(void *arg) {
     if (sim_random_below(&draw, ONE_RUN_IN) != 0)
         return;
     watch_hosts(world);
+    world->memory->has_budget = sim_random_below(&draw, 2) == 0;
     while (cc_sleep_ms(sim_random_between(&draw, 0, CHANGE_MAX_MS), NULL) == 0 && world->faults_on) {
         size_t node = sim_random_below(&draw, world->node_count);
 
@@ -301,3 +336,40 @@ void story_memory_unsaved(struct sim_world *world) {
     world->nodes[0].is_unpushed = false;
     finish(world, "a-1", memory);
 }
+
+CC_YIELDS static void story_budget_above(struct sim_world *world) {
+    fill_first_host(world);
+    if (world->is_failed)
+        return;
+    uint64_t memory = story_memory(world, "a-0");
+
+    world->memory->has_budget = true;
+    grow(world, vm_of(world, "a-0"), STEP_BYTES / 4);
+    world->memory->others[0] += STEP_BYTES / 2;
+    expect(world, 3 * NOTICE_MS, 1, "");
+    if (is_plain(world) && (story_index_of(world, "a-0") == 0 || !vm_of(world, "a-0")))
+        sim_violation(world, "r", "the guest of a-0 has not resumed on the host that has memory");
+    finish(world, "a-0", memory);
+}
+
+/* Other programs take the memory. Below half of the reserve, a guest that grows is paused even within its request. */
+CC_YIELDS static void story_budget_within(struct sim_world *world) {
+    fill_first_host(world);
+    if (world->is_failed)
+        return;
+    uint64_t memory = story_memory(world, "a-1");
+
+    relax(world);
+    world->memory->has_budget = true;
+    world->memory->others[0] = 1650 * MIB;
+    expect(world, 4 * NOTICE_MS, 0, "");
+    grow(world, vm_of(world, "a-1"), 2 * STEP_BYTES);
+    expect(world, LONG_MS, 1, "");
+    finish(world, "a-1", memory);
+}
+
+SIM_SCENARIOS = {
+    {"memory-budget", "a guest above its request leaves a short host despite its budget", 2, story_budget_above},
+    {"memory-budget-within", "a budget keeps guests within their requests, unless they are paused", 2,
+     story_budget_within},
+};

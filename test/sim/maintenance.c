@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "sim.h"
+#include "full_memory.h"
 #include "support/node/fake_host_internal.h"
 
 #define MERGE_PATCH "application/merge-patch+json"
@@ -21,23 +22,28 @@ static bool discards(const json_t *set) {
     return cc_text_equal(cc_json_text(cc_json_member(set, "spec"), "disruptionPolicy"), CC_DISRUPTION_DISCARD);
 }
 
-/* As the Eviction API, the scheduler's preemption and the taint manager do it: the condition first, then the DELETE. */
-bool sim_user_evict_pod(struct sim_world *world, const char *name) {
+bool sim_finish_eviction(struct sim_world *world, const char *name) {
     struct sim_vm *vm = sim_ledger_of_pod(world, name);
     json_t *pod cc_cleanup(cc_json_decref_p) = json_incref((json_t *)sim_pod(world, name));
-    json_t *condition cc_cleanup(cc_json_decref_p) = sim_json(
-        "{'status':{'conditions':[{'type':'DisruptionTarget','status':'True','reason':'EvictionByEvictionAPI'}]}}");
     char path[128];
 
-    snprintf(path, sizeof path, "/api/v1/namespaces/" SIM_NAMESPACE "/pods/%s/status", name);
-    if (!sim_user_send(world, "PATCH", path, "application/strategic-merge-patch+json", condition))
-        return false;
-    *strrchr(path, '/') = '\0';
+    snprintf(path, sizeof path, "/api/v1/namespaces/" SIM_NAMESPACE "/pods/%s", name);
     if (!sim_user_send(world, "DELETE", path, NULL, NULL))
         return false;
     if (vm && discards(sim_set(world, vm->set)))
         sim_permit_deletion(world, vm, pod);
     return true;
+}
+
+/* As the Eviction API, the scheduler's preemption and the taint manager do it: the condition first, then the DELETE. */
+bool sim_user_evict_pod(struct sim_world *world, const char *name) {
+    json_t *condition cc_cleanup(cc_json_decref_p) = sim_json(
+        "{'status':{'conditions':[{'type':'DisruptionTarget','status':'True','reason':'EvictionByEvictionAPI'}]}}");
+    char path[128];
+
+    snprintf(path, sizeof path, "/api/v1/namespaces/" SIM_NAMESPACE "/pods/%s/status", name);
+    return sim_user_send(world, "PATCH", path, "application/strategic-merge-patch+json", condition) &&
+           sim_finish_eviction(world, name);
 }
 
 bool sim_user_set_disruption_policy(struct sim_world *world, const char *set, const char *policy) {

@@ -135,11 +135,11 @@ static int give_answer(struct sim_passage *passage, const struct cc_kube_answer 
     return 0;
 }
 
-/* The simulated server lacks this subresource. */
+/* The simulated server lacks the Eviction API, and invariant (r) judges both kinds of eviction. */
 static int evict(struct sim_passage *passage, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
                  struct cc_err *err) {
     sim_clock_use(NULL);
-    int status = sim_memory_serve_eviction(passage->daemon->world, exchange->body, exchange->body_bytes);
+    int status = sim_memory_serve_eviction(passage->daemon->world, exchange);
     sim_daemon_use_clock(passage->daemon);
     int rc = sim_port_leave(passage, 0, err);
 
@@ -170,7 +170,7 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
         answer_status(daemon, 403, "Forbidden", 0, ret);
         return 0;
     }
-    if (daemon->world->memory && strstr(exchange->path, "/eviction"))
+    if (sim_memory_is_eviction(daemon, exchange))
         return evict(&passage, exchange, ret, err);
     bool is_late = writes && passage.way == SIM_WAY_DONE && sim_late_kube_hold(daemon, exchange);
 

@@ -1,6 +1,8 @@
 """Mutants of the guard of a host's memory."""
 from edits import OP, VK
 
+HOSTS = "cocoon-operator/hosts/"
+
 MUTANTS = [
     {
         "name": "largest-guest-is-evicted",
@@ -33,5 +35,29 @@ MUTANTS = [
         "scenario": "memory-unsaved",
         "why": "each restart of the agent lets a guest take more of a host that is short",
         "edits": [(VK + "monitor/free_memory.c", "is_new ? is_paused(entry) : use->is_held", "is_new ? false : use->is_held")],
+    },
+    {
+        "name": "budget-keeps-a-guest-above-its-request",
+        "scenario": "memory-budget",
+        "why": "a tenant's budget keeps a host short of memory",
+        "edits": [(HOSTS + "memory_evictions.c", "return is_above_request(pod) || ", "return ")],
+    },
+    {
+        "name": "budget-keeps-a-paused-guest",
+        "scenario": "memory-budget-within",
+        "why": "the node's own pause makes a budget refuse the eviction that would end it",
+        "edits": [(HOSTS + "memory_evictions.c", " || cc_pod_is_paused_for_memory(pod)", "")],
+    },
+    {
+        "name": "every-budget-is-overridden",
+        "scenario": "memory-budget-within",
+        "why": "a guest that runs within its request loses the protection of its budget",
+        "edits": [(HOSTS + "memory_evictions.c", "return overrides_budgets(pod) ?", "return overrides_budgets(pod) || pod ?")],
+    },
+    {
+        "name": "pod-is-deleted-without-the-mark",
+        "scenario": "memory-budget",
+        "why": "the eviction becomes a plain delete, after which the guest boots fresh",
+        "edits": [(HOSTS + "evict.c", "int rc = op_pod_is_half_evicted(pod) ? 0 :", "int rc = pod ? 0 :")],
     },
 ]

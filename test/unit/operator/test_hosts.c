@@ -541,6 +541,12 @@ static void report_memory(const char *node, const char *ready, const char *press
     wait_ms(10000);
 }
 
+/* Whether the operator has tried that. */
+static bool is_deleted(const char *pod) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("/api/v1/namespaces/ns/pods/%s", pod);
+    return fake_kube_requests(t.api, "DELETE", path) > 0;
+}
+
 static void only_the_pods_own_node_can_have_it_evicted(void) {
     start();
     fake_kube_put_pod(t.api, "ns", "b", "v", NULL, MOVES);
@@ -569,14 +575,47 @@ static void only_a_guest_above_its_request_is_discarded_for_memory(void) {
     request_eviction("b", "WithinRequest");
     request_eviction("bare", "AboveRequest");
     ck_assert_uint_eq(evictions("b"), 0);
+    ck_assert(!is_deleted("b"));
     request_eviction("b", "AboveRequest");
-    ck_assert_uint_gt(evictions("b"), 0);
+    ck_assert(is_deleted("b"));
     ck_assert_uint_eq(evictions("bare"), 0);
+    ck_assert(!is_deleted("bare"));
+}
+
+static void a_budget_is_overridden_only_on_the_short_node(void) {
+    start();
+    respond_to_evictions(429);
+    request_eviction("a", "AboveRequest");
+    report_memory("h", "True", "True");
+    report_memory("v", "Unknown", "True");
+    ck_assert(!is_deleted("a"));
+    report_memory("v", "True", "True");
+    ck_assert(is_deleted("a"));
+}
+
+static void a_pod_is_deleted_only_after_its_mark_and_then_in_any_case(void) {
+    start();
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.path = "/pods/a/status", .status = 500, .count = -1});
+    report_memory("v", "True", "True");
+    request_eviction("a", "AboveRequest");
+    ck_assert(!is_deleted("a"));
+    fake_kube_heal(t.api);
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.method = "DELETE", .path = "/pods/a", .status = 500, .count = -1});
+    wait_ms(10000);
+    ck_assert(is_deleted("a"));
+    stop();
+    fake_kube_heal(t.api);
+    report_memory("v", "True", "False");
+    size_t failed = fake_kube_requests(t.api, "DELETE", "/namespaces/ns/pods/a");
+    start();
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/namespaces/ns/pods/a"), failed + 1);
 }
 
 static void (*const stories[])(void) = {
     only_the_pods_own_node_can_have_it_evicted,
     only_a_guest_above_its_request_is_discarded_for_memory,
+    a_budget_is_overridden_only_on_the_short_node,
+    a_pod_is_deleted_only_after_its_mark_and_then_in_any_case,
     a_host_that_is_out_of_service_takes_no_guests,
     a_virtual_node_is_kept_while_its_host_is_up,
     a_cordon_is_passed_on_and_moves_nothing,

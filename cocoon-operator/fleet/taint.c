@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/host_fitness.h"
+#include "meta/memory_pressure.h"
 #include "pods/node_support.h"
 
 static const char *status_of(const struct cc_node *node) {
@@ -15,6 +16,7 @@ static const char *status_of(const struct cc_node *node) {
 bool op_taint_is_due(const struct cc_node *before, const struct cc_node *after) {
     /* The first sight also removes a taint whose cause has ended while no operator ran. */
     return !before || cc_text_equal(status_of(after), "False") || !cc_text_equal(status_of(before), status_of(after)) ||
+           cc_node_has_memory_pressure(before) || cc_node_has_memory_pressure(after) ||
            op_node_is_unsupported(before) || op_node_is_unsupported(after);
 }
 
@@ -40,6 +42,7 @@ CC_YIELDS static int update(const struct cc_kube *kube, struct cc_event_recorder
     bool is_newly_unsupported = set_taint(taints, OP_TAINT_UNSUPPORTED_AGENT, op_node_is_unsupported(node));
 
     set_taint(taints, CC_KEY_HOST_NOT_READY, cc_text_equal(status_of(node), "False"));
+    set_taint(taints, CC_KEY_MEMORY_PRESSURE, cc_node_has_memory_pressure(node));
     if (present ? json_equal(taints, present) : json_array_size(taints) == 0)
         return 0;
     json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:{s:O}}", "metadata", "resourceVersion",

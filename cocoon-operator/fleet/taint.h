@@ -1,5 +1,5 @@
-/* Keeps new guests off a virtual Node whose host cannot run them (meta/host_fitness.h), or whose agent is unsupported
- * (pods/node_support.h). */
+/* Keeps new guests off a virtual Node whose host cannot run them (meta/host_fitness.h) or is short of memory
+ * (meta/memory_pressure.h), or whose agent is unsupported (pods/node_support.h). */
 #ifndef OP_FLEET_TAINT_H
 #define OP_FLEET_TAINT_H
 

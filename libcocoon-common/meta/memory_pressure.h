@@ -5,8 +5,10 @@
 #include "api/node.h"
 #include "api/pod.h"
 
-/* Kubernetes derives a taint from this condition, and the pods of sets do not tolerate that taint. */
 #define CC_NODE_CONDITION_MEMORY_PRESSURE "MemoryPressure"
+/* A NoSchedule taint that the operator keeps on a virtual Node with that condition. Kubernetes derives a taint from it
+ * too, but the admission plugin PodTolerationRestriction makes nearly every pod tolerate that one. */
+#define CC_KEY_MEMORY_PRESSURE "cocoonstack.io/memory-pressure"
 /* The reason that is reported when a guest is paused or not started for lack of memory. It appears in the pod's Ready
  * condition, in an event, and in the set's conditions. */
 #define CC_REASON_MEMORY_PRESSURE "MemoryPressure"

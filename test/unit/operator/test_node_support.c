@@ -146,8 +146,39 @@ static void the_node_is_tainted_until_its_agent_is_replaced(void *arg CC_UNUSED)
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {a_set_waits_for_the_agent, a_deletion_waits_unless_the_host_is_lost,
-                                    a_hibernation_waits_for_the_agent, a_snapshot_requests_no_capture,
+static void report_memory(struct op_test *t, const char *pressure) {
+    char *patch cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'status':{'conditions':[{'type':'MemoryPressure','status':'%s'}]}}", pressure);
+
+    op_settle();
+    const struct cc_object *before = cc_cache_get(t->nodes, "", "node-a");
+
+    ck_assert(fake_kube_touch(t->api, "nodes", "", "node-a", patch));
+    op_settle();
+    const struct cc_object *after = cc_cache_get(t->nodes, "", "node-a");
+
+    ck_assert(op_taint_is_due(cc_node_of(before), cc_node_of(after)));
+    cc_object_unref(before);
+    cc_object_unref(after);
+}
+
+static void the_node_is_tainted_while_it_is_short_of_memory(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t);
+    run_agent(&t, "v0.7.0", "v0.7.0");
+    report_memory(&t, "True");
+    expect_taints(&t, "[" OWN_TAINT ",{'key':'cocoonstack.io/memory-pressure','effect':'NoSchedule'}]");
+    report_memory(&t, "False");
+    expect_taints(&t, "[" OWN_TAINT "]");
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {the_node_is_tainted_while_it_is_short_of_memory,
+                                    a_set_waits_for_the_agent,
+                                    a_deletion_waits_unless_the_host_is_lost,
+                                    a_hibernation_waits_for_the_agent,
+                                    a_snapshot_requests_no_capture,
                                     the_node_is_tainted_until_its_agent_is_replaced};
 
 START_TEST(node_support__cases) {

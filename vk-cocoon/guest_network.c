@@ -37,8 +37,9 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
     firewall.on_proxy_clients = set_proxy_clients;
     firewall.ctx = network;
     network->firewall = vk_firewall_new(loop, &firewall);
-    network->credentials = vk_credentials_new(
-        loop, &(struct vk_credentials_options){firewall.settings, firewall.kube, admit, network->firewall});
+    network->credentials =
+        vk_credentials_new(loop, &(struct vk_credentials_options){firewall.settings, firewall.kube, admit,
+                                                                  network->firewall, network->namespaces});
     network->adds_credentials = !vk_credentials_why_unsupported(network->credentials);
     if (firewall.settings->mode == VK_GUEST_NETWORK_OFF)
         return;

@@ -10,6 +10,7 @@
 /* Zeroed storage is closed. It must not move while it is open. */
 struct vk_guest_network {
     const char *host_root; /* the host's "/" for this process; borrowed, and set by the caller */
+    const struct vk_host_namespaces_options *namespaces; /* likewise; NULL = this process is in them */
     struct vk_firewall *firewall;
     struct vk_dns *dns;
     struct vk_credentials *credentials;

@@ -39,7 +39,8 @@ static int32_t wanted_weight(const char *slice) {
     for (const struct dirent *child; !is_shared && (child = readdir(children));) {
         const char *name = child->d_name;
 
-        if (child->d_type != DT_DIR || *name == '.' || cc_text_equal(name, CC_SLICE_CLI_SCOPE))
+        if (child->d_type != DT_DIR || *name == '.' || cc_text_equal(name, CC_SLICE_CLI_SCOPE) ||
+            cc_text_equal(name, CC_SLICE_PROXY_SCOPE))
             continue;
         is_shared = fnmatch("vm-*.scope", name, 0) != 0;
         if (read_number(slice, name, "cgroup.events", "populated "))

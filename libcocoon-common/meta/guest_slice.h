@@ -9,6 +9,7 @@
 #define CC_CGROUP_WEIGHT_MAX 10000
 /* The slice's child cgroup for the runtime's own processes. Each guest has its own child, vm-ID.scope. */
 #define CC_SLICE_CLI_SCOPE "vk-cocoon-cli.scope"
+#define CC_SLICE_PROXY_SCOPE "vk-cocoon-proxy.scope" /* for the credential proxy */
 
 /* Gives the slice at that path the sum of the weights of its guests that have a process, but at least the default and
  * at most the maximum. Call it after each change; concurrent callers need no lock. It leaves a slice alone that is

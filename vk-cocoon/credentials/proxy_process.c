@@ -20,6 +20,7 @@
 #include "base/text.h"
 #include "firewall/proxied.h"
 #include "http/trust.h"
+#include "meta/guest_slice.h"
 #include "obs/log.h"
 
 __asm__(".pushsection .rodata\n"
@@ -31,7 +32,8 @@ __asm__(".pushsection .rodata\n"
 extern const char vk_proxy_configuration[];
 
 #define CONNECTIONS_MAX 4096
-#define HEAP_BYTES_MAX ((rlim_t)640 << 20) /* enough for full buffers at the limits below */
+#define HEAP_BYTES_MAX ((rlim_t)640 << 20)  /* enough for full buffers at the limits below */
+#define MEMORY_BYTES_MAX ((int64_t)1 << 30) /* of its cgroup, which also counts the sockets' buffers */
 #define DESCRIPTORS_SPARE 256
 #define DESCRIPTORS_PER_CONNECTION 4
 #define HANDOVER_QUEUE_BYTES (8 << 20) /* each connection that waits for the second frontend takes about 1 KiB */
@@ -67,6 +69,7 @@ struct launch {
     int fds[INHERITED];
     pid_t parent;
     rlim_t descriptors;
+    struct vk_host_namespaces *host; /* NULL = it stays in our cgroup */
 };
 
 char *vk_proxy_find_program(void) {
@@ -171,6 +174,7 @@ static int open_sockets(int *fds, int *ret_admin, struct cc_err *err) {
 static void launch_done(struct launch *launch) {
     for (int i = 0; i < INHERITED; i++)
         cc_fd_close(launch->fds[i]);
+    vk_host_namespaces_close(launch->host);
 }
 
 /* --- the child ---------------------------------------------------------------------------------------------------- */
@@ -191,12 +195,26 @@ static int confine(void *ctx) {
         if (fcntl(launch->fds[i], F_SETFD, 0) != 0)
             return -1;
     }
+    if (launch->host && vk_host_cgroup_enter(launch->host) != 0)
+        return -1;
     return setsid() < 0 || chdir("/") != 0 || !write_setting("/proc/self/coredump_filter", "0") ||
            !write_setting("/proc/self/oom_score_adj", "1000") || setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) != 0 ||
            setrlimit(RLIMIT_NOFILE, &(struct rlimit){launch->descriptors, launch->descriptors}) != 0 ||
            setrlimit(RLIMIT_DATA, &(struct rlimit){HEAP_BYTES_MAX, HEAP_BYTES_MAX}) != 0 || setgroups(0, NULL) != 0 ||
            setgid(VK_PROXY_UID) != 0 || setuid(VK_PROXY_UID) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 ||
            prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 || getppid() != launch->parent;
+}
+
+/* The kernel kills this process first when memory is short, and with cgroup v2 it would then kill all processes of its
+ * container, including the agent. */
+static int prepare_cgroup(const struct vk_host_namespaces_options *namespaces, struct launch *launch,
+                          struct cc_err *err) {
+    struct cc_err cause = {0};
+    int rc = namespaces ? vk_host_namespaces_open(namespaces, &launch->host, err) : 0;
+
+    if (launch->host && vk_host_namespaces_use_leaf(launch->host, CC_SLICE_PROXY_SCOPE, MEMORY_BYTES_MAX, &cause) != 0)
+        cc_log_warn("only the heap of the credential proxy has a memory limit", CC_KV("error", cause.msg));
+    return rc;
 }
 
 static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
@@ -210,7 +228,8 @@ static int spawn(struct vk_proxy_process *process, struct cc_err *err) {
         return cc_err_set(err, CC_NOT_FOUND, "the program is missing; install the package haproxy on the host");
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return cc_err_errno(err, errno, "getrlimit");
-    if (open_files(process->options.headers, launch.fds, err) != 0 ||
+    if (prepare_cgroup(process->options.namespaces, &launch, err) != 0 ||
+        open_files(process->options.headers, launch.fds, err) != 0 ||
         open_sockets(launch.fds, &process->admin_fd, err) != 0)
         return err->code;
     launch.descriptors = MIN(limit.rlim_max, CONNECTIONS_MAX * DESCRIPTORS_PER_CONNECTION + DESCRIPTORS_SPARE);

@@ -5,6 +5,7 @@
 
 #include "aio/loop.h"
 #include "credentials/plan.h"
+#include "runtime/host_namespaces.h"
 
 #define VK_PROXY_COMMAND_MS 20000
 
@@ -14,6 +15,7 @@ struct vk_proxy_options {
     const struct cc_strlist *headers;       /* that credentials may use */
     CC_NO_YIELD void (*on_exit)(void *ctx); /* it has ended, and is not being freed */
     void *ctx;
+    const struct vk_host_namespaces_options *namespaces; /* to leave a container's cgroup; NULL = it stays in ours */
 };
 
 /* The path of haproxy, on PATH or in /usr/sbin, or NULL. The caller frees it. */

@@ -273,7 +273,8 @@ struct vk_credentials *vk_credentials_new(struct cc_loop *loop, const struct vk_
         .unsupported = find_unmet_requirement(settings),
         .guests.secrets = vk_secrets_new(loop, options->kube, touch, service),
         .issuer = {.kube = options->kube, .namespace = settings->ca_namespace, .name = settings->ca_name},
-        .proxy = {.options = {loop, &settings->credential_headers, touch, service}, .issuer = &service->issuer},
+        .proxy = {.options = {loop, &settings->credential_headers, touch, service, options->namespaces},
+                  .issuer = &service->issuer},
     };
     if (service->unsupported && settings->ca_name)
         cc_log_warn("guests cannot use egress credentials", CC_KV("error", service->unsupported));

@@ -8,6 +8,7 @@
 #include "kube/client.h"
 #include "network/credentials.h"
 #include "network/guest_options.h"
+#include "runtime/host_namespaces.h"
 
 struct vk_credentials;
 /* Everything is borrowed until the service is freed. */
@@ -16,6 +17,7 @@ struct vk_credentials_options {
     const struct cc_kube *kube;
     CC_YIELDS int (*admit)(void *ctx, struct vk_admission admission, struct cc_err *err); /* see vk_firewall_admit */
     void *ctx;
+    const struct vk_host_namespaces_options *namespaces; /* the host's, if this process is in a container */
 };
 
 struct vk_credentials *vk_credentials_new(struct cc_loop *loop, const struct vk_credentials_options *options);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -67,6 +68,13 @@ char *vk_host_path(const struct vk_host_namespaces_options *options, const char 
     return cc_xasprintf("%s/../root%s", directory_of(options), path);
 }
 
+static void set_leaf(struct vk_host_namespaces *host, const char *name) {
+    free(host->leaf);
+    free(host->procs);
+    host->leaf = cc_xasprintf("%s/%s", host->slice, name);
+    host->procs = cc_xasprintf("%s/cgroup.procs", host->leaf);
+}
+
 int vk_host_namespaces_open(const struct vk_host_namespaces_options *options, struct vk_host_namespaces **ret,
                             struct cc_err *err) {
     const char *directory = directory_of(options);
@@ -86,8 +94,7 @@ int vk_host_namespaces_open(const struct vk_host_namespaces_options *options, st
     }
     host->slice = cc_xasprintf("%s/%s", cc_text_or(options->cgroup_root, "/sys/fs/cgroup"),
                                cc_text_or(options->cgroup_parent, "cocoon.slice"));
-    host->leaf = cc_xasprintf("%s/" CC_SLICE_CLI_SCOPE, host->slice);
-    host->procs = cc_xasprintf("%s/cgroup.procs", host->leaf);
+    set_leaf(host, CC_SLICE_CLI_SCOPE);
     host->root = vk_host_path(options, "");
     host->environment = make_environment();
     *ret = host;
@@ -115,6 +122,28 @@ const char *const *vk_host_namespaces_environment(const struct vk_host_namespace
 
 static int make_directory(int root, const char *path) {
     return mkdirat(root, path + 1, 0755) == 0 || errno == EEXIST ? 0 : -1;
+}
+
+static int set(int root, const char *cgroup, const char *name, const char *value, struct cc_err *err) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", cgroup, name);
+    int fd cc_cleanup(cc_fd_close_p) = openat(root, path + 1, O_WRONLY | O_CLOEXEC);
+
+    return fd >= 0 && dprintf(fd, "%s", value) > 0 ? 0 : cc_err_errno(err, errno, "write %s to %s", value, path);
+}
+
+int vk_host_namespaces_use_leaf(struct vk_host_namespaces *host, const char *name, int64_t memory_bytes,
+                                struct cc_err *err) {
+    char *limit cc_cleanup(cc_free_p) = cc_xasprintf("%lld", (long long)memory_bytes);
+    int root cc_cleanup(cc_fd_close_p) = open(host->root, O_PATH | O_CLOEXEC);
+
+    set_leaf(host, name);
+    if (root < 0 || make_directory(root, host->slice) != 0 || make_directory(root, host->leaf) != 0)
+        return cc_err_errno(err, errno, "create %s", host->leaf);
+    int rc = set(root, host->slice, "../cgroup.subtree_control", "+memory", err);
+
+    if (rc == 0)
+        rc = set(root, host->slice, "cgroup.subtree_control", "+memory", err);
+    return rc != 0 ? rc : set(root, host->leaf, "memory.max", limit, err);
 }
 
 /* The descriptor of the root is left to the exec. */

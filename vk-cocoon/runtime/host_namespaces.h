@@ -3,6 +3,8 @@
 #ifndef VK_RUNTIME_HOST_NAMESPACES_H
 #define VK_RUNTIME_HOST_NAMESPACES_H
 
+#include <stdint.h>
+
 #include "base/attributes.h"
 #include "base/error.h"
 
@@ -17,6 +19,11 @@ struct vk_host_namespaces;
 CC_MUST_USE int vk_host_namespaces_open(const struct vk_host_namespaces_options *options,
                                         struct vk_host_namespaces **ret, struct cc_err *err);
 void vk_host_namespaces_close(struct vk_host_namespaces *host); /* NULL is fine */
+
+/* Makes the children enter this leaf of the slice instead of the runtime's, and limits its memory where the host has
+ * that controller. It does not yield. After an error the children still enter the leaf. */
+CC_MUST_USE int vk_host_namespaces_use_leaf(struct vk_host_namespaces *host, const char *name, int64_t memory_bytes,
+                                            struct cc_err *err);
 
 /* An absolute path of the host, as this process reaches it. The caller frees it. */
 char *vk_host_path(const struct vk_host_namespaces_options *options, const char *path);

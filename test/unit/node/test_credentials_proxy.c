@@ -445,7 +445,8 @@ static void open_service(void) {
     kube.transport = fake_kube_transport(api_server);
     cc_strlist_add(&settings.credential_headers, &arena, "authorization");
     cc_strlist_add(&settings.credential_headers, &arena, "x-api-key");
-    service = vk_credentials_new(cc_loop_current(), &(struct vk_credentials_options){&settings, &kube, admit, NULL});
+    service =
+        vk_credentials_new(cc_loop_current(), &(struct vk_credentials_options){&settings, &kube, admit, NULL, NULL});
     port = vk_credentials_port(service);
 }
 
@@ -460,7 +461,7 @@ static void check_kernel_probe(void) {
     ck_assert_ptr_null(vk_credentials_why_unsupported(service));
     shell("nft create table inet cocoon_probe");
     struct vk_credentials *refused =
-        vk_credentials_new(cc_loop_current(), &(struct vk_credentials_options){&settings, &kube, admit, NULL});
+        vk_credentials_new(cc_loop_current(), &(struct vk_credentials_options){&settings, &kube, admit, NULL, NULL});
 
     ck_assert(cc_text_contains(vk_credentials_why_unsupported(refused), "Linux 5.12"));
     vk_credentials_free(refused);

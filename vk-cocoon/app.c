@@ -46,6 +46,7 @@
 #include "runtime/cocoon_cli.h"
 #include "runtime/host_memory.h"
 #include "runtime/macos_cli.h"
+#include "shutdown_unit.h"
 #include "snapshots/peers.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
@@ -75,6 +76,8 @@ struct app {
     struct vk_qemu_check qemu_check;
     struct vk_host_check host_check;
     struct cc_fiber *host_checker;
+    struct vk_shutdown_unit shutdown_unit;
+    struct cc_fiber *shutdown_keeper;
     struct vk_macos_cli *macos;
     struct vk_host_network *network;
     struct vk_guest_network guest_network;
@@ -374,7 +377,6 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
 
 static int open_host(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
-    app->namespaces.cgroup_parent = options->cgroup_parent;
     struct vk_cocoon_cli_options cli = {
         .binary = options->cocoon_binary,
         .restore_mode = options->restore_mode,
@@ -437,6 +439,19 @@ static void start_host_check(struct app *app) {
                     "node.guestNetwork.clusterDNS instead");
 }
 
+static int start_shutdown_unit(struct app *app, struct cc_err *err) {
+    app->shutdown_unit = (struct vk_shutdown_unit){
+        .options = &app->options,
+        .root = host_path(app, ""),
+        .namespaces = app->options.host_namespaces ? &app->namespaces : NULL,
+        .is_service = getppid() == 1 && *variable(app, "INVOCATION_ID", ""),
+    };
+    int rc = vk_shutdown_unit_arrange(&app->shutdown_unit, err);
+    if (!rc)
+        app->shutdown_keeper = cc_fiber_start(app->loop, "shutdown unit", vk_shutdown_unit_loop, &app->shutdown_unit);
+    return rc;
+}
+
 static void open_guest_network(struct app *app) {
     const struct vk_options *options = &app->options;
     struct vk_firewall_options firewall = {
@@ -457,6 +472,7 @@ static void open_guest_network(struct app *app) {
         .peer_port = (uint16_t)options->peer_port,
     };
     app->guest_network.host_root = app->host_check.root;
+    app->guest_network.namespaces = app->host_check.namespaces;
     vk_guest_network_open(&app->guest_network, app->loop, vk_peers_nodes(app->peers), firewall);
 }
 
@@ -564,6 +580,7 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .has_disk_pressure = &app->has_disk_pressure,
                      .firewall = &app->guest_network.condition,
                      .adds_credentials = &app->guest_network.adds_credentials,
+                     .shutdown = &app->shutdown_unit.condition,
                      .host = &app->host_check.condition},
         .capacity = *capacity,
         .events = app->provider_events,
@@ -621,7 +638,10 @@ static int await_cli(struct app *app, struct cc_err *err) {
 
 static int start_parts(struct app *app, struct cc_err *err) {
     struct vk_capacity capacity;
+    app->namespaces.cgroup_parent = app->options.cgroup_parent;
     int rc = vk_host_lock_take(app->options.root_directory, &app->lock_fd, err);
+    if (!rc)
+        rc = start_shutdown_unit(app, err);
     if (!rc)
         rc = compute_capacity(app, &capacity, err);
     if (!rc)
@@ -697,6 +717,7 @@ CC_YIELDS static void hibernate_if_host_shuts_down(struct app *app) {
 static void stop_parts(struct app *app) {
     app->is_stopping = true;
     cc_fiber_join_p(&app->host_checker);
+    cc_fiber_join_p(&app->shutdown_keeper);
     if (app->provider)
         vk_provider_quiesce(app->provider);
     if (app->provider && !app->is_failed && app->options.hibernates_on_shutdown)

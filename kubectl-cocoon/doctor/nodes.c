@@ -24,7 +24,7 @@ struct node {
     int port;
     struct cc_strmap labels;
     bool is_cordoned, encrypts, is_supported;
-    struct cc_condition ready, hibernate, features, host; /* all strings "" when absent */
+    struct cc_condition ready, hibernate, features, host, shutdown; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
     struct cc_err why;
@@ -87,6 +87,7 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->ready = read_condition(status, "Ready", arena);
     node->hibernate = read_condition(status, "VMHibernateAvailable", arena);
     node->host = read_condition(status, CC_NODE_CONDITION_HOST_READY, arena);
+    node->shutdown = read_condition(status, CC_NODE_CONDITION_SHUTDOWN_PROTECTED, arena);
     node->features = read_condition(status, "CLIFeaturesAvailable", arena);
     *(survey->last ? &survey->last->next : &survey->first) = node;
     survey->last = node;
@@ -117,6 +118,11 @@ static bool check_host(struct kc_doctor *doctor, const struct node *node) {
     if (cc_text_equal(node->host.reason, CC_HOST_REASON_OLD_QEMU))
         kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING, "suspend and resume them, or drain the host", "Node %s: %s",
                       node->name, node->host.message);
+    if (cc_text_equal(node->shutdown.status, "False") &&
+        !cc_text_equal(node->shutdown.reason, CC_SHUTDOWN_REASON_DISABLED))
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING,
+                      "until that is corrected, drain the host before you shut it down", "Node %s: %s", node->name,
+                      node->shutdown.message);
     if (!is_unfit && !cc_text_equal(node->host.reason, "Degraded"))
         return true;
     kc_doctor_add(doctor, KC_CHECK_NODES, is_unfit ? KC_FAILED : KC_WARNING,

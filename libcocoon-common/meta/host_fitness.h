@@ -18,5 +18,10 @@
 #define CC_NETWORK_PROBLEM_FILE "cocoon-host.problem"
 /* In that directory while the last upgrade of the host's programs has failed. It is empty, to fit on a full disk. */
 #define CC_OLD_PROGRAMS_FILE "cocoon-host.old-programs"
+/* A condition of a virtual Node, written by its agent: whether a reboot or poweroff of the host saves its guests. */
+#define CC_NODE_CONDITION_SHUTDOWN_PROTECTED "VMShutdownProtected"
+#define CC_SHUTDOWN_REASON_DISABLED "DisabledBySetting"
+/* On the host while the systemd unit for that exists. `/bin/sh FILE remove` removes both. */
+#define CC_SHUTDOWN_SCRIPT "/run/cocoon-shutdown.sh"
 
 #endif

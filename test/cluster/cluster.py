@@ -226,6 +226,7 @@ class Node:
             VK_ALLOWED_IMAGE_URLS="https://images.example",
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
             VK_GUEST_CIDRS="10.88.0.0/16",
+            VK_HIBERNATE_ON_SHUTDOWN="false",  # or each agent would ask this machine's systemd, and doctor would warn
             VK_LATE_WRITE_SECONDS="0",  # each injected timeout would take a minute; the simulator tests that wait
             SNAPSHOT_CACHE_FREE_PERCENT="1",  # results must not depend on how full the test machine's disk is
             VK_NODE_IP=f"{self.subnet}.1", VK_COCOON_BIN=str(sim), VK_LEASES_PATH=str(self.root / "net/leases.json"),

@@ -23,7 +23,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 10
+#define CONDITIONS_MAX 11
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -186,6 +186,10 @@ static struct conditions wanted_conditions(const struct vk_node_identity *identi
     if (identity->host && identity->host->status)
         wanted.items[wanted.count++] = (struct condition){CC_NODE_CONDITION_HOST_READY, identity->host->status,
                                                           identity->host->reason, identity->host->message};
+    if (identity->shutdown && identity->shutdown->status)
+        wanted.items[wanted.count++] =
+            (struct condition){CC_NODE_CONDITION_SHUTDOWN_PROTECTED, identity->shutdown->status,
+                               identity->shutdown->reason, identity->shutdown->message};
     if (identity->has_disk_pressure)
         wanted.items[wanted.count++] = *identity->has_disk_pressure ? disk_pressure : no_disk_pressure;
     return wanted;

@@ -45,10 +45,11 @@ struct vk_node_identity {
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
     /* Condition GuestFirewallReady, and a label while it is True. Borrowed likewise; NULL or no status = neither. */
     const struct vk_node_condition *firewall;
-    const struct vk_node_condition *host; /* condition VMHostReady, likewise */
-    const bool *has_disk_pressure;        /* condition VMDiskPressure, likewise */
-    bool has_memory_pressure;             /* condition MemoryPressure */
-    const bool *adds_credentials;         /* a label, while the firewall has its own; NULL = false */
+    const struct vk_node_condition *host;     /* condition VMHostReady, likewise */
+    const struct vk_node_condition *shutdown; /* condition VMShutdownProtected, likewise */
+    const bool *has_disk_pressure;            /* condition VMDiskPressure, likewise */
+    bool has_memory_pressure;                 /* condition MemoryPressure */
+    const bool *adds_credentials;             /* a label, while the firewall has its own; NULL = false */
     /* As in vk_runtime_ops, for the labels of traits. They are left alone while it is unknown. */
     const char *(*platform)(void *ctx);
     void *platform_ctx;

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/deferred_check.h"
+#include "meta/host_fitness.h"
 #include "meta/host_removal.h"
 #include "programs/cli.h"
 #include "network/accept.h"
@@ -14,6 +15,7 @@
 #include "obs/log.h"
 #include "programs/install.h"
 #include "programs/only_copies.h"
+#include "system/command.h"
 #include "system/files.h"
 #include "system/guests.h"
 
@@ -73,6 +75,17 @@ CC_YIELDS static int remove_data(const struct ch_host *host, struct cc_arena *ar
     for (size_t i = 0; i < unknown.count; i++)
         cc_log_warn("kept; delete it if nothing needs it", CC_KV("path", unknown.items[i]));
     return rc;
+}
+
+/* systemctl ignores requests from a chroot, so this enters the host's mount namespace. */
+CC_YIELDS static int remove_shutdown_unit(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
+    struct ch_command command = {.argv = CH_WORDS("/bin/sh", CC_SHUTDOWN_SCRIPT, "remove"),
+                                 .root = host->host_root,
+                                 .mount_namespace = ch_mount_namespace_of(host->host_root, arena)};
+
+    if (!ch_exists(cc_arena_printf(arena, "%s" CC_SHUTDOWN_SCRIPT, host->host_root)))
+        return 0;
+    return ch_run(command, NULL, NULL, err) == 0 ? 0 : cc_err_wrap(err, "remove the unit that saves guests");
 }
 
 /* The marks of a prepared host go last. */
@@ -138,7 +151,9 @@ int ch_remove(const struct ch_host *host, struct cc_err *err) {
         rc = (*err = locking).code;
     if (rc != 0)
         return cc_err_wrap(err, "nothing is removed");
-    rc = ch_links_remove(err);
+    rc = is_prepared ? remove_shutdown_unit(host, &arena, err) : 0;
+    if (rc == 0)
+        rc = ch_links_remove(err);
     if (rc == 0)
         rc = ch_accept_remove(err);
     if (rc == 0)

@@ -1,8 +1,6 @@
 #include "programs/install.h"
 
 #include <errno.h>
-#include <fnmatch.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -89,10 +87,9 @@ static int mark_as_qemu_host(const struct ch_host *host, struct cc_err *err) {
 CC_YIELDS static int check_host(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct ch_command command = {.argv = CH_WORDS(ch_path(host, CH_TOOLS "/bin/cocoon", &arena), "host", "check"),
-                                 .root = host->host_root};
+                                 .root = host->host_root,
+                                 .mount_namespace = ch_mount_namespace_of(host->host_root, &arena)};
 
-    if (fnmatch("/proc/*/root", host->host_root, FNM_PATHNAME) == 0)
-        command.mount_namespace = cc_arena_printf(&arena, "%s/ns/mnt", dirname(cc_arena_strdup(&arena, command.root)));
     if (ch_run(command, NULL, NULL, err) == 0)
         return 0;
     if (!is_prepared)

@@ -1,6 +1,8 @@
 #include "system/command.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
+#include <libgen.h>
 #include <sched.h>
 #include <unistd.h>
 
@@ -18,6 +20,12 @@ static int enter_root(void *ctx) {
         return namespace < 0 ? -1 : setns(namespace, CLONE_NEWNS);
     }
     return chroot(command->root) != 0 ? -1 : chdir("/");
+}
+
+const char *ch_mount_namespace_of(const char *root, struct cc_arena *arena) {
+    if (fnmatch("/proc/*/root", root, FNM_PATHNAME) != 0)
+        return NULL;
+    return cc_arena_printf(arena, "%s/ns/mnt", dirname(cc_arena_strdup(arena, root)));
 }
 
 int ch_run(struct ch_command command, struct cc_arena *arena, const char **ret, struct cc_err *err) {

@@ -17,6 +17,8 @@ struct ch_command {
     const char *mount_namespace;
 };
 
+/* In the arena: the mount namespace of the process whose root is /proc/PID/root, or NULL for any other path. */
+const char *ch_mount_namespace_of(const char *root, struct cc_arena *arena);
 /* IO, with the first line of its errors, unless it exits with 0. *ret (may be NULL) is its output, in the arena. */
 CC_YIELDS CC_MUST_USE int ch_run(struct ch_command command, struct cc_arena *arena, const char **ret,
                                  struct cc_err *err);

@@ -294,6 +294,7 @@ SUITES = [
     vm("qemu-client", 900, CLIENT, WITH_CLIENT),
     vm("qemu-memory", 200, f"{VK}provider/monitor/ {VK}runtime/host_memory"),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),
+    vm("discards", 1500, "vk-cocoon/provider/ops/discard cocoon-operator/cocoonset/memory/discards", WITH_CLIENT),
     vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT),
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}"),
     vm("pool-commands", 180, POOLS),

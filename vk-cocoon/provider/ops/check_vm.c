@@ -159,8 +159,10 @@ static void note_failed_start(struct vk_op *op, const struct cc_err *err) {
         vk_event_warn(op->provider, op->pod, "VMStartFailed", "vm stopped and does not start, trying again: %s",
                       err->msg);
     } else {
-        const char *message = cc_arena_printf(
-            &op->arena, "vm does not start and is kept with its disk; delete the pod to discard it: %s", err->msg);
+        const char *message = cc_arena_printf(&op->arena,
+                                              "vm does not start and is kept with its disk; to discard it, delete the "
+                                              "pod and then annotate it with " CC_KEY_DISCARD_SNAPSHOT "=true: %s",
+                                              err->msg);
 
         entry->check.since = cc_now_mono();
         vk_event_warn(op->provider, op->pod, "RestartFailed", "%s", message);

@@ -14,6 +14,7 @@
 #include "provider/host/vms.h"
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/discard.h"
 #include "provider/ops/eviction.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/left_behind.h"
@@ -96,42 +97,51 @@ static int update_leftover_tag(struct vk_op *op, struct cc_err *err) {
     return tag.is_present && !tag.refusal ? push_hibernate_tag(op, err) : 0;
 }
 
-/* *ret_latest: the policy's snapshot is pushed. A `:latest` of another set or cluster stays, and does not block
- * the delete. The guest is then saved only for a leftover tag. */
-static int find_targets(struct vk_op *op, bool *ret_latest, bool *ret_any, struct cc_err *err) {
-    struct vk_tag latest, leftover = {0};
-    int rc = vk_tag_look_up(op, CC_TAG_LATEST, &latest, err);
+/* Where a deleted pod's guest is saved. */
+struct targets {
+    bool latest;    /* by the pod's policy */
+    bool discarded; /* by the rule of ops/discard.h */
+};
+
+/* A `:latest` of another set or cluster stays, and does not block the delete. *ret_any: the guest is saved
+ * nevertheless, if only for a leftover tag. */
+static int find_targets(struct vk_op *op, struct targets *targets, bool *ret_any, struct cc_err *err) {
+    struct vk_tag latest = {0}, leftover = {0};
+    int rc = targets->latest ? vk_tag_look_up(op, CC_TAG_LATEST, &latest, err) : 0;
 
     if (rc == 0)
         rc = vk_tag_look_up(op, CC_TAG_HIBERNATE, &leftover, err);
     if (rc != 0)
         return cc_err_wrap(err, "reach the registry before vm %s is stopped", op->spec.vm_name);
-    *ret_latest = !latest.refusal || latest.is_of_namesake;
-    if (!*ret_latest)
+    if (latest.refusal && !latest.is_of_namesake) {
+        targets->latest = false;
         vk_event_warn(op->provider, op->pod, "SnapshotSkipped", "the guest is not saved as :latest: %s",
                       latest.refusal);
-    *ret_any = *ret_latest || (leftover.is_present && !leftover.refusal);
+    }
+    *ret_any = targets->latest || targets->discarded || (leftover.is_present && !leftover.refusal);
     return *ret_any ? vk_push_check_key(op, err) : 0;
 }
 
 /* As in a hibernate, the guest is stopped only when its push can begin, and runs again when the push fails. is_saved:
  * an earlier attempt has stopped it. */
-static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
+static int save_and_push(struct vk_op *op, struct targets targets, bool is_saved, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
-    bool may_be_stopped = is_saved, pushes = false, pushes_latest = false;
+    bool may_be_stopped = is_saved, pushes = false;
     struct cc_err why = {0};
     int rc = vk_push_slot_wait(entry, err);
 
     if (!is_saved || entry->state.vm != VK_VM_REMOVING)
         vk_entry_set_vm_state(entry, is_saved ? VK_VM_SAVED : VK_VM_UP);
     if (rc == 0)
-        rc = find_targets(op, &pushes_latest, &pushes, err);
+        rc = find_targets(op, &targets, &pushes, err);
     if (rc == 0 && pushes && !is_saved) {
         rc = vk_save_take(op, err) == 0 ? 0 : cc_err_wrap(err, "snapshot vm %s before delete", op->spec.vm_name);
         may_be_stopped = entry->state.vm != VK_VM_UP;
     }
-    if (rc == 0 && pushes_latest)
+    if (rc == 0 && targets.latest)
         rc = vk_latest_push(op, err);
+    if (rc == 0 && targets.discarded)
+        rc = vk_discard_push(op, err);
     if (rc == 0 && pushes)
         rc = update_leftover_tag(op, err);
     vk_push_slot_release(entry);
@@ -160,40 +170,59 @@ static bool is_save_waived(struct vk_op *op) {
     return is_waived;
 }
 
-/* A failure blocks the delete: the VM stays and is tried again (decision 57). */
-static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
-    const struct cc_vm_spec *spec = &op->spec;
+/* The VM of an earlier pod, perhaps of another image, must not become the snapshot of one that never started. */
+static bool has_started(const struct vk_op *op) {
+    return op->entry->pod || !vk_pod_is_untouched(op->pod);
+}
+
+static int save_guest(struct vk_op *op, struct targets *targets, bool is_hibernating, struct cc_err *err) {
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
-    bool is_wanted =
-        cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name)) && !is_save_waived(op);
-    /* The VM of an earlier pod, perhaps of another image, must not become the snapshot of one that never started. */
-    bool is_hibernating = cc_pod_is_hibernating(op->pod) && (op->entry->pod || !vk_pod_is_untouched(op->pod));
     int rc = 0;
 
-    if (is_hibernating && op->entry->state.vm == VK_VM_REMOVING &&
-        vk_hibernate_needs_push(op, &is_hibernating, err) != 0)
-        return cc_err_wrap(err, "before delete");
-    if (!(is_wanted || is_hibernating) || !vk_registry(op->provider) || cc_text_is_empty(spec->vm_name))
-        return 0;
-    if (vk_guest_inspect(op->provider, spec->vm_name, op->vm_id, &guest, err) != 0)
+    if (vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, err) != 0)
         return cc_err_wrap(err, "before delete");
     /* Its next pod would wait for ever on a snapshot that cannot resume. */
     is_hibernating = is_hibernating && vk_vm_is_resumable(guest.vm);
-    /* Of a VM that is gone or down without a snapshot nothing is left to save (decision 28). A remove begins only after
-     * the pushes. */
+    /* A remove begins only after the pushes. */
     bool is_saved = vk_guest_is_saved(&guest) && op->entry->state.deletion != VK_DELETION_VM;
 
-    if (is_wanted && (is_saved ? !is_hibernating : guest.is_running) && vk_latest_await_earlier_save(op, err) != 0)
+    /* A hibernated guest stays in its tag, from which the operator keeps it if no pod is to resume it. */
+    targets->discarded = targets->discarded && vk_vm_is_resumable(guest.vm) && !(is_saved && is_hibernating);
+    if (targets->discarded && guest.vm && !guest.is_running && !is_saved && vk_discard_boot(op, &guest, err) != 0)
+        return err->code;
+    if (targets->latest && (is_saved ? !is_hibernating : guest.is_running) &&
+        vk_latest_await_earlier_save(op, err) != 0)
         return err->code;
     /* Its next pod resumes from the tag, so an interrupted hibernate is completed first. */
     if (is_saved && is_hibernating)
         rc = push_hibernate_tag(op, err);
-    if (rc == 0 && is_wanted && (is_saved || guest.is_running))
-        rc = save_and_push(op, is_saved, err);
+    if (rc == 0 && (targets->latest || targets->discarded) && (is_saved || guest.is_running))
+        rc = save_and_push(op, *targets, is_saved, err);
     /* A pod that leaves with its id tells the operator that its guest was not hibernated. */
     if (rc == 0 && is_saved && is_hibernating)
         cc_ignore(vk_endpoint_clear(op->entry), "at worst the operator reports a loss that is none");
     return rc;
+}
+
+/* A failure blocks the delete: the VM stays and is tried again (decision 57). */
+static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
+    const struct cc_vm_spec *spec = &op->spec;
+    struct targets targets = {.latest =
+                                  cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name)) &&
+                                  !is_save_waived(op)};
+    bool is_hibernating = cc_pod_is_hibernating(op->pod) && has_started(op);
+    bool is_in_tag = is_hibernating && op->entry->state.vm == VK_VM_REMOVING;
+
+    if (is_in_tag && vk_hibernate_needs_push(op, &is_hibernating, err) != 0)
+        return cc_err_wrap(err, "before delete");
+    if (!vk_registry(op->provider) || cc_text_is_empty(spec->vm_name))
+        return 0;
+    if (has_started(op) && !is_in_tag && op->entry->state.deletion != VK_DELETION_VM &&
+        vk_discard_is_kept(op, &targets.discarded, err) != 0)
+        return cc_err_wrap(err, "before delete");
+    int rc = targets.latest || targets.discarded || is_hibernating ? save_guest(op, &targets, is_hibernating, err) : 0;
+
+    return rc != 0 && targets.discarded ? vk_discard_judge_failure(op, err) : rc;
 }
 
 /* --- local snapshots ---------------------------------------------------------------------------------------------- */

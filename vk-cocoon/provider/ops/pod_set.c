@@ -62,14 +62,43 @@ bool vk_set_is_replaced(struct vk_op *op) {
     return read_set(op, &set, &(struct cc_err){0}) == 0 && is_another_set(op, set);
 }
 
-bool vk_set_is_unclaimed(struct vk_op *op) {
-    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
-
-    if (cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || read_set(op, &set, &(struct cc_err){0}) != 0)
-        return false;
+static bool is_unclaimed(const json_t *set) {
     const json_t *owner = json_array_get(cc_json_path(set, "metadata", "ownerReferences", NULL), 0);
 
     return cc_text_equal(cc_json_text(owner, "kind"), cc_cocoonpool_resource.kind);
+}
+
+bool vk_set_is_unclaimed(struct vk_op *op) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+    return !cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) && read_set(op, &set, &(struct cc_err){0}) == 0 &&
+           is_unclaimed(set);
+}
+
+/* A user may set the policy of a terminating pod to never. If the pod has not seen the set's last edit, that value may
+ * instead be the operator's copy of until-deleted. */
+static bool is_given_up_on_pod(const struct vk_op *op, const json_t *set, const char *policy) {
+    return cc_text_equal(op->spec.snapshot_policy, CC_SAVE_NEVER) && !cc_text_equal(policy, CC_SAVE_UNTIL_DELETED) &&
+           cc_generation_of(&op->pod->base.meta.annotations, CC_KEY_GENERATION) >=
+               cc_json_int(cc_json_member(set, "metadata"), "generation", 0);
+}
+
+int vk_set_keeps_discarded_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+    *ret = false;
+    if (cc_text_is_empty(cc_owner_set(&op->pod->base.meta)))
+        return 0;
+    int rc = read_set(op, &set, err);
+
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the snapshotPolicy of pod %s", op->entry->key);
+    const char *policy = cc_json_text(cc_json_member(set, "spec"), "snapshotPolicy");
+
+    *ret = !cc_json_path(set, "metadata", "deletionTimestamp", NULL) && !is_another_set(op, set) &&
+           !is_unclaimed(set) && cc_should_keep_discarded(policy, cc_role_of_pod(op->pod, op->spec.vm_name)) &&
+           !is_given_up_on_pod(op, set, policy);
+    return 0;
 }
 
 int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err) {

@@ -6,16 +6,12 @@
 #include "base/text.h"
 #include "meta/guest_size.h"
 #include "meta/snapshot_owner.h"
-#include "provider/guest/linux.h"
-#include "provider/guest/windows.h"
 #include "provider/host/space.h"
 #include "provider/host/vms.h"
+#include "provider/ops/boot_wait.h"
 #include "provider/ops/push_image.h"
 #include "runtime/resumable.h"
 
-#define BOOT_MS 120000
-#define AGENT_CALL_MS 20000
-#define AGENT_PAUSE_MS 1000
 #define SPARE_MEMORY_BYTES (INT64_C(512) << 20) /* for the hypervisor, and for guests that grow meanwhile */
 
 struct upload {
@@ -74,27 +70,6 @@ CC_YIELDS static int start(struct upload *upload, struct cc_err *err) {
     return rc;
 }
 
-CC_YIELDS static bool is_booting(const struct upload *upload) {
-    const struct vk_setup_command *check =
-        cc_text_equal(upload->lost->os, "windows") ? &vk_windows_guest.agent_check : &vk_linux_guest.agent_check;
-    const struct vk_exec_options options = {.vm_id = upload->vm_id, .argv = check->argv, .argc = check->argc};
-    struct cc_err err = {0};
-    bool is_running = false;
-    int code = 0;
-    CC_DEADLINE_MS(AGENT_CALL_MS);
-
-    if (upload->runtime->ops->exec(upload->runtime->ctx, &options, NULL, &code, &err) == 0 && code == 0)
-        return false;
-    return vk_vm_runs(upload->provider, upload->vm_id, &is_running, &err) != 0 || is_running;
-}
-
-CC_YIELDS static void await_boot(const struct upload *upload) {
-    CC_DEADLINE_MS(BOOT_MS);
-
-    while (is_booting(upload) && cc_sleep_ms(AGENT_PAUSE_MS, NULL) == 0)
-        continue;
-}
-
 /* The snapshot has the disk however far the boot has come. So a guest that hangs is saved as it is, and one that powers
  * off is started again and saved at once. */
 CC_YIELDS static int boot(struct upload *upload, struct cc_err *err) {
@@ -103,7 +78,7 @@ CC_YIELDS static int boot(struct upload *upload, struct cc_err *err) {
     for (int attempt = 0; rc == 0 && attempt < 2 && upload->guest.vm && !upload->guest.is_running; attempt++) {
         rc = start(upload, err);
         if (rc == 0 && attempt == 0)
-            await_boot(upload);
+            vk_boot_await(upload->provider, upload->vm_id, upload->lost->os);
         if (rc == 0)
             rc = inspect(upload, upload->snapshot, err);
     }

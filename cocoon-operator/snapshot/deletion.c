@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "kube/patch.h"
+#include "meta/discarded.h"
 #include "meta/keys.h"
 #include "store/collect.h"
 
@@ -42,6 +43,22 @@ int op_snapshot_discard(struct op_snapshot_reconcile *reconcile, struct cc_err *
     return cc_kube_delete(reconcile->options->kube, &ref, &options, err);
 }
 
+/* A member with both a VM and a source is the copy of a guest that its node has saved. The digest proves that the tag
+ * is that guest's. */
+CC_YIELDS static int drop_source(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
+                                 struct cc_err *err) {
+    const struct cc_registry *registry = reconcile->options->registry;
+    const char *tag = cc_discarded_tag(member->pod_uid, &reconcile->arena);
+    char digest[CC_DIGEST_BYTES] = "";
+    bool is_present = false;
+    int rc = *member->vm_id && *member->source_digest
+                 ? registry->ops->has_manifest(registry->ctx, member->vm_name, tag, &is_present, digest, NULL, err)
+                 : 0;
+    return rc == 0 && is_present && cc_text_equal(digest, member->source_digest)
+               ? op_collect_template(registry, member->vm_name, tag, &is_present, NULL, err)
+               : rc;
+}
+
 CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                               struct cc_err *err) {
     const struct cc_registry *registry = reconcile->options->registry;
@@ -50,7 +67,7 @@ CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const str
     int rc = op_collect_template(registry, member->vm_name, reconcile->status.tag, &is_present, &deletion, err);
     if (deletion.storage_kept)
         op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotStorageNotFreed", deletion.message);
-    return rc;
+    return rc != 0 ? rc : drop_source(reconcile, member, err);
 }
 
 int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {

@@ -101,7 +101,7 @@ CC_YIELDS static int rebuild(struct op_pass *pass, struct op_guest *guest, const
                       "pod %s attempt %lld/%d (%s)%s", guest->pod_name, (long long)next->rebuild.count,
                       CC_REBUILD_BUDGET, why,
                       next->is_outdated && cc_pod_is_managed(guest->owned->pod) && op_pod_has_vm(guest->owned->pod)
-                          ? ": its guest is replaced, and loses its memory and its files"
+                          ? ": the new pod boots a fresh guest"
                           : "");
     }
     return rc == 0 ? 0 : cc_err_wrap(err, "rebuild");

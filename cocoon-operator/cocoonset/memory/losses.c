@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/discards.h"
 #include "cocoonset/memory/forced_evictions.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
@@ -24,8 +25,8 @@ static void add_loss(struct op_pass *pass, struct cc_loss_status loss) {
     struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, loss.pod_name) : NULL;
     char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss.message, CC_STATE_LOSS_MESSAGE_BYTES);
     size_t count = pass->new_loss_count;
-    if (guest)
-        guest->snapshot = ""; /* the next guest may not descend from that snapshot */
+    if (guest && !cc_text_equal(loss.cause, CC_LOSS_VM_STOPPED))
+        guest->snapshot = ""; /* the next guest may not descend from that snapshot; a cold boot keeps its files */
     /* The array is full whenever its length is zero or a power of two. */
     if ((count & (count - 1)) == 0) {
         struct cc_loss_status *grown = CC_ARENA_ARRAY(arena, struct cc_loss_status, count ? 2 * count : 1);
@@ -211,7 +212,10 @@ static bool read_departed(struct op_pass *pass) {
         bool has_vm = op_pod_may_have_run(pod) && !may_predate_local_save(pass, pod);
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
             (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
-            guest->hibernated = left_hibernated(pod);
+            if (left_hibernated(pod))
+                op_guest_mark_saved(guest);
+            else
+                op_guest_mark_running(guest);
             guest->snapshot = ""; /* that snapshot belongs to an earlier VM */
             is_changed = true;
         }
@@ -276,12 +280,15 @@ void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const c
 }
 
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
-    const char *node = last_node_of(pass, guest);
+    const char *node = last_node_of(pass, guest), *note = op_discards_note(pass, guest->pod_name);
     if (!guest->hibernated && guest->is_host_lost)
         op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
                        "its VM on %s was lost, and it has no checkpoint, hibernate or CocoonSnapshot to resume; the "
                        "new pod boots fresh",
                        node);
+    else if (!guest->hibernated && *note)
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
+                       "its pod was deleted or rebuilt, and the new pod boots fresh%s", note);
     else if (!guest->hibernated)
         op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
                        "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh, "
@@ -333,7 +340,8 @@ static void report_older_snapshot(struct op_pass *pass, const struct cc_guest_st
     else
         op_loss_record(
             pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
-            "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older");
+            "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older%s",
+            op_discards_note(pass, guest->pod_name));
 }
 
 /* saved: when the snapshot in the guest's tag was taken. *ret_store: the change cannot wait for the next status write,
@@ -362,7 +370,7 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
     guest->pod_uid = owned->pod->base.meta.uid;
     guest->snapshot = "";
     guest->is_host_lost = false;
-    guest->hibernated = true;
+    op_guest_mark_resuming(guest);
 }
 
 void op_loss_follow_new_pod(struct op_pass *pass, const struct cc_pod *pod) {
@@ -382,7 +390,8 @@ CC_YIELDS static int find_eviction(struct op_pass *pass, struct cc_guest_status 
                  ? 0
                  : op_tag_read(op_pass_registry(pass), &owner, loss.vm_name, CC_TAG_HIBERNATE, &pass->arena, &tag, err);
     *ret = tag;
-    guest->hibernated = tag.is_present && *tag.evicted_pod && cc_text_equal(tag.evicted_pod, guest->pod_uid);
+    if (tag.is_present && *tag.evicted_pod && cc_text_equal(tag.evicted_pod, guest->pod_uid))
+        op_guest_mark_saved(guest);
     if (guest->hibernated && is_news(pass, tag.state_loss, &loss))
         add_loss(pass, loss);
     return rc == 0 ? 0 : cc_err_wrap(err, "read the snapshot of pod %s", guest->pod_name);
@@ -403,7 +412,7 @@ CC_YIELDS static int observe_missing(struct op_pass *pass, struct cc_guest_statu
     if (!guest->hibernated && !op_loss_is_reported_gone(pass, guest))
         tag.is_present ? report_older_snapshot(pass, guest, vm_name, tag.saved)
                        : report_fresh_boot(pass, guest, vm_name);
-    guest->hibernated = true;
+    op_guest_mark_resuming(guest);
     if (!tag.is_present)
         op_guests_remove(&pass->guests, guest->pod_name);
     return 0;
@@ -455,6 +464,7 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
     /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
     bool must_store = pass->guests.count > history->guest_count && !cc_cocoonset_is_suspended(pass->set);
     must_store |= read_departed(pass);
+    op_discards_observe(pass, &must_store);
     int rc = op_record_forced_evictions(pass, &must_store, err);
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
         if (cc_pod_is_managed(pass->pods.items[i].pod))

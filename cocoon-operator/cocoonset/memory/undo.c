@@ -8,8 +8,47 @@
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
+#include "meta/pod_metadata.h"
+#include "oci/encryption.h"
 #include "oci/kept_tags.h"
 #include "store/copies.h"
+
+/* A rollback hibernates the whole set, and keeps the pod that the spec gives the slot. */
+static bool can_roll_back(struct op_pass *pass, const struct cc_snapshot_member *member, struct cc_guest_size size) {
+    const struct cc_cocoonset *set = pass->set;
+    const struct cc_vm_options *vm = &set->agent.vm;
+    bool can_hibernate = cc_os_can_hibernate(vm->os);
+
+    for (size_t i = 0; i < set->toolbox_count; i++) {
+        const struct cc_toolbox_spec *toolbox = &set->toolboxes[i];
+        can_hibernate &= cc_toolbox_is_static(toolbox) || cc_os_can_hibernate(toolbox->vm.os);
+        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), toolbox->name, &pass->arena), member->pod_name))
+            vm = &toolbox->vm;
+    }
+    struct cc_snapshot_member wanted = op_member_of_slot(set, member->pod_name, "");
+    bool is_same_kind = cc_image_matches(member->image, wanted.image) && cc_text_equal(member->os, wanted.os) &&
+                        cc_text_equal(member->backend, wanted.backend) &&
+                        (!*member->snapshot_class || cc_text_equal(member->snapshot_class, wanted.snapshot_class));
+    int64_t stated = cc_stated_memory(&vm->resources);
+
+    return can_hibernate && is_same_kind && !cc_object_is_deleting(&set->base.meta) &&
+           op_is_managed_slot(set, member->pod_name) &&
+           !cc_memory_exceeds(size.memory_bytes, stated > 0 ? stated : cc_guest_size_default(vm->os).memory_bytes);
+}
+
+const char *op_undo_advice(struct op_pass *pass, const char *snapshot_name, const struct cc_snapshot_member *member,
+                           struct cc_guest_size size) {
+    const char *namespace = op_pass_namespace(pass);
+    /* A fork takes its image from the snapshot, unless that is encrypted and has only the hash. */
+    bool needs_image = cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX);
+
+    if (can_roll_back(pass, member, size))
+        return cc_arena_printf(&pass->arena, "to get it back, run `kubectl cocoon restore -n %s %s %s`", namespace,
+                               op_pass_set_name(pass), snapshot_name);
+    return cc_arena_printf(&pass->arena, "to get it back, %srun `kubectl cocoon fork -n %s %s recovered%s`",
+                           needs_image ? "set the earlier image and " : "", namespace, snapshot_name,
+                           cc_text_or(strrchr(snapshot_name, '-'), ""));
+}
 
 static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
     op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
@@ -130,6 +169,19 @@ int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const cha
     return 0;
 }
 
+const char *op_undo_note_with_advice(struct op_pass *pass, const char *pod_name, const struct op_tag *stored,
+                                     const char *note) {
+    struct cc_snapshot_member source = {.source_digest = stored->id.digest};
+    const char *name = op_snapshots_name_of_copies(
+        pass, pod_name, &(struct op_snapshot_plan){.kind = CC_KIND_DISCARDED, .members = &source, .count = 1});
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
+
+    return op_snapshot_has_copy(kept, stored->id.digest)
+               ? cc_arena_printf(&pass->arena, "%s; %s", note,
+                                 op_undo_advice(pass, name, kept->status.members, stored->size))
+               : note;
+}
+
 bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name) {
     for (size_t i = 0; i < snapshots->count; i++) {
         const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(snapshots->items[i]);
@@ -153,6 +205,15 @@ CC_YIELDS static int keep_from_now(struct op_pass *pass, const struct cc_cocoons
     return cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
 }
 
+/* A size that cannot be read counts as one that no pod fits. */
+CC_YIELDS static struct cc_guest_size size_of_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *copy) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    int rc = op_stored_read(op_pass_registry(pass), copy->status.members[0].vm_name, copy->status.tag, &stored,
+                            &(struct cc_err){0});
+    return rc == 0 ? cc_guest_size_parse(op_stored_annotation(&stored, CC_ANNOTATION_GUEST_SIZE))
+                   : cc_guest_size_make(CC_GUEST_MEMORY_BYTES_MAX, 0);
+}
+
 int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest, const char **ret_note,
                   struct cc_err *err) {
     struct cc_snapshot_member member = {.source_digest = digest};
@@ -163,7 +224,8 @@ int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest
     *ret_note = "";
     if (!op_snapshot_has_copy(kept, digest) || pass->controller->options.discard_retention_s == 0)
         return 0;
-    *ret_note = cc_arena_printf(&pass->arena, "; its state from before is CocoonSnapshot %s", name);
+    *ret_note = cc_arena_printf(&pass->arena, "; its state from before is CocoonSnapshot %s; %s", name,
+                                op_undo_advice(pass, name, kept->status.members, size_of_copy(pass, kept)));
     int rc = keep_from_now(pass, kept, err);
     return rc == CC_NOT_FOUND || (rc != 0 && err->status == 403) ? 0 : rc;
 }

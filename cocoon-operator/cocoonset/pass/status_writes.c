@@ -20,6 +20,13 @@ static void add_guests(struct op_pass *pass, struct cc_cocoonset_status *status)
     status->guest_count = pass->guests.count;
 }
 
+void op_pass_drop_former_guests(struct op_pass *pass) {
+    for (size_t i = 0; i < pass->postponed_pods.count; i++)
+        if (!op_is_managed_slot(pass->set, pass->postponed_pods.items[i]))
+            return;
+    op_guests_drop_former(&pass->guests, pass->set, &pass->pods);
+}
+
 /* A write whose response brings a new spec has taken effect all the same. */
 CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, struct cc_err *err) {
     const struct cc_cocoonset *before = pass->set;
@@ -91,7 +98,7 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
         return 0;
     /* The guests cost no write of their own: a VM that comes or goes changes the list of agents or toolboxes too. */
     if (pass->guests.items) {
-        op_guests_drop_former(&pass->guests, pass->set, &pass->pods);
+        op_pass_drop_former_guests(pass);
         add_guests(pass, &wanted);
     }
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(present, &wanted);

@@ -17,5 +17,7 @@ CC_YIELDS CC_MUST_USE int op_pass_write_fields(struct op_pass *pass, json_t *tak
 /* The phase of a set that shall run, for a reconcile that ends before a step has named one. Phases that record an
  * unfinished suspend, wake or migration stay, since the next reconcile resumes by them. NULL = derived. */
 const char *op_standing_phase(const struct op_pass *pass);
+/* op_guests_drop_former, unless such a slot is postponed: only its entry leads to the guest that its node saves. */
+void op_pass_drop_former_guests(struct op_pass *pass);
 
 #endif

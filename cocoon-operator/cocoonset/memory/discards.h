@@ -1,0 +1,19 @@
+/* The guests that nodes have saved before they removed them (meta/discarded.h). Each gets a CocoonSnapshot with a time
+ * to live, whose deletion also deletes the node's tag. That tag keeps the guest meanwhile, so no new pod waits for the
+ * copy. */
+#ifndef OP_COCOONSET_MEMORY_DISCARDS_H
+#define OP_COCOONSET_MEMORY_DISCARDS_H
+
+#include "cocoonset/pass/pass.h"
+
+/* For each running guest in pass->guests whose pod has gone. It must precede the steps that drop or replace such an
+ * entry. A pod that is still terminating, or whose tag could not be handled, is added to pass->postponed_pods. Entries
+ * of slots that have left the spec are removed, and *ret_store is then set. */
+CC_YIELDS void op_discards_observe(struct op_pass *pass, bool *ret_store);
+/* "; ..." with the command that brings that pod's last guest back, or "". Valid until the reconcile ends. */
+const char *op_discards_note(const struct op_pass *pass, const char *pod_name);
+/* For a set that is being deleted and has no pods. Deletes the nodes' tags of that VM if the policy keeps no :latest,
+ * and otherwise creates the CocoonSnapshots that are still missing. */
+CC_YIELDS CC_MUST_USE int op_discards_end(struct op_pass *pass, const char *vm_name, struct cc_err *err);
+
+#endif

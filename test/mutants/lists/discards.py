@@ -1,0 +1,35 @@
+"""Mutants of the rule that a guest is saved before its pod's deletion removes it."""
+from edits import OP, VK
+
+MUTANTS = [
+    {
+        "name": "discard-is-not-saved",
+        "scenario": "keep-edited",
+        "why": "a typing error in the image destroys a running guest",
+        "edits": [(VK + "ops/delete.c", "if (rc == 0 && targets.discarded)", "if (false)")],
+    },
+    {
+        "name": "discard-ignores-a-failed-save",
+        "scenario": "keep-save-fails",
+        "why": "a guest is removed unsaved while the registry is down",
+        "edits": [(VK + "ops/discard.c", "if (cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT))", "if (pod)")],
+    },
+    {
+        "name": "discard-skips-a-stopped-vm",
+        "scenario": "keep-stopped",
+        "why": "the disk of a stopped VM is removed with its pod",
+        "edits": [(VK + "ops/discard.c", "if (rc != 0 || is_rest)", "if (rc != 0 || !is_rest)")],
+    },
+    {
+        "name": "discard-saves-for-a-deleted-set",
+        "scenario": "keep-edited",
+        "why": "deleting a sandbox uploads its guest",
+        "edits": [(VK + "ops/pod_set.c", '*ret = !cc_json_path(set, "metadata", "deletionTimestamp", NULL) &&', "*ret =")],
+    },
+    {
+        "name": "discard-forgets-a-former-slot",
+        "scenario": "keep-scaled-down",
+        "why": "a sub-agent that was scaled away gets no CocoonSnapshot, so users cannot find it and it never expires",
+        "edits": [(OP + "pass/status_writes.c", "i < pass->postponed_pods.count;", "i < pass->postponed_pods.count && false;")],
+    },
+]

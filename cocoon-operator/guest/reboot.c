@@ -7,7 +7,6 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/epoch.h"
-#include "meta/guest_size.h"
 
 #define MILLICORES 1000
 
@@ -37,32 +36,6 @@ struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_rebo
     if (shares_cores(present.cpu) && requested < cc_amount_of("cpu", request->cpu))
         next.cpu = (struct cc_compute){.limit = request->cpu, .request = present.cpu.request};
     return next;
-}
-
-/* Returns the first argument that is positive, or else `otherwise`. */
-static int64_t first_of(int64_t known, const char *quantity, const char *other, int64_t otherwise) {
-    int64_t stated = cc_resource_units(quantity) > 0 ? cc_resource_units(quantity) : cc_resource_units(other);
-    return known > 0 ? known : stated > 0 ? stated : otherwise;
-}
-
-static bool is_same_compute(struct cc_compute a, struct cc_compute b) {
-    return cc_text_equal(a.limit, b.limit) && cc_text_equal(a.request, b.request);
-}
-
-bool op_edit_keeps_size(const struct cc_cocoonset *set, const struct cc_pod *pod) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct op_sizes from = op_sizes_of_pod(pod, &arena), to = op_sizes_of_spec(set);
-    struct cc_guest_size known = cc_guest_size_of_pod(pod), usual = cc_guest_size_default("linux");
-    struct cc_built_from admitted;
-
-    cc_built_from_pod(pod, &arena, &admitted);
-    int64_t cpus = first_of(known.cpus, admitted.cpu.limit, admitted.cpu.request, usual.cpus);
-    int64_t memory = first_of(known.memory_bytes, admitted.memory.request, admitted.memory.limit, usual.memory_bytes);
-    bool keeps_memory = !cc_memory_exceeds(first_of(0, to.memory.request, to.memory.limit, memory), memory) &&
-                        !cc_memory_exceeds(memory, first_of(0, to.memory.limit, to.memory.request, memory));
-
-    return op_disk_bytes(from) == op_disk_bytes(to) && (keeps_memory || is_same_compute(from.memory, to.memory)) &&
-           (first_of(0, to.cpu.limit, to.cpu.request, cpus) == cpus || is_same_compute(from.cpu, to.cpu));
 }
 
 /* --- the request -------------------------------------------------------------------------------------------------- */
@@ -109,6 +82,7 @@ static int32_t pod_number_of(const json_t *json, const char *key) {
 static struct op_reboot_history history_of(const json_t *json, struct cc_arena *arena) {
     return (struct op_reboot_history){.decided_sizes = cc_json_text_dup(json, "decidedSizes", arena),
                                       .obstacle = cc_json_text_dup(json, "obstacle", arena),
+                                      .is_unsupported = cc_json_bool(json, "unsupported"),
                                       .booted_id = cc_json_text_dup(json, "bootedID", arena),
                                       .booted_pod = pod_number_of(json, "bootedPod"),
                                       .resized_pod = pod_number_of(json, "resizedPod"),
@@ -122,6 +96,8 @@ static json_t *encode_history(const struct op_reboot_history *history) {
 
     cc_json_set_text_nonempty(json, "decidedSizes", history->decided_sizes);
     cc_json_set_text_nonempty(json, "obstacle", history->obstacle);
+    if (history->is_unsupported)
+        cc_json_set_bool(json, "unsupported", true);
     cc_json_set_text_nonempty(json, "bootedID", history->booted_id);
     if (history->booted_pod > 0)
         cc_json_set_new(json, "bootedPod", json_integer(history->booted_pod));
@@ -190,13 +166,4 @@ bool op_reboot_is_active(const struct op_reboot *reboot) {
 
 bool op_reboot_is_for_edit(const struct op_reboot *reboot) {
     return cc_text_starts_with(reboot->id, OP_REBOOT_EDIT_PREFIX);
-}
-
-bool op_reboot_blocks_edit(const struct op_reboot *reboot, const struct cc_cocoonset *set) {
-    return reboot->stage >= OP_REBOOT_REFUSED && reboot->generation == set->base.meta.generation;
-}
-
-bool op_reboot_holds_size(const struct op_reboot *reboot, const struct cc_cocoonset *set) {
-    return reboot->stage == OP_REBOOT_SYNCING || reboot->stage == OP_REBOOT_STOPPING ||
-           (op_reboot_blocks_edit(reboot, set) && reboot->previous.storage);
 }

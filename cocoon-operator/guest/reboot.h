@@ -9,10 +9,6 @@
 #define OP_REBOOT_RECORD_BYTES_MAX 8192
 #define OP_REBOOT_EDIT_PREFIX "edit-" /* with the generation, the id of a reboot for an edit */
 
-/* The edits of the sizes since the pod was built change only what the pod requests or is limited to, and a reboot for
- * them would give the guest the vCPUs, memory and disk that it has. */
-bool op_edit_keeps_size(const struct cc_cocoonset *set, const struct cc_pod *pod);
-
 struct op_reboot_request {
     const char *id, *uid;
     int64_t generation;
@@ -39,6 +35,7 @@ struct op_reboot_history {
     /* Each edit of the main agent's size is decided once, so that no later edit reboots the guest unexpectedly. */
     const char *decided_sizes;
     const char *obstacle; /* why they are not applied; "" = a new pod applies them without a reboot */
+    bool is_unsupported;  /* a requested reboot would be refused as well, whatever its sizes */
     /* The last reboot that has booted, and the number of the pod in which it did (meta/epoch.h). */
     const char *booted_id;
     int32_t booted_pod;
@@ -66,9 +63,5 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
 
 bool op_reboot_is_active(const struct op_reboot *reboot);
 bool op_reboot_is_for_edit(const struct op_reboot *reboot);
-/* It was refused or has failed, and the spec has not been edited since. */
-bool op_reboot_blocks_edit(const struct op_reboot *reboot, const struct cc_cocoonset *set);
-/* The guest's pods have reboot->previous, whatever the spec says. */
-bool op_reboot_holds_size(const struct op_reboot *reboot, const struct cc_cocoonset *set);
 
 #endif

@@ -6,6 +6,8 @@
 #include "api/pod_requests.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/drift.h"
+#include "meta/guest_size.h"
 
 #define DISK_DEFAULT_BYTES (INT64_C(10) << 30)
 #define NONE_STATED "default"
@@ -87,6 +89,38 @@ json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to) {
 int64_t op_disk_bytes(struct op_sizes sizes) {
     int64_t bytes = cc_amount_of("storage", sizes.storage);
     return bytes > 0 ? bytes : DISK_DEFAULT_BYTES;
+}
+
+bool op_sizes_differ(struct op_sizes wanted, struct op_sizes present) {
+    return !cc_compute_matches(wanted.cpu, present.cpu) || !cc_compute_matches(wanted.memory, present.memory) ||
+           !cc_quantity_matches(cc_text_or(wanted.storage, ""), present.storage);
+}
+
+/* Returns the first argument that is positive, or else `otherwise`. */
+static int64_t first_of(int64_t known, const char *quantity, const char *other, int64_t otherwise) {
+    int64_t stated = cc_resource_units(quantity) > 0 ? cc_resource_units(quantity) : cc_resource_units(other);
+    return known > 0 ? known : stated > 0 ? stated : otherwise;
+}
+
+static bool is_same_compute(struct cc_compute a, struct cc_compute b) {
+    return cc_text_equal(a.limit, b.limit) && cc_text_equal(a.request, b.request);
+}
+
+bool op_sizes_give_same_guest(struct op_sizes from, struct op_sizes to, const struct cc_pod *pod) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_guest_size known = pod ? cc_guest_size_of_pod(pod) : (struct cc_guest_size){0};
+    struct cc_guest_size usual = cc_guest_size_default("linux");
+    struct cc_built_from admitted = {.cpu = from.cpu, .memory = from.memory};
+
+    if (pod)
+        cc_built_from_pod(pod, &arena, &admitted);
+    int64_t cpus = first_of(known.cpus, admitted.cpu.limit, admitted.cpu.request, usual.cpus);
+    int64_t memory = first_of(known.memory_bytes, admitted.memory.request, admitted.memory.limit, usual.memory_bytes);
+    bool keeps_memory = !cc_memory_exceeds(first_of(0, to.memory.request, to.memory.limit, memory), memory) &&
+                        !cc_memory_exceeds(memory, first_of(0, to.memory.limit, to.memory.request, memory));
+
+    return op_disk_bytes(from) == op_disk_bytes(to) && (keeps_memory || is_same_compute(from.memory, to.memory)) &&
+           (first_of(0, to.cpu.limit, to.cpu.request, cpus) == cpus || is_same_compute(from.cpu, to.cpu));
 }
 
 static const struct {

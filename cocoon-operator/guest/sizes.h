@@ -25,6 +25,11 @@ struct cc_cocoonset op_set_with_sizes(const struct cc_cocoonset *set, struct op_
 /* The merge patch of spec.agent that does the same. New reference; NULL if nothing changes. */
 json_t *op_sizes_patch(struct op_sizes from, struct op_sizes to);
 int64_t op_disk_bytes(struct op_sizes sizes);
+/* As for a pod's drift, quantities are compared by value, and CPUs or memory that `wanted` leaves out are no edit. */
+bool op_sizes_differ(struct op_sizes wanted, struct op_sizes present);
+/* The edit changes only what the pod requests or is limited to, and a reboot for it would give the guest the vCPUs,
+ * memory and disk that it has. pod, which may be NULL, tells what a LimitRange or the guest's source has added. */
+bool op_sizes_give_same_guest(struct op_sizes from, struct op_sizes to, const struct cc_pod *pod);
 
 /* Returns the form of status.guests[].size, such as "limits.memory=4Gi,storage=20Gi". It is never empty. */
 const char *op_sizes_encode(struct op_sizes sizes, struct cc_arena *arena);

@@ -6,8 +6,8 @@
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
-#include "meta/size_drift.h"
 #include "meta/state_loss.h"
+#include "plan/edit.h"
 #include "plan/status.h"
 #include "plan/transit.h"
 
@@ -29,64 +29,6 @@ static const struct cc_guest_status *listed_guest(const struct op_view *view, co
 static enum op_last_vm last_vm_of(const struct op_view *view, const struct cc_pod *pod) {
     const struct cc_guest_status *listed = listed_guest(view, pod);
     return op_last_vm_of(pod, listed ? listed->vm_id : NULL);
-}
-
-static bool has_no_guest(const struct cc_pod *pod) {
-    enum op_guest_state state = op_guest_state_of(pod);
-    return !cc_pod_is_managed(pod) || state == OP_GUEST_FAILED || state == OP_GUEST_UNSCHEDULED;
-}
-
-bool op_has_size_edit(const struct cc_cocoonset *set, const struct op_owned_pod *owned) {
-    return owned->kind == OP_POD_MAIN && op_drift_of(set, owned, NULL) == CC_DRIFT_VM &&
-           cc_main_drift_without_size(set, owned->pod, NULL) != CC_DRIFT_VM;
-}
-
-bool op_pod_keeps_guest_for_reboot(const struct cc_pod *pod) {
-    return (op_pod_may_have_run(pod) || cc_pod_reason(pod) == CC_POD_REASON_VM_UNKNOWN) && !has_no_guest(pod) &&
-           !op_pod_reports_hibernated(pod) && !cc_pod_has_id_of_lost_vm(pod);
-}
-
-bool op_keeps_old_size(const struct op_view *view, const struct op_owned_pod *owned) {
-    bool is_held = op_reboot_holds_size(&view->reboot, view->set) && !cc_pod_is_failed(owned->pod);
-
-    return (is_held || (view->resizes_by_reboot && op_pod_keeps_guest_for_reboot(owned->pod))) &&
-           op_has_size_edit(view->set, owned);
-}
-
-/* The guest would gain nothing from a reboot, so it keeps its memory and only gets a new pod. */
-static bool needs_only_new_pod(const struct op_view *view, const struct op_owned_pod *owned) {
-    return view->resizes_by_reboot && !op_reboot_is_active(&view->reboot) &&
-           !op_reboot_holds_size(&view->reboot, view->set) &&
-           (op_pod_keeps_guest_for_reboot(owned->pod) || cc_pod_is_hibernating(owned->pod)) &&
-           op_has_size_edit(view->set, owned) && op_edit_keeps_size(view->set, owned->pod);
-}
-
-/* Returns the pod's drift, without a size edit that a reboot is to apply. */
-static enum cc_drift drift_of(const struct op_view *view, const struct op_owned_pod *owned) {
-    if (needs_only_new_pod(view, owned))
-        return CC_DRIFT_POD;
-    return op_keeps_old_size(view, owned) ? cc_main_drift_without_size(view->set, owned->pod, NULL)
-                                          : op_drift_of(view->set, owned, NULL);
-}
-
-const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_pod *owned, const char **ret_field) {
-    const struct cc_pod *pod = owned->pod;
-    bool can_hibernate = cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS));
-
-    if ((can_hibernate && view->has_registry) || has_no_guest(pod) ||
-        (cc_pod_is_lifecycle_failed(pod) && !cc_pod_may_hold_guest(pod)) ||
-        op_drift_of(view->set, owned, ret_field) != CC_DRIFT_POD)
-        return NULL;
-    if (!can_hibernate)
-        return "a macOS guest cannot be hibernated";
-    return cc_text_equal(*ret_field, CC_DRIFT_REASON_POOL) ? "without a registry its guest cannot leave its node"
-                                                           : NULL;
-}
-
-static enum cc_drift pending_drift(const struct op_view *view, const struct op_guest *guest) {
-    const char *field;
-    enum cc_drift drift = drift_of(view, guest->owned);
-    return drift == CC_DRIFT_POD && op_edit_obstacle(view, guest->owned, &field) ? CC_DRIFT_NONE : drift;
 }
 
 /* The cache may still show the pod that the last rebuild deleted, and parking that one would block its replacement. */
@@ -156,21 +98,21 @@ static struct op_decision carry_over(const struct op_view *view, const struct op
     return next;
 }
 
-static struct op_decision converge(const struct op_view *view, const struct op_guest *guest, enum cc_drift drift) {
+static struct op_decision converge(const struct op_view *view, const struct op_guest *guest, enum op_pod_edit edit) {
     const struct cc_pod *pod = guest->owned->pod;
     /* One that was judged without a node may have been bound since, and have a guest. */
     unsigned guards = op_guest_state_of(pod) == OP_GUEST_UNSCHEDULED ? OP_IF_POD_UNCHANGED : 0;
 
-    /* The cache may not show the VM that a reboot would keep. */
-    if (view->resizes_by_reboot && op_has_size_edit(view->set, guest->owned))
-        guards |= OP_IF_POD_AGREES;
-    if (drift == CC_DRIFT_VM)
+    /* A size rebuilds only a pod without a guest, and the cache may not show its VM yet. */
+    if (edit == OP_EDIT_REBUILD && op_drift_of(view->set, guest->owned, NULL) != CC_DRIFT_VM)
+        guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED;
+    if (edit == OP_EDIT_REBUILD)
         return rebuild(view, guest, true, guards);
-    if (drift == CC_DRIFT_POD && has_no_guest(pod))
+    if (edit == OP_EDIT_NEW_POD && op_pod_has_no_guest(pod))
         return rebuild(view, guest, true, guards | OP_IF_POD_AGREES);
     struct op_decision next = recover(view, guest);
     bool is_healthy = next.action == OP_DO_NOTHING && next.rebuild.action == OP_REBUILD_NOTHING;
-    return drift == CC_DRIFT_POD && is_healthy ? carry_over(view, guest) : next;
+    return edit == OP_EDIT_NEW_POD && is_healthy ? carry_over(view, guest) : next;
 }
 
 /* Its node has failed for that reason before the pod ever had a VM. */
@@ -187,19 +129,19 @@ static bool has_not_booted(const struct cc_pod *pod) {
 
 /* A guest that is being carried over completes its hibernation. One that is hibernated already would lose its memory to
  * an edit if it were resumed first. One whose first boot is deferred would never report a hibernation. */
-static bool resumes_in_next_pod(const struct op_guest *guest, enum cc_drift drift) {
+static bool resumes_in_next_pod(const struct op_guest *guest, enum op_pod_edit edit) {
     const struct cc_pod *pod = guest->owned->pod;
     return cc_pod_is_managed(pod) && !has_not_booted(pod) &&
-           (drift == CC_DRIFT_POD || (drift == CC_DRIFT_VM && op_pod_reports_hibernated(pod)));
+           (edit == OP_EDIT_NEW_POD || (edit == OP_EDIT_REBUILD && op_pod_reports_hibernated(pod)));
 }
 
-static struct op_decision run_main(const struct op_view *view, const struct op_guest *guest, enum cc_drift drift) {
+static struct op_decision run_main(const struct op_view *view, const struct op_guest *guest, enum op_pod_edit edit) {
     const struct cc_pod *pod = guest->owned->pod;
 
     if (*view->last_node && op_guest_state_of(pod) == OP_GUEST_RUNNING && !cc_pod_is_terminal(pod))
         return (struct op_decision){.action = OP_DO_FORGET_NODE};
-    if (drift != CC_DRIFT_NONE)
-        return converge(view, guest, drift);
+    if (edit != OP_EDIT_IN_PLACE)
+        return converge(view, guest, edit);
     if (cc_pod_is_terminal(pod))
         return (struct op_decision){.phase = OP_PHASE_FAILED, .notice = OP_NOTICE_MAIN_FAILED};
     return cc_pod_guest_is_ready(pod) ? NOTHING
@@ -209,7 +151,7 @@ static struct op_decision run_main(const struct op_view *view, const struct op_g
 static struct op_decision run(const struct op_view *view, const struct op_guest *guest, bool is_main) {
     const struct cc_pod *pod = guest->owned->pod;
     const struct cc_toolbox_spec *toolbox;
-    enum cc_drift drift = pending_drift(view, guest);
+    enum op_pod_edit edit = op_edit_decide(view, guest).pod;
     /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over.
      * The request of an idle suspend is no move's, and its node refuses it while the guest is in use. Nor is a
      * deferred boot such a failure. */
@@ -218,16 +160,16 @@ static struct op_decision run(const struct op_view *view, const struct op_guest 
     bool is_to_resume = cc_pod_is_hibernating(pod) && !guest->hold.hibernates && !is_stuck;
     struct op_decision next = NOTHING;
 
-    if (is_to_resume && !resumes_in_next_pod(guest, drift))
+    if (is_to_resume && !resumes_in_next_pod(guest, edit))
         return (struct op_decision){.action = OP_DO_RESUME, .record = OP_VM_ON_SNAPSHOT};
     /* The snapshot goes only when its VM runs again, at the generation that resumed it or later. */
     if (op_reclaim_has(view->record, guest->vm_name) && cc_pod_is_woken_at(pod, view->record->generation) &&
         !guest->keeps_snapshot && !view->has_main_failed)
         return (struct op_decision){.action = OP_DO_COLLECT, .record = OP_VM_ON_TAG_GONE};
     if (is_main)
-        next = run_main(view, guest, drift);
+        next = run_main(view, guest, edit);
     else if (view->is_main_ready && !guest->is_misplaced)
-        next = op_is_in_spec(view->set, guest->owned, &toolbox) ? converge(view, guest, drift)
+        next = op_is_in_spec(view->set, guest->owned, &toolbox) ? converge(view, guest, edit)
                                                                 : (struct op_decision){.action = OP_DO_REMOVE};
     /* Its snapshot goes first, or the slot would return with that outdated memory. */
     if (next.action == OP_DO_REMOVE && guest->keeps_snapshot && op_reclaim_has(view->record, guest->vm_name) &&
@@ -254,7 +196,7 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
          never_started(view, pod, CC_POD_REASON_OTHER_PLATFORM) || never_started(view, pod, CC_POD_REASON_DISK_FULL) ||
          never_started(view, pod, CC_POD_REASON_MEMORY_PRESSURE) ||
          never_started(view, pod, CC_POD_REASON_NOT_LOADED)) &&
-        drift_of(view, guest->owned) == CC_DRIFT_VM)
+        op_edit_decide(view, guest).pod == OP_EDIT_REBUILD)
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (view->set->suspend || cc_pod_is_hibernating(pod))
         return (struct op_decision){.action = OP_DO_HIBERNATE};
@@ -327,7 +269,7 @@ struct op_decision op_decide(const struct op_view *view, const struct op_guest *
         return stop_for_reboot(view, guest);
     if (!is_main || !view->has_registry || cc_pod_is_terminal(pod))
         return run(view, guest, is_main);
-    if (op_decide_transit(view, guest, drift_of(view, guest->owned), &next))
+    if (op_decide_transit(view, guest, op_edit_decide(view, guest).pod, &next))
         return next;
     next = run(view, guest, true);
     if (op_wake_state_of(view->set->status.phase, view->last_node, pod) == OP_WAKE_CONFIRM)
@@ -394,7 +336,8 @@ static bool has_outdated_pin(const struct op_view *view, const struct cc_pod *ma
 
 /* A running pod may lack the CPU class of the spec, but an unscheduled pod must have it. It must also have the node
  * selector for the firewall, or the domain list could not be confirmed while the pod waits. */
-static bool would_be_placed_otherwise(const struct op_view *view, const struct op_owned_pod *owned) {
+static bool would_be_placed_otherwise(const struct op_view *view, const struct op_guest *guest) {
+    const struct op_owned_pod *owned = guest->owned;
     const struct cc_toolbox_spec *toolbox;
     bool lacks_class = !cc_text_is_empty(view->set->snapshot_class) &&
                        !*cc_strmap_text(&owned->pod->node_selector, CC_KEY_SNAPSHOT_CPU_CLASS);
@@ -402,7 +345,7 @@ static bool would_be_placed_otherwise(const struct op_view *view, const struct o
                           cc_pod_is_managed(owned->pod) &&
                           !cc_strmap_has(&owned->pod->node_selector, CC_KEY_GUEST_FIREWALL);
     return op_is_in_spec(view->set, owned, &toolbox) &&
-           (lacks_class || lacks_firewall || drift_of(view, owned) != CC_DRIFT_NONE ||
+           (lacks_class || lacks_firewall || op_edit_decide(view, guest).pod != OP_EDIT_IN_PLACE ||
             (owned->kind == OP_POD_MAIN && has_outdated_pin(view, owned->pod)));
 }
 
@@ -419,7 +362,7 @@ struct op_decision op_decide_urgent(const struct op_view *view, const struct op_
     if (state == OP_GUEST_UNSCHEDULED && op_view_is_replacing(view) && cc_pod_is_managed(pod))
         return (struct op_decision){.action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED};
     /* The budget is new with each edit. It bounds the deletes when an admission webhook changes every new pod. */
-    if (state == OP_GUEST_UNSCHEDULED && would_be_placed_otherwise(view, guest->owned))
+    if (state == OP_GUEST_UNSCHEDULED && would_be_placed_otherwise(view, guest))
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     /* The snapshot has arrived after the pod was created. Only the next create applies the edit of the image to it. */
     if (state != OP_GUEST_FAILED && never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) &&

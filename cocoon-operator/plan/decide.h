@@ -12,14 +12,4 @@ struct op_decision op_decide_urgent(const struct op_view *view, const struct op_
 /* Everything else. */
 struct op_decision op_decide(const struct op_view *view, const struct op_guest *guest);
 
-/* Why the pod stays although an edit of *ret_field needs a new one; NULL = nothing keeps it. */
-const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_pod *owned, const char **ret_field);
-
-/* The pod is a main whose size was edited, and no other edit needs a new VM. */
-bool op_has_size_edit(const struct cc_cocoonset *set, const struct op_owned_pod *owned);
-/* Whether the pod may have a VM, whose files a rebuild would lose. */
-bool op_pod_keeps_guest_for_reboot(const struct cc_pod *pod);
-/* Whether the pod has a size edit that only a reboot may apply. */
-bool op_keeps_old_size(const struct op_view *view, const struct op_owned_pod *owned);
-
 #endif

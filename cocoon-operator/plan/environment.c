@@ -6,7 +6,6 @@
 #include "meta/credentials.h"
 #include "meta/env_report.h"
 #include "meta/vm_spec.h"
-#include "meta/size_drift.h"
 
 /* The condition is that of the agent with the highest. */
 enum verdict { NOT_RUNNING, DELIVERED, PENDING, FAILED };
@@ -42,9 +41,7 @@ static struct finding judge(const struct cc_cocoonset *set, const struct op_owne
     if (!cc_env_is_deliverable(pod))
         return (struct finding){FAILED, "UnsupportedGuest",
                                 "only Linux guests get variables; remove env and envFrom from spec.agent"};
-    /* A size edit is ignored here, because a main agent may keep its old size indefinitely. */
-    if ((owned->kind == OP_POD_MAIN ? cc_main_drift_without_size(set, pod, NULL) : op_drift_of(set, owned, NULL)) !=
-        CC_DRIFT_NONE)
+    if (op_drift_of(set, owned, NULL) >= CC_DRIFT_POD)
         return (struct finding){PENDING, CC_ENV_PENDING, "it is being replaced"};
     if (!cc_text_equal(state, CC_STATE_READY))
         return (struct finding){PENDING, CC_ENV_PENDING, "its guest is not ready"};

@@ -33,12 +33,12 @@ const char *op_transit_phase(const struct op_view *view) {
     return op_wake_state_of(view->set->status.phase, view->last_node, NULL) == OP_WAKE_RESTORE ? OP_PHASE_WAKING : NULL;
 }
 
-static bool may_be_moving(const struct op_view *view, const struct op_guest *main, enum cc_drift drift) {
+static bool may_be_moving(const struct op_view *view, const struct op_guest *main, enum op_pod_edit edit) {
     const struct cc_pod *pod = main->owned->pod;
     if (main->hold.is_unfinished || op_is_off_target(view->set, pod))
         return !main->hold.is_unfinished;
     /* If it hibernates for an edit of its pod, resuming it in place would start that over, again and again. */
-    return op_view_phase_is(view, OP_PHASE_MIGRATING) && !(cc_pod_is_hibernating(pod) && drift == CC_DRIFT_POD);
+    return op_view_phase_is(view, OP_PHASE_MIGRATING) && !(cc_pod_is_hibernating(pod) && edit == OP_EDIT_NEW_POD);
 }
 
 /* A tag alone does not show that the VM is gone: it may be of an earlier hibernate, and a node that fails to remove the
@@ -85,12 +85,12 @@ static bool move(const struct op_view *view, const struct op_guest *main, struct
     return main->tag == OP_PRESENT;
 }
 
-bool op_decide_transit(const struct op_view *view, const struct op_guest *main, enum cc_drift drift,
+bool op_decide_transit(const struct op_view *view, const struct op_guest *main, enum op_pod_edit edit,
                        struct op_decision *ret) {
     const struct cc_pod *pod = main->owned->pod;
 
     *ret = (struct op_decision){.action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED};
-    if (op_is_pinned_elsewhere(view->set, pod) || (may_be_moving(view, main, drift) && move(view, main, ret)))
+    if (op_is_pinned_elsewhere(view->set, pod) || (may_be_moving(view, main, edit) && move(view, main, ret)))
         return true;
     enum op_wake_state wake = op_wake_state_of(view->set->status.phase, view->last_node, pod);
     *ret = (struct op_decision){.phase = OP_PHASE_WAKING, .wait_ms = OP_REQUEUE_WAIT_MS};

@@ -4,7 +4,7 @@
 #define OP_PLAN_TRANSIT_H
 
 #include "plan/decision.h"
-#include "plan/view.h"
+#include "plan/edit.h"
 
 enum op_wake_state {
     OP_WAKE_PASS_ON,
@@ -19,7 +19,7 @@ enum op_wake_state op_wake_state_of(const char *phase, const char *hint, const s
 
 /* For a main that has a pod. drift: what the edits of the spec need, apart from a reboot. False: neither applies, and
  * it is treated as any other guest. */
-bool op_decide_transit(const struct op_view *view, const struct op_guest *main, enum cc_drift drift,
+bool op_decide_transit(const struct op_view *view, const struct op_guest *main, enum op_pod_edit edit,
                        struct op_decision *ret);
 /* For a main that has none: the phase in which it would be restored; NULL = neither. */
 const char *op_transit_phase(const struct op_view *view);

@@ -2,8 +2,6 @@
 
 #include "base/quantity.h"
 #include "base/text.h"
-#include "meta/built_from.h"
-#include "meta/size_drift.h"
 
 /* Whatever we cannot judge counts as a match: a wrong "no" deletes a VM, a wrong "yes" costs a late update. */
 
@@ -13,6 +11,7 @@ enum field {
     OS,
     STORAGE,
     NETWORK,
+    NO_NETWORK,
     SNAPSHOT_POLICY,
     FORK_FROM,
     CONN_TYPE,
@@ -40,8 +39,9 @@ static const struct {
     [IMAGE] = {"image", CC_DRIFT_VM},
     [MODE] = {"mode", CC_DRIFT_VM},
     [OS] = {"os", CC_DRIFT_VM},
-    [STORAGE] = {"storage", CC_DRIFT_VM},
-    [NETWORK] = {"network", CC_DRIFT_VM},
+    [STORAGE] = {"storage", CC_DRIFT_BOOT},
+    [NETWORK] = {"network", CC_DRIFT_POD},
+    [NO_NETWORK] = {"network", CC_DRIFT_BOOT},
     [SNAPSHOT_POLICY] = {"snapshotPolicy", CC_DRIFT_NONE},
     [FORK_FROM] = {"fork-from", CC_DRIFT_VM},
     [CONN_TYPE] = {"connType", CC_DRIFT_NONE},
@@ -49,9 +49,9 @@ static const struct {
     [PROBE_PORT] = {"probePort", CC_DRIFT_NONE},
     [MANAGED] = {"managed", CC_DRIFT_VM},
     [FORCE_PULL] = {"forcePull", CC_DRIFT_NONE},
-    [NO_DIRECT_IO] = {"noDirectIO", CC_DRIFT_VM},
-    [CPU] = {"cpu", CC_DRIFT_VM},
-    [MEMORY] = {"memory", CC_DRIFT_VM},
+    [NO_DIRECT_IO] = {"noDirectIO", CC_DRIFT_POD},
+    [CPU] = {"cpu", CC_DRIFT_BOOT},
+    [MEMORY] = {"memory", CC_DRIFT_BOOT},
     [STATIC_VM_ID] = {"staticVMID", CC_DRIFT_VM},
     [STATIC_IP] = {"staticIP", CC_DRIFT_VM},
     [VNC_PORT] = {"vncPort", CC_DRIFT_VM},
@@ -69,7 +69,7 @@ struct subject {
     const struct cc_pod *pod;
 };
 
-static bool is_same_quantity(const char *wanted, const char *present) {
+bool cc_quantity_matches(const char *wanted, const char *present) {
     struct cc_quantity a, b;
 
     if (!*wanted || !*present)
@@ -83,11 +83,11 @@ static bool is_same_quantity(const char *wanted, const char *present) {
 
 /* Only what the spec names is compared: the rest is what a LimitRange or the API server put there (decisions 14 and
  * 66). Without a request of its own a container asks for its limit. */
-static bool is_same_compute(struct cc_compute wanted, struct cc_compute present) {
+bool cc_compute_matches(struct cc_compute wanted, struct cc_compute present) {
     const char *request = cc_text_or(wanted.request, wanted.limit);
 
-    return (!*wanted.limit || is_same_quantity(wanted.limit, present.limit)) &&
-           (!*request || is_same_quantity(request, cc_text_or(present.request, present.limit)));
+    return (!*wanted.limit || cc_quantity_matches(wanted.limit, present.limit)) &&
+           (!*request || cc_quantity_matches(request, cc_text_or(present.request, present.limit)));
 }
 
 /* A pod from before the class existed is adopted; its next recreate brings the selector. Lifecycle `failed` does not
@@ -113,8 +113,9 @@ static unsigned compare(const struct subject *subject, const struct cc_built_fro
         [IMAGE] = cc_text_equal(a->image, b->image),
         [MODE] = cc_text_equal(a->mode, b->mode),
         [OS] = cc_text_equal(a->os, b->os),
-        [STORAGE] = is_same_quantity(a->storage, b->storage),
-        [NETWORK] = cc_text_equal(a->network, b->network),
+        [STORAGE] = cc_quantity_matches(a->storage, b->storage),
+        [NETWORK] = cc_text_is_empty(a->network) || cc_text_equal(a->network, b->network),
+        [NO_NETWORK] = !cc_text_is_empty(a->network) || cc_text_is_empty(b->network),
         [SNAPSHOT_POLICY] = cc_text_equal(a->snapshot_policy, b->snapshot_policy),
         /* A sub-agent keeps the VM that it was forked from (contract/02 18.1). */
         [FORK_FROM] = (!toolbox && subject->slot > 0) || !*b->fork_from,
@@ -124,8 +125,8 @@ static unsigned compare(const struct subject *subject, const struct cc_built_fro
         [MANAGED] = a->managed == b->managed,
         [FORCE_PULL] = a->force_pull == b->force_pull,
         [NO_DIRECT_IO] = a->no_direct_io == b->no_direct_io,
-        [CPU] = !has_container || is_same_compute(wanted->cpu, present->cpu),
-        [MEMORY] = !has_container || is_same_compute(wanted->memory, present->memory),
+        [CPU] = !has_container || cc_compute_matches(wanted->cpu, present->cpu),
+        [MEMORY] = !has_container || cc_compute_matches(wanted->memory, present->memory),
         [STATIC_VM_ID] = !is_static || cc_text_equal(toolbox->static_vm_id, runtime.vm_id),
         [STATIC_IP] = !is_static || cc_text_equal(toolbox->static_ip, runtime.ip),
         /* The factory writes no port that is not positive. */
@@ -155,12 +156,19 @@ static unsigned differences_of(const struct subject *subject, const char *record
     return differences;
 }
 
-static enum cc_drift drift_of(struct subject subject, unsigned ignored, const char **ret_reason) {
-    unsigned differences = differences_of(&subject, cc_pod_annotation(subject.pod, CC_KEY_BUILT_FROM)) & ~ignored;
+static unsigned drifted_fields(struct subject subject) {
+    return differences_of(&subject, cc_pod_annotation(subject.pod, CC_KEY_BUILT_FROM));
+}
+
+enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
+                           const struct cc_pod *pod, const char **ret_reason) {
+    unsigned differences = drifted_fields((struct subject){set, toolbox, slot, pod});
     enum cc_drift drift = CC_DRIFT_NONE;
 
     for (unsigned field = 0; field < FIELD_COUNT; field++) {
-        if (!(differences & (1U << field)) || FIELDS[field].needs <= drift)
+        /* Among its equals the pool is named, because not every guest can change it. */
+        if (!(differences & (1U << field)) || FIELDS[field].needs < drift ||
+            (FIELDS[field].needs == drift && field != POOL))
             continue;
         drift = FIELDS[field].needs;
         if (ret_reason)
@@ -169,14 +177,14 @@ static enum cc_drift drift_of(struct subject subject, unsigned ignored, const ch
     return drift;
 }
 
-enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
-                           const struct cc_pod *pod, const char **ret_reason) {
-    return drift_of((struct subject){set, toolbox, slot, pod}, 0, ret_reason);
+bool cc_pod_has_size_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
+                           const struct cc_pod *pod) {
+    return drifted_fields((struct subject){set, toolbox, slot, pod}) & (1U << CPU | 1U << MEMORY | 1U << STORAGE);
 }
 
-enum cc_drift cc_main_drift_without_size(const struct cc_cocoonset *set, const struct cc_pod *pod,
-                                         const char **ret_reason) {
-    return drift_of((struct subject){set, NULL, 0, pod}, 1U << CPU | 1U << MEMORY | 1U << STORAGE, ret_reason);
+bool cc_pod_has_dropped_network(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
+                                const struct cc_pod *pod) {
+    return drifted_fields((struct subject){set, toolbox, slot, pod}) & (1U << NO_NETWORK);
 }
 
 static bool matches(struct subject subject, const char **ret_reason) {

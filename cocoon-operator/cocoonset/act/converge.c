@@ -13,6 +13,7 @@
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/decide.h"
+#include "plan/edit.h"
 #include "plan/status.h"
 #include "store/tags.h"
 
@@ -154,7 +155,7 @@ static void follow_main(struct run *run, const struct machine *main) {
     run->view.has_main_failed = cc_pod_is_terminal(pod);
     run->pass->is_past_wake = !transit_of(next->phase);
     run->view.is_main_ready = cleans_up ? cc_pod_guest_is_ready(pod) && !op_is_off_target(run->view.set, pod) &&
-                                              op_drift_of(run->view.set, main->guest.owned, NULL) == CC_DRIFT_NONE
+                                              op_edit_decide(&run->view, &main->guest).pod == OP_EDIT_IN_PLACE
                                         : next->action == OP_DO_NOTHING && !next->phase && next->wait_ms == 0;
     run->view.is_main_ready &= !op_reboot_is_active(&run->view.reboot);
 }
@@ -341,6 +342,22 @@ int op_converge_urgent(struct op_pass *pass, struct cc_err *err) {
     return end(&run, err);
 }
 
+void op_explain_edits(struct op_pass *pass) {
+    const char *main_name = cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena);
+    struct op_guest absent = {main_name, op_pass_vm_name(pass, main_name),
+                              .owned = &(struct op_owned_pod){.kind = OP_POD_MAIN}};
+    struct op_view view = op_pass_view(pass);
+
+    for (size_t i = 0; i < pass->pods.count + !pass->pods.main; i++) {
+        struct op_guest guest = i < pass->pods.count ? machine_of(&pass->pods.items[i]).guest : absent;
+        struct op_edit edit = op_edit_decide(&view, &guest);
+
+        if (edit.obstacle)
+            op_pass_wait_for(pass, "EditNotApplied", "pod %s keeps its guest and its old %s: %s; %s", guest.pod_name,
+                             edit.kept_field, edit.obstacle, edit.remedy);
+    }
+}
+
 int op_converge_suspended(struct op_pass *pass, bool is_saved, struct cc_reconcile_result *ret, struct cc_err *err) {
     struct run run = begin(pass);
 
@@ -351,6 +368,8 @@ int op_converge_suspended(struct op_pass *pass, bool is_saved, struct cc_reconci
         create_main(&run);
     if (run.failures > 0)
         return end(&run, err);
+    if (is_saved)
+        op_explain_edits(pass);
     ret->requeue_after_ms = run.has_created ? OP_REQUEUE_WRITE_MS : run.wait_ms;
     return run.phase ? op_pass_write_status(pass, run.phase, err) : 0;
 }
@@ -364,18 +383,6 @@ static void explain(struct op_pass *pass, const struct op_view *view) {
     if (!view->has_registry && op_is_off_target(pass->set, main))
         pass->refusal = "spec.nodeName names another node than the main's, and moving it needs a registry: "
                         "OCI_REGISTRY is \"none\"";
-    if (main && op_reboot_blocks_edit(&pass->reboot, pass->set) && op_keeps_old_size(view, pass->pods.main))
-        op_pass_wait_for(pass, "EditNotApplied",
-                         "pod %s keeps its old size and its guest: %s. Any edit of the spec or a reboot tries again",
-                         main->base.meta.name, pass->reboot.message);
-    for (size_t i = 0; i < pass->pods.count; i++) {
-        const char *field = "", *obstacle = op_edit_obstacle(view, &pass->pods.items[i], &field);
-        if (obstacle)
-            op_pass_wait_for(
-                pass, "EditNotApplied",
-                "pod %s keeps its old %s, because %s; delete the pod to apply the edit and boot a new guest",
-                pass->pods.items[i].pod->base.meta.name, field, obstacle);
-    }
 }
 
 int op_converge(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
@@ -397,6 +404,8 @@ int op_converge(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc
         fail(&run, NULL, err);
     if (run.failures > 0)
         return end(&run, err);
+    if (!run.phase)
+        op_explain_edits(pass);
     /* The list of pods is out of date, and the next reconcile follows at once. */
     bool is_outdated = !run.phase && (run.has_created || pass->written.has_deleted_pod);
     ret->requeue_after_ms = is_outdated ? OP_REQUEUE_WRITE_MS : run.wait_ms;

@@ -13,5 +13,8 @@ CC_YIELDS CC_MUST_USE int op_converge_suspended(struct op_pass *pass, bool is_sa
                                                 struct cc_err *err);
 /* For a set that is to run. Writes its status, unless a pod has just been created or deleted. */
 CC_YIELDS CC_MUST_USE int op_converge(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err);
+/* Names the edits that are not applied in the next status. That may last for ever, so call it after everything else
+ * that the set may wait for. */
+void op_explain_edits(struct op_pass *pass);
 
 #endif

@@ -23,6 +23,7 @@
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "plan/edit.h"
 #include "plan/status.h"
 
 #define REFUSED_RETRY_MS 30000 /* nothing tells the operator when a quota has space again */
@@ -59,19 +60,46 @@ static bool boots_disk(const struct job *job) {
 
 /* --- the pod ------------------------------------------------------------------------------------------------------ */
 
+/* Without a registry only the set's records tell. */
+static bool resumes(const struct job *job) {
+    const struct cc_guest_status *guest = op_guests_find(&job->pass->guests, job->item->pod_name);
+
+    return op_pass_registry(job->pass) ? job->snapshot != NULL : guest && guest->hibernated;
+}
+
+/* A pod has the size of its guest: that of the guest that it resumes, or of the main agent that it forks. */
+static struct cc_vm_options options_of(const struct job *job) {
+    struct op_pass *pass = job->pass;
+    const struct cc_vm_options *stated = job->item->toolbox ? &job->item->toolbox->vm : &pass->set->agent.vm;
+    struct op_view view = op_pass_view(pass);
+
+    if (resumes(job)) {
+        struct cc_vm_options kept = op_options_of_kept_guest(&view, job->item->pod_name, stated, &pass->arena);
+
+        return boots_disk(job) ? op_options_with_sizes(&kept, op_sizes_of_options(stated), &pass->arena) : kept;
+    }
+    if (job->item->toolbox || is_main(job) || !cc_pod_has_size_drift(pass->set, NULL, 0, pass->pods.main->pod))
+        return *stated;
+    return op_options_with_sizes(stated, op_sizes_of_pod(pass->pods.main->pod, &pass->arena), &pass->arena);
+}
+
 /* Without a registry a hibernated main has its only snapshot on its last node, which wins over spec.nodeName. */
 static int build(struct job *job, struct cc_err *err) {
     const struct op_pass *pass = job->pass;
     const char *last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
     struct cc_cocoonset set = *pass->set;
+    struct cc_vm_options vm = options_of(job);
     struct cc_pod_build_options options = {0};
 
-    if (job->snapshot && is_main(job) && op_reboot_holds_size(&pass->reboot, pass->set))
-        set = op_set_with_sizes(pass->set, pass->reboot.previous, &job->pass->arena);
-    job->resources = job->item->toolbox ? job->item->toolbox->vm.resources : set.agent.vm.resources;
+    job->resources = vm.resources;
     json_decref(cc_take(job->pod));
-    if (job->item->toolbox)
-        return cc_build_toolbox_pod(&set, job->item->toolbox, false, &job->pod, err);
+    if (job->item->toolbox) {
+        struct cc_toolbox_spec toolbox = *job->item->toolbox;
+
+        toolbox.vm = vm;
+        return cc_build_toolbox_pod(&set, &toolbox, false, &job->pod, err);
+    }
+    set.agent.vm = vm;
     if (!is_main(job))
         options = (struct cc_pod_build_options){.main_vm_name = cc_pod_annotation(pass->pods.main->pod, CC_KEY_VM_NAME),
                                                 .main_node = pass->pods.main->pod->node_name};
@@ -234,7 +262,8 @@ CC_YIELDS static int apply_size(struct job *job, struct cc_err *err) {
     struct op_pass *pass = job->pass;
     struct op_sizes stated = op_sizes_of_spec(pass->set);
 
-    if (job->snapshot && op_reboot_holds_size(&pass->reboot, pass->set)) {
+    /* The pod was built before its snapshot was known. */
+    if (job->snapshot) {
         if (build(job, err) != 0)
             return err->code;
         cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);

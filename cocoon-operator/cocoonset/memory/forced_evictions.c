@@ -28,7 +28,8 @@ CC_YIELDS static int record_departed(struct op_pass *pass, bool *ret_store, stru
             op_decide_urgent(&view, &evicted).action != OP_DO_ALLOW_EVICTION)
             continue;
         op_pass_retire(pass, cc_object_ref(&owned.pod->base));
-        guest->hibernated = *ret_store = true;
+        op_guest_mark_saved(guest);
+        *ret_store = true;
         rc = op_pass_store_guest(pass, &owned, OP_VM_ON_POD_GONE, err);
     }
     return rc;
@@ -55,7 +56,7 @@ static void put_running(struct op_pass *pass, const char *pod_name, const char *
     guest->pod_uid = cc_arena_strdup(&pass->arena, uid);
     guest->node_name = cc_arena_strdup(&pass->arena, node_name);
     guest->vm_id = cc_arena_strdup(&pass->arena, vm_id);
-    guest->hibernated = false;
+    op_guest_mark_running(guest);
 }
 
 /* Lists the pod's guest as running if it has a VM or its Node has saved one; record_listed does the rest. */
@@ -194,7 +195,8 @@ CC_YIELDS static int record_listed(struct op_pass *pass, bool *ret_store, struct
         node_name = guest->node_name;
         if (!cc_saved_pods_have(node.saved_pods, cc_text_or(guest->pod_uid, "")))
             continue;
-        guest->hibernated = *ret_store = true;
+        op_guest_mark_saved(guest);
+        *ret_store = true;
         op_pass_record(pass, op_pass_vm_name(pass, guest->pod_name), OP_VM_ON_POD_GONE);
         rc = op_pass_annotate_set(pass, cc_text_equal(guest->pod_name, main) ? CC_KEY_HIBERNATED_ON_NODE : NULL,
                                   node_name, err);

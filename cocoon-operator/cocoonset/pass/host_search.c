@@ -33,7 +33,7 @@ static void count_guests(const struct op_pass *pass, const char *main_name, stru
 }
 
 static bool may_use(const struct op_pass *pass, const struct cc_node *node) {
-    return cc_strmap_has(&node->base.meta.labels, CC_KEY_BOOTS_DISKS) && !op_node_is_unsupported(node) &&
+    return !op_node_is_unsupported(node) &&
            cc_text_equal(cc_text_or(pass->set->node_name, node->base.meta.name), node->base.meta.name);
 }
 
@@ -68,7 +68,7 @@ static const char *describe_lack(struct op_pass *pass, const struct op_host_surv
                                "no host that the set may use is large enough: the pod would request more %s than a "
                                "Node has allocatable; ask for less, or add a larger host",
                                shortage);
-    return "no host that the set may use can boot a disk (Node label " CC_KEY_BOOTS_DISKS ")";
+    return "no host that the set may use has the labels that the new pod selects; a reboot needs " CC_KEY_BOOTS_DISKS;
 }
 
 int op_find_lack_of_host(struct op_pass *pass, const json_t *next, const struct op_demand demands[OP_DEMANDS],

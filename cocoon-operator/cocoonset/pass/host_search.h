@@ -9,7 +9,7 @@
  */
 CC_YIELDS CC_MUST_USE int op_pass_read_whole_pod(struct op_pass *pass, const char *name, json_t **ret,
                                                  struct cc_err *err);
-/* Why no host could boot the main agent's disk in `next`, a pod that has been built but not admitted, with these
+/* Why no host could take `next`, a pod for the main agent that has been built but not admitted, with these
  * demands. *ret_lack is a message in the pass's arena, or NULL if a host could. A host's other guests count, except
  * for unclaimed ones of the set's namespace, which give way. */
 CC_YIELDS CC_MUST_USE int op_find_lack_of_host(struct op_pass *pass, const json_t *next,

@@ -52,11 +52,6 @@ static bool is_any_in_use(const struct op_pass *pass) {
     return false;
 }
 
-/* Whether the reboot for the pod's size edit was refused or has failed, so that the edit is not about to be applied. */
-static bool is_edit_blocked(const struct op_pass *pass, const struct op_owned_pod *owned) {
-    return op_reboot_holds_size(&pass->reboot, pass->set) && op_has_size_edit(pass->set, owned);
-}
-
 /* Every VM of the spec is reported idle. *last grows to their last use. */
 static bool are_all_idle(struct op_pass *pass, struct cc_wall *last) {
     struct cc_strlist slots;
@@ -70,7 +65,7 @@ static bool are_all_idle(struct op_pass *pass, struct cc_wall *last) {
         /* One that is still recorded has the tag of its last hibernate, which must not pass for that of the next. */
         if (!owned || !cc_pod_guest_is_ready(owned->pod) || cc_pod_is_hibernating(owned->pod) ||
             op_reclaim_has(&pass->record, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME)) ||
-            (op_drift_of(pass->set, owned, NULL) == CC_DRIFT_VM && !is_edit_blocked(pass, owned)) ||
+            op_drift_of(pass->set, owned, NULL) == CC_DRIFT_VM ||
             !cc_idle_report_parse(cc_pod_annotation(owned->pod, CC_KEY_ACTIVITY),
                                   cc_pod_annotation(owned->pod, CC_KEY_VM_ID), &since))
             return false;

@@ -12,6 +12,7 @@
 #include "meta/memory_pressure.h"
 #include "meta/pod_factory.h"
 #include "meta/traits.h"
+#include "plan/edit.h"
 #include "pods/live.h"
 
 #define MIB (INT64_C(1) << 20)
@@ -39,7 +40,9 @@ CC_YIELDS static int check_node(struct op_pass *pass, const char *name, struct o
     if (lacks_trait && !cc_node_is_ready(cc_node_of(node)))
         rc = cc_err_set(err, CC_UNAVAILABLE, "node %s is not Ready", name);
     else if (lacks_trait)
-        refuse(ret, OP_REBOOT_UNSUPPORTED, cc_arena_printf(&pass->arena, "node %s has the cocoon CLI", name));
+        refuse(ret, OP_REBOOT_UNSUPPORTED,
+               cc_arena_printf(&pass->arena, "node %s lacks the label " CC_KEY_BOOTS_DISKS ", as with the cocoon CLI",
+                               name));
     cc_object_unref(node);
     return rc;
 }
@@ -59,14 +62,23 @@ CC_YIELDS static int check_snapshot(struct op_pass *pass, struct op_reboot_obsta
 
 int op_reboot_check_support(struct op_pass *pass, struct op_reboot_obstacle *ret, struct cc_err *err) {
     const struct cc_pod *pod = pass->pods.main ? pass->pods.main->pod : NULL;
+    const struct cc_pod *leaving = NULL;
+    struct op_view view = op_pass_view(pass);
 
     *ret = (struct op_reboot_obstacle){0};
-    if (!op_pass_registry(pass) || !pass->controller->options.virtual_nodes)
-        return refuse(ret, OP_REBOOT_UNSUPPORTED, "a reboot needs a registry, and OCI_REGISTRY is \"none\"");
-    if (pass->set->agent.replicas > 0)
-        return refuse(ret, OP_REBOOT_UNSUPPORTED, "a set with sub-agents cannot be rebooted");
-    if (!cc_text_equal(cc_text_or(pass->set->agent.vm.os, "linux"), "linux"))
-        return refuse(ret, OP_REBOOT_UNSUPPORTED, "only a Linux guest can be rebooted");
+    if (!pod && op_pass_is_pod_terminating(pass, main_name(pass)) &&
+        op_pass_find_pod(pass, main_name(pass), true, &leaving, err) != 0)
+        return err->code;
+    if (op_reboot_obstacle_of_set(&view))
+        return refuse(ret, OP_REBOOT_UNSUPPORTED, op_reboot_obstacle_of_set(&view));
+    if (!pass->controller->options.virtual_nodes)
+        return refuse(ret, OP_REBOOT_UNSUPPORTED, "the operator does not watch Nodes");
+    if (!pod && leaving && !cc_pod_is_hibernated_by_eviction(leaving))
+        return refuse(ret, "PodTerminating", "the main agent's pod is being deleted; try again when its next pod runs");
+    /* Its node saves an evicted guest, and the reboot waits for the resume. */
+    pod = pod ? pod : leaving;
+    if (!pod && cc_strlist_has(&pass->postponed_pods, main_name(pass)))
+        return refuse(ret, "FailingOver", "the guest is failing over; try again when its next pod runs");
     int rc = pod && *pod->node_name ? check_node(pass, pod->node_name, ret, err) : 0;
 
     if (rc != 0 || ret->reason)
@@ -119,7 +131,7 @@ CC_YIELDS static int check_namespace(struct op_pass *pass, const json_t *pod,
                                                   : rc;
 }
 
-int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct op_sizes wanted,
+int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct op_sizes wanted, bool boots,
                           struct op_reboot_obstacle *ret, struct cc_err *err) {
     const struct op_demand demands[OP_DEMANDS] = {
         demand_of("cpu", wanted.cpu), demand_of("memory", wanted.memory),
@@ -131,14 +143,16 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
         return refuse(ret, "SmallerDisk",
                       cc_arena_printf(&pass->arena, "a disk cannot shrink; storage must be at least %s",
                                       cc_quantity_format_bytes(op_disk_bytes(present), &pass->arena)));
-    if (!is_within_runtime(demands))
+    if (boots && !is_within_runtime(demands))
         return refuse(ret, "InvalidSize",
                       "a guest can have up to 255 CPUs, 512Mi to 512Gi of memory, and up to 1Ti of storage");
     if (cc_build_agent_pod(&set, 0, NULL, &pod, err) != 0)
         return refuse(ret, "InvalidSize", cc_arena_strdup(&pass->arena, err->msg));
-    const char *lack;
+    const char *lack = NULL;
 
-    if (op_find_lack_of_host(pass, pod, demands, &lack, err) != 0)
+    if (boots)
+        cc_json_set_text(cc_json_path(pod, "spec", "nodeSelector", NULL), CC_KEY_BOOTS_DISKS, "true");
+    if (pass->controller->options.virtual_nodes && op_find_lack_of_host(pass, pod, demands, &lack, err) != 0)
         return err->code;
     if (lack)
         return refuse(ret, "NoHost", lack);

@@ -12,12 +12,12 @@ struct op_reboot_obstacle {
 #define OP_REBOOT_UNSUPPORTED "Unsupported"
 
 /* Checks that a reboot is supported by the set, by its main agent's node, and by the snapshot if the guest is not
- * running. The reason is OP_REBOOT_UNSUPPORTED only if that is certain, because an edit of the size then rebuilds the
- * guest. */
+ * running. A guest that is being evicted passes. */
 CC_YIELDS CC_MUST_USE int op_reboot_check_support(struct op_pass *pass, struct op_reboot_obstacle *ret,
                                                   struct cc_err *err);
-/* Whether the runtime, a host and the namespace allow a guest of the wanted sizes in place of the present one. */
+/* Whether the runtime, a host and the namespace allow a guest of the wanted sizes in place of the present one. boots is
+ * false if the guest only resumes in a pod of those sizes. */
 CC_YIELDS CC_MUST_USE int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct op_sizes wanted,
-                                                struct op_reboot_obstacle *ret, struct cc_err *err);
+                                                bool boots, struct op_reboot_obstacle *ret, struct cc_err *err);
 
 #endif

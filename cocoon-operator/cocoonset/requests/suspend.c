@@ -204,6 +204,7 @@ CC_YIELDS static int confirm_released(struct op_pass *pass, struct cc_reconcile_
     }
     if (rc == 0)
         rc = op_pass_annotate_set(pass, CC_KEY_SUSPENDING_SINCE, NULL, err);
+    op_explain_edits(pass);
     return rc != 0 ? rc : op_pass_write_status(pass, OP_PHASE_SUSPENDED, err);
 }
 

@@ -122,11 +122,6 @@ const char *op_guest_id(const struct cc_guest_status *guest) {
     return guest ? cc_text_or(guest->first_pod_uid, guest->pod_uid) : NULL;
 }
 
-bool op_guest_has_snapshot(const struct cc_guest_status *guest) {
-    struct cc_memory_id id = cc_memory_id_parse(guest->snapshot);
-    return !guest->hibernated && *id.digest;
-}
-
 bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod) {
     if (!cc_text_is_empty(guest->pod_uid))
         return cc_text_equal(guest->pod_uid, pod->base.meta.uid);
@@ -219,6 +214,9 @@ static const char *snapshot_of(const struct cc_guest_status *guest, const struct
     bool has_loss = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), arena, &loss);
     bool was_rebooted = has_loss && cc_text_equal(loss.vm_id, vm_id);
 
+    /* A VM starts from one snapshot, and a cold boot does not make it another guest. */
+    if (cc_text_equal(guest->vm_id, vm_id) && *known.digest)
+        return guest->snapshot;
     if (has_loss && (cc_text_is_empty(guest->snapshot) || (was_rebooted && *known.digest)))
         return cc_memory_id_encode(&(struct cc_memory_id){.epoch = shown.epoch}, arena);
     if (*shown.digest && !was_rebooted && (!has_loss || cc_epoch_compare(shown.epoch, known.epoch) > 0))

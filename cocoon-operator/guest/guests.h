@@ -36,8 +36,6 @@ void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set,
                        struct cc_arena *arena);
 /* Stays the same from pod to pod while checkpoints are on. Borrowed from the entry; NULL for NULL. */
 const char *op_guest_id(const struct cc_guest_status *guest);
-/* The entry shows the guest running, and has the digest of a snapshot to which a failover may return. */
-bool op_guest_has_snapshot(const struct cc_guest_status *guest);
 /* The entry is that of this very pod. */
 bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod);
 

@@ -16,7 +16,8 @@ static const struct row {
     {"a resume in the same pod", FIRST, "new", SECOND, "", SECOND},
     {"a hibernate that is under way", FIRST, "old", "2.1", "", FIRST},
     {"a resume that no status has shown", FIRST, "new", "2.2", "", ""},
-    {"a cold boot, also one that an older operator has stored", FIRST, "old", "", LOSS("VMStopped", "old"), "1.1"},
+    {"a cold boot", FIRST, "old", "", LOSS("VMStopped", "old"), FIRST},
+    {"a cold boot of a VM whose start no status has shown", FIRST, "new", SECOND, LOSS("VMStopped", "new"), "2.1"},
     {"a fresh boot in the same pod", "", "new", "", LOSS("VMGone", "old"), "1.1"},
     {"a loss stays", "1.1", "new", "", LOSS("VMGone", "old"), "1.1"},
     {"a hibernate that begins after a loss", "1.1", "old", "2.1", LOSS("VMStopped", "old"), "1.1"},
@@ -42,7 +43,6 @@ START_TEST(guests__snapshot) {
 
     op_guests_refresh(&guests, &set, &(struct op_pods){.items = &owned, .count = 1}, &arena);
     ck_assert_msg(cc_text_equal(guests.items[0].snapshot, row->after), "%s: %s", row->what, guests.items[0].snapshot);
-    ck_assert(op_guest_has_snapshot(&guests.items[0]) == cc_text_contains(row->after, HEX));
     cc_object_unref(pod);
 }
 END_TEST

@@ -569,7 +569,7 @@ static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const
     if (daemon->kind == SIM_NODE && is_falling_asleep(world, vm))
         sim_violation(world, "c", "%s gives up pod %s, whose guest sleeps", daemon->name, pod);
     if (daemon->kind == SIM_OPERATOR && is_set_going_on(world, vm) && !vm->may_lose && !vm->is_forfeit &&
-        !vm->may_drift && vm->value > 0 && !sim_ledger_is_live(world, vm->name) && is_asleep(sim_pod(world, pod)) &&
+        vm->value > 0 && !sim_ledger_is_live(world, vm->name) && is_asleep(sim_pod(world, pod)) &&
         is_tag_in_doubt(daemon, vm->name))
         sim_violation(world, "h", "%s deletes pod %s, which sleeps, after an inconclusive look at its tag",
                       daemon->name, pod);

@@ -1,5 +1,7 @@
 #include "fencing.h"
 
+#include <sys/param.h>
+
 #include "base/json.h"
 #include "base/text.h"
 #include "fleet/unused_node.h"
@@ -9,14 +11,11 @@
 #include "meta/keys.h"
 #include "support/node/fake_host_internal.h"
 
-#define DISCONNECT_MS 25000 /* from the first tick after the partition, which is up to 5 s after its end */
+#define DISCONNECT_MS 30000   /* from the last tick at which the agent was down or partitioned */
+#define AFTER_FAULT_MS 300000 /* a call may hang for four minutes */
 
 static const json_t *node_of(const struct sim_daemon *agent) {
     return fake_kube_get(agent->world->api, "nodes", "", agent->name);
-}
-
-static bool is_ready(const struct sim_daemon *agent) {
-    return cc_text_equal(sim_condition(node_of(agent), "Ready", "status"), "True");
 }
 
 static const struct vk_vm *running_vm(const struct sim_world *world, size_t host, const struct sim_vm *guest) {
@@ -52,82 +51,80 @@ static void run_cloud_controller(struct sim_daemon *agent) {
     sim_user_delete_node(world, agent->name);
 }
 
-/* --- the end of a partition --------------------------------------------------------------------------------------- */
+/* --- no guest runs twice ------------------------------------------------------------------------------------------ */
 
 static const char *set_uid_of(const struct sim_world *world, const struct sim_vm *guest) {
     return cc_text_or(cc_json_text(cc_json_member(sim_set(world, guest->set), "metadata"), "uid"), "");
 }
 
-/* A later set of the same name has other guests, although their VMs have the same names. */
-static void note_sets(struct sim_daemon *agent) {
-    if (!agent->node_core)
-        return;
-    if (!agent->partition.sets)
-        agent->partition.sets = json_object();
-    for (const struct sim_vm *guest = agent->world->vms; guest; guest = guest->next) {
-        const struct vk_vm *vm = running_vm(agent->world, agent->index, guest);
+/* Returns what is known of the guest's running VM on that host, or NULL if there is none or it never had a pod. The
+ * notes name its set, because a later set of the same name has other guests, although their VMs have the same names. */
+static json_t *notes_of(struct sim_daemon *agent, const struct sim_vm *guest) {
+    const struct vk_vm *vm = running_vm(agent->world, agent->index, guest);
 
-        if (vm && has_pod_on(agent, guest))
-            cc_json_set_text(agent->partition.sets, vm->id, set_uid_of(agent->world, guest));
-    }
+    if (!vm)
+        return NULL;
+    if (!agent->twins)
+        agent->twins = json_object();
+    if (sim_ledger_guest_on(agent->world, agent->index, guest) && has_pod_on(agent, guest) &&
+        !sim_is_deleting(sim_pod(agent->world, guest->pod)))
+        cc_json_set_new(agent->twins, vm->id, json_pack("{s:s}", "set", set_uid_of(agent->world, guest)));
+    return json_object_get(agent->twins, vm->id);
 }
 
-/* The promise holds for an agent that keeps running, and meets no other fault. */
-static void note_partition(struct sim_daemon *agent) {
-    struct sim_partition *partition = &agent->partition;
+static bool runs_elsewhere(const struct sim_daemon *agent, const struct sim_vm *guest) {
+    const struct sim_world *world = agent->world;
 
-    if (!partition->abandoned)
-        *partition = (struct sim_partition){json_object(), .starts = agent->starts, .sets = partition->sets};
-    partition->faults = agent->faults;
-    partition->ended = (struct cc_mono){0};
-    for (const struct sim_vm *guest = agent->world->vms; guest; guest = guest->next) {
-        const struct vk_vm *vm = running_vm(agent->world, agent->index, guest);
-
-        if (vm && !has_pod_on(agent, guest))
-            cc_json_set_new(partition->abandoned, vm->id, json_true());
-    }
+    for (size_t i = 0; i < world->node_count; i++)
+        if (i != agent->index && sim_ledger_guest_on(world, i, guest) && running_vm(world, i, guest))
+            return true;
+    return false;
 }
 
-static void check_disconnected(struct sim_daemon *agent) {
+/* An agent can do nothing while it is down or partitioned, and a failed call delays it. Each of these only moves the
+ * deadline. */
+static void follow_vm(struct sim_daemon *agent, const struct sim_vm *guest, json_t *notes) {
     struct sim_world *world = agent->world;
+    int64_t now = sim_clock_ms(&world->clock);
+    int64_t deadline = cc_json_int(notes, "deadline", now + DISCONNECT_MS);
 
-    for (const struct sim_vm *guest = world->vms; guest; guest = guest->next) {
-        const struct vk_vm *vm = running_vm(world, agent->index, guest);
-
-        if (!vm || !json_object_get(agent->partition.abandoned, vm->id) || sim_is_disconnected(agent, vm))
-            continue;
-        if (!cc_text_equal(cc_json_text(agent->partition.sets, vm->id), set_uid_of(world, guest)))
-            continue;
-        for (size_t other = 0; other < world->node_count; other++)
-            if (other != agent->index && running_vm(world, other, guest) && has_pod_on(&world->nodes[other], guest))
-                sim_violation(world, "p", "vm %s runs twice 30 s after the partition of %s", guest->name, agent->name);
-    }
+    if (agent->is_cut_off || agent->is_dead || !agent->is_running || agent->starts != cc_json_int(notes, "starts", 0))
+        deadline = MAX(deadline, now + DISCONNECT_MS);
+    if (agent->faults != cc_json_int(notes, "faults", 0))
+        deadline = MAX(deadline, now + AFTER_FAULT_MS);
+    cc_json_set_int(notes, "deadline", deadline);
+    if (now >= deadline && runs_elsewhere(agent, guest) &&
+        cc_text_equal(cc_json_text(notes, "set"), set_uid_of(world, guest)) &&
+        !sim_is_disconnected(agent, running_vm(world, agent->index, guest)))
+        sim_violation(world, "p", "vm %s runs twice, and %s has had the time to disconnect it", guest->name,
+                      agent->name);
 }
 
-static void follow_partition(struct sim_daemon *agent) {
-    struct sim_partition *partition = &agent->partition;
-    struct cc_mono now = cc_loop_now_mono(agent->world->loop);
+static void follow_vms(struct sim_daemon *agent) {
+    for (const struct sim_vm *guest = agent->world->vms; guest; guest = guest->next) {
+        json_t *notes = notes_of(agent, guest);
 
-    if (agent->is_cut_off && !is_ready(agent) && !agent->is_dead) {
-        note_partition(agent);
-    } else if (agent->is_cut_off || agent->is_dead || agent->starts != partition->starts ||
-               agent->faults != partition->faults) {
-        json_decref(cc_take(partition->abandoned));
-    } else if (partition->ended.ns == 0) {
-        partition->ended = now;
-    } else if (cc_mono_diff_ms(now, partition->ended) >= DISCONNECT_MS) {
-        check_disconnected(agent);
+        if (!notes)
+            continue;
+        if (guest->is_stray[agent->index] || !has_pod_on(agent, guest))
+            follow_vm(agent, guest, notes);
+        cc_json_set_int(notes, "starts", agent->starts);
+        cc_json_set_int(notes, "faults", agent->faults);
     }
 }
 
 void sim_fencing_tick(struct sim_world *world) {
+    /* The VMs of those scenarios are from a release that kept no journal, so no agent can tell whose they are. */
+    bool are_unknown =
+        world->options && world->options->scenario && cc_text_starts_with(world->options->scenario->name, "stray");
+
     for (size_t i = 0; i < world->node_count; i++) {
         if (!world->nodes[i].world) /* the comparison with a real API server has no daemons */
             continue;
         if (world->has_cloud)
             run_cloud_controller(&world->nodes[i]);
-        note_sets(&world->nodes[i]);
-        follow_partition(&world->nodes[i]);
+        if (!are_unknown)
+            follow_vms(&world->nodes[i]);
     }
 }
 

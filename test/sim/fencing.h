@@ -1,5 +1,5 @@
 /* Hosts that run but cannot be reached, and invariant (p): a cloud controller cannot delete the Node of a running
- * guest, and the old VM of a guest that was failed over is disconnected within 30 s of the end of the partition. */
+ * guest, and no guest runs twice once the agent of its old host has had the time to disconnect the old VM. */
 #ifndef SIM_FENCING_H
 #define SIM_FENCING_H
 

@@ -2,6 +2,7 @@
  * late, and the rule that no pod is ready whose guest lacks its setup. */
 #include "base/json.h"
 #include "base/text.h"
+#include "files.h"
 #include "meta/keys.h"
 #include "pools.h"
 #include "sim.h"
@@ -17,6 +18,7 @@ static int run_in_guest(void *ctx, const char *vm_name, const char *const *argv,
     (void)output;
     if (sim_clock_ms(&node->world->clock) < node->world->guests.agents_down_until_ms)
         return 1;
+    sim_files_note_exec(node, vm_name, argv, argc);
     return sim_pools_exec(node, vm_name, argv, argc);
 }
 

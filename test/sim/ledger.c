@@ -1,7 +1,7 @@
 /* Invariants (a) and (b): what became of each VM's memory.
  *
  * The memory of a guest is one number. All numbers of a world come from one counter, and ancestry.c knows which
- * came from which. A guest is safe as long as its number is where a resume can find it: in a VM, behind the :hibernate
+ * came from which, and what the disk held in each. A guest is safe as long as its number is where a resume can find it: in a VM, behind the :hibernate
  * tag or a pin, in a local snapshot. After every call of a daemon the ledger looks for it there. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,12 +12,14 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base_failovers.h"
+#include "files.h"
 #include "forks.h"
 #include "local_copies.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
 #include "plain_images.h"
+#include "reboots.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -53,6 +55,9 @@ void sim_ledger_add_pooled(struct sim_world *world, const char *set) {
 void sim_ledger_add_set(struct sim_world *world, const char *set) {
     struct cc_arena arena = {0};
 
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
+        if (cc_text_equal(vm->set, set))
+            return;
     for (int32_t slot = 0; slot < SLOTS; slot++)
         add_vm(world, set, cc_agent_pod_name(set, slot, &arena), slot > 0);
     add_vm(world, set, cc_toolbox_pod_name(set, "tb", &arena), false);
@@ -79,10 +84,14 @@ void sim_ledger_free(struct sim_world *world) {
         world->vms = vm->next;
         free(vm->late.manifest);
         json_decref(vm->births);
+        free(vm->reboot);
+        free(vm->files);
+        free(vm->losses);
+        free(vm->saves);
         free(vm);
     }
     free(world->values);
-    free(world->parents);
+    free(world->states);
 }
 
 /* --- permissions ---------------------------------------------------------------------------------------------------
@@ -92,6 +101,7 @@ static void permit(struct sim_world *world, struct sim_vm *vm, const char *why) 
     if (!vm->may_lose)
         sim_trace(world, "ledger", "%s may lose memory: %s", vm->name, why);
     vm->may_lose = true;
+    sim_losses_note(vm, SIM_LOSS_PERMITTED);
     vm->lineage.restored = vm->lineage.base.memory = 0;
     vm->lineage.lost_pod[0] = '\0';
     vm->lineage.breaks++;
@@ -104,7 +114,6 @@ void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *w
 }
 
 void sim_ledger_permit_awake(struct sim_world *world, struct sim_vm *vm, const char *why) {
-    vm->may_drift = true;
     if (!vm->is_asleep)
         permit(world, vm, why);
 }
@@ -327,19 +336,17 @@ static bool is_saved_stray_adopted(const struct sim_world *world, const struct s
 static bool is_pod_current(const struct sim_world *world, const struct sim_vm *vm) {
     const json_t *set = sim_set(world, vm->set);
     const json_t *pod = sim_pod(world, vm->pod);
-    const json_t *container = json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0);
-    bool is_toolbox = cc_text_equal(vm->pod + strlen(vm->set), "-tb");
-    const char *memory = cc_json_text(cc_json_path(container, "resources", "requests", NULL), "memory");
-    const char *wanted =
-        is_toolbox ? NULL : cc_json_text(cc_json_path(set, "spec", "agent", "resources", "requests", NULL), "memory");
 
+    if (!world->options->has_reboots && !cc_text_ends_with(vm->pod, "-tb") &&
+        !cc_text_equal(cc_text_or(cc_json_text(cc_json_path(json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0), "resources", "requests", NULL), "memory"), ""),
+                       cc_text_or(cc_json_text(cc_json_path(set, "spec", "agent", "resources", "requests", NULL), "memory"), "")))
+        return false;
     /* A spec that the operator has not seen yet leaves it at work on the one before. */
     if (cc_json_int(cc_json_path(set, "status", NULL), "observedGeneration", 0) <
         cc_json_int(cc_json_path(set, "metadata", NULL), "generation", 0))
         return false;
     return set && pod && !cc_json_text(cc_json_member(pod, "metadata"), "deletionTimestamp") &&
-           cc_text_equal(sim_annotation(pod, CC_KEY_IMAGE), sim_wanted_image(set, vm)) &&
-           cc_text_equal(cc_text_or(memory, ""), cc_text_or(wanted, ""));
+           cc_text_equal(sim_annotation(pod, CC_KEY_IMAGE), sim_wanted_image(set, vm));
 }
 
 static bool is_pod_leaving(const struct sim_world *world, const struct sim_vm *vm) {
@@ -401,6 +408,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     sim_base_note_birth(world, vm, live->record->id, live->memory, is_adopted);
     sim_named_note_birth(world, vm, live->memory, is_adopted);
     sim_losses_note_birth(world, vm, live->memory);
+    sim_reboots_note_birth(world, vm, live->memory);
     if (live->memory == 0) {
         live->memory = sim_memory_after(world, 0); /* a fresh boot */
         vm->birth = live->memory;
@@ -427,9 +435,8 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
         live->memory = 0;
     /* The VM of a pod that is being deleted goes again at once. */
     bool is_outdated = is_pod_leaving(world, vm) || !is_pod_current(world, vm);
-    vm->may_drift = vm->may_drift && is_outdated;
     vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
-    vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_given_up(world, vm) ||
+    vm->may_lose = vm->may_lose_asleep || is_given_up(world, vm) ||
                    (is_adopted && !vk_vm_is_running(live->record));
     vm->is_asleep = vm->is_down_late = false;
 }
@@ -459,7 +466,6 @@ static void note_sleep(struct sim_world *world, struct sim_vm *vm) {
         vm->value = tag_value(world, vm);
     vm->is_asleep = true;
     vm->may_lose = vm->may_lose_asleep;
-    vm->may_drift = vm->may_drift && !is_pod_current(world, vm);
     sim_trace(world, "ledger", "%s sleeps with memory %llu", vm->name, (unsigned long long)vm->value);
 }
 
@@ -471,6 +477,12 @@ static bool is_stored(struct sim_world *world, struct sim_vm *vm) {
             if (is_copy_of(snapshot->name, vm->name) && sim_memory_includes(world, snapshot->memory, vm->value))
                 return true;
     return sim_pins_of(world, vm).has_guest;
+}
+
+static bool is_stored_for_resume(struct sim_world *world, struct sim_vm *vm) {
+    uint64_t stored = world->has_registry ? tag_value(world, vm) : sim_ledger_local_value(world, vm->name);
+
+    return sim_memory_includes(world, stored, vm->value);
 }
 
 /* best: the newest memory in a VM of it. */
@@ -510,6 +522,8 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
             vm->is_of_any_image = vm->is_of_any_image || is_saved_stray_adopted(world, vm, i);
         }
         if (!live) {
+            if (*vm->ids[i] && !is_stored_for_resume(world, vm))
+                sim_losses_note(vm, SIM_VM_ENDED_UNSAVED);
             vm->ids[i][0] = '\0';
             continue;
         }
@@ -525,6 +539,10 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
                           (unsigned long long)vm->value);
         vm->is_down_late = vm->is_down_late ||
                            (!vk_vm_is_running(live->record) && live->saved_memory == 0 && is_pod_leaving(world, vm));
+        if (vk_vm_is_running(live->record))
+            sim_files_note_running(vm, live);
+        else if (live->saved_memory == 0)
+            sim_losses_note(vm, SIM_VM_STOPPED);
         newer(&best, live->memory);
         running += running_on(world, i, vm->name);
     }
@@ -555,8 +573,7 @@ void sim_ledger_grow(struct sim_world *world) {
 
             if (!live || !vk_vm_is_running(live->record) || !cc_text_equal(vm->ids[i], live->record->id))
                 continue;
-            live->memory = sim_memory_after(world, live->memory);
-            vm->value = live->memory;
+            sim_files_work(world, vm, live);
         }
     }
 }

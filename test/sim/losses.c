@@ -1,22 +1,93 @@
-/* No loss is silent (decision 86): at rest, every VM that began again with less memory is named in the status of its
- * set, by an entry that is newer than the guest it lost. This holds for the work of each VM that the status has listed,
- * while the spec keeps asking for its pod. */
+/* Invariant (a), of status.stateLosses:
+ *
+ * - No loss is silent (decision 86). At rest, every VM that began again with less memory has been reported by an entry
+ *   that is newer than the guest it lost, and whose cause describes such a beginning. This holds for the work of each
+ * VM that the status has listed, while the spec keeps asking for its pod.
+ * - No report is invented. What its cause names has happened to that guest since the world was last at rest. */
 #include <stdio.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "pools.h"
 #include "sim.h"
+
+#define ENTRY_BYTES 96
+
+enum beginning { AS_NEW_GUEST = 1, WITH_OLDER_STATE = 2, ANY = 3 };
+
+struct sim_losses {
+    char shown[ENTRY_BYTES]; /* the guest's entry, when it was last read */
+    char pod_uid[40];        /* of its last pod; "" = it has gone */
+    unsigned mishaps;        /* enum sim_mishap, since the last rest */
+    unsigned due, reported;  /* enum beginning: what has happened, and what entries have said, since it was listed */
+};
+
+/* The operator did not see how the guest's pod ended, or its set came from a backup. It cannot tell then whether the
+ * guest ran after its snapshot, and docs/reference/losses.md calls that report a possible false alarm. */
+#define UNKNOWN_END 0x100
+#define UNSAVED (SIM_VM_STOPPED | SIM_VM_ENDED_UNSAVED)
+static const struct cause {
+    const char *name;
+    unsigned needs;     /* one of these mishaps */
+    unsigned describes; /* these beginnings */
+} causes[] = {
+    {"PodReplaced", UNSAVED | SIM_LOSS_PERMITTED, ANY},
+    {"SnapshotGone", UNKNOWN_END | UNSAVED | SIM_LOSS_PERMITTED, ANY},
+    {"ImageChanged", SIM_LOSS_PERMITTED, ANY},
+    {"SnapshotDiscarded", SIM_LOSS_PERMITTED, ANY},
+    {"Rebooted", SIM_DISK_BOOTED, 0},
+    {"VMStopped", SIM_VM_STOPPED, 0},
+    {"VMGone", UNSAVED, ANY},
+    {"ResumedFromCheckpoint", UNSAVED, WITH_OLDER_STATE},
+    {"OlderSnapshot", UNSAVED | UNKNOWN_END, WITH_OLDER_STATE},
+};
+
+static struct sim_losses *losses_of(struct sim_vm *vm) {
+    if (!vm->losses)
+        vm->losses = CC_NEW(struct sim_losses);
+    return vm->losses;
+}
+
+void sim_losses_note(struct sim_vm *vm, enum sim_mishap mishap) {
+    losses_of(vm)->mishaps |= mishap;
+}
 
 static const json_t *status_entry(const json_t *set, const char *list, const struct sim_vm *vm) {
     return sim_find_by(cc_json_path(set, "status", list, NULL), "podName", vm->pod);
 }
 
-static void describe_loss(const json_t *set, const struct sim_vm *vm, char ret[SIM_LOSS_BYTES]) {
-    const json_t *loss = status_entry(set, "stateLosses", vm);
+static void read_entry(struct sim_world *world, const json_t *set, struct sim_vm *vm) {
+    const json_t *entry = status_entry(set, "stateLosses", vm);
+    const char *name = cc_text_or(cc_json_text(entry, "cause"), "");
+    struct sim_losses *losses = losses_of(vm);
+    const struct cause *cause = NULL;
+    char text[ENTRY_BYTES];
 
-    snprintf(ret, SIM_LOSS_BYTES, "%s%s%s", cc_text_or(cc_json_text(loss, "time"), ""),
-             cc_text_or(cc_json_text(loss, "cause"), ""), cc_text_or(cc_json_text(loss, "vmID"), ""));
+    snprintf(text, sizeof text, "%s%s%s", cc_text_or(cc_json_text(entry, "time"), ""), name,
+             cc_text_or(cc_json_text(entry, "vmID"), ""));
+    if (!entry || cc_text_equal(text, losses->shown))
+        return;
+    snprintf(losses->shown, sizeof losses->shown, "%s", text);
+    sim_trace(world, "ledger", "the status reports %s for %s: %s", name, vm->name, cc_json_text(entry, "message"));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(causes); i++)
+        if (cc_text_equal(causes[i].name, name))
+            cause = &causes[i];
+    if (!cause || !(cause->needs & losses->mishaps))
+        sim_violation(world, "a", "set %s reports the loss %s of vm %s, which has had none of that kind", vm->set, name,
+                      vm->name);
+    else
+        losses->reported |= cause->describes;
+}
+
+static void follow_pod(const struct sim_world *world, struct sim_vm *vm) {
+    const char *uid = sim_text(sim_pod(world, vm->pod), "metadata", "uid");
+    struct sim_losses *losses = losses_of(vm);
+
+    if (*losses->pod_uid && !cc_text_equal(uid, losses->pod_uid))
+        losses->mishaps |= UNKNOWN_END;
+    snprintf(losses->pod_uid, sizeof losses->pod_uid, "%s", uid);
 }
 
 static bool is_asked_for(const json_t *set, const struct sim_vm *vm) {
@@ -50,26 +121,30 @@ void sim_losses_observe(struct sim_world *world) {
     world->losses_version = version;
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
+        struct sim_losses *losses = losses_of(vm);
 
+        follow_pod(world, vm);
+        read_entry(world, set, vm);
+        if (losses->due & losses->reported)
+            losses->due = 0;
         vm->loss.is_vm_listed = vm->loss.is_vm_listed || is_listed(world, set, vm);
         if (!is_asked_for(set, vm)) {
             vm->loss = (struct sim_loss){0};
-        } else if (!vm->loss.is_listed && !vm->loss.is_due && is_listed(world, set, vm)) {
+            losses->due = 0;
+        } else if (!vm->loss.is_listed && !losses->due && is_listed(world, set, vm)) {
             vm->loss.is_listed = true;
+            losses->reported = 0;
             sim_trace(world, "ledger", "the status lists %s", vm->name);
-            describe_loss(set, vm, vm->loss.before);
-        } else if (vm->loss.is_due) {
-            char present[SIM_LOSS_BYTES];
-
-            describe_loss(set, vm, present);
-            vm->loss.is_due = strcmp(present, vm->loss.before) == 0;
         }
     }
 }
 
 void sim_losses_note_birth(const struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
-    if (vm->loss.is_listed && (memory == 0 || !sim_memory_includes(world, memory, vm->loss.newest))) {
-        vm->loss.is_due = true;
+    struct sim_losses *losses = losses_of(vm);
+
+    if ((vm->loss.is_listed || losses->due) && (memory == 0 || !sim_memory_includes(world, memory, vm->loss.newest))) {
+        /* A sub-agent begins as a new guest with the memory of its main agent. */
+        losses->due |= memory == 0 || vm->lineage.is_fresh ? AS_NEW_GUEST : WITH_OLDER_STATE;
         vm->loss.is_listed = false;
     }
     vm->loss.newest = memory;
@@ -79,8 +154,12 @@ void sim_losses_note_birth(const struct sim_world *world, struct sim_vm *vm, uin
 void sim_losses_check(struct sim_world *world) {
     world->losses_version = 0;
     sim_losses_observe(world);
-    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
-        if (vm->loss.is_due)
-            sim_violation(world, "a", "vm %s began again with less memory, and the status of %s does not say so",
-                          vm->name, vm->set);
+    for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        if (vm->losses->due)
+            sim_violation(world, "a", "vm %s began again %s, and the status of %s does not say so", vm->name,
+                          vm->losses->due & AS_NEW_GUEST ? "as a new guest" : "with less memory", vm->set);
+        /* A loss that is permitted may be reported only when the guest is next needed. */
+        if (!vm->may_lose && !vm->is_forfeit)
+            vm->losses->mishaps = 0;
+    }
 }

@@ -28,7 +28,7 @@ struct arguments {
     int way;
     bool lists_calls;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local, is_plain;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local, is_plain, has_reboots;
     const char *scenario, *crash_points;
 };
 
@@ -44,6 +44,7 @@ static void usage(FILE *to) {
           "       sim --self-test                           every rule broken by hand, once\n"
           "       --dense aims the users at two sets, with most features on and more late requests\n"
           "       --plain gives every seed plain images, instead of one in four\n"
+          "       --reboots gives every seed reboots, plain images and snapshots\n"
           "       --pools gives every seed a pool and claims, instead of one in eight\n"
           "       --local gives no seed a registry, and every seed forced deletions\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
@@ -113,7 +114,8 @@ static struct sim_options options_of(const struct arguments *arguments, uint64_t
     return (struct sim_options){.seed = seed,
                                 .is_dense = arguments->is_dense,
                                 .has_pool = arguments->has_pool,
-                                .is_plain = arguments->is_plain,
+                                .is_plain = arguments->is_plain || arguments->has_reboots,
+.has_reboots = arguments->has_reboots,
                                 .is_local = arguments->is_local};
 }
 
@@ -200,9 +202,9 @@ static int run_many(const struct arguments *arguments) {
         if (campaign.failed_count > 0 && !arguments->is_brief)
             show_last_events(options_of(arguments, campaign.failed_seeds[0]));
         for (size_t i = 0; i < campaign.failed_count; i++)
-            printf("replay: sim --seed %" PRIu64 " --trace%s%s%s%s\n", campaign.failed_seeds[i],
+            printf("replay: sim --seed %" PRIu64 " --trace%s%s%s%s%s\n", campaign.failed_seeds[i],
                    arguments->is_dense ? " --dense" : "", arguments->has_pool ? " --pools" : "",
-                   arguments->is_local ? " --local" : "", arguments->is_plain ? " --plain" : "");
+                   arguments->is_local ? " --local" : "", arguments->is_plain ? " --plain" : "", arguments->has_reboots ? " --reboots" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -233,7 +235,7 @@ static void parse(int argc, char **argv, struct arguments *ret) {
                                             {"pools", 0, NULL, 'P'},        {"local", 0, NULL, 'R'},
                                             {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
                                             {"sample", 1, NULL, 'p'},       {"list-calls", 0, NULL, 'l'},
-                                            {"plain", 0, NULL, 'I'},        {0}};
+                                            {"plain", 0, NULL, 'I'}, {"reboots", 0, NULL, 'O'},        {0}};
     struct timespec now;
     int option;
 
@@ -283,6 +285,9 @@ static void parse(int argc, char **argv, struct arguments *ret) {
             break;
         case 'L':
             ret->is_dense = true;
+            break;
+        case 'O':
+            ret->has_reboots = true;
             break;
         case 'I':
             ret->is_plain = true;

@@ -394,8 +394,6 @@ void sim_node_free(struct sim_daemon *daemon) {
     vk_provider_free(cc_take(core->provider));
     json_decref(cc_take(daemon->disconnected));
     json_decref(cc_take(daemon->connected_pods));
-    json_decref(cc_take(daemon->partition.abandoned));
-    json_decref(cc_take(daemon->partition.sets));
     vk_node_controller_free(core->node);
     cc_flights_free(core->prefetches);
     vk_snapshots_free(core->snapshots);

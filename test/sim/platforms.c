@@ -26,12 +26,16 @@
 /* --- hosts -------------------------------------------------------------------------------------------------------- */
 
 const char *sim_platform(void *ctx) {
-    return cc_text_or(((const struct fake_host *)ctx)->platform, "");
+    const struct fake_host *host = ctx;
+    const struct sim_daemon *node = host->decide_ctx;
+
+    return node && sim_clock_ms(&node->world->clock) < node->probe_fails_until_ms ? "" : cc_text_or(host->platform, "");
 }
 
 int sim_snapshot_platform(void *ctx, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
                           struct cc_arena *arena CC_UNUSED, const char **ret, struct cc_err *err CC_UNUSED) {
-    *ret = cc_text_starts_with(sim_platform(ctx), CC_TRAIT_EMULATION) ? SIM_QEMU : LIKE;
+    *ret = cc_text_starts_with(cc_text_or(((const struct fake_host *)ctx)->platform, ""), CC_TRAIT_EMULATION) ? SIM_QEMU
+                                                                                                              : LIKE;
     return 0;
 }
 

@@ -330,15 +330,6 @@ static int vm_run(void *ctx, const struct vk_run_options *options, const struct 
     return rc;
 }
 
-static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf *output, int *ret_exit_code,
-                   struct cc_err *err) {
-    int rc = host_ops(ctx)->exec(ctx, options, output, ret_exit_code, err);
-
-    if (rc == 0 && *ret_exit_code == 0 && is_verb(options->argv[options->argc - 1], "sync"))
-        sim_reboots_note_sync(daemon_of(ctx), fake_vm_shown(ctx, options->vm_id));
-    return rc;
-}
-
 static int vm_reclaim(void *ctx, const char *id, enum vk_reclaim_outcome *ret, struct cc_err *err) {
     return after_call(daemon_of(ctx), host_ops(ctx)->reclaim_stale_create(ctx, id, ret, err), err);
 }
@@ -373,7 +364,6 @@ void sim_host_port(struct sim_daemon *daemon) {
     daemon->runtime_ops.remove = vm_remove;
     daemon->runtime_ops.clone = vm_clone;
     daemon->runtime_ops.run = vm_run;
-    daemon->runtime_ops.exec = vm_exec;
     daemon->runtime_ops.reclaim_stale_create = vm_reclaim;
     daemon->runtime_ops.await_save = await_save;
     daemon->runtime_ops.start = vm_start;

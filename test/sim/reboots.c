@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "files.h"
 #include "meta/keys.h"
 #include "meta/reboot.h"
 #include "pools.h"
@@ -13,6 +14,22 @@
 
 #define ACTION_MEAN_MS 15000
 #define MISTAKE_ONE_IN 10
+#define ID_BYTES 64
+
+/* The strings are ids of reboots, except for vm_id. */
+struct sim_reboot {
+    char booted_for[ID_BYTES], judged[ID_BYTES];
+    char went_back_in[ID_BYTES]; /* a VM came up with less than the guest had while that reboot was active */
+    char vm_id[32];              /* of the boot */
+    uint64_t booted_memory;
+    uint64_t confirmed, next_confirmed; /* the guest's last write before that boot, and before the one that has begun */
+};
+
+static struct sim_reboot *reboot_of(struct sim_vm *vm) {
+    if (!vm->reboot)
+        vm->reboot = CC_NEW(struct sim_reboot);
+    return vm->reboot;
+}
 
 static bool is_main(const struct sim_vm *vm) {
     return cc_text_equal(vm->pod + strlen(vm->set), "-0");
@@ -26,12 +43,12 @@ static const char *shown(const json_t *set, const char *field) {
 
 /* Copies the id of the set's active reboot to ret, or "" if it has none. It reads the record, since the status may
  * lag. */
-static const char *accepted(const json_t *set, char ret[SIM_REBOOT_ID_BYTES]) {
+static const char *accepted(const json_t *set, char ret[ID_BYTES]) {
     json_t *record cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT), 0, NULL);
     bool is_active = cc_text_ends_with(cc_text_or(cc_json_text(record, "stage"), ""), "ing") &&
                      cc_text_equal(cc_json_text(record, "uid"), sim_text(set, "metadata", "uid"));
 
-    snprintf(ret, SIM_REBOOT_ID_BYTES, "%s", is_active ? cc_json_text(record, "id") : "");
+    snprintf(ret, ID_BYTES, "%s", is_active ? cc_json_text(record, "id") : "");
     return ret;
 }
 
@@ -48,16 +65,17 @@ static bool is_kept(struct sim_world *world, const struct sim_vm *vm, uint64_t m
 void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options) {
     struct sim_world *world = node->world;
     struct fake_host *host = world->hosts[node->index];
-    const struct sim_vm *vm = sim_ledger_vm(world, options->name);
+    struct sim_vm *vm = sim_ledger_vm(world, options->name);
     const struct fake_snapshot *source = cc_text_is_empty(options->from_dir)
                                              ? fake_snapshot_find(host, options->snapshot)
                                              : fake_directory_find(host, options->from_dir);
-    char id[SIM_REBOOT_ID_BYTES];
+    char id[ID_BYTES];
 
+    reboot_of(vm)->next_confirmed = sim_files_last_confirmed(world, vm);
     if (node->is_dead || !source || vm->is_forfeit || vm->is_stray[node->index])
         return;
     /* A VM that was lost right after its boot comes up from the same disk again. */
-    if (!*accepted(sim_set(world, vm->set), id) && !(vm->may_lose && source->memory == vm->reboot.booted_memory))
+    if (!*accepted(sim_set(world, vm->set), id) && !(vm->may_lose && source->memory == vm->reboot->booted_memory))
         sim_violation(world, "q", "%s discards memory %llu of %s, and no reboot is under way", node->name,
                       (unsigned long long)source->memory, vm->name);
     /* Only scenarios are checked, because the users of random runs delete snapshots and use up their quota. */
@@ -69,21 +87,26 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
 void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name) {
     struct sim_vm *vm = sim_ledger_vm(node->world, vm_name);
     const struct fake_vm *live = fake_vm_find(node->world->hosts[node->index], vm_name);
-    char id[SIM_REBOOT_ID_BYTES];
+    char id[ID_BYTES];
 
+    if (live && live->has_booted_disk)
+        sim_losses_note(vm, SIM_DISK_BOOTED);
     if (!live || !live->has_booted_disk || !*accepted(sim_set(node->world, vm->set), id))
         return;
-    snprintf(vm->reboot.booted_for, sizeof vm->reboot.booted_for, "%s", id);
-    snprintf(vm->reboot.vm_id, sizeof vm->reboot.vm_id, "%s", live->record->id);
-    vm->reboot.booted_memory = live->booted_memory;
+    /* A second boot of the same disk follows the loss of the first one's VM, which has its own report. */
+    if (!cc_text_equal(id, vm->reboot->booted_for) || live->booted_memory != vm->reboot->booted_memory)
+        vm->reboot->confirmed = vm->reboot->next_confirmed;
+    snprintf(vm->reboot->booted_for, sizeof vm->reboot->booted_for, "%s", id);
+    snprintf(vm->reboot->vm_id, sizeof vm->reboot->vm_id, "%s", live->record->id);
+    vm->reboot->booted_memory = live->booted_memory;
 }
 
-void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name) {
-    struct sim_vm *vm = sim_ledger_vm(node->world, vm_name);
-    char id[SIM_REBOOT_ID_BYTES];
+void sim_reboots_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
+    char id[ID_BYTES];
 
-    if (vm && *accepted(sim_set(node->world, vm->set), id))
-        snprintf(vm->reboot.synced_for, sizeof vm->reboot.synced_for, "%s", id);
+    if (*accepted(sim_set(world, vm->set), id) && !cc_text_equal(id, reboot_of(vm)->booted_for) &&
+        !sim_memory_includes(world, memory, sim_files_last_confirmed(world, vm)))
+        snprintf(vm->reboot->went_back_in, sizeof vm->reboot->went_back_in, "%s", id);
 }
 
 /* Whether the write accepts the user's pending request with the memory that it asks for, or ends the accepted request
@@ -91,7 +114,7 @@ void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name) {
 static bool answers_user(const json_t *set, const json_t *record, const json_t *spec) {
     json_t *request cc_cleanup(cc_json_decref_p) = json_loads(sim_annotation(set, CC_KEY_REBOOT_REQUEST), 0, NULL);
     const char *id = cc_text_or(cc_json_text(record, "id"), ""), *kind;
-    char active[SIM_REBOOT_ID_BYTES];
+    char active[ID_BYTES];
     json_t *list;
 
     if (cc_text_equal(cc_json_text(record, "stage"), "Failed"))
@@ -120,40 +143,59 @@ bool sim_reboots_ask_for(const json_t *set, const json_t *patch) {
 }
 
 static bool has_booted_vm(const struct sim_world *world, const struct sim_vm *vm) {
-    return !vm->may_lose && cc_text_equal(sim_annotation(sim_pod(world, vm->pod), CC_KEY_VM_ID), vm->reboot.vm_id);
+    return !vm->may_lose && cc_text_equal(sim_annotation(sim_pod(world, vm->pod), CC_KEY_VM_ID), vm->reboot->vm_id);
+}
+
+static void check_completed(struct sim_world *world, const struct sim_vm *vm, const json_t *set) {
+    const json_t *loss = sim_find_by(cc_json_path(set, "status", "stateLosses", NULL), "podName", vm->pod);
+    uint64_t on_disk = sim_last_write_on_disk(world, vm->reboot->booted_memory);
+    bool is_synced = cc_json_bool(cc_json_path(set, "status", "reboot", NULL), "synced");
+    const char *id = shown(set, "id");
+
+    if (!cc_text_equal(id, vm->reboot->booted_for))
+        sim_violation(world, "q", "set %s calls reboot %s completed, and no disk was booted", vm->set, id);
+    if (!loss)
+        sim_violation(world, "q", "set %s reports no loss for reboot %s", vm->set, id);
+    if (!world->options->has_reboots &&
+        !(world->options->scenario && strstr(world->options->scenario->name, "overlap-")))
+        return;
+    /* Only a request permits a boot as after a power cut. An edit asks for a size. */
+    if ((is_synced || *id != 'r') && on_disk != vm->reboot->confirmed)
+        sim_violation(world, "q",
+                      "set %s calls reboot %s %s, but its guest had confirmed write %llu, and the disk has %llu",
+                      vm->set, id, is_synced ? "synced" : "completed", (unsigned long long)vm->reboot->confirmed,
+                      (unsigned long long)on_disk);
+    if (cc_text_equal(id, vm->reboot->went_back_in) && cc_text_equal(cc_json_text(loss, "cause"), "Rebooted"))
+        sim_violation(world, "q", "set %s reports only reboot %s, during which its guest went back", vm->set, id);
 }
 
 static void check_status(struct sim_world *world, const struct sim_vm *vm, const json_t *set) {
     const char *id = shown(set, "id"), *phase = shown(set, "phase");
-    bool has_booted = cc_text_equal(id, vm->reboot.booted_for), is_completed = cc_text_equal(phase, "Completed");
+    bool has_booted = cc_text_equal(id, vm->reboot->booted_for), is_completed = cc_text_equal(phase, "Completed");
 
-    if (is_completed && !has_booted)
-        sim_violation(world, "q", "set %s calls reboot %s completed, and no disk was booted", vm->set, id);
-    if (is_completed && !sim_find_by(cc_json_path(set, "status", "stateLosses", NULL), "podName", vm->pod))
-        sim_violation(world, "q", "set %s reports no loss for reboot %s", vm->set, id);
-    if (is_completed && cc_json_bool(cc_json_path(set, "status", "reboot", NULL), "synced") &&
-        !cc_text_equal(id, vm->reboot.synced_for))
-        sim_violation(world, "q", "set %s calls reboot %s synced, and its guest has not synced", vm->set, id);
+    if (is_completed)
+        check_completed(world, vm, set);
     if (!is_completed && has_booted && has_booted_vm(world, vm) && !cc_text_equal(shown(set, "reason"), "NotReady"))
         sim_violation(world, "q", "set %s says %s of reboot %s, and its guest has lost its memory", vm->set, phase, id);
 }
 
 void sim_reboots_tick(struct sim_world *world) {
+    sim_files_tick(world);
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = is_main(vm) ? sim_set(world, vm->set) : NULL;
         const char *id = shown(set, "id");
 
-        if (!*id || cc_text_equal(shown(set, "phase"), "Rebooting") || cc_text_equal(id, vm->reboot.judged))
+        if (!*id || cc_text_equal(shown(set, "phase"), "Rebooting") || cc_text_equal(id, reboot_of(vm)->judged))
             continue;
         check_status(world, vm, set);
-        snprintf(vm->reboot.judged, sizeof vm->reboot.judged, "%s", id);
+        snprintf(vm->reboot->judged, sizeof vm->reboot->judged, "%s", id);
     }
 }
 
 bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
-        char id[SIM_REBOOT_ID_BYTES];
+        char id[ID_BYTES];
 
         if (!*accepted(set, id) && !cc_text_equal(shown(set, "phase"), "Rebooting") &&
             !*sim_annotation(set, CC_KEY_REBOOT_REQUEST))
@@ -205,6 +247,8 @@ void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
 
     for (size_t i = 0; i < world->node_count; i++)
         world->hosts[i]->platform = SIM_BOOTS_DISKS;
+    struct cc_fiber *overlaps = cc_fiber_start(world->loop, "overlaps", sim_overlaps_run, world);
+
     while (cc_sleep_ms(sim_random_between(draw, 1, 2 * (int64_t)ACTION_MEAN_MS), NULL) == 0 && world->faults_on) {
         const struct sim_vm *vm = any_main(world, draw);
 
@@ -215,4 +259,5 @@ void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
         world->result->tally.actions[SIM_REBOOT][1] +=
             sim_user_reboot(world, vm->set, sizes[sim_random_below(draw, CC_ARRAY_LENGTH(sizes))]);
     }
+    cc_fiber_join(overlaps);
 }

@@ -1,5 +1,5 @@
-/* The users who ask for reboots, and invariant (q). A rebooted guest keeps its memory value in the ledger, where it
- * then stands for its files, so the ledger permits no loss for a reboot. */
+/* The users who ask for reboots, and invariant (q). A rebooted guest keeps its memory value in the ledger, so the
+ * ledger permits no loss for a reboot. files.h knows which writes the booted disk had. */
 #ifndef SIM_REBOOTS_H
 #define SIM_REBOOTS_H
 
@@ -10,10 +10,11 @@
 #define SIM_BOOTS_DISKS SIM_QEMU ",boots-disks"
 #define SIM_BOOTS_ON_OTHER_CPU "qemu-tcg,cpu.unlike,boots-disks"
 
-/* Call the first before a clone that boots a disk, the second after it, and the third after a successful sync. */
+/* Call the first before a clone that boots a disk, and the second after it. */
 void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options);
 void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name);
-void sim_reboots_note_sync(struct sim_daemon *node, const char *vm_name);
+/* A VM of the guest has come up. memory: 0 = as a new guest. */
+void sim_reboots_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory);
 /* Whether the operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
 bool sim_reboots_ask_for(const json_t *set, const json_t *patch);
 /* Compares each status.reboot with what has happened. */
@@ -25,6 +26,9 @@ bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes);
 bool sim_user_reboot(struct sim_world *world, const char *set, const char *memory);
 /* Makes all hosts boot disks, and asks for reboots while faults are on. */
 CC_YIELDS void sim_reboots_run(struct sim_world *world, struct sim_random *draw);
+
+/* overlaps.c: the user of the set "r", who reboots it amid other requests and faults. */
+CC_YIELDS void sim_overlaps_run(void *world);
 
 /* scenarios_reboots.c; the last two are for the self-test. */
 CC_YIELDS void story_disk_boot(struct sim_world *world);

@@ -267,7 +267,7 @@ static bool has_no_seat(const json_t *pod) {
 static bool is_any_guest_parked(const struct sim_world *world, const char *set) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *pod = sim_pod(world, vm->pod);
-        if (strcmp(vm->set, set) == 0 && vm->value > 0 && !vm->may_lose && !vm->may_drift &&
+        if (strcmp(vm->set, set) == 0 && vm->value > 0 && !vm->may_lose &&
             *sim_annotation(pod, CC_KEY_DEAD_LETTER) &&
             cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED))
             return true;

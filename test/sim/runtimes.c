@@ -40,7 +40,7 @@ void sim_runtimes_run(void *arg) {
     struct sim_random draw;
 
     sim_random_init(&draw, world->options->seed, "runtimes");
-    uint64_t kind = sim_random_below(&draw, ONE_RUN_IN);
+    uint64_t kind = world->options->has_reboots ? ONE_RUN_IN - 1 : sim_random_below(&draw, ONE_RUN_IN);
     size_t node = sim_random_below(&draw, world->node_count);
     bool has_layers = kind == 0, changes_runtime = kind == 1;
 

@@ -64,6 +64,7 @@ struct sim_options {
     bool trace;                          /* print the timeline as it happens */
     bool is_dense;                       /* two sets, most features and more late requests: finds rare faults sooner */
     bool has_pool, is_plain;             /* else the seed decides */
+    bool has_reboots;                    /* with plain images and snapshots; else the seed decides */
     bool is_local;                       /* no registry, and forced deletions; else the seed decides */
     const struct sim_scenario *scenario; /* NULL = random users and faults */
     uint64_t crash_call;                 /* scenario: this call (1 = first) goes another way; 0 = none */
@@ -102,14 +103,6 @@ struct sim_doubt {
     struct sim_doubt *next;
 };
 
-/* The last partition of a node's agent, for invariant (p). */
-struct sim_partition {
-    json_t *abandoned;       /* its keys: the ids of the VMs that lost their pods in it; NULL = none is followed */
-    unsigned starts, faults; /* those of the agent at the time */
-    struct cc_mono ended;
-    json_t *sets; /* by the id of each VM that had a pod on the node, also earlier: the UID of that pod's set */
-};
-
 struct sim_daemon {
     struct sim_world *world;
     enum sim_daemon_kind kind;
@@ -134,11 +127,12 @@ struct sim_daemon {
     bool has_slow_firewall;   /* scenario: a first probe comes before the rules */
     unsigned launches;        /* of guests, that the firewall has allowed and that have not ended */
     unsigned starts;
-    unsigned losses;       /* of its host */
-    unsigned faults;       /* that have hit its calls and watches */
-    bool is_declared_dead; /* an administrator has tainted its live host, and so given up its running guests */
-    struct sim_partition partition;
-    json_t *forced; /* its keys: the pods that were deleted by force on this node; NULL = none */
+    unsigned losses;              /* of its host */
+    unsigned faults;              /* that have hit its calls and watches */
+    bool is_declared_dead;        /* an administrator has tainted its live host, and so given up its running guests */
+    json_t *twins;                /* fencing.c: by the id of each VM that had a pod on its host; NULL = none */
+    int64_t probe_fails_until_ms; /* its runtime reports no platform until then */
+    json_t *forced;               /* its keys: the pods that were deleted by force on this node; NULL = none */
     struct cc_fiber *supervisor;
     struct sim_doubt *doubts;
 
@@ -211,13 +205,10 @@ void sim_macos_port(struct sim_daemon *daemon);               /* macos.c */
 /* --- the ledger: what became of each VM's memory -------------------------------------------------------------------
  */
 
-#define SIM_LOSS_BYTES 96
-struct sim_loss {                /* losses.c */
-    bool is_listed;              /* the status of its set has listed its present guest */
-    bool is_vm_listed;           /* the status has shown the id of its present VM */
-    bool is_due;                 /* that guest was lost, and the status does not say so yet */
-    uint64_t newest;             /* memory of that guest */
-    char before[SIM_LOSS_BYTES]; /* its entry of status.stateLosses when the guest was first listed */
+struct sim_loss {      /* losses.c */
+    bool is_listed;    /* the status of its set has listed its present guest */
+    bool is_vm_listed; /* the status has shown the id of its present VM */
+    uint64_t newest;   /* memory of that guest */
 };
 
 struct sim_base_promise { /* base_failovers.c */
@@ -253,13 +244,6 @@ struct sim_late_write {
     char digest[CC_DIGEST_BYTES], displaced[CC_DIGEST_BYTES]; /* once it has arrived */
 };
 
-#define SIM_REBOOT_ID_BYTES 64
-struct sim_reboot { /* reboots.c; the texts are ids of reboots */
-    char synced_for[SIM_REBOOT_ID_BYTES], booted_for[SIM_REBOOT_ID_BYTES], judged[SIM_REBOOT_ID_BYTES];
-    char vm_id[32]; /* of that boot */
-    uint64_t booted_memory;
-};
-
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent, is_pooled;
@@ -269,7 +253,6 @@ struct sim_vm {
     bool may_lose;                /* something happened after which it may start anew */
     bool may_lose_asleep;         /* also once it sleeps: its snapshot is of no use to its next pod */
     bool is_asleep;               /* its node said so, and no VM of it has come up since */
-    bool may_drift;               /* woken, it may be replaced for an edit */
     bool is_forfeit;              /* its slot or set is gone: nothing of it is owed any more */
     char why[48];
     bool is_of_any_image;         /* it began as a clone of a baseline, or was adopted */
@@ -286,7 +269,10 @@ struct sim_vm {
     struct sim_loss loss;
     struct sim_lineage lineage;
     struct sim_use use;
-    struct sim_reboot reboot;
+    struct sim_reboot *reboot; /* This and the next three belong to the files of their names; NULL = not used yet. */
+    struct sim_files *files;
+    struct sim_losses *losses;
+    struct sim_saves *saves;
     json_t *births; /* base_failovers.c: by VM id; NULL = none */
     struct sim_vm *next;
 };
@@ -325,6 +311,14 @@ void sim_ledger_forget_tags(struct sim_world *world); /* blobs have changed unde
 void sim_ledger_free(struct sim_world *world);
 /* ancestry.c. A new state of a guest that had `parent`; 0 = of one that has booted. */
 uint64_t sim_memory_after(struct sim_world *world, uint64_t parent);
+/* The same for a guest that has only computed, because its file system is frozen. */
+uint64_t sim_memory_without_write(struct sim_world *world, uint64_t parent);
+/* The same for a guest that has only synced: its disk has all writes that it has confirmed. */
+uint64_t sim_memory_synced(struct sim_world *world, uint64_t parent);
+/* The last write that the guest had confirmed in that state, and the last one on its disk. A write has the number of
+ * the state that it led to; 0 = none. */
+uint64_t sim_last_write(const struct sim_world *world, uint64_t memory);
+uint64_t sim_last_write_on_disk(const struct sim_world *world, uint64_t memory);
 /* It is `earlier`, or a guest has worked from there to it. Every memory includes 0. */
 bool sim_memory_includes(const struct sim_world *world, uint64_t memory, uint64_t earlier);
 /* pins.c */
@@ -338,6 +332,9 @@ struct sim_pins sim_pins_of(struct sim_world *world, const struct sim_vm *vm);
 /* losses.c. memory: 0 = it booted, or was cloned from its image. */
 void sim_losses_observe(struct sim_world *world);
 void sim_losses_note_birth(const struct sim_world *world, struct sim_vm *vm, uint64_t memory);
+/* Something has happened that a report with one of these causes would describe. */
+enum sim_mishap { SIM_VM_STOPPED = 1, SIM_VM_ENDED_UNSAVED = 2, SIM_DISK_BOOTED = 4, SIM_LOSS_PERMITTED = 8 };
+void sim_losses_note(struct sim_vm *vm, enum sim_mishap mishap);
 void sim_losses_check(struct sim_world *world); /* at rest */
 
 /* --- checkers ------------------------------------------------------------------------------------------------------
@@ -470,8 +467,9 @@ struct sim_world {
     bool is_over;   /* daemons end and do not start again */
     bool is_ended;  /* the helpers of the world end */
     bool is_failed;
-    uint64_t counter;  /* memory values */
-    uint64_t *parents; /* of each, from 1 on */
+    uint64_t counter;            /* memory values */
+    struct sim_state *states;    /* ancestry.c: of each, from 1 on */
+    struct sim_tenants *tenants; /* NULL = there is no second namespace */
     struct sim_vm *vms;
     int64_t losses_version; /* of the API server, when losses.c last read it */
     struct sim_writer *writers;

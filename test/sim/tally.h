@@ -58,7 +58,10 @@
     X(POD_QUOTA, "quota: a pod is refused", 0, WORLD)                                                                  \
     X(SNAPSHOT_QUOTA, "quota: a CocoonSnapshot is refused", 0, WORLD)                                                  \
     X(CLOCK_SKEW, "clock: that of a node is ahead or behind", 0, WORLD)                                                \
-    X(CLOCK_JUMP, "clock: wall time jumps", 0, WORLD)
+    X(CLOCK_JUMP, "clock: wall time jumps", 0, WORLD)                                                                  \
+    X(PROBE_FAILS, "host: the runtime reports no platform", 0, WORLD)                                                  \
+    X(SLOW_SAVE, "host: a reboot's save outlasts the freeze", 0, WORLD)                                                \
+    X(NEW_TENANT, "namespace: deleted and created again", 0, WORLD)
 
 #define SIM_ACTIONS(X)                                                                                                 \
     X(CREATE_SET, "create a set")                                                                                      \
@@ -110,6 +113,7 @@
     X(EXPIRE, "edit when a set expires")                                                                               \
     X(SET_DOMAINS, "replace a domain list")                                                                            \
     X(REBOOT, "ask for a reboot")                                                                                      \
+    X(OVERLAP, "pause, roll back, drain or edit amid a reboot")                                                        \
     X(EDIT_POOL, "create, edit or delete a pool")                                                                      \
     X(CLAIM, "create a claim")                                                                                         \
     X(USE_CLAIM, "pause, limit or delete a claim or its set")                                                          \

@@ -66,9 +66,8 @@ static bool edit_resources(struct sim_world *world, const char *name) {
                                                      256 * (int)sim_random_between(&world->users_random, 1, 4));
     bool done = sim_user_patch_set(world, name, patch);
 
-    for (struct sim_vm *vm = world->vms; vm && done; vm = vm->next)
-        if (strcmp(vm->set, name) == 0)
-            sim_ledger_permit_awake(world, vm, "its resources were edited");
+    if (done && !world->options->has_reboots)
+        sim_ledger_permit_set(world, name, "its resources were edited");
     return done;
 }
 

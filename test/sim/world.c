@@ -67,6 +67,7 @@ static void draw_manners(struct sim_world *world) {
         world->stresses_packs || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
     world->has_named =
         world->has_registry && sim_random_below(&world->named_random, 3) < (world->options->is_dense ? 2 : 1);
+    world->has_named = world->has_named || (world->has_registry && world->options->has_reboots);
     world->has_idle = sim_random_below(&world->idle_random, 3) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
     manner->hide_digest = sim_random_below(draw, 4) == 0;
@@ -115,7 +116,7 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->named_random, seed, "named");
     sim_random_init(&world->idle_random, seed, "idle");
     world->stresses_packs = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
-    if (scenario && strstr(scenario->name, "prepared-image"))
+    if (scenario && (strstr(scenario->name, "prepared-image") || strstr(scenario->name, "overlap-")))
         world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->defers_checks = scenario && world->stresses_packs && strstr(scenario->name, "-deferred-");
@@ -178,6 +179,7 @@ static void tear_down(struct sim_world *world) {
         fake_host_free(world->hosts[i]);
         fake_macos_free(world->macos[i]);
         json_decref(world->nodes[i].forced);
+        json_decref(world->nodes[i].twins);
         json_decref(world->nodes[i].base_journal);
         json_decref(world->nodes[i].tag_journal);
         json_decref(world->nodes[i].image_journal);

@@ -8,11 +8,6 @@
 
 #include "cocoonset/pass/pass.h"
 
-#define OP_EVENT_REBOOTING "Rebooting"
-#define OP_EVENT_REBOOTED "Rebooted"
-#define OP_EVENT_REBOOT_REFUSED "RebootRefused"
-#define OP_EVENT_REBOOT_FAILED "RebootFailed"
-
 /* Call it before the suspend and the decisions, which depend on its result. *ret_ends is true if it has changed the
  * record or deleted a pod; another reconcile then follows. */
 CC_YIELDS CC_MUST_USE int op_step_reboot(struct op_pass *pass, bool *ret_ends, struct cc_err *err);

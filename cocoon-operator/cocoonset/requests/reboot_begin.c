@@ -3,7 +3,6 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/pod_writes.h"
-#include "cocoonset/requests/reboot.h"
 #include "obs/log.h"
 #include "plan/edit.h"
 

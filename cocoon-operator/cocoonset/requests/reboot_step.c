@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
-#include "cocoonset/requests/reboot.h"
 
 #define MESSAGE_BYTES_MAX 1024
 

@@ -4,6 +4,11 @@
 
 #include "cocoonset/requests/reboot_checks.h"
 
+#define OP_EVENT_REBOOTING "Rebooting"
+#define OP_EVENT_REBOOTED "Rebooted"
+#define OP_EVENT_REBOOT_REFUSED "RebootRefused"
+#define OP_EVENT_REBOOT_FAILED "RebootFailed"
+
 struct op_reboot_step {
     struct op_pass *pass;
     struct op_reboot next; /* the record, with the changes that are not stored yet */

@@ -199,7 +199,6 @@ struct op_view op_pass_view(const struct op_pass *pass) {
                             .last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE),
                             .now = cc_now_wall(),
                             .has_registry = op_pass_registry(pass) != NULL,
-                            .resizes_by_reboot = op_pass_registry(pass) && !pass->rebuilds_for_size,
                             .reboot = pass->reboot};
 }
 

@@ -101,7 +101,6 @@ struct op_pass {
     const char *failure;
     bool is_past_wake; /* the main is known to be neither migrating nor waking */
 
-    bool rebuilds_for_size;      /* the main is known to be unable to reboot for an edit of its size */
     bool has_collector_read_set; /* see struct op_collection */
 
     /* What was written. Only the modules *_writes.c change it. */

@@ -6,6 +6,8 @@
 #include "runtime/guest_calls.h"
 #include "support/node/fake_host_internal.h"
 
+#define FROZEN_MS 30000 /* as in the guests of 0.7.0 */
+
 void fake_host_require_setup(struct fake_host *host, bool on) {
     host->requires_setup = on;
 }
@@ -80,8 +82,11 @@ bool fake_guest_is_agent_call(const char *const *argv, size_t argc) {
 }
 
 void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc) {
+    if (argc == 2 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "sync"))
+        vm->frozen_until = cc_mono_add_ms(cc_now_mono(), FROZEN_MS);
     if (!is_setup(argv, argc))
         return;
+    vm->frozen_until = (struct cc_mono){0};
     vm->is_prepared = true;
     if (!has_word(argv, argc, "network") || (is_firecracker(vm) && !has_word(argv, argc, "keeps-nics")))
         return;

@@ -23,9 +23,10 @@ struct fake_vm {
     enum vk_stop stop;    /* by an error of the disk, or a check */
     bool fails_writes, has_excess;
     bool answers, has_reclaim;
-    bool lacks_setup; /* its guest still has the network configuration of its clone source */
-    bool is_prepared; /* the setup script has run in it */
-    bool is_saving;   /* by a CLI process that has outlived its caller */
+    bool lacks_setup;            /* its guest still has the network configuration of its clone source */
+    bool is_prepared;            /* the setup script has run in it */
+    bool is_saving;              /* by a CLI process that has outlived its caller */
+    struct cc_mono frozen_until; /* of its file system */
     enum vk_reclaim_outcome reclaim;
     char disk; /* the tool that built its read-only disk; 0 = it has none */
     struct fake_vm *next;
@@ -38,7 +39,8 @@ struct fake_snapshot {
     int64_t created_unix_s;
     char disk;                  /* as of its VM */
     bool is_draft, is_unusable; /* the latter: a draft that is damaged, or whose files an import has taken */
-    bool is_of_changes;         /* only in the result of fake_archive_read; a memory of 0 is then unchanged */
+    bool is_disk_frozen;
+    bool is_of_changes; /* only in the result of fake_archive_read; a memory of 0 is then unchanged */
     struct fake_snapshot *next;
 };
 struct fake_image {

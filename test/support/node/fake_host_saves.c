@@ -44,6 +44,7 @@ static int capture(struct fake_host *host, const char *snapshot, const char *vm_
     snprintf(made->vm_id, sizeof made->vm_id, "%s", vm->record->id);
     snprintf(made->mac, sizeof made->mac, "%s", vm->record->mac);
     if (stops) {
+        made->is_disk_frozen = cc_mono_is_before(cc_now_mono(), vm->frozen_until);
         vm->saved_memory = vm->memory;
         vm->memory = 0; /* `vm start` cold-boots it */
         fake_vm_set_state(host, vm, "stopped", true);

@@ -29,6 +29,7 @@ static int snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_
     record->description = cc_arena_strdup(&record->arena, found->description);
     record->created_unix_s = found->created_unix_s;
     record->memory_bytes = host->vm_memory_bytes;
+    record->is_disk_frozen = found->is_disk_frozen;
     *ret = record;
     return 0;
 }

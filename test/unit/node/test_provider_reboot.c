@@ -1,10 +1,11 @@
-/* Goal: a node reports the true result of a guest's sync, and a guest cannot block its hibernate by not completing the
- * sync. */
+/* Goal: a node reports the true result of a guest's sync, however long the save takes, and a guest cannot block its
+ * hibernate by not completing the sync. */
 #include <check.h>
 #include <stdlib.h>
 
 #include "base/text.h"
 #include "meta/reboot.h"
+#include "meta/synced.h"
 #include "provider/ops/reboot.h"
 #include "runtime/guest_calls.h"
 #include "runtime/image_name.h"
@@ -14,6 +15,8 @@
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define PLAIN_IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
 #define NOT_FOUND 127
+#define KILLED 137
+#define SLOW_SAVE_MS INT64_C(90000)
 
 static const struct guest {
     bool is_plain, hangs, syncs_only_once;
@@ -42,24 +45,71 @@ static int run_in_guest(void *host, const char *vm_name CC_UNUSED, const char *c
     return argc == 2 ? guest->verb_code : guest->program_code;
 }
 
-static void hibernate(struct provider_bench *bench) {
+static void make_and_request_sync(struct provider_bench *bench, bool is_plain, fake_exec_fn run) {
     fake_host_set_can_hibernate(bench->host, true);
-    fake_host_on_exec(bench->host, run_in_guest, bench->host);
+    fake_host_on_exec(bench->host, run, bench->host);
     fake_host_add_image(bench->host, PLAIN_IMAGE, "sha256:" DIGEST);
     fake_host_add_snapshot(bench->host,
                            &(struct fake_snapshot_spec){
                                .name = "r/y:1", .image = PLAIN_IMAGE, .image_digest = "sha256:" DIGEST, .nics = 1});
-    provider_bench_make(bench, "demo-0", guest->is_plain ? CLONE_POD : RUN_POD);
+    provider_bench_make(bench, "demo-0", is_plain ? CLONE_POD : RUN_POD);
     provider_bench_own(bench, "demo-0");
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_SYNC_REQUEST "=r1", NULL), 0);
     provider_bench_sleep(20000);
+}
+
+static void expect_hibernated(struct provider_bench *bench, const char *result, bool is_proven) {
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_SYNC_RESULT), result);
+    ck_assert_str_eq(provider_bench_tag_annotation(bench, N, "hibernate", CC_ANNOTATION_SYNCED_FOR),
+                     is_proven ? "r1" : "");
+}
+
+static void hibernate(struct provider_bench *bench) {
+    make_and_request_sync(bench, guest->is_plain, run_in_guest);
     if (guest->hangs)
         fake_host_fail_always(bench->host, "vm exec", (struct fake_fault){.kind = FAKE_HANG});
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     provider_bench_sleep(VK_SYNC_RESPONSE_MS + 1000);
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
-    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_SYNC_RESULT), guest->result);
+    /* If only the second sync fails, the freeze of the first still holds. */
+    expect_hibernated(bench, guest->result, guest->is_plain && guest->verb_code == 0 && !guest->hangs);
 }
+
+/* Each save begins 90 seconds before it stops the VM. */
+static const struct slow_save {
+    size_t unextended_saves; /* during so many saves, each sync exits with `code` */
+    int code;
+    size_t saves;
+    const char *result;
+} slow_saves[] = {
+    {0, 0, 1, "r1 true"},
+    {1, KILLED, 2, "r1 true"},
+    {VK_SYNCED_SAVE_ATTEMPTS, KILLED, VK_SYNCED_SAVE_ATTEMPTS, "r1 false"},
+    {1, 1, 1, "r1 false"},
+};
+static const struct slow_save *slow_save;
+
+static int run_during_slow_save(void *host, const char *vm_name CC_UNUSED, const char *const *argv CC_UNUSED,
+                                size_t argc CC_UNUSED, struct cc_buf *output CC_UNUSED) {
+    size_t saves = fake_host_calls(host, "vm hibernate");
+
+    return saves > fake_host_calls(host, "vm restore") && saves <= slow_save->unextended_saves ? slow_save->code : 0;
+}
+
+static void hibernate_slowly(struct provider_bench *bench) {
+    make_and_request_sync(bench, true, run_during_slow_save);
+    fake_host_set_latency(bench->host, "vm hibernate", SLOW_SAVE_MS);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep((VK_SYNCED_SAVE_ATTEMPTS + 1) * SLOW_SAVE_MS);
+    expect_hibernated(bench, slow_save->result, cc_text_equal(slow_save->result, "r1 true"));
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm hibernate"), slow_save->saves);
+}
+
+START_TEST(slow_save__keeps_the_freeze_or_is_repeated) {
+    slow_save = &slow_saves[_i];
+    provider_bench_run(&(struct provider_bench_options){0}, hibernate_slowly);
+}
+END_TEST
 
 START_TEST(sync__precedes_the_save_and_is_reported) {
     guest = &guests[_i];
@@ -73,6 +123,7 @@ int main(void) {
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, sync__precedes_the_save_and_is_reported, 0, CC_ARRAY_LENGTH(guests));
+    tcase_add_loop_test(tcase, slow_save__keeps_the_freeze_or_is_repeated, 0, CC_ARRAY_LENGTH(slow_saves));
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -1,5 +1,6 @@
 #include "provider/ops/reboot.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/json.h"
@@ -7,6 +8,9 @@
 #include "kube/patch.h"
 #include "meta/guest_size.h"
 #include "meta/reboot.h"
+#include "meta/synced.h"
+#include "provider/host/vms.h"
+#include "provider/ops/reboot_calls.h"
 #include "provider/publish/patch.h"
 #include "provider/state/transition.h"
 #include "runtime/guest_calls.h"
@@ -14,6 +18,8 @@
 
 #define PAUSE_MS 1000
 #define SYNC_ATTEMPTS 3
+
+_Static_assert(VK_SYNC_AGAIN_MS + VK_FREEZE_PERIOD_MS < VK_FREEZE_MS, "the first extension must begin in time");
 
 CC_YIELDS static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err *err) {
     return vk_patch_pod(entry, NULL, patch, NULL, err);
@@ -33,18 +39,8 @@ CC_YIELDS static int report(struct vk_op *op, const char *key, const char *value
 
 /* --- the sync ----------------------------------------------------------------------------------------------------- */
 
-static bool is_plain(const struct vk_op *op) {
-    return vk_guest_calls_of(op->entry->vm)->has_guest_program;
-}
-
-/* Runs the command in the guest, and returns its exit code, or -1 if it did not run to its end. */
-CC_YIELDS static int exit_code_of(struct vk_op *op, const char *program, const char *verb) {
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
-    const char *argv[] = {program, verb, NULL};
-    struct vk_exec_options options = {.vm_id = op->vm_id, .argv = argv, .argc = verb ? 2 : 1};
-    int code = 0;
-
-    return runtime->ops->exec(runtime->ctx, &options, NULL, &code, &(struct cc_err){0}) == 0 ? code : -1;
+static bool is_plain(const struct vk_vm *vm) {
+    return vk_guest_calls_of(vm)->has_guest_program;
 }
 
 /* A sync may take minutes, so a quick command first shows whether the guest responds. The command is retried, because a
@@ -52,7 +48,7 @@ CC_YIELDS static int exit_code_of(struct vk_op *op, const char *program, const c
 CC_YIELDS static bool responds(struct vk_op *op) {
     CC_DEADLINE_MS(VK_SYNC_RESPONSE_MS);
 
-    while (exit_code_of(op, is_plain(op) ? VK_GUEST_PROGRAM : "true", is_plain(op) ? "version" : NULL) != 0)
+    while (!vk_reboot_ping(op, op->entry->vm))
         if (cc_sleep_ms(PAUSE_MS, NULL) != 0)
             return false;
     return true;
@@ -60,15 +56,16 @@ CC_YIELDS static bool responds(struct vk_op *op) {
 
 /* Returns the word for CC_KEY_SYNC_RESULT. A guest keeps the cocoon-guest that it booted with, and up to 0.6.0 that has
  * no verb `sync`, so the image's own sync runs instead. */
-CC_YIELDS static const char *sync_files(struct vk_op *op, int64_t limit_ms) {
+CC_YIELDS static const char *sync_files(struct vk_op *op, const struct vk_vm *vm, int64_t limit_ms) {
+    bool has_program = is_plain(vm);
     CC_DEADLINE_MS(limit_ms);
 
     for (int attempt = 1;; attempt++) {
-        int code = is_plain(op) ? exit_code_of(op, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
-        const char *done = is_plain(op) && code == VK_GUEST_EXIT_USAGE ? CC_SYNC_OLD : CC_SYNC_DONE;
+        int code = has_program ? vk_reboot_exec(op, op->vm_id, VK_GUEST_PROGRAM, "sync") : VK_GUEST_EXIT_USAGE;
+        const char *done = has_program && code == VK_GUEST_EXIT_USAGE ? CC_SYNC_OLD : CC_SYNC_DONE;
 
         /* The guest's kernel reports a failed write only once, so only a call without an exit code is repeated. */
-        code = code == VK_GUEST_EXIT_USAGE ? exit_code_of(op, "sync", NULL) : code;
+        code = code == VK_GUEST_EXIT_USAGE ? vk_reboot_exec(op, op->vm_id, "sync", NULL) : code;
         if (code >= 0 || attempt == SYNC_ATTEMPTS || cc_sleep_ms(PAUSE_MS, NULL) != 0)
             return code == 0 ? done : CC_SYNC_FAILED;
     }
@@ -97,22 +94,45 @@ int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
 
     if (!prefix || has_result(op, prefix) || op->event == VK_ON_DELETE || op->event == VK_ON_SHUTDOWN)
         return 0;
-    return report_sync(op, prefix, responds(op) ? sync_files(op, VK_SYNC_MS) : CC_SYNC_FAILED, err);
+    return report_sync(op, prefix, responds(op) ? sync_files(op, op->entry->vm, VK_SYNC_MS) : CC_SYNC_FAILED, err);
 }
 
-/* This also runs for an eviction, since that snapshot's disk is booted too. The evicted pod may be gone, so a failure
- * to write the result must not prevent the save. */
-int vk_reboot_sync_again(struct vk_op *op, struct cc_err *err) {
+/* An evicted pod may be gone, and a shutdown has no time to wait for the API server. The manifest of such a save still
+ * tells the operator, since it lacks CC_ANNOTATION_SYNCED_FOR. */
+int vk_reboot_report_unsynced(struct vk_op *op, struct cc_err *err) {
     const char *prefix = prefix_of_result(op);
 
-    if (!prefix || !has_result(op, prefix) || op->event == VK_ON_SHUTDOWN ||
-        has_result(op, cc_arena_printf(&op->arena, "%s" CC_SYNC_FAILED, prefix)) ||
-        !cc_text_equal(sync_files(op, VK_SYNC_AGAIN_MS), CC_SYNC_FAILED))
+    if (!prefix || op->event == VK_ON_SHUTDOWN)
         return 0;
     if (op->event != VK_ON_DELETE)
         return report_sync(op, prefix, CC_SYNC_FAILED, err);
     cc_ignore(report_sync(op, prefix, CC_SYNC_FAILED, &(struct cc_err){0}), "the save matters more");
     return 0;
+}
+
+/* This also runs for an eviction and a shutdown, since the disk of that snapshot is booted too. */
+int vk_reboot_sync_again(struct vk_op *op, const struct vk_vm *vm, struct vk_freeze *freeze, struct cc_err *err) {
+    const char *prefix = prefix_of_result(op);
+
+    if (!prefix || !has_result(op, prefix) || has_result(op, cc_arena_printf(&op->arena, "%s" CC_SYNC_FAILED, prefix)))
+        return 0;
+    const char *word = sync_files(op, vm, VK_SYNC_AGAIN_MS);
+
+    if (is_plain(vm) && cc_text_equal(word, CC_SYNC_DONE))
+        vk_freeze_keep(op, freeze);
+    return cc_text_equal(word, CC_SYNC_FAILED) ? vk_reboot_report_unsynced(op, err) : 0;
+}
+
+void vk_reboot_annotate(struct vk_op *op, struct cc_strmap *annotations) {
+    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    const char *prefix = prefix_of_result(op);
+
+    if (!prefix || !has_result(op, cc_arena_printf(&op->arena, "%s" CC_SYNC_DONE, prefix)))
+        return;
+    if (vk_snapshot_inspect(op->provider, op->spec.vm_name, &record, &(struct cc_err){0}) == 0 && record &&
+        record->is_disk_frozen)
+        cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_SYNCED_FOR,
+                      cc_arena_strndup(&op->arena, prefix, strlen(prefix) - 1));
 }
 
 /* --- the boot ----------------------------------------------------------------------------------------------------- */

@@ -1,5 +1,3 @@
-/* How long a stopping daemon waits for a rollback. With the drain before it this stays within systemd's stop timeout;
- * a restore that takes longer continues without us. */
 #include "provider/ops/save.h"
 
 #include "base/alloc.h"
@@ -17,6 +15,8 @@
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
 
+/* How long a stopping daemon waits for a rollback. With the drain before it this stays within systemd's stop timeout;
+ * a restore that takes longer continues without us. */
 #define CANCELED_ROLLBACK_MS 45000
 
 static char *describe(const struct vk_op *op, enum vk_save kind, const struct vk_vm *vm) {
@@ -63,8 +63,10 @@ static enum vk_space_save kind_of_save(const struct vk_op *op) {
 }
 
 /* The name may still carry the snapshot that the guest was resumed from. A save that reports success and did nothing
- * would let that old copy be pushed and the VM be removed, so the snapshot's id must have changed. */
-static int take(struct vk_op *op, struct cc_err *err) {
+ * would let that old copy be pushed and the VM be removed, so the snapshot's id must have changed.
+ *
+ * *ret_has_thawed: the guest was frozen for a reboot, and no longer when it stopped. */
+static int take(struct vk_op *op, struct vk_freeze *freeze, bool *ret_has_thawed, struct cc_err *err) {
     const char *name = op->spec.vm_name;
     struct vk_snapshot_record *before cc_cleanup(vk_snapshot_record_free_p) = NULL;
     struct vk_snapshot_record *after cc_cleanup(vk_snapshot_record_free_p) = NULL;
@@ -77,9 +79,12 @@ static int take(struct vk_op *op, struct cc_err *err) {
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not running", op->vm_id);
     if (vk_space_admit_save(op->provider, guest.vm, kind_of_save(op), &op->space, err) != 0)
         return err->code;
+    if (vk_reboot_sync_again(op, guest.vm, freeze, err) != 0)
+        return err->code;
     rc = vk_snapshot_inspect(op->provider, name, &before, err);
     if (rc == 0)
         rc = capture(op, guest.vm, err);
+    vk_freeze_end(freeze);
     vk_space_note_saved(&op->space);
     if (rc == 0)
         rc = vk_snapshot_inspect(op->provider, name, &after, err);
@@ -90,16 +95,34 @@ static int take(struct vk_op *op, struct cc_err *err) {
                           name, after ? after->id : "absent");
     op->saved_id = cc_arena_strdup(&op->arena, after->id);
     op->entry->stopped_at_save = op->entry->state.vm == VK_VM_SAVED;
+    *ret_has_thawed = freeze->op && !after->is_disk_frozen;
     return 0;
+}
+
+/* A guest that has thawed may have completed writes that only its saved memory has, and a reboot would lose them. So it
+ * resumes and is saved again, unless it has to leave its host. */
+static int take_synced(struct vk_op *op, struct cc_err *err) {
+    for (int attempt = 1;; attempt++) {
+        struct vk_freeze freeze = {0};
+        bool has_thawed = false;
+        int rc = take(op, &freeze, &has_thawed, err);
+
+        if (rc != 0 || !has_thawed)
+            return rc;
+        cc_log_warn("the guest has thawed before its save for a reboot", CC_KV("vm", op->spec.vm_name));
+        if (attempt == VK_SYNCED_SAVE_ATTEMPTS || freeze.has_failed || op->event == VK_ON_DELETE ||
+            op->provider->is_shutting_down)
+            return vk_reboot_report_unsynced(op, err);
+        if (vk_save_roll_back(op, err) != 0)
+            return err->code;
+    }
 }
 
 int vk_save_take(struct vk_op *op, struct cc_err *err) {
     if (op->event != VK_ON_SHUTDOWN)
         vk_trim_guest(op->entry);
-    if (vk_reboot_sync_again(op, err) != 0)
-        return err->code;
     struct cc_mono start = cc_now_mono();
-    int rc = take(op, err);
+    int rc = take_synced(op, err);
 
     vk_count1(op->provider->metrics.snapshot_save, rc == 0 ? "ok" : "failed");
     if (rc == 0)

@@ -19,6 +19,7 @@
 #include "provider/ops/push_base.h"
 #include "provider/ops/push_image.h"
 #include "provider/ops/push_key.h"
+#include "provider/ops/reboot.h"
 #include "provider/ops/save_time.h"
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
@@ -148,6 +149,8 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE))
+        vk_reboot_annotate(op, &annotations);
     if (vk_push_confirm_image(op, op->spec.vm_name, &annotations, err) != 0)
         return err->code;
     struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,     tag,  op->spec.image, fence, &annotations,

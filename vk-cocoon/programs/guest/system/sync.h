@@ -7,7 +7,7 @@
 
 #include "system/guest.h"
 
-#define CG_FROZEN_MS 30000
+#define CG_FROZEN_MS 30000 /* nodes rely on at least this: VK_FREEZE_MS */
 
 /* Syncs and freezes the file system, and fails if the freeze or a write to the disk has failed. The freeze lasts until
  * cg_thaw, and at most for CG_FROZEN_MS. */

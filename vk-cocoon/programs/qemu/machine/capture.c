@@ -16,6 +16,7 @@
 #include "machine/disk.h"
 #include "machine/drafts.h"
 #include "machine/drive.h"
+#include "machine/frozen_disk.h"
 #include "machine/launch.h"
 #include "machine/pause.h"
 #include "machine/platform.h"
@@ -26,6 +27,7 @@
 #include "machine/saved_file.h"
 #include "machine/sharing.h"
 #include "machine/space.h"
+#include "meta/synced.h"
 #include "store/store.h"
 
 #define PORT_READ_BYTES 4096 /* what QEMU reads in one round of its main loop */
@@ -142,6 +144,8 @@ bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool s
     if (!stays_paused && !has_file(directory, CC_QEMU_PAUSED))
         drafts = drafts_write(vm, &ram, own_disk, directory, files);
     stop(vm, directory, files);
+    if (stays_paused && disk_is_frozen(&own_disk))
+        cc_json_set_bool(snapshot, CC_QEMU_DISK_FROZEN, true);
     struct part memory = {.name = MEMORY_FILE, .hashes = RAM_HASHES, .own = ram.base < 0 ? ram.file : -1};
     struct part disk = {.name = DISK_FILE, .hashes = DISK_HASHES, .own = own_disk.top, .links_own = stays_paused};
     memory.is_written = drafts_patch_memory(&drafts, &ram);

@@ -22,6 +22,7 @@
 #include "provider/monitor/guest_clock.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/clone_source.h"
+#include "provider/ops/disk_boot.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/fork_capture.h"
 #include "provider/ops/platform.h"
@@ -529,9 +530,22 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     return clone_image(op, work, err);
 }
 
+static int await_disk_boot(struct vk_op *op, struct vk_bring_up *work, struct cc_wall began, struct cc_err *err) {
+    if (!work->boots && !(work->was_found && vk_disk_boot_is_pending(op->pod)))
+        return 0;
+    if (vk_disk_boot_await(op, work->vm, err) == 0)
+        return 0;
+    suspect(op->provider, op->spec.vm_name, began);
+    vk_vm_unref(cc_take(work->vm));
+    return err->code;
+}
+
 static int try_once(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    struct cc_wall began = cc_now_wall();
     int rc = make_vm(op, work, err);
 
+    if (rc == 0)
+        rc = await_disk_boot(op, work, began, err);
     if (rc != 0)
         vk_space_release(&work->space);
     vk_image_wait_done(&work->wait);
@@ -566,7 +580,8 @@ static void warn_of_other_size(struct vk_op *op, const struct vk_vm *vm) {
                                 vm->cpus, cpus);
     if (*sizes)
         vk_event_warn(op->provider, op->pod, "GuestSizeDiffers",
-                      "a resumed guest keeps its size: %sthe pod's size applies only to a fresh boot", sizes);
+                      "a resumed guest keeps its size: %sthe pod's size applies only to a reboot or a fresh boot",
+                      sizes);
 }
 
 static void warn_of_unenforced_limit(struct vk_op *op) {

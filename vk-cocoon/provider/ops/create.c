@@ -15,6 +15,7 @@
 #include "provider/monitor/probe.h"
 #include "provider/ops/bring_up.h"
 #include "provider/ops/commit.h"
+#include "provider/ops/disk_boot.h"
 #include "provider/ops/fork_capture.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
@@ -331,6 +332,10 @@ static int get_vm(struct vk_op *op, struct cc_err *err) {
         return fail(op, "CreateBringUpFailed", false, err);
     if (!vm)
         return bring_up(op, err);
+    if (vk_disk_boot_is_pending(op->pod) && vk_disk_boot_await(op, vm, err) != 0) {
+        vk_vm_unref(vm);
+        return fail(op, "CreateBringUpFailed", false, err);
+    }
     vk_guest_note_found(entry, op->pod);
     vk_entry_bind(entry, vm, vk_setup_of_found(entry->pod, vm));
     vk_vm_unref(vm);
@@ -357,6 +362,9 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     if (!had_vm && cc_pod_defers_boot(op->pod) && cc_pod_is_lifecycle_failed(op->pod) &&
         cc_pod_reason(op->pod) == CC_POD_REASON_BOOT_DEFERRED)
         return defer_boot(err);
+    /* The operator replaces this pod with one that resumes the snapshot, and must find it between two attempts. */
+    if (!had_vm && cc_pod_is_lifecycle_failed(op->pod) && cc_pod_reason(op->pod) == CC_POD_REASON_NOT_BOOTED)
+        return cc_err_set(err, CC_UNAVAILABLE, "%s", cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_MESSAGE));
     if (!had_vm && check_stray(op, err) != 0)
         return err->code;
     vk_entry_track(entry, op->pod);

@@ -148,13 +148,17 @@ const char *vk_agent_network_hint(struct vk_op *op) {
 
 /* --- the wait ----------------------------------------------------------------------------------------------------- */
 
-int64_t vk_agent_timeout_s(const struct vk_op *op) {
-    bool is_on_qemu = op->entry->vm && cc_hypervisor_is_cocoon_qemu(op->entry->vm->hypervisor);
+int64_t vk_agent_timeout_of(const struct cc_pod *pod, const struct vk_vm *vm) {
+    bool is_on_qemu = vm && cc_hypervisor_is_cocoon_qemu(vm->hypervisor);
     int64_t seconds = is_on_qemu ? QEMU_WAIT_DEFAULT_S : VK_AGENT_WAIT_DEFAULT_S;
 
-    cc_ignore(cc_parse_int64(cc_pod_annotation(op->pod, CC_KEY_AGENT_TIMEOUT), 0, VK_AGENT_WAIT_MAX_S, &seconds),
+    cc_ignore(cc_parse_int64(cc_pod_annotation(pod, CC_KEY_AGENT_TIMEOUT), 0, VK_AGENT_WAIT_MAX_S, &seconds),
               "the default stays");
     return seconds;
+}
+
+int64_t vk_agent_timeout_s(const struct vk_op *op) {
+    return vk_agent_timeout_of(op->pod, op->entry->vm);
 }
 
 static int64_t wait_seconds(const struct vk_op *op) {

@@ -8,7 +8,9 @@
 #define VK_AGENT_WAIT_DEFAULT_S 60
 #define VK_AGENT_WAIT_MAX_S 3600
 
-/* What the pod asks for; the default if its annotation is absent or invalid. */
+/* What the pod asks for; the default if its annotation is absent or invalid. In seconds; vm may be NULL. */
+int64_t vk_agent_timeout_of(const struct cc_pod *pod, const struct vk_vm *vm);
+/* The same for the operation's pod and its bound VM. */
 int64_t vk_agent_timeout_s(const struct vk_op *op);
 /* Runs the setup of a clone that needs its network configured. Where that does all the work of vk_agent_await, that
  * has nothing left to do. Errors: those of the runtime, and IO for a command that failed. */

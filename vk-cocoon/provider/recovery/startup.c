@@ -11,6 +11,7 @@
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/monitor/probe.h"
+#include "provider/ops/disk_boot.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
@@ -117,6 +118,9 @@ static void adopt_cocoon_pod(struct startup *startup, const struct cc_pod *pod) 
     const struct vk_vm **vm = find_vm(startup, pod);
     bool has_id = vk_pod_has_id(pod);
 
+    /* Its create waits for that boot again. */
+    if (vm && vk_disk_boot_is_pending(pod))
+        return;
     if (vm && (has_id || !may_be_stray(startup, pod)))
         adopt(startup, pod, cc_take(*vm), 0);
     else if (!vm && cc_pod_is_hibernating(pod) && (has_id || !has_not_run(pod)))

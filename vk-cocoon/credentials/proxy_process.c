@@ -32,8 +32,8 @@ __asm__(".pushsection .rodata\n"
 extern const char vk_proxy_configuration[];
 
 #define CONNECTIONS_MAX 4096
-#define HEAP_BYTES_MAX ((rlim_t)640 << 20)  /* enough for full buffers at the limits below */
-#define MEMORY_BYTES_MAX ((int64_t)1 << 30) /* of its cgroup, which also counts the sockets' buffers */
+#define HEAP_BYTES_MAX ((rlim_t)640 << 20)     /* enough for full buffers at the limits below */
+#define MEMORY_BYTES_MAX ((int64_t)1536 << 20) /* of its cgroup, which also counts the sockets' buffers */
 #define DESCRIPTORS_SPARE 256
 #define DESCRIPTORS_PER_CONNECTION 4
 #define HANDOVER_QUEUE_BYTES (8 << 20) /* each connection that waits for the second frontend takes about 1 KiB */

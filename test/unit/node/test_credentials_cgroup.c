@@ -48,14 +48,14 @@ static void with_files(void *arg CC_UNUSED) {
     shell(root, "touch cgroup.subtree_control cocoon.slice/cgroup.subtree_control " LEAF "/memory.max");
     check_while_it_runs(root,
                         "grep -x +memory cgroup.subtree_control; grep -x +memory cocoon.slice/cgroup.subtree_control;"
-                        "grep -x 1073741824 " LEAF "/memory.max");
+                        "grep -x 1610612736 " LEAF "/memory.max");
     shell(root, "rm -r \"$PWD\"");
 }
 
 static void with_the_kernel(void *arg CC_UNUSED) {
     check_while_it_runs("/sys/fs/cgroup",
                         "grep -x haproxy /proc/$(cat " LEAF "/cgroup.procs)/comm;"
-                        "grep -x 1073741824 " LEAF "/memory.max; grep -x 0 " LEAF "/memory.oom.group");
+                        "grep -x 1610612736 " LEAF "/memory.max; grep -x 0 " LEAF "/memory.oom.group");
 }
 
 START_TEST(proxy__has_its_own_cgroup) {

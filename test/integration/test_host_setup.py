@@ -377,6 +377,9 @@ def removal(case):
         refuses(remove(), f"the only copy of snapshot {case.vm_name()}", IN_USE)
     node.env["OCI_REGISTRY"] = case.cluster.oci_registry
     expect("the end of the first removal", remove(under=killed_at("rmdir", 2)).returncode, -9)
+    with_unit = ["unshare", "--mount", "sh", "-ec", """mount -t tmpfs none /run
+        echo 'echo "cannot $1" >&2; exit 1' > /run/cocoon-shutdown.sh; exec "$@\"""", "sh"]
+    refuses(remove(under=with_unit), "remove the unit that saves guests: /bin/sh ended with status 1: cannot remove")
     for _ in range(2):
         succeeds(remove())
     expect("the node", state(), before)

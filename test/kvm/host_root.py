@@ -11,8 +11,9 @@ PACKAGES = ["base-files", "busybox-static", "coreutils", "dash", "e2fsprogs", "i
             "libjansson4", "libyaml-0-2", "qemu-system-x86", "squashfs-tools-ng"]
 
 
-def cached() -> pathlib.Path:
-    digest = hashlib.sha256(repr((SUITE, PACKAGES)).encode()).hexdigest()[:12]
+def cached(more_packages: tuple[str, ...] = ()) -> pathlib.Path:
+    packages = [*PACKAGES, *more_packages]
+    digest = hashlib.sha256(repr((SUITE, packages)).encode()).hexdigest()[:12]
     cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "cocoon-dev"
     folder = cache / f"kvm-host-{digest}"
     if not folder.exists():
@@ -22,7 +23,7 @@ def cached() -> pathlib.Path:
             root = pathlib.Path(work, "root")
             # No script of a package runs, so this needs no root.
             done = subprocess.run(["mmdebstrap", "--mode=chrootless", "--skip=check/chrootless", "--variant=extract",
-                                   "--arch=amd64", "--include=" + ",".join(PACKAGES), SUITE, root],
+                                   "--arch=amd64", "--include=" + ",".join(packages), SUITE, root],
                                   stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
             if done.returncode:
                 sys.exit(f"unpack the host's packages:\n{done.stderr[-2000:]}")

@@ -21,24 +21,26 @@ WITH_MODELS = f"{PROCESSOR},+vme,x-force-features=on,-rdseed,-sha-ni,-fxsr-opt,-
 # These do not count the time that the emulator waits for a processor.
 COMMAND_SECONDS, DIAGNOSIS_SECONDS = int(os.environ.get("KVM_COMMAND_SECONDS", "600")), 60
 END = "end-of-command "
-INIT = f"""#!/busybox sh
+MOUNT_DISKS = """#!/busybox sh
 for module in /*.ko; do /busybox insmod $module; done
 /busybox mount -t devtmpfs none /dev
 /busybox mount -t ext4 /dev/vda /host
 /busybox mount -t ext4 -o noinit_itable /dev/vdb /host/home
-/busybox mount -t devtmpfs none /host/dev
+"""
+SERVE = f"""serve() {{
+    exec < $1 > $1 2>&1
+    busybox stty raw -echo
+    while echo "{END}$?"; read -r line; do busybox sh -ec "$(echo $line | base64 -d)" < /dev/null; done
+}}
+serve /dev/ttyS2 &
+serve /dev/ttyS1
+"""
+INIT = f"""{MOUNT_DISKS}/busybox mount -t devtmpfs none /host/dev
 /busybox mount -t proc none /host/proc
 /busybox mount -t sysfs none /host/sys
 /busybox mount -t cgroup2 none /host/sys/fs/cgroup
 export PATH=/home:/home/tools/bin:/usr/sbin:/usr/bin COCOON_ROOT_DIR=/home/host-1 COCOON_CNI_CONF_DIR=/home/cni
-exec /busybox switch_root /host /bin/busybox sh -c '
-    serve() {{
-        exec < $1 > $1 2>&1
-        busybox stty raw -echo
-        while echo "{END}$?"; read -r line; do busybox sh -ec "$(echo $line | base64 -d)" < /dev/null; done
-    }}
-    serve /dev/ttyS2 &
-    serve /dev/ttyS1'
+exec /busybox switch_root /host /bin/busybox sh -c '{SERVE}'
 """
 DIAGNOSIS = """set +e; busybox free; busybox ps -o pid,stat,args | busybox grep -v ']$' | cut -c -200
 for task in /proc/[0-9]*/task/*; do
@@ -48,16 +50,18 @@ tail -v -n 40 $COCOON_ROOT_DIR/run/qemu/*/console.log; busybox dmesg | tail -n 2
 
 
 class KvmHost:
+    init, more_packages, more_modules, more_devices = INIT, (), (), ()
+
     def __init__(self, directory: pathlib.Path, home: pathlib.Path) -> None:
         """home: becomes /home, which is in the PATH and outlasts a reboot."""
-        self.dir, root = directory, host_root.cached()
+        self.dir, root = directory, host_root.cached(self.more_packages)
         self.kernel = pathlib.Path(subprocess.check_output([REPO / "hack/boot-layer", "--kernel"], text=True).strip())
         for name, tree in (("root", root), ("home", home)):
             subprocess.run(["mkfs.ext4", "-q", "-d", tree, directory / f"{name}.ext4", "8G"], check=True,
                            stdout=subprocess.DEVNULL)
-        modules = initramfs.modules(self.kernel, ["virtio_pci", "virtio_blk", "kvm_amd", "tun", "bridge"])
+        modules = initramfs.modules(self.kernel, ["virtio_pci", "virtio_blk", "kvm_amd", "tun", "bridge", *self.more_modules])
         (directory / "initrd").write_bytes(initramfs.cpio([
-            ("dev", 0o40755, b"", None), ("host", 0o40755, b"", None), ("init", 0o100755, INIT.encode(), None),
+            ("dev", 0o40755, b"", None), ("host", 0o40755, b"", None), ("init", 0o100755, self.init.encode(), None),
             ("busybox", 0o100755, (root / "usr/bin/busybox").read_bytes(), None),
             *((f"{number:02}-{name}", 0o100644, content, None) for number, (name, content) in enumerate(modules))]))
 
@@ -70,7 +74,7 @@ class KvmHost:
                 "-accel", "tcg", "-icount", "shift=0", "-cpu", processor, "-serial", "file:console.log",
                 "-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-serial", "chardev:commands",
                 "-chardev", f"socket,id=spare,fd={their_spare.fileno()}", "-serial", "chardev:spare",
-                "-drive", "file=root.ext4,format=raw,if=virtio", "-drive", "file=home.ext4,format=raw,if=virtio",
+                "-drive", "file=root.ext4,format=raw,if=virtio", "-drive", "file=home.ext4,format=raw,if=virtio", *self.more_devices,
                 "-kernel", os.fspath(next(self.kernel.glob("vmlinuz-*"))), "-initrd", "initrd",
                 "-append", "console=ttyS0 quiet mitigations=off clearcpuid=cx16 cryptomgr.notests panic=-1 "
                            "transparent_hugepage=madvise",
@@ -79,7 +83,7 @@ class KvmHost:
             try:
                 theirs.close()
                 their_spare.close()
-                self.pid, self.is_hung = qemu.pid, False
+                self.qemu, self.pid, self.is_hung = qemu, qemu.pid, False
                 for port in (self.commands, self.spare):
                     self._response(port, "boot", COMMAND_SECONDS)
                 yield

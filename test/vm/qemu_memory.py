@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Real forks outgrow a host whose /proc/meminfo is scripted, so this machine never runs short itself."""
 import contextlib
-import os
 import pathlib
 import re
 import sys
@@ -12,8 +11,9 @@ import plain_images
 from cases import PATIENCE, Case, cocoonset, cocoonsnapshot, expect, is_ready, run_suite
 from cluster import StateLost, enter_namespace, wait
 from plain_guests import ImageCluster, agent_of
+from scripted_memory import HOST_MIB, RESERVE_MIB, script_memory, write_meminfo
 
-HOST_MIB, RESERVE_MIB, FILL_MIB = 1600, 400, 300
+FILL_MIB = 300
 FORKS = ("fork-a", "fork-b")
 FILL = (f"mkdir /large; mount -t tmpfs -o size={FILL_MIB + 1}m none /large; "
         f"setsid sh -c 'dd if=/dev/zero of=/large/file bs=1M count={FILL_MIB} && touch /dev/shm/done' > /dev/null 2>&1 &")
@@ -21,18 +21,7 @@ FILL = (f"mkdir /large; mount -t tmpfs -o size={FILL_MIB + 1}m none /large; "
 
 class Cluster(ImageCluster):
     def new_node(self, number):
-        node = super().new_node(number)
-        node.meminfo = node.dir / "meminfo"
-        write_meminfo(node, HOST_MIB)
-        node.vk.argv = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /proc/meminfo && exec "$@"', str(node.meminfo), *node.vk.argv]
-        node.vk.env["VK_NODE_MEM"] = ""
-        return node
-
-
-def write_meminfo(node, available_mib):
-    """The file is overwritten in place and at a fixed length, since it is bind-mounted."""
-    with open(os.open(node.meminfo, os.O_WRONLY | os.O_CREAT), "w") as file:
-        file.write(f"MemTotal: {HOST_MIB << 10} kB\nMemAvailable: {max(available_mib, 0) << 10:10} kB\n")
+        return script_memory(super().new_node(number))
 
 
 def used_mib(node):

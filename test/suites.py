@@ -211,6 +211,8 @@ SUITES = [
     integration("runner", LONG, 20, "hack/check hack/checks/ test/run", prepare=(), needs=""),
     integration("sandbox-terms", LONG, 260, f"{POOLS} {FIREWALL} {CLIENT}", prepare=(*VMS, CLIENTS), needs="firewall"),
     integration("sequences", LONG, 110, f"{OP}cocoonset/ {OP}snapshot/"),
+    integration("shutdown", LONG, 15, f"{VK}shutdown_unit {VK}host_shutdown {VK}provider/ops/shutdown"),
+    integration("memory-pressure", LONG, 25, f"{OP}hosts/memory_evictions {OP}hosts/evict {OP}fleet/taint {VK}provider/monitor/memory"),
     integration("snapshots", LONG, 60, TRANSFERS, ""),
     integration("upgrade-check", LONG, 40, f"{LIB}upgrade/ {CHART}templates/crd-upgrade {OP}apply_crds {PLUGIN}doctor/upgrade"),
     integration("tunnel", LONG, 190, f"{HOST_SETUP}network/ {VK}firewall/", needs="firewall"),
@@ -304,6 +306,8 @@ SUITES = [
     Suite("endurance-moves", 'SEED=${ROTATION:-} MINUTES=${MINUTES:-5} test/endurance/moves.py "$@"', RELEASE, 420,
           f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms"),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
+    Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', RELEASE, 600, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/s",
+          (*VMS, UNIT_TESTS), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms"),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '

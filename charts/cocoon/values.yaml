@@ -174,7 +174,7 @@ node:
   followHost: true
   # Hibernate the VMs to the local disk when their host shuts down, and resume them after it boots.
   hibernateOnShutdown: true
-  terminationGracePeriodSeconds: 600  # limits those hibernates, as does the kubelet's shutdownGracePeriodCriticalPods
+  terminationGracePeriodSeconds: 600  # for the agent's pod; a shutdown of the host waits longer if necessary
   # The virtual Node of a host is called <namePrefix><host><nameSuffix>. It must differ from the host's own Node.
   namePrefix: ""
   nameSuffix: -cocoon         # the end of the virtual Node's name
@@ -245,7 +245,7 @@ node:
   hostKubeletCertificate: ""
   resources:                  # the requests and limits of its container
     requests: {cpu: 100m, memory: 64Mi}
-    limits: {memory: 2Gi}  # 512Mi is enough without credentials; their proxy and its socket buffers count too
+    limits: {memory: 2Gi}  # 512Mi is enough; guests and the proxy for credentials do not count
   serviceAccount:
     annotations: {}           # the annotations of its ServiceAccount, as for a workload identity
   podAnnotations: {}          # further annotations of its pods

@@ -2,12 +2,14 @@
 
 #include "base/text.h"
 #include "meta/host_fitness.h"
+#include "meta/memory_pressure.h"
 
 /* Kubernetes' own taints stand for a cordon or a Node that is not Ready. */
 static bool is_closed(const struct cc_node *node) {
     for (size_t i = 0; i < node->taint_count; i++)
         if (cc_text_starts_with(node->taints[i].key, "node.kubernetes.io/") ||
-            cc_text_equal(node->taints[i].key, CC_KEY_HOST_NOT_READY))
+            cc_text_equal(node->taints[i].key, CC_KEY_HOST_NOT_READY) ||
+            cc_text_equal(node->taints[i].key, CC_KEY_MEMORY_PRESSURE))
             return true;
     return false;
 }

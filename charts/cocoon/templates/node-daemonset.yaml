@@ -50,7 +50,7 @@ spec:
       # hostPID: VMs belong to pid 1's namespaces and outlive this pod (decision 77); their stats are read from /proc.
       hostPID: true
       enableServiceLinks: false
-      # The time for hibernating the VMs when the host shuts down. A restart of the agent takes about 30 s at most.
+      # The time for hibernating the VMs in a kubelet's graceful node shutdown. A restart takes about 30 s at most.
       terminationGracePeriodSeconds: {{ $n.terminationGracePeriodSeconds }}
       {{- with $prepared | empty | ternary $selector (omit $selector "cocoonstack.io/vm-host") }}
       nodeSelector: {{- toYaml . | nindent 8 }}

@@ -83,6 +83,7 @@ struct op_pass {
     struct cc_object_list retired;       /* replaced versions */
     struct cc_strlist postponed_pods;    /* not to be created yet: their guests may fail over, or are being kept */
     struct cc_strmap discard_notes;      /* by pod name: how to get its last guest back (memory/discards.h) */
+    struct cc_err discard_failure;       /* of keeping such a guest: the reconcile goes on, and then fails with it */
 
     /* The set's records, with the changes that are not stored yet. */
     struct cc_reclaim_record record;

@@ -97,7 +97,8 @@ static const struct row {
     {VK_ACTION_CHECK_COMMAND, .on = ON(COMMAND), .phase = PHASE(READY), .goal = GOAL(RUN), .control = ~CONTROL(NONE)},
     {VK_ACTION_NONE, .on = ON(ENVIRONMENT) | ON(COMMAND)},
     {VK_ACTION_CAPTURE, .on = ON(CAPTURE), .phase = PHASE(READY), .goal = GOAL(RUN), .control = CONTROL(FULL)},
-    {VK_ACTION_NONE, .on = CHECK | ON(STEP) | ON(CAPTURE)},
+    {VK_ACTION_COPY, .on = ON(COPY), .phase = PHASE(READY), .goal = GOAL(RUN), .control = CONTROL(FULL)},
+    {VK_ACTION_NONE, .on = CHECK | ON(STEP) | ON(CAPTURE) | ON(COPY)},
 };
 
 static bool has(unsigned set, unsigned value) {
@@ -162,6 +163,7 @@ static const char *const action_names[VK_ACTION_COUNT] = {
     [VK_ACTION_SET_UP] = "set-up",
     [VK_ACTION_CHECK_VM] = "check-vm",
     [VK_ACTION_CAPTURE] = "capture",
+    [VK_ACTION_COPY] = "copy",
     [VK_ACTION_DELIVER_ENVIRONMENT] = "deliver-environment",
     [VK_ACTION_CHECK_COMMAND] = "check-command",
 };

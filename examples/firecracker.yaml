@@ -4,7 +4,7 @@ apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: firecracker}
 spec:
-  snapshotPolicy: never
+  snapshotPolicy: until-deleted
   agent: {mode: run, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
   toolboxes:
   - {name: aux, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}

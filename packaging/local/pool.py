@@ -118,6 +118,8 @@ def _annotations(data: Data, pool: Pool, image: str) -> dict[str, str | None]:
     default = json.loads(api.call(data, "POST", f"{POOLS}?dryRun=All", draft))["spec"]  # with the schema's defaults
     spec = (_get(data, pool) or {"spec": copy.deepcopy(default)})["spec"]
     spec["template"]["spec"]["agent"]["image"] = image
+    # The pool of an earlier release has another default, which does not change how its guests boot.
+    default["template"]["spec"]["snapshotPolicy"] = spec["template"]["spec"]["snapshotPolicy"]
     is_needed = spec["replicas"] > 0 and spec["template"] == default["template"]
     record = boot_snapshot.record(data, pool.name, pool.warm_up, default["template"]["spec"], is_needed)
     return {boot_snapshot.ANNOTATION: record}

@@ -71,13 +71,26 @@ def disturbance(error: Exception) -> Wait:
     return Wait(error.reason, str(error), ORDINARY if error.is_ordinary else OBSTACLE)
 
 
+def _lacks_policy(answer: Object) -> bool:
+    """Whether the CRD does not list the snapshotPolicy that was sent."""
+    with contextlib.suppress(KeyError, TypeError):
+        return any((cause["field"], cause["reason"]) == ("spec.snapshotPolicy", "FieldValueNotSupported")
+                   for cause in answer["details"]["causes"])
+    return False
+
+
 def refusal(what: str, status: int, body: bytes) -> ApiError:
     try:
-        message = json.loads(body)["message"]
+        answer = json.loads(body)
+        message = answer["message"]
     except (ValueError, KeyError, TypeError):
+        answer = {}
         # An unknown resource type gets a 404 without a Status.
         message = excerpt(body) + ("; check that Cocoon is installed in this cluster" if status == 404 else "")
     remedy = f"; {REMEDIES[status]}" if status in REMEDIES else ""
+    if status == 422 and _lacks_policy(answer):
+        remedy = ("; until-deleted, the client's default, needs Cocoon 0.8.0 or later in the cluster. With an earlier "
+                  'one, pass spec={"snapshotPolicy": "never"}')
     return ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
 
 

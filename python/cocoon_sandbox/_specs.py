@@ -14,6 +14,7 @@ from ._values import Moment, Variables
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
 RESTRICTED_CLAIM = "cocoon-restricted-claim"  # CC_LABEL_RESTRICTED_CLAIM
+UNTIL_DELETED = "until-deleted"
 Names = str | Sequence[str] | None
 _DOMAIN = re.compile(r"(?P<name>(\*\.)?([-a-z0-9]{1,63}\.){0,126}[a-z][-a-z0-9]{0,62})\.?(:(?P<port>[0-9]{1,5}))?")
 
@@ -142,6 +143,11 @@ def names_credentials(spec: Object) -> bool:
     return bool(spec.get("credentials")) or any(entry.get("credential") for entry in domains)
 
 
+def as_build_input(spec: Object) -> Object:
+    """A set's spec for the digest of a build. The default policy counts as `never`, which earlier builds have recorded."""
+    return {**spec, "snapshotPolicy": "never"} if spec.get("snapshotPolicy") == UNTIL_DELETED else spec
+
+
 def without_empty(fields: Object) -> Object:
     return {key: value for key, value in fields.items() if value}
 
@@ -208,7 +214,7 @@ def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels
     """The spec of a set that boots the image `name`. `settings` has further fields of its agent, and `ending` is from
     lifecycle(). The others are arguments of create()."""
     agent = without_empty({"mode": "run", "image": name, "lockRootPassword": True, "resources": resources(cpu, memory)})
-    own = without_empty({"agent": _merged(agent, settings), "snapshotPolicy": "never",
+    own = without_empty({"agent": _merged(agent, settings), "snapshotPolicy": UNTIL_DELETED,
                          "podMetadata": pod_labels and {"labels": pod_labels}, **(ending or {}), **egress(domains)})
     whole = with_credentials(with_fields(own, more), credentials(secrets))
     if domains is not None and "egress" in (more or {}):

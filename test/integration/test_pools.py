@@ -250,7 +250,7 @@ def schema(case):
     del pool["spec"]["template"]["spec"]["snapshotPolicy"]
     fill_pool(case, pool)
     status, path = claim(case, "one", "Blocked", env=[{"name": "A"}]), f"{claims_of(case)}/one"
-    expect("the default", case.cocoonset(status["setName"])["spec"]["snapshotPolicy"], "never")
+    expect("the default", case.cocoonset(status["setName"])["spec"]["snapshotPolicy"], "until-deleted")
     for spec in ({"poolRef": {"name": "b"}}, {"env": None}, {"env": [{"name": "B"}]}, {"envFrom": [{}]}, {"podLabels": {"a": "b"}}):
         refused("immutable", "PATCH", path, {"spec": spec})
     for change in (None, {"setName": "other"}, {"setUID": None}):

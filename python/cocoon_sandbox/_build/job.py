@@ -12,6 +12,7 @@ from .._api import Api, Object
 from .._deadline import Deadline
 from .._errors import Unsupported
 from .._objects import Objects, random_name
+from .._specs import UNTIL_DELETED, as_build_input
 from .._waiting import complete, offload
 from . import steps
 from .builder import BUILT, Builder, is_capture_of
@@ -53,10 +54,11 @@ class Job:
         with tempfile.TemporaryDirectory(prefix="cocoon-build-") as path:
             folder = pathlib.Path(path)
             contents, warnings = await offload(lambda: self._planner.pack(self._draft, folder), deadline, cleans_up=True)
-            digest = hashlib.sha224(json.dumps([self._inputs, spec_for(self.image), contents], sort_keys=True).encode()).hexdigest()
+            spec = spec_for(self.image)
+            digest = hashlib.sha224(json.dumps([self._inputs, as_build_input(spec), contents], sort_keys=True).encode()).hexdigest()
             for warning in self._draft.warnings + warnings:
                 await log(f"Warning: {warning}")
-            if not force and (found := await offload(lambda: _find(api, digest, deadline), deadline)):
+            if not force and (found := await offload(lambda: _find(api, digest, spec, deadline), deadline)):
                 await log(f"Reusing the snapshot {found}")
                 return found
             name = random_name("built")
@@ -87,11 +89,13 @@ async def _keep(builder: Builder, objects: Objects, name: str, digest: str, dead
         raise
 
 
-def _find(api: Api, digest: str, deadline: Deadline) -> str | None:
-    """The newest build with that digest. A copy of a build has its annotation, but not the name of its family."""
+def _find(api: Api, digest: str, wanted: Object, deadline: Deadline) -> str | None:
+    """The newest build with that digest. A copy of a build has its annotation, but not the name of its family. A build
+    that asks for the policy `never` gets no snapshot with the default policy, although their digests are equal."""
     def is_build(found: Object) -> bool:
         spec = found.get("status", {}).get("forkTemplate", {}).get("spec", {})
         return (spec.get("podMetadata", {}).get("annotations", {}).get(BUILT) == _proof(digest, found["metadata"]["name"])
+                and (spec.get("snapshotPolicy") != UNTIL_DELETED or wanted["snapshotPolicy"] == UNTIL_DELETED)
                 and is_capture_of(found, spec["fork"]["family"]) and "deletionTimestamp" not in found["metadata"])
     builds = filter(is_build, api.get(f"cocoonsnapshots?labelSelector={DIGEST}%3D{digest}", deadline)["items"])
     newest = max(builds, key=lambda found: found["metadata"]["creationTimestamp"], default=None)

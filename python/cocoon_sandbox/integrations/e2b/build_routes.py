@@ -136,7 +136,7 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     spec = {name: value for name, value in rules.spec(machine).items() if name not in ("idle", "checkpoints")}
     # The server does not unpack uploads, so it takes a key's word for their hashes, and only for that key's builds.
     inputs = plan.model_dump(exclude={"force": True, "steps": {"__all__": {"force", "force_upload"}}})
-    digest = hashlib.sha256(json.dumps([_FORMAT, inputs, spec, parent and parent.uid, call.grant.account],
+    digest = hashlib.sha256(json.dumps([_FORMAT, inputs, _specs.as_build_input(spec), parent and parent.uid, call.grant.account],
                                        sort_keys=True).encode()).hexdigest()
     fields: Object = {"machine": machine, "digest": digest, "parent": parent}
     equal = [each for each in store.all(Built, build.name)

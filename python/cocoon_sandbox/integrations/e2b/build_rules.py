@@ -5,7 +5,7 @@ import re
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from ... import _values
+from ... import _specs, _values
 from ..._api import Api, Object
 from ..._build.builder import BUILT, agent_settings
 from . import limits, records
@@ -93,7 +93,8 @@ class Rules:
             agent.update(image=image, mode="run", lockRootPassword=True)
         metadata = template.get("podMetadata", {})
         return {**{name: value for name, value in template.items() if name not in _NOT_INHERITED},
-                "agent": agent, "denyIngress": True, "snapshotPolicy": "never",
+                "agent": agent, "denyIngress": True,
+                "snapshotPolicy": "never" if template.get("snapshotPolicy") == "never" else _specs.UNTIL_DELETED,
                 "podMetadata": {**metadata, "annotations": {**metadata.get("annotations", {}), BUILT: "e2b"}}}
 
 

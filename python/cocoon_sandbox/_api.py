@@ -18,6 +18,7 @@ from ._notices import OBSTACLE, ORDINARY, Wait
 from ._values import object_name
 
 Object = dict[str, Any]
+UNTIL_DELETED = "until-deleted"  # the default spec.snapshotPolicy of the sets that the client creates
 GROUP = "cocoonset.cocoonstack.io"
 OTHER_GROUPS = {"pods": "api", "secrets": "api", "serviceaccounts": "api",
                 "roles": "apis/rbac.authorization.k8s.io", "rolebindings": "apis/rbac.authorization.k8s.io"}
@@ -71,12 +72,11 @@ def disturbance(error: Exception) -> Wait:
     return Wait(error.reason, str(error), ORDINARY if error.is_ordinary else OBSTACLE)
 
 
-def _lacks_policy(answer: Object) -> bool:
-    """Whether the CRD does not list the snapshotPolicy that was sent."""
+def _unsupported_fields(answer: Object) -> list[str]:
+    """Those whose value is not in the schema's enum."""
     with contextlib.suppress(KeyError, TypeError):
-        return any((cause["field"], cause["reason"]) == ("spec.snapshotPolicy", "FieldValueNotSupported")
-                   for cause in answer["details"]["causes"])
-    return False
+        return [cause["field"] for cause in answer["details"]["causes"] if cause["reason"] == "FieldValueNotSupported"]
+    return []
 
 
 def refusal(what: str, status: int, body: bytes) -> ApiError:
@@ -88,10 +88,9 @@ def refusal(what: str, status: int, body: bytes) -> ApiError:
         # An unknown resource type gets a 404 without a Status.
         message = excerpt(body) + ("; check that Cocoon is installed in this cluster" if status == 404 else "")
     remedy = f"; {REMEDIES[status]}" if status in REMEDIES else ""
-    if status == 422 and _lacks_policy(answer):
-        remedy = ("; until-deleted, the client's default, needs Cocoon 0.8.0 or later in the cluster. With an earlier "
-                  'one, pass spec={"snapshotPolicy": "never"}')
-    return ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
+    error = ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
+    error._unsupported_fields = _unsupported_fields(answer)
+    return error
 
 
 def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
@@ -166,6 +165,9 @@ class Api:
                 # The response to an earlier attempt may have been lost.
                 with contextlib.suppress(ApiError):
                     return self.call("GET", f"{plural}/{name}")
+            if "spec.snapshotPolicy" in error._unsupported_fields and spec.get("snapshotPolicy") == UNTIL_DELETED:
+                raise ApiError(f"{error}; this client's default policy needs Cocoon 0.8.0 or later. Upgrade the cluster, or "
+                               'pass spec={"snapshotPolicy": "never"}', error.status) from None
             raise
 
     def _events(self, plural: str, metadata: Object, seconds: float) -> Generator[Object, None, None]:

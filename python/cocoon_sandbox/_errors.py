@@ -2,7 +2,7 @@
 import contextlib
 import errno
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 QUOTE_MAX = 2048
 OUT_OF_MEMORY = "the sandbox ran out of memory, and its kernel killed a process of this command"
@@ -48,6 +48,7 @@ class CommandLost(Error):
 class ApiError(Error):
     """The API server refused a request with the HTTP status `status`, or the client refused the value of a field
     before sending it (422)."""
+    _unsupported_fields: Sequence[str] = ()
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)

@@ -7,14 +7,13 @@ import socket
 from collections.abc import Mapping, Sequence, Set
 
 from . import _limits, _values
-from ._api import Object
+from ._api import UNTIL_DELETED, Object
 from ._errors import validating_fields
 from ._values import Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
 RESTRICTED_CLAIM = "cocoon-restricted-claim"  # CC_LABEL_RESTRICTED_CLAIM
-UNTIL_DELETED = "until-deleted"
 Names = str | Sequence[str] | None
 _DOMAIN = re.compile(r"(?P<name>(\*\.)?([-a-z0-9]{1,63}\.){0,126}[a-z][-a-z0-9]{0,62})\.?(:(?P<port>[0-9]{1,5}))?")
 

@@ -378,8 +378,19 @@ USER nobody
     raised(BuildError, "The image has no systemd", build)
 
 
+def the_default_policy_misses_no_build(case):
+    """The client of 0.7.0 built with `never`."""
+    builds, never = Builds(case), {"spec": {"nodePool": case.pool, "snapshotPolicy": "never"}}
+    text = f"FROM {IMAGE}\n"
+    with builds.sandbox(text) as box:
+        expect("the policy of a new build's sandbox", case.cocoonset(box.name)["spec"]["snapshotPolicy"], "until-deleted")
+    expect("`never` reuses the default's build", builds.build(text) == builds.build(text, **never), False)
+    earlier = builds.build(text + "ENV A=1\n", **never)
+    expect("the build that is reused", builds.build(text + "ENV A=1\n"), earlier)
+
+
 QUICK = [stages_are_planned]
 CASES = [*QUICK, instructions_mean_the_same, stages_pass_their_files, processes_end_with_their_step, the_log_is_bounded,
-         one_match_is_a_file, processes_of_a_template_end_with_their_step]
+         one_match_is_a_file, processes_of_a_template_end_with_their_step, the_default_policy_misses_no_build]
 REAL = [images_and_mounts_take_effect, processes_end_in_real_guests, steps_stay_off_the_disk, builds_end_with_systemd,
         losses_fail_the_build]

@@ -8,11 +8,11 @@ import sys
 import tempfile
 from collections.abc import Callable, Mapping
 
-from .._api import Api, Object
+from .._api import UNTIL_DELETED, Api, Object
 from .._deadline import Deadline
 from .._errors import Unsupported
 from .._objects import Objects, random_name
-from .._specs import UNTIL_DELETED, as_build_input
+from .._specs import as_build_input
 from .._waiting import complete, offload
 from . import steps
 from .builder import BUILT, Builder, is_capture_of

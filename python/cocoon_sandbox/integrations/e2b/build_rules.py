@@ -5,8 +5,8 @@ import re
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from ... import _specs, _values
-from ..._api import Api, Object
+from ... import _values
+from ..._api import UNTIL_DELETED, Api, Object
 from ..._build.builder import BUILT, agent_settings
 from . import limits, records
 from .errors import Refusal
@@ -94,7 +94,7 @@ class Rules:
         metadata = template.get("podMetadata", {})
         return {**{name: value for name, value in template.items() if name not in _NOT_INHERITED},
                 "agent": agent, "denyIngress": True,
-                "snapshotPolicy": "never" if template.get("snapshotPolicy") == "never" else _specs.UNTIL_DELETED,
+                "snapshotPolicy": "never" if template.get("snapshotPolicy") == "never" else UNTIL_DELETED,
                 "podMetadata": {**metadata, "annotations": {**metadata.get("annotations", {}), BUILT: "e2b"}}}
 
 

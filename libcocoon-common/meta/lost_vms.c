@@ -43,6 +43,8 @@ json_t *cc_lost_vm_encode(const struct cc_lost_vm *vm) {
         cc_json_set_bool(json, "counted", true);
     if (vm->needs_encryption)
         cc_json_set_bool(json, "encrypted", true);
+    if (vm->is_disposable)
+        cc_json_set_bool(json, "disposable", true);
     if (vm->has_set)
         cc_json_set_bool(json, "setExists", true);
     return json;
@@ -51,6 +53,7 @@ json_t *cc_lost_vm_encode(const struct cc_lost_vm *vm) {
 struct cc_lost_vm cc_lost_vm_decode(const json_t *json) {
     struct cc_lost_vm vm = {.is_counted = cc_json_bool(json, "counted"),
                             .needs_encryption = cc_json_bool(json, "encrypted"),
+                            .is_disposable = cc_json_bool(json, "disposable"),
                             .has_set = cc_json_bool(json, "setExists")};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(states); i++)

@@ -31,7 +31,8 @@ struct cc_lost_vm {
     const char *role, *image, *os, *backend, *snapshot_class, *network; /* as that pod had them */
     bool is_counted;                                                    /* meta/guest_size.h */
     bool needs_encryption;
-    bool has_set; /* of an orphan: its set still exists */
+    bool is_disposable; /* its snapshot policy keeps nothing of a deleted set; false if that is unknown */
+    bool has_set;       /* of an orphan: its set still exists */
     const char *namespace_uid;
     /* The set's owner token (meta/snapshot_owner.h). It is stored in the journal, and never published on the Node. */
     const char *token;

@@ -1,5 +1,6 @@
 #include "provider/host/tenants.h"
 
+#include "api/cocoonset.h"
 #include "api/namespace.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -179,6 +180,27 @@ int vk_tenant_accept(struct vk_provider *provider, const struct cc_pod *pod, con
     if (rc != 0)
         cc_pod_unref(cc_take(*ret));
     return rc;
+}
+
+/* A cluster that was rebuilt may still get the set back from a backup. */
+bool vk_tenant_has_disposed_of(const struct vk_provider *provider, const char *vm_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *record cc_cleanup(cc_json_decref_p) = json_incref(record_of(provider, vm_name));
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_lost_vm vm = cc_lost_vm_decode(record);
+    struct cc_kube_ref ref = {&cc_cocoonset_resource, vm.namespace, vm.set, NULL};
+    struct cc_err err = {0};
+    const char *cluster;
+
+    if (!vm.is_disposable || !*vm.set_uid)
+        return false;
+    int rc = cc_kube_get(provider->options.kube, &ref, &set, &err);
+
+    if (rc != CC_NOT_FOUND &&
+        (rc != 0 || cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), vm.set_uid)))
+        return false;
+    return read_uids(provider, "kube-system", &arena, &cluster, &err) == 0 && *cluster &&
+           cc_text_equal(cluster, vm.cluster) && record == record_of(provider, vm_name);
 }
 
 CC_YIELDS static int collect_one(struct vk_provider *provider, const json_t *record, struct cc_err *err) {

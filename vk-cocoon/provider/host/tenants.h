@@ -19,6 +19,9 @@ CC_YIELDS CC_MUST_USE int vk_tenant_has_source(struct vk_provider *provider, con
  * and the remedy if that may be the only copy of a guest. */
 CC_YIELDS CC_MUST_USE int vk_tenant_accept(struct vk_provider *provider, const struct cc_pod *pod,
                                            const struct cc_pod **ret, struct cc_err *err);
+/* Whether the host's snapshots of that name belong to a set of this cluster that was deleted, and whose policy keeps
+ * nothing. False if any of that is unknown. */
+CC_YIELDS bool vk_tenant_has_disposed_of(const struct vk_provider *provider, const char *vm_name);
 /* Removes the local copies of deleted namespaces, and forgets the owners of names that have nothing left on the host.
  * Failures are logged. */
 CC_YIELDS void vk_tenants_collect(struct vk_provider *provider);

@@ -7,6 +7,7 @@
 #include "meta/guest_size.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
+#include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "provider/host/name_owner.h"
 #include "provider/state/names.h"
@@ -117,6 +118,7 @@ void vk_owners_note(const struct vk_entry *entry) {
                                   .snapshot_class = cc_strmap_text(&pod->node_selector, CC_KEY_SNAPSHOT_CPU_CLASS),
                                   .network = bounded(pod, CC_KEY_NETWORK),
                                   .is_counted = cc_guest_size_of_pod(pod).is_counted,
+                                  .is_disposable = cc_text_equal(bounded(pod, CC_KEY_SNAPSHOT_POLICY), CC_SAVE_NEVER),
                                   .needs_encryption = cc_strmap_has(&pod->node_selector, CC_KEY_SNAPSHOT_ENCRYPTION)};
 
     put(provider->owners, provider->owners->by_name, vm.vm_name, &vm);

@@ -165,8 +165,9 @@ static bool has_pod_here(struct vk_provider *provider, const char *vm_name) {
            search.is_found;
 }
 
-/* Only what the registry positively says makes a copy superfluous. */
-static bool is_superfluous(struct vk_provider *provider, const char *base, const char *id, int64_t created_unix_s) {
+/* Only what the registry positively says makes a copy superfluous. *ret_is_disposed_of: its sandbox was deleted. */
+static bool is_superfluous(struct vk_provider *provider, const char *base, const char *id, int64_t created_unix_s,
+                           bool *ret_is_disposed_of) {
     const struct cc_registry *registry = vk_registry(provider);
     struct cc_snapshot_identity identity = {0};
     struct cc_arena arena = {0};
@@ -177,11 +178,12 @@ static bool is_superfluous(struct vk_provider *provider, const char *base, const
     if (!registry)
         return false;
     rc = cc_snapshot_identify(registry, base, CC_TAG_HIBERNATE, &arena, &identity, &err);
+    *ret_is_disposed_of = rc == CC_NOT_FOUND && vk_tenant_has_disposed_of(provider, base);
     if (rc == 0)
         result = !cc_text_is_empty(identity.snapshot_id) && !cc_text_equal(identity.snapshot_id, id) &&
                  !vk_tag_is_behind(provider, &identity, created_unix_s);
     else if (rc == CC_NOT_FOUND)
-        result = is_untagged_for_long(provider, id); /* it may be a push that is still owed */
+        result = *ret_is_disposed_of || is_untagged_for_long(provider, id); /* it may be a push that is still owed */
     else
         cc_log_debug("local snapshot kept, its tag is unknown", CC_KV("snapshot", base), CC_KV("error", err.msg));
     cc_arena_done(&arena);
@@ -200,7 +202,7 @@ static void remove_stale(struct vk_provider *provider, const char *base) {
 
 void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char *name, int64_t created_unix_s) {
     char *base cc_cleanup(cc_free_p) = cc_xstrdup(name);
-    bool is_import = cc_text_ends_with(name, CC_IMPORT_SUFFIX);
+    bool is_import = cc_text_ends_with(name, CC_IMPORT_SUFFIX), is_disposed_of = false;
 
     if (cc_text_starts_with(name, OWN_PREFIX) && cc_text_ends_with(name, CC_CAPTURE_SUFFIX) &&
         !vk_snapshot_is_used(provider, name)) {
@@ -220,8 +222,11 @@ void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char
         return;
     }
     /* The look-up took time: a pod may have come meanwhile. */
-    if (is_superfluous(provider, base, id, created_unix_s) && !vk_snapshot_is_used(provider, base))
-        remove_stale(provider, base);
+    if (!is_superfluous(provider, base, id, created_unix_s, &is_disposed_of) || vk_snapshot_is_used(provider, base))
+        return;
+    if (is_disposed_of)
+        vk_snapshots_forget_packs(provider->options.snapshots, base);
+    remove_stale(provider, base);
 }
 
 void vk_snapshot_gc_once(struct vk_provider *provider) {

@@ -13,6 +13,7 @@
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "pods/live.h"
+#include "snapshot/latest.h"
 #include "store/copies.h"
 
 #define REASON_UNSUPPORTED "Unsupported"
@@ -212,6 +213,32 @@ CC_YIELDS static int resolve_lost(struct op_snapshot_reconcile *reconcile, struc
     return rc;
 }
 
+/* The set waits for this. The spec is recorded only if it is that of the set whose guests the snapshot has. */
+CC_YIELDS static int resolve_deleted(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const char *uid = cc_strmap_text(&reconcile->first->base.meta.annotations, CC_KEY_SET_UID);
+    struct cc_object *set = NULL;
+    resolve_planned(reconcile);
+    int rc = *uid ? read_set(reconcile, reconcile->first->source_name, &set, err) : 0;
+    if (set && !cc_text_equal(set->meta.uid, uid))
+        cc_json_decref_p(&reconcile->set_spec);
+    if (rc == 0)
+        rc = derive_fork(reconcile, set, err);
+    cc_object_unref(set);
+    return rc;
+}
+
+CC_YIELDS static int resolve_latest(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_snapshot_member *found =
+        CC_ARENA_ARRAY(&reconcile->arena, struct cc_snapshot_member, CC_SNAPSHOT_MEMBERS_MAX);
+    size_t count = 0;
+    int rc = op_latest_find(reconcile, found, &count, err);
+    reserve(reconcile, count);
+    for (size_t i = 0; i < count; i++)
+        add(reconcile, found[i], NULL);
+    reconcile->status.set_name = reconcile->first->source_name;
+    return rc;
+}
+
 static bool is_own_manifest(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member) {
     const char *namespace = op_snapshot_namespace(reconcile);
     return cc_name_is_dns1123_subdomain(member->pod_name) && cc_digest_is_valid(member->digest) &&
@@ -266,6 +293,8 @@ int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     int rc = 0;
     if (op_snapshot_is_kind(snapshot, CC_KIND_LOST))
         rc = resolve_lost(reconcile, err);
+    else if (op_snapshot_is_kind(snapshot, CC_KIND_DELETED))
+        rc = resolve_deleted(reconcile, err);
     else if (snapshot->planned_count > 0)
         resolve_planned(reconcile);
     else if (snapshot->captured.is_present)
@@ -274,6 +303,8 @@ int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *e
         report_missing(reconcile);
     else if (cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind))
         rc = resolve_set(reconcile, err);
+    else if (cc_text_equal(snapshot->source_kind, CC_SOURCE_LATEST))
+        rc = resolve_latest(reconcile, err);
     else
         rc = resolve_pod(reconcile, err);
     if (rc != 0 || cc_text_equal(status->phase, CC_SNAPSHOT_FAILED))

@@ -4,9 +4,6 @@
 
 #include "snapshot/reconcile.h"
 
-#define OP_REASON_SOURCE_NOT_FOUND "SourceNotFound"
-#define OP_REASON_SOURCE_NOT_READY "SourceNotReady"
-
 /* Fills the members, tag and set name of the status, in memory. Otherwise there are no members, and the phase and the
  * condition say why. */
 CC_YIELDS CC_MUST_USE int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *err);

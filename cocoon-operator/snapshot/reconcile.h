@@ -7,6 +7,9 @@
 #include "api/pod.h"
 #include "oci/late_write.h"
 
+#define OP_REASON_SOURCE_NOT_FOUND "SourceNotFound"
+#define OP_REASON_SOURCE_NOT_READY "SourceNotReady"
+
 /* A pod that changes causes a reconcile sooner. */
 #define OP_SNAPSHOT_POLL_MS 10000
 

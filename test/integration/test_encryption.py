@@ -16,7 +16,7 @@ from tenants import User
 from test_incremental import (DATA, DELTA, expect_data, forks_share_their_baseline, listed, moved, peer_sends_its_copy, resume,
                               start_with_data, write_data)
 from test_manual import bash, block
-from test_named_snapshots import snapshots, take
+from test_named_snapshots import end_undo, snapshots, take
 
 
 def blob(case, digest):
@@ -105,8 +105,9 @@ def every_tag_is_encrypted(case):
         case.suspend(name)
     assert moved(case, away, "uploaded") < 2 * DELTA
     case.delete(name="fork")
-    expect("tags", case.cluster.tags()[case.vm_name("fork-0")], ["latest"])
     expect_hidden(case, data)
+    end_undo(case)
+    expect("tags", case.cluster.tags()[case.vm_name("fork-0")], ["latest"])
 
 
 def other_image_can_be_undone(case):

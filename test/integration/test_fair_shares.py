@@ -11,7 +11,7 @@ from cases import PATIENCE, SET, VM, Case, cocoonset, cocoonsnapshot, expect, ex
 from cluster import enter_namespace, pin_of, wait  # noqa: E402
 from imitated_registries import MANIFEST, Front  # noqa: E402
 from tenants import SYSTEM, TenantCluster, User, render  # noqa: E402
-from test_named_snapshots import await_snapshot  # noqa: E402
+from test_named_snapshots import await_snapshot, end_undo  # noqa: E402
 
 
 class SlowRegistry:
@@ -116,6 +116,7 @@ def latest_expires(case):
     def delete(name):
         user.api.must("DELETE", f"{case.sets}/{name}")
         case.await_deleted(name)
+        end_undo(case)
 
     def recorded():
         return {found["data"]["vmName"] for found in case.api.must(

@@ -15,6 +15,7 @@ from cases import PATIENCE, SET, VM, Suite, cocoonset, expect_in, run_suites  # 
 from cluster import enter_namespace, free_ports, http_get, wait  # noqa: E402
 from real_guests import allow_kubelet_access  # noqa: E402
 from scenario import expect  # noqa: E402
+from test_named_snapshots import end_undo
 
 IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}  # without one, every reading of a guest would be use
 BEYOND_IDLE_S = 17  # suspendAfter, two samples, and time for the operator
@@ -232,6 +233,7 @@ def expiry_deletes(case):
     expect("not before its time", case.set_history.versions("demo")[-1]["metadata"]["deletionTimestamp"] >= shutdown, True)
     await_event(case, "Expired", "the set is deleted")
     expect("pods and VMs", (case.pods(), case.nodes[0].vms()), ({}, {}))
+    end_undo(case)
     expect("tags that snapshotPolicy keeps", case.cluster.tags().get(case.vm_name()), ["latest"])
 
 

@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites  # noqa: E402
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
+from test_named_snapshots import end_undo
 
 PENDING = "cocoonstack.io/pending-checks"
 DATA = 2 << 20
@@ -288,6 +289,7 @@ def latest_is_a_template(case):
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", snapshotPolicy="always", nodeName=home.name))
     case.suspend()
     case.delete()
+    end_undo(case)
     template = case.vm_name()
     expect("tags", case.cluster.tags()[template], ["latest"])
     expect_in("artifactType", "snapshot.v3+json", case.cluster.manifest(template, "latest")[0]["artifactType"])

@@ -69,6 +69,14 @@ def delete_snapshots(case):
     await_gone(case, *names)
 
 
+def end_undo(case):
+    """Deletes the CocoonSnapshots that deleted sets have left, as their expiry does."""
+    names = list(snapshots(case, "deleted"))
+    for name in names:
+        case.api.must("DELETE", f"{case.snapshots}/{name}")
+    await_gone(case, *names)
+
+
 def tags(case):
     """{VM name: tags} of the case's namespace."""
     return {vm: found for vm, found in case.cluster.tags().items() if vm.startswith(case.watch.prefix)}
@@ -545,6 +553,7 @@ def deleted_on_a_dead_host(case):
            {"copy-0": guests["demo-0"]})
     await_checkpoint(case, 1)
     case.delete(name="copy")
+    end_undo(case)
     wait("only the kept one is left", PATIENCE, lambda: list(snapshots(case)) == ["demo-0-checkpoint-1"], 0.3)
 
 

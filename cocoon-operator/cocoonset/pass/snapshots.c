@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/cached_patch.h"
 #include "kube/work_queue.h"
 #include "meta/keys.h"
 #include "pods/live.h"
@@ -99,7 +100,7 @@ int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *pla
     const struct cc_kube_resource *resource = &cc_cocoonsnapshot_resource;
     json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(plan->members, plan->count);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(members);
-    bool is_of_set = cc_text_equal(plan->kind, CC_KIND_REPLACED);
+    bool is_of_set = cc_text_equal(plan->kind, CC_KIND_REPLACED) || cc_text_equal(plan->kind, CC_KIND_DELETED);
     json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
         "{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s, s:s*, s:s*, s:s*}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
         resource->api_version, "kind", resource->kind, "metadata", "name", plan->name, "labels", CC_KEY_SET_NAME,
@@ -108,11 +109,28 @@ int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *pla
         "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind", is_of_set ? "CocoonSet" : "Pod", "name",
         is_of_set ? op_pass_set_name(pass) : plan->members[0].pod_name);
     struct cc_kube_ref ref = {resource, op_pass_namespace(pass), plan->name, NULL};
+    if (!plan->is_of_earlier_set)
+        cc_json_set_text(cc_json_path(object, "metadata", "annotations", NULL), CC_KEY_SET_UID,
+                         pass->set->base.meta.uid);
     if (plan->ttl_s > 0)
         cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);
     int rc = plan->is_dry_run ? cc_kube_create_dry_run(pass->controller->options.kube, &ref, object, err)
                               : cc_kube_create(pass->controller->options.kube, &ref, object, NULL, err);
     return rc == CC_EXISTS ? 0 : rc;
+}
+
+int op_snapshots_keep_until(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_wall until,
+                            struct cc_err *err) {
+    const struct cc_object_meta *meta = &snapshot->base.meta;
+    int64_t ttl_s = until.ns / CC_NS_PER_S - snapshot->status.finished.ns / CC_NS_PER_S;
+    if (snapshot->ttl_seconds < 0 || snapshot->ttl_seconds >= ttl_s || snapshot->ttl_seconds == INT32_MAX)
+        return 0;
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s}, s:{s:i}}", "metadata", "resourceVersion", meta->resource_version, "spec",
+                  "ttlSecondsAfterFinished", ttl_s < INT32_MAX ? (int)ttl_s : INT32_MAX);
+    return cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.snapshots, &ref, patch, NULL,
+                                err);
 }
 
 int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {

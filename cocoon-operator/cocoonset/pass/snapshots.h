@@ -30,10 +30,15 @@ struct op_snapshot_plan {
     /* Of a checkpoint: CC_KEY_SUPERSEDES, CC_KEY_CHECKPOINT_GUEST and CC_KEY_NODE_EPOCH. NULL = none. */
     const char *supersedes, *guest, *node_epoch;
     bool is_dry_run;
+    bool is_of_earlier_set; /* so it does not get this set's CC_KEY_SET_UID */
 };
 /* One of that name that exists already is no error. */
 CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan,
                                               struct cc_err *err);
+/* Raises the time to live of a finished snapshot that would expire before `until`. NOT_FOUND and CONFLICT if it has
+ * gone or changed. */
+CC_YIELDS CC_MUST_USE int op_snapshots_keep_until(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                                  struct cc_wall until, struct cc_err *err);
 /* Only the version that was read. One that has changed or gone is no error. */
 CC_YIELDS CC_MUST_USE int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                               struct cc_err *err);

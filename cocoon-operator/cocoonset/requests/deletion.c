@@ -4,6 +4,9 @@
 #include "base/text.h"
 #include "cocoonset/act/pod_sync.h"
 #include "cocoonset/memory/checkpoints.h"
+#include "cocoonset/memory/deleted_set.h"
+#include "cocoonset/memory/discards.h"
+#include "cocoonset/memory/early_expiry.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep_latest.h"
 #include "cocoonset/memory/late_writes.h"
@@ -85,8 +88,20 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
     return rc;
 }
 
+static bool has_pod_to_delete(const struct op_pass *pass) {
+    for (size_t i = 0; i < pass->pods.count; i++)
+        if (!cc_object_is_deleting(&pass->pods.items[i].pod->base.meta))
+            return true;
+    return false;
+}
+
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
+    bool may_overwrite = true;
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
+    if (has_pod_to_delete(pass) && op_keep_earlier_latest(pass, &may_overwrite, err) != 0)
+        return err->code;
+    if (!may_overwrite)
+        return 0;
     for (size_t i = 0; i < pass->pods.count; i++) {
         if (op_late_create_keeps_pod(pass, pass->pods.items[i].pod))
             continue;
@@ -178,6 +193,16 @@ CC_YIELDS static int start_retention(struct op_pass *pass, const char *vm_name, 
     return rc != 0 ? rc : op_retention_record_kept(policy, kube, op_pass_registry(pass), set, vm_name, err);
 }
 
+/* A failure is only logged. */
+CC_YIELDS static int drop_latest(struct op_pass *pass, struct op_collection *of, struct cc_err *err) {
+    bool may_drop = false;
+    if (op_may_drop_latest(pass, of->vm_name, &may_drop, err) == 0 &&
+        (!may_drop || op_collect_own_tag(of, CC_TAG_LATEST, err) == 0))
+        return 0;
+    cc_log_warn("latest tag not dropped", CC_KV("vm", of->vm_name), CC_KV("error", err->msg));
+    return err->code == CC_CANCELED ? CC_CANCELED : 0;
+}
+
 /* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
 CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
@@ -198,11 +223,11 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         struct op_collection of = op_garbage_of(pass, vm_name);
         int rc = drop_snapshot(pass, &of, keeps_latest, err);
         if (rc == 0)
+            rc = op_discards_end(pass, vm_name, err);
+        if (rc == 0)
             rc = start_retention(pass, vm_name, keeps_latest, err);
-        if (rc == 0 && !keeps_latest && op_collect_own_tag(&of, CC_TAG_LATEST, err) != 0) {
-            cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
-            rc = err->code == CC_CANCELED ? CC_CANCELED : 0;
-        }
+        if (rc == 0 && !keeps_latest)
+            rc = drop_latest(pass, &of, err);
         /* After their template, as in op_collect_template. */
         if (rc == 0)
             rc = drop_bases(pass, vm_name, keeps_latest, err);
@@ -273,6 +298,22 @@ CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) 
     return 0;
 }
 
+/* When every pod has gone. *ret_is_done is false while a CocoonSnapshot is waited for. */
+CC_YIELDS static int settle_snapshots(struct op_pass *pass, const struct cc_strlist *names,
+                                      const struct cc_strlist *ownerless_vms, bool *ret_is_done, struct cc_err *err) {
+    int rc = op_keep_earlier_latest(pass, ret_is_done, err);
+    if (rc != 0 || !*ret_is_done)
+        return rc;
+    rc = drop_tags(pass, names, err);
+    if (rc == 0)
+        rc = drop_tags_of_empty_slots(pass, names, ownerless_vms, err);
+    if (rc == 0)
+        rc = op_delete_checkpoints(pass, err);
+    if (rc == 0)
+        rc = op_expire_with_set(pass, err);
+    return rc != 0 ? rc : op_keep_own_latest(pass, ret_is_done, err);
+}
+
 int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     if (!cc_strlist_has(&pass->set->base.meta.finalizers, CC_FINALIZER_SET))
         return 0; /* our part is done; others may still hold the object */
@@ -282,7 +323,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     struct cc_strlist names, slots = {0}, ownerless_vms = {0};
     struct op_pods pods cc_cleanup(op_pods_done) = {0};
     const struct cc_cocoonset *live;
-    bool is_marker_orphaned = false, is_copying = false;
+    bool is_marker_orphaned = false, is_copying = false, is_settled = false;
     bool may_get_pod = op_late_create_is_on_its_way(pass);
 
     op_pass_list_pods(pass, true);
@@ -334,10 +375,6 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
         return rc;
     }
     if (rc == 0)
-        rc = drop_tags(pass, &names, err);
-    if (rc == 0)
-        rc = drop_tags_of_empty_slots(pass, &names, &ownerless_vms, err);
-    if (rc == 0)
-        rc = op_delete_checkpoints(pass, err);
-    return rc != 0 || !is_final || op_late_writes_are_pending(pass) ? rc : remove_finalizer(pass, err);
+        rc = settle_snapshots(pass, &names, &ownerless_vms, &is_settled, err);
+    return rc != 0 || !is_settled || !is_final || op_late_writes_are_pending(pass) ? rc : remove_finalizer(pass, err);
 }

@@ -24,6 +24,8 @@
 #define MESSAGE_BYTES_MAX 1024
 #define DAMAGE_RECHECK_MS 30000 /* the bytes may have been damaged on their way */
 #define REASON_CANCELLED "Cancelled"
+#define REPLACED_TTL_MIN_S 86400 /* also where the undo for discards is shorter or off */
+#define REPLACED_TTL_SLACK_S 60  /* so that a new snapshot needs no renewal */
 
 /* --- the status --------------------------------------------------------------------------------------------------- */
 
@@ -342,13 +344,19 @@ CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *prog
     return rc != 0 || exists ? rc : advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
 }
 
+static int32_t replaced_ttl_s(const struct op_pass *pass) {
+    int32_t retention_s = pass->controller->options.discard_retention_s;
+    return retention_s > REPLACED_TTL_MIN_S ? retention_s : REPLACED_TTL_MIN_S;
+}
+
 /* *ret_is_kept: status->replaced names a snapshot that has every tag which is still to be overwritten. */
 CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, const struct work *work,
                               bool *ret_is_kept, struct cc_err *err) {
     *ret_is_kept = has_copies(pass, progress->status.replaced, work);
     if (*ret_is_kept)
         return 0;
-    struct op_snapshot_plan plan = {.kind = CC_KIND_REPLACED, .members = work->old, .count = work->old_count};
+    struct op_snapshot_plan plan = {
+        .kind = CC_KIND_REPLACED, .members = work->old, .count = work->old_count, .ttl_s = replaced_ttl_s(pass)};
     plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
     /* The source cannot also be the copy: if a user deleted it, deletion and rollback would wait for each other. */
     if (cc_text_equal(plan.name, progress->status.request.snapshot_name))
@@ -365,7 +373,9 @@ CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, c
                                        plan.name, cc_cocoonsnapshot_message(kept)),
                        err);
     progress->status.replaced = plan.name;
-    return 0;
+    /* A rollback that was cancelled may have made this snapshot long ago. */
+    int64_t left_s = plan.ttl_s - REPLACED_TTL_SLACK_S;
+    return op_snapshots_keep_until(pass, kept, (struct cc_wall){cc_now_wall().ns + left_s * CC_NS_PER_S}, err);
 }
 
 static const char *describe_kept(struct op_pass *pass, const struct progress *progress, const char *message) {

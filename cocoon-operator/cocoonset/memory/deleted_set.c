@@ -1,0 +1,190 @@
+#include "cocoonset/memory/deleted_set.h"
+
+#include "base/text.h"
+#include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/snapshots.h"
+#include "meta/keys.h"
+#include "meta/vm_spec.h"
+#include "oci/kept_tags.h"
+#include "oci/reference.h"
+#include "store/copies.h"
+
+/* The set that saved a `:latest`. UNKNOWN is also for a tag that is absent, malformed or without an owner. */
+enum saver { SAVER_UNKNOWN, SAVER_THIS_SET, SAVER_EARLIER_SET, SAVER_STRANGER };
+
+struct latest {
+    enum saver saver;
+    const char *digest; /* in the pass's arena */
+};
+
+/* A set's token is random, and comes back only with a backup of that set. */
+CC_YIELDS static int read_latest(struct op_pass *pass, const char *vm_name, struct latest *ret, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    int rc = op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &stored, err);
+
+    *ret = (struct latest){SAVER_UNKNOWN, cc_arena_strdup(&pass->arena, stored.digest)};
+    if (rc != 0 || !stored.manifest)
+        return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    const char *token = op_stored_annotation(&stored, CC_ANNOTATION_OWNER_TOKEN);
+
+    if (op_stored_refusal(&stored, &user, &pass->arena))
+        ret->saver = SAVER_STRANGER;
+    else if (*op_stored_annotation(&stored, CC_ANNOTATION_OWNER_CLUSTER) && !cc_text_is_empty(user.tokens))
+        ret->saver = *token && cc_has_item(user.tokens, token) ? SAVER_THIS_SET : SAVER_EARLIER_SET;
+    return 0;
+}
+
+int op_may_drop_latest(struct op_pass *pass, const char *vm_name, bool *ret, struct cc_err *err) {
+    struct latest latest = {0};
+    int rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, ret, err);
+
+    if (rc == 0 && *ret)
+        rc = read_latest(pass, vm_name, &latest, err);
+    *ret = *ret && rc == 0 && latest.saver != SAVER_EARLIER_SET;
+    return rc;
+}
+
+/* Borrowed from pass->snapshots; NULL if no snapshot was asked to copy that manifest. */
+static const struct cc_cocoonsnapshot *find_copy(const struct op_pass *pass, const char *digest) {
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
+
+        for (size_t k = 0; op_snapshot_is_kind(snapshot, CC_KIND_DELETED) && k < snapshot->planned_count; k++)
+            if (cc_text_equal(snapshot->planned[k].source_digest, digest))
+                return snapshot;
+    }
+    return NULL;
+}
+
+/* The `:latest` tags of one saver, among the VMs that the set's policy keeps. */
+struct tags {
+    struct cc_snapshot_member *members;
+    size_t count;
+};
+
+/* This set's spec says nothing about the guests of an earlier one. The snapshot reads their image from the manifest. */
+CC_YIELDS static int find_tags(struct op_pass *pass, enum saver saver, struct tags *ret, struct cc_err *err) {
+    struct cc_strlist slots = {0};
+    int rc = 0;
+
+    if (op_memory_is_on(pass) && pass->set->has_spec && pass->controller->options.discard_retention_s > 0)
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    *ret = (struct tags){CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, slots.count + 1), 0};
+    for (size_t i = 0; i < slots.count && ret->count < CC_SNAPSHOT_MEMBERS_MAX && rc == 0; i++) {
+        const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
+        struct latest latest = {0};
+
+        if (cc_should_keep_latest(pass->set, vm_name) && op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
+            rc = read_latest(pass, vm_name, &latest, err);
+        if (latest.saver != saver)
+            continue;
+        struct cc_snapshot_member *member = &ret->members[ret->count++];
+
+        *member = saver == SAVER_THIS_SET ? op_member_of_slot(pass->set, slots.items[i], vm_name)
+                                          : cc_snapshot_member_empty();
+        member->pod_name = slots.items[i];
+        member->vm_name = vm_name;
+        member->source_digest = latest.digest;
+    }
+    if (ret->count > 0)
+        op_snapshots_list(pass);
+    return rc;
+}
+
+/* Leaves the refusal in *err and returns 0 if a quota, a policy or the namespace's deletion refuses the snapshot. */
+CC_YIELDS static int create(struct op_pass *pass, struct tags tags, enum saver saver, bool *ret_is_refused,
+                            struct cc_err *err) {
+    struct op_snapshot_plan plan = {.kind = CC_KIND_DELETED,
+                                    .members = tags.members,
+                                    .count = tags.count,
+                                    .ttl_s = pass->controller->options.discard_retention_s,
+                                    .is_of_earlier_set = saver == SAVER_EARLIER_SET};
+    bool exists = false;
+
+    plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
+    /* A user's snapshot with that name would be waited for in vain. */
+    const struct cc_cocoonsnapshot *taken cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
+
+    *ret_is_refused = taken && !op_snapshot_is_kind(taken, CC_KIND_DELETED);
+    int rc = *ret_is_refused ? cc_err_set(err, CC_INVALID, "the name %s is taken", plan.name)
+                             : op_snapshots_create(pass, &plan, err);
+
+    if (*ret_is_refused || rc == 0 || (err->status != 403 && rc != CC_INVALID && rc != CC_NOT_FOUND))
+        return *ret_is_refused ? 0 : rc;
+    /* A full quota also refuses a second create of the snapshot that has filled it. */
+    rc = op_snapshots_exists(pass, plan.name, &exists, err);
+    *ret_is_refused = !exists;
+    return rc;
+}
+
+static void wait_for_copy(struct op_pass *pass, bool *ret_is_done) {
+    *ret_is_done = false;
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+}
+
+CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct cc_snapshot_member *member, struct cc_err *err) {
+    const char *tag = NULL;
+    int rc = cc_snapshot_keep(op_pass_registry(pass), member->vm_name, member->source_digest, &pass->arena, &tag, err);
+
+    if (rc == 0 && tag)
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
+                      "the :latest of an earlier set gets no CocoonSnapshot, and is kept as %s:%s; " CC_KEPT_TAG_ADVICE,
+                      member->vm_name, tag);
+    return rc;
+}
+
+int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
+    struct cc_wall until = pass->set->base.meta.deletion;
+    struct tags tags;
+    bool is_refused = false;
+    int rc = find_tags(pass, SAVER_EARLIER_SET, &tags, err);
+    struct tags uncopied = {tags.members, 0};
+
+    *ret_is_done = true;
+    until.ns += pass->controller->options.discard_retention_s * CC_NS_PER_S;
+    for (size_t i = 0; i < tags.count && rc == 0; i++) {
+        const struct cc_cocoonsnapshot *copy = find_copy(pass, tags.members[i].source_digest);
+
+        if (!copy)
+            uncopied.members[uncopied.count++] = tags.members[i];
+        else if (!cc_cocoonsnapshot_is_finished(copy) || cc_object_is_deleting(&copy->base.meta))
+            wait_for_copy(pass, ret_is_done);
+        else if (!cc_cocoonsnapshot_is_ready(copy))
+            rc = keep_under_tag(pass, &tags.members[i], err);
+        else if ((rc = op_snapshots_keep_until(pass, copy, until, err)) == 0)
+            op_snapshots_list(pass); /* the next member may be in the same snapshot */
+    }
+    if (rc == 0 && uncopied.count > 0)
+        rc = create(pass, uncopied, SAVER_EARLIER_SET, &is_refused, err);
+    if (uncopied.count > 0 && !is_refused)
+        wait_for_copy(pass, ret_is_done);
+    for (size_t i = 0; is_refused && i < uncopied.count && rc == 0; i++)
+        rc = keep_under_tag(pass, &uncopied.members[i], err);
+    return rc == 0 ? 0
+                   : cc_err_wrap(err, "keep the :latest of an earlier set (with spec.snapshotPolicy: never, this set "
+                                      "does not replace it)");
+}
+
+int op_keep_own_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
+    struct tags tags;
+    bool is_refused = false;
+    int rc = find_tags(pass, SAVER_THIS_SET, &tags, err);
+
+    *ret_is_done = true;
+    if (rc != 0 || tags.count == 0)
+        return rc;
+    const struct cc_cocoonsnapshot *copy = find_copy(pass, tags.members[0].source_digest);
+
+    if (copy && (!cc_text_is_empty(copy->status.phase) || cc_object_is_deleting(&copy->base.meta)))
+        return 0;
+    rc = copy ? 0 : create(pass, tags, SAVER_THIS_SET, &is_refused, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "create the CocoonSnapshot of :latest");
+    if (is_refused)
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
+                      "the guests are kept as :latest, without a CocoonSnapshot: %s", err->msg);
+    else
+        wait_for_copy(pass, ret_is_done);
+    return 0;
+}

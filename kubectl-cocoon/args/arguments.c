@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "args/sizes.h"
+#include "base/alloc.h"
 #include "base/quantity.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -530,6 +531,17 @@ static int read_set_name(const char **name, const struct type *type, enum kc_nam
     return read_name(name, *ret == KC_NAME_OF_SET ? &set_type : type, err);
 }
 
+static bool is_latest_of_set(const struct command *command, int index, const char *name) {
+    if (index != (command->command == KC_FORK      ? 0
+                  : command->command == KC_RESTORE ? 1
+                                                   : -1) ||
+        !cc_text_ends_with(name, KC_LATEST_SUFFIX))
+        return false;
+    char *set cc_cleanup(cc_free_p) = cc_xstrndup(name, strlen(name) - strlen(KC_LATEST_SUFFIX));
+
+    return cc_name_is_dns1123_subdomain(set);
+}
+
 static enum kc_name_type read_leading_type(const struct command *command, const struct type *type,
                                            struct kc_arguments *arguments) {
     if (drop_leading_type(command, type, arguments))
@@ -564,6 +576,8 @@ static int check_names(const struct command *command, struct kc_arguments *argum
         bool may_be_set = command->command == KC_FORK ? i == 0 : expected == &set_type;
 
         arguments->name_types[i] = KC_NAME_OF_OTHER;
+        if (is_latest_of_set(command, i, arguments->names[i]))
+            continue;
         rc = may_be_set ? read_set_name(&arguments->names[i], expected, leading, &arguments->name_types[i], err)
                         : read_name(&arguments->names[i], expected, err);
     }

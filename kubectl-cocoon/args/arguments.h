@@ -86,6 +86,9 @@ struct kc_size_arguments {
     const char *cpu, *memory, *storage;
 };
 
+/* `fork` and `restore` accept a set's name with this suffix in place of a snapshot's. It stays part of the name. */
+#define KC_LATEST_SUFFIX ":latest"
+
 /* The type with which a name was given, where a command takes several. */
 enum kc_name_type { KC_NAME_UNTYPED, KC_NAME_OF_SET, KC_NAME_OF_CLAIM, KC_NAME_OF_OTHER };
 

@@ -103,11 +103,12 @@ static const char *const details[KC_HELP + 1] = {
         "\n"
         "  SNAPSHOT                   KIND       SOURCE           STATE   AGE   STORED   UPLOADED   EXPIRES   MESSAGE\n"
         "  before                     named      cocoonset/demo   Ready   9s    1.0Mi    1.0Mi      in 23h    -\n"
-        "  demo-replaced-16d01d7841   replaced   cocoonset/demo   Ready   2s    1.0Mi    0.0Ki      -         -\n"
+        "  demo-replaced-16d01d7841   replaced   cocoonset/demo   Ready   2s    1.0Mi    0.0Ki      in 23h    -\n"
         "\n"
-        "KIND is `named`, `checkpoint`, `replaced` (by a rollback) or `discarded`. JSON and YAML have these\n"
-        "rows under cocoonSnapshots, each with its `tag` in the registry. They are also listed, with a\n"
-        "warning, when the set is deleted or no registry is given. Without the CRD, or the right to list it,\n"
+        "KIND is `named`, `checkpoint`, `replaced` (by a rollback), `discarded`, or `deleted` (the `latest`\n"
+        "of a deleted set). JSON and YAML have these rows under cocoonSnapshots, each with its `tag` in the\n"
+        "registry. They are also listed, with a warning, when no registry is given. Without the CRD, or the right to "
+        "list it,\n"
         "only the registry's tags are shown.\n",
     [KC_IMAGE_LOAD] =
         "These commands are for administrators. They use the same registry and login as `snapshots`, and no\n"

@@ -72,9 +72,12 @@ static const struct topic {
                      "Saves the guests as a CocoonSnapshot; they keep running. The default name is that of the source "
                      "with the time.\n",
                      "  kubectl cocoon snapshot demo before-upgrade --ttl 7d\n"},
-    [KC_RESTORE] = {"restore SET SNAPSHOT",
-                    "Rolls the set back to a CocoonSnapshot. Its present state is kept as another one.\n",
-                    "  kubectl cocoon restore demo before-upgrade\n"},
+    [KC_RESTORE] =
+        {"restore SET SNAPSHOT",
+         "Rolls the set back to a CocoonSnapshot. Its present state is kept as another one.\n"
+         "`latest` is what a deleted set of that name has left; if the set is still gone, it is created again.\n",
+         "  kubectl cocoon restore demo before-upgrade\n"
+         "  kubectl cocoon restore demo latest\n"},
     [KC_REBOOT] = {"reboot SET",
                    "Boots the main agent from its own disk, with any size that is given, and waits until it runs. Its "
                    "files stay, and its\n"
@@ -86,7 +89,8 @@ static const struct topic {
         {"fork SNAPSHOT|SET NEWSET... | SNAPSHOT|SET [PREFIX] --count N",
          "Creates sets that start with the memory and disk of a CocoonSnapshot. Given a set, it takes one snapshot for "
          "all forks,\n"
-         "waits until they run, and deletes it. If a snapshot and a set share a name, write cs/NAME for the set.\n",
+         "waits until they run, and deletes it. If a snapshot and a set share a name, write cs/NAME for the set.\n"
+         "SET:latest is what a deleted set has left.\n",
          "  kubectl cocoon fork before-upgrade trial\n"
          "  kubectl cocoon fork demo worker --count 8\n"},
     [KC_CLAIM] = {"claim POOL [-- COMMAND...]",

@@ -208,6 +208,6 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
     if (!may_have_forks && (rc == CC_CANCELED || rc == CC_TIMEOUT))
         fputs("No fork was created.\n", app->progress);
     print_warnings(app, origin.created);
-    kc_fork_source_close(app, &origin.source, rc != 0 && may_have_forks);
+    kc_fork_source_close(app, &origin.source, (rc != 0 || !app->arguments.wait) && may_have_forks);
     return rc;
 }

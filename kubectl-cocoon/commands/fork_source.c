@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "cluster/cluster.h"
 #include "cluster/set_names.h"
+#include "commands/latest.h"
 #include "commands/take_snapshot.h"
 #include "view/output.h"
 
@@ -29,9 +30,39 @@ CC_YIELDS static int capture(struct kc_app *app, struct kc_fork_source *source, 
     return rc != 0 ? rc : kc_named_snapshot_get(app, change.name, &source->snapshot, err);
 }
 
+int kc_fork_source_open_latest(struct kc_app *app, const char *set_name, struct kc_fork_source *ret,
+                               struct cc_err *err) {
+    const char *original = NULL;
+
+    if (app->arguments.dry_run)
+        return cc_err_set(
+            err, CC_INVALID,
+            "%s:latest is read through a new snapshot, which --dry-run cannot take; name a CocoonSnapshot", set_name);
+    app->arguments.ttl_s = app->arguments.timeout_ms / 1000 + KC_FORK_SNAPSHOT_TTL_S;
+    int rc = kc_latest_copy(app, set_name, &ret->temporary, err);
+
+    if (rc == 0)
+        rc = kc_named_snapshot_get(app, ret->temporary, &ret->snapshot, err);
+    if (rc == 0)
+        rc = kc_latest_find_original(app, ret->snapshot.object, &original, err);
+    if (rc != 0 || !original)
+        return rc;
+    kc_fork_source_close(app, ret, false);
+    ret->temporary = NULL;
+    return kc_named_snapshot_get(app, original, &ret->snapshot, err);
+}
+
 int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err) {
     const enum kc_name_type *type = &app->arguments.name_types[0];
+    const char *deleted = kc_latest_set_of(app->arguments.names[0], &app->arena);
 
+    if (deleted) {
+        int rc = kc_fork_source_open_latest(app, deleted, ret, err);
+
+        if (rc == 0)
+            app->arguments.names[0] = cc_arena_strdup(&app->arena, ret->snapshot.object->base.meta.name);
+        return rc;
+    }
     if (*type == KC_NAME_UNTYPED || *type == KC_NAME_OF_OTHER) {
         int rc = kc_named_snapshot_get(app, app->arguments.names[0], &ret->snapshot, err);
 
@@ -61,5 +92,6 @@ void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, boo
         fprintf(app->progress, "%s\n", kc_error_text(&why, &app->arena));
     }
     fprintf(app->progress, "CocoonSnapshot %s stays%s, and expires within %" PRId64 " minutes\n", source->temporary,
-            is_needed ? " for the forks that do not run yet" : "", app->arguments.ttl_s / 60);
+            is_needed && app->arguments.command == KC_FORK ? " for the forks that do not run yet" : "",
+            app->arguments.ttl_s / 60);
 }

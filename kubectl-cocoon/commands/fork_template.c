@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "commands/latest.h"
 #include "meta/fork.h"
 #include "meta/keys.h"
 #include "meta/lost_vms.h"
@@ -29,6 +30,7 @@ CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *
     struct cc_object_meta meta = {0};
     /* The set of a lost VM is in the status unless it was gone. One that has its name now may be another user's. */
     bool is_lost =
+        kc_snapshot_is_of_latest(snapshot->object) ||
         cc_text_equal(cc_strmap_text(&snapshot->object->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_LOST);
     int rc = get_if_present(app, &cc_cocoonset_resource, is_lost ? NULL : set_name, &set, err);
 
@@ -61,6 +63,21 @@ CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *
     return 0;
 }
 
+/* *ret stays NULL if no spec can be made. */
+static void derive_closed(struct kc_app *app, const struct cc_cocoonsnapshot *snapshot, json_t **ret) {
+    json_t *spec cc_cleanup(cc_json_decref_p) = kc_latest_closed_spec(snapshot);
+    struct cc_fork_source source = {
+        .snapshot = &snapshot->status, .snapshot_name = snapshot->base.meta.name, .spec = spec};
+
+    if (!spec)
+        return;
+    fprintf(app->progress,
+            "Warning: the spec of the deleted set %s is no longer known, so the new set has only its image, and allows "
+            "no network traffic; to change that, edit spec.egress and spec.denyIngress\n",
+            snapshot->status.set_name);
+    *ret = cc_fork_template(&source, cc_now_wall());
+}
+
 int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapshot, json_t **ret, struct cc_err *err) {
     const char *name = snapshot->object->base.meta.name;
     json_t *recorded = cc_json_path(snapshot->json, "status", "forkTemplate", NULL);
@@ -72,5 +89,8 @@ int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapsho
                           name, cc_text_or(cc_cocoonsnapshot_message(snapshot->object), "waiting for the operator"),
                           app->namespace, name);
     *ret = is_set_spec(cc_json_member(recorded, "spec")) ? json_incref(recorded) : NULL;
+    if (!*ret && kc_snapshot_is_of_latest(snapshot->object) &&
+        !is_set_spec(cc_json_path(snapshot->json, "status", "setSpec", NULL)))
+        derive_closed(app, snapshot->object, ret);
     return *ret ? 0 : derive(app, snapshot, ret, err);
 }

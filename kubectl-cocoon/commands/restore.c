@@ -7,7 +7,10 @@
 #include "cluster/cluster.h"
 #include "cluster/named_snapshot.h"
 #include "cluster/restore_progress.h"
+#include "commands/fork_source.h"
+#include "commands/latest.h"
 #include "kube/uuid.h"
+#include "oci/reference.h"
 
 static bool is_ours(const struct kc_change *change, struct cc_restore_request request) {
     return cc_text_equal(request.snapshot_name, change->app->arguments.names[1]) &&
@@ -62,7 +65,7 @@ CC_YIELDS static int write_request(struct kc_change *change, struct cc_err *err)
     return cc_kube_patch(&app->kube, &ref, CC_PATCH_MERGE, patch, &change->object, err);
 }
 
-int kc_restore(struct kc_app *app, struct cc_err *err) {
+CC_YIELDS static int roll_back(struct kc_app *app, struct cc_err *err) {
     char request_id[CC_UUID_BYTES];
     const struct kc_change_kind kind = {.resource = &cc_cocoonset_resource,
                                         .type = KC_SET_TYPE,
@@ -71,4 +74,37 @@ int kc_restore(struct kc_app *app, struct cc_err *err) {
                                         .ctx = cc_uuid_random(app->loop, request_id)};
 
     return kc_apply(app, &kind, app->arguments.names, 1, err);
+}
+
+CC_YIELDS static bool is_absent(struct kc_app *app, const struct cc_kube_resource *resource, const char *name) {
+    struct cc_kube_ref ref = kc_ref(app, resource, name);
+
+    return cc_kube_get(&app->kube, &ref, NULL, &(struct cc_err){0}) == CC_NOT_FOUND;
+}
+
+int kc_restore(struct kc_app *app, struct cc_err *err) {
+    const char **names = app->arguments.names;
+    struct kc_fork_source source = {0};
+
+    /* A user's snapshot may have that name. */
+    if (cc_text_equal(names[1], CC_TAG_LATEST) && is_absent(app, &cc_cocoonsnapshot_resource, names[1]))
+        names[1] = cc_arena_printf(&app->arena, "%s" KC_LATEST_SUFFIX, names[0]);
+    const char *deleted = kc_latest_set_of(names[1], &app->arena);
+
+    if (!deleted)
+        return roll_back(app, err);
+    if (cc_text_equal(deleted, names[0]) && is_absent(app, &cc_cocoonset_resource, deleted)) {
+        names[0] = names[1];
+        names[1] = deleted;
+        return kc_fork(app, err);
+    }
+    int rc = kc_fork_source_open_latest(app, deleted, &source, err);
+    bool is_requested = rc == 0;
+
+    if (is_requested) {
+        names[1] = cc_arena_strdup(&app->arena, source.snapshot.object->base.meta.name);
+        rc = roll_back(app, err);
+    }
+    kc_fork_source_close(app, &source, is_requested && (rc != 0 || !app->arguments.wait));
+    return rc;
 }

@@ -35,7 +35,7 @@ static bool belongs_to(const struct cc_cocoonsnapshot *snapshot, const char *set
 
     if (!cc_text_is_empty(known))
         return cc_text_equal(known, set_name);
-    if (cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind))
+    if (!cc_text_equal(snapshot->source_kind, cc_pod_resource.kind))
         return cc_text_equal(snapshot->source_name, set_name);
     return set && has_pod(set, snapshot->source_name);
 }

@@ -165,6 +165,22 @@ int kc_list_snapshots(struct kc_app *app, const struct cc_registry *registry, co
     return rc;
 }
 
+/* Its spec is gone, so only its agents are found, up to the first one that has no tag. */
+CC_YIELDS static int list_deleted_set(struct table *table, const struct cc_registry *registry, struct cc_err *err) {
+    struct kc_app *app = table->app;
+    int rc = 0;
+
+    for (int32_t slot = 0; rc == 0 && slot <= CC_REPLICAS_MAX; slot++) {
+        const char *pod = cc_agent_pod_name(app->arguments.names[0], slot, &app->arena);
+        size_t before = json_array_size(table->rows);
+
+        rc = look_at_vm(table, registry, pod, cc_vm_name(app->namespace, pod, &app->arena), err);
+        if (json_array_size(table->rows) == before)
+            break;
+    }
+    return rc;
+}
+
 static int wider(int width, const char *text) {
     int length = (int)strlen(text);
 
@@ -239,17 +255,28 @@ CC_YIELDS static int read_rows(struct table *table, json_t **ret_objects, struct
     if (rc != 0 && rc != CC_NOT_FOUND)
         return rc;
     *ret_objects = kc_snapshot_rows(&objects, app->arguments.names[0], set);
-    int registry_rc = open_registry(app, &registry, err);
-    rc = registry_rc != 0 ? registry_rc : rc;
+    struct cc_err absence = rc != 0 ? *err : (struct cc_err){0};
+
+    rc = open_registry(app, &registry, err);
     if (rc == 0) {
         struct cc_registry port = cc_http_registry_port(registry);
         struct kc_notice notice cc_cleanup(kc_notice_end);
 
         kc_notice_begin(&notice, app->progress, "registry %s", kc_registry_base(app));
-        rc = kc_list_snapshots(app, &port, set, table->rows, err);
-    } else if (json_array_size(*ret_objects) > 0) {
+        rc = set ? kc_list_snapshots(app, &port, set, table->rows, err) : list_deleted_set(table, &port, err);
+    }
+    if (rc != 0 && rc != CC_CANCELED && !(set && registry) && json_array_size(*ret_objects) > 0) {
         fprintf(app->progress, "warning: the registry's tags are not listed: %s\n", err->msg);
         rc = 0;
+    } else if (!set && rc != 0 && rc != CC_CANCELED) {
+        fprintf(
+            app->progress,
+            "CocoonSet %s does not exist. If it was saved, `kubectl cocoon fork %s:latest NEWSET` starts it without "
+            "a login to the registry.\n",
+            app->arguments.names[0], app->arguments.names[0]);
+    } else if (!set && rc == 0 && json_array_size(table->rows) + json_array_size(*ret_objects) == 0) {
+        *err = absence;
+        rc = absence.code;
     }
     if (set)
         cc_object_unref(&set->base);

@@ -1,0 +1,80 @@
+#include "commands/latest.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "aio/fiber.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cluster/cluster.h"
+#include "commands/take_snapshot.h"
+#include "meta/keys.h"
+#include "meta/vm_name.h"
+#include "oci/encryption.h"
+
+const char *kc_latest_set_of(const char *name, struct cc_arena *arena) {
+    return cc_text_ends_with(name, KC_LATEST_SUFFIX)
+               ? cc_arena_strndup(arena, name, strlen(name) - strlen(KC_LATEST_SUFFIX))
+               : NULL;
+}
+
+static bool is_left_by_deletion(const struct cc_cocoonsnapshot *snapshot) {
+    return cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_DELETED);
+}
+
+bool kc_snapshot_is_of_latest(const struct cc_cocoonsnapshot *snapshot) {
+    return is_left_by_deletion(snapshot) || cc_text_equal(snapshot->source_kind, CC_SOURCE_LATEST);
+}
+
+json_t *kc_latest_closed_spec(const struct cc_cocoonsnapshot *snapshot) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_cocoonsnapshot_status *status = &snapshot->status;
+    const struct cc_snapshot_member *first = &status->members[0];
+    int replicas = 0;
+
+    if (!*first->image || cc_text_starts_with(first->image, CC_IMAGE_HASH_PREFIX))
+        return NULL;
+    while ((size_t)replicas + 1 < status->member_count &&
+           cc_text_equal(status->members[replicas + 1].pod_name,
+                         cc_agent_pod_name(status->set_name, replicas + 1, &arena)))
+        replicas++;
+    json_t *agent = json_pack("{s:s, s:s, s:i}", "mode", "run", "image", first->image, "replicas", replicas);
+
+    cc_json_set_text_nonempty(agent, "backend", first->backend);
+    return json_pack("{s:o, s:b, s:{s:[]}}", "agent", agent, "denyIngress", true, "egress", "domains");
+}
+
+int kc_latest_copy(struct kc_app *app, const char *set_name, const char **ret_name, struct cc_err *err) {
+    struct kc_change change = {.app = app, .name = cc_arena_printf(&app->arena, "latest-%016" PRIx64, cc_random())};
+    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, change.name);
+    json_t *object cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:{s:s}, s:{s:{s:s, s:s}, s:I}}", "apiVersion", ref.resource->api_version, "kind",
+                  ref.resource->kind, "metadata", "name", change.name, "spec", "source", "kind", CC_SOURCE_LATEST,
+                  "name", set_name, "ttlSecondsAfterFinished", (json_int_t)app->arguments.ttl_s);
+    int rc = cc_kube_create(&app->kube, &ref, object, NULL, err);
+
+    if (rc == CC_INVALID)
+        return cc_err_wrap(err, "read %s:latest, which needs the operator and CRDs of 0.8.0 or later", set_name);
+    if (rc == CC_DENIED || rc == CC_NOT_FOUND)
+        return cc_err_wrap(err, "read %s:latest (or name a snapshot that `kubectl cocoon snapshots %s` lists)",
+                           set_name, set_name);
+    *ret_name = change.name;
+    return rc != 0 ? rc : kc_wait(app, cc_now_mono(), kc_snapshot_probe, &change, err);
+}
+
+int kc_latest_find_original(struct kc_app *app, const struct cc_cocoonsnapshot *copy, const char **ret,
+                            struct cc_err *err) {
+    struct cc_object_list snapshots cc_cleanup(cc_object_list_done) = {0};
+    const char *selector = cc_arena_printf(&app->arena, CC_KEY_SET_NAME "=%s", copy->source_name);
+    int rc = kc_list_if_allowed(app, &cc_cocoonsnapshot_resource, selector, &snapshots, err);
+
+    for (size_t i = 0; i < snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *found = cc_cocoonsnapshot_of(snapshots.items[i]);
+
+        if (is_left_by_deletion(found) && !cc_object_is_deleting(&found->base.meta) && found->status.member_count > 0 &&
+            !cc_text_equal(found->status.phase, CC_SNAPSHOT_FAILED) &&
+            cc_text_equal(found->status.members[0].source_digest, copy->status.members[0].source_digest))
+            *ret = cc_arena_strdup(&app->arena, found->base.meta.name);
+    }
+    return rc;
+}

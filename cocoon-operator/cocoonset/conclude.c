@@ -56,6 +56,10 @@ static void watch_nodes(struct op_pass *pass) {
 }
 
 int op_conclude(struct op_pass *pass, int rc, const struct cc_reconcile_result *result, struct cc_err *err) {
+    if (rc == 0 && pass->discard_failure.code != 0) {
+        *err = pass->discard_failure;
+        rc = err->code;
+    }
     struct cc_err failure = rc != 0 ? *err : (struct cc_err){0};
     struct cc_err own = {0};
     /* Without guests it ended before it knew the pods, or the set is being deleted. */

@@ -149,9 +149,8 @@ CC_YIELDS static bool observe(struct op_pass *pass, const struct cc_guest_status
         return !op_pass_is_pod_terminating(pass, guest->pod_name);
     if (hand_over(pass, guest->pod_name, guest->pod_uid, &failure) == 0)
         return true;
-    op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until its last guest is found and kept: %s",
-                     guest->pod_name, failure.msg);
-    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    cc_ignore(cc_err_wrap(&failure, "keep the last guest of pod %s", guest->pod_name), "op_conclude returns it");
+    pass->discard_failure = failure;
     return false;
 }
 

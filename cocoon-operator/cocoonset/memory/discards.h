@@ -7,8 +7,9 @@
 #include "cocoonset/pass/pass.h"
 
 /* For each running guest in pass->guests whose pod has gone. It must precede the steps that drop or replace such an
- * entry. A pod that is still terminating, or whose tag could not be handled, is added to pass->postponed_pods. Entries
- * of slots that have left the spec are removed, and *ret_store is then set. */
+ * entry. A pod that is still terminating, or whose tag could not be handled, is added to pass->postponed_pods; the
+ * error is left in pass->discard_failure. Entries of slots that have left the spec are removed, and *ret_store is then
+ * set. */
 CC_YIELDS void op_discards_observe(struct op_pass *pass, bool *ret_store);
 /* "; ..." with the command that brings that pod's last guest back, or "". Valid until the reconcile ends. */
 const char *op_discards_note(const struct op_pass *pass, const char *pod_name);

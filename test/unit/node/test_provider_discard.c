@@ -93,7 +93,7 @@ static void always_uploads_once(struct provider_bench *bench) {
 }
 
 static void pod_that_lags_behind_its_set_is_saved(struct provider_bench *bench) {
-    make_as(bench, RUN_POD NEVER, "{'metadata':{'generation':2},'spec':{'snapshotPolicy':'always'}}");
+    make_as(bench, RUN_POD NEVER, "{'spec':{'snapshotPolicy':'always'}}");
     delete_pod(bench);
     expect_kept(bench);
 }
@@ -142,7 +142,7 @@ static const struct exemption {
     const char *pod, *set;
 } exemptions[] = {
     {RUN_POD NEVER, "{'spec':{'snapshotPolicy':'never'}}"},
-    {RUN_POD NEVER, "{'metadata':{'generation':1},'spec':{'snapshotPolicy':'always'}}"},
+    {RUN_POD NEVER, "{}"} /* a user has given the guest up on its pod */,
     {RUN_POD NEVER, "{'metadata':{'finalizers':['a/b'],'deletionTimestamp':'2026-08-30T12:00:00Z'},"
                     "'spec':{'snapshotPolicy':'until-deleted'}}"},
     {RUN_POD NEVER, "{'metadata':{'ownerReferences':[{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonPool',"
@@ -182,20 +182,38 @@ static void forced_deletion_saves_nothing(struct provider_bench *bench) {
     expect_unsaved(bench);
 }
 
-static void failed_reboot_saves_nothing(struct provider_bench *bench) {
+static void make_rebooted(struct provider_bench *bench) {
     make(bench);
-    provider_bench_annotate(bench, "demo-0",
-                            CC_KEY_EPOCH "=2," CC_KEY_RESUME_FROM "=1.1 " DIGEST "," CC_KEY_BOOT_FROM "=" DIGEST);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_RESUME_FROM "=1.1 " DIGEST);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_BOOT_FROM "=" DIGEST);
+}
+
+static void reboot_saves_nothing_before_its_boot(struct provider_bench *bench) {
+    make_rebooted(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", &(struct cc_err){0}), 0);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot export"), 0);
+}
+
+static void rebooted_guest_is_saved(struct provider_bench *bench) {
+    make_rebooted(bench);
     delete_pod(bench);
-    expect_unsaved(bench);
+    expect_kept(bench);
 }
 
 static void (*const cases[])(struct provider_bench *bench) = {
-    until_deleted_writes_no_latest,        always_uploads_once,
-    pod_that_lags_behind_its_set_is_saved, stopped_vm_is_booted,
-    unreadable_set_keeps_the_guest,        failed_save_says_how_to_give_up,
-    deleted_namespace_saves_nothing,       eviction_under_discard_saves_nothing,
-    forced_deletion_saves_nothing,         failed_reboot_saves_nothing,
+    until_deleted_writes_no_latest,
+    always_uploads_once,
+    pod_that_lags_behind_its_set_is_saved,
+    stopped_vm_is_booted,
+    unreadable_set_keeps_the_guest,
+    failed_save_says_how_to_give_up,
+    deleted_namespace_saves_nothing,
+    eviction_under_discard_saves_nothing,
+    forced_deletion_saves_nothing,
+    reboot_saves_nothing_before_its_boot,
+    rebooted_guest_is_saved,
 };
 
 START_TEST(discard__holds) {

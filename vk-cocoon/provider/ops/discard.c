@@ -22,12 +22,13 @@
 
 /* --- whether ------------------------------------------------------------------------------------------------------ */
 
-/* The guest of a reboot that has not booted is still in its :hibernate tag, and resumes once this pod has gone. */
+/* A rebooted VM gets its id once it has booted. Until then the guest is in its :hibernate tag, which the next pod
+ * needs. */
 static bool is_failed_reboot(const struct cc_pod *pod) {
     struct cc_memory_id source = cc_pod_memory(pod);
 
     return *source.digest && cc_text_equal(source.digest, cc_pod_annotation(pod, CC_KEY_BOOT_FROM)) &&
-           !*cc_pod_annotation(pod, CC_KEY_BOOTED_FROM);
+           !vk_pod_has_id(pod);
 }
 
 static bool is_exempt(const struct cc_pod *pod) {

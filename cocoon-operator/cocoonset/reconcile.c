@@ -8,6 +8,7 @@
 #include "cocoonset/act/stranded.h"
 #include "cocoonset/conclude.h"
 #include "cocoonset/memory/checkpoints.h"
+#include "cocoonset/memory/early_expiry.h"
 #include "cocoonset/memory/failover.h"
 #include "cocoonset/memory/late_pins.h"
 #include "cocoonset/memory/late_writes.h"
@@ -127,6 +128,8 @@ CC_YIELDS static int handle_requests(struct op_pass *pass, bool *ret_ends, struc
         rc = op_step_from_snapshot(pass, ret_ends, err);
     if (rc == 0 && !*ret_ends)
         rc = op_step_restore(pass, ret_ends, err);
+    if (rc == 0 && !*ret_ends)
+        op_expire_earlier_reboots(pass);
     if (rc == 0 && !*ret_ends)
         rc = op_step_reboot(pass, ret_ends, err);
     if (rc == 0 && !*ret_ends)

@@ -114,6 +114,47 @@ def replays_the_journal_of_a_full_disk(one, _two):
     clear([one])
 
 
+def boots_without_a_free_inode(one, _two):
+    def use_all_inodes():
+        shell(one, "small", "mkdir -p /many; cd /many; seq 40000 | xargs touch 2> /dev/null; sync")
+        expect("free inodes", one.ask("small", "stat", "-fc", "%d", "/"), "0")
+    one.env["COCOON_QEMU_TEST"] = "small-disk"
+    one.cocoon("vm", "run", "--name", "small", "--memory", "512M", "--storage", "512M", "busybox")
+    shell(one, "small", "echo kept > /file")
+    use_all_inodes()
+    for _ in range(2):  # each boot keeps inodes for the next
+        cut_power(one, "small")
+        one.cocoon("vm", "start", "small")
+        expect("the file after a crash", shell(one, "small", "cat /file; touch /many/a /many/b 2> /dev/null; sync"), "kept")
+    one.ask("small", "/.cocoon/cocoon-guest", "sync")
+    one.cocoon("vm", "hibernate", "--name", "full", "small")
+    boot_copy(one, "full")
+    expect("the file after a reboot, and a new one", shell(one, "copy", "rm /many/1 /many/2; echo new > /new; cat /file /new"), "kept\nnew")
+    del one.env["COCOON_QEMU_TEST"]
+    clear([one], kept="main")
+
+
+def a_hibernate_tells_whether_the_disk_was_frozen(one, _two):
+    def is_frozen_when_hibernated(vm):
+        one.cocoon("vm", "hibernate", "--name", "stopped", vm)
+        is_frozen = json.loads(one.cocoon("snapshot", "inspect", "stopped")).get("disk_frozen", False)
+        one.cocoon("vm", "restore", *(MAPPED if vm == "fork" else ()), vm, "stopped")
+        one.cocoon("snapshot", "rm", "stopped")
+        return is_frozen
+    one.cocoon("snapshot", "save", "--name", "base", "main")
+    one.cocoon("vm", "clone", *MAPPED, "--name", "fork", "base")
+    for vm, is_overlay in (("main", False), ("fork", True)):
+        expect(f"whether {vm} has an overlay", form(one, vm)[1], is_overlay)
+        one.ask(vm, "sync")
+        seen = [is_frozen_when_hibernated(vm)]
+        one.ask(vm, "/.cocoon/cocoon-guest", "sync")
+        seen.append(is_frozen_when_hibernated(vm))
+        set_up(one, vm)
+        one.ask(vm, "touch", "/thawed")
+        expect(f"{vm} after a sync, a freeze, and a write", [*seen, is_frozen_when_hibernated(vm)], [False, True, False])
+    clear([one])
+
+
 def no_write_succeeds_between_the_sync_and_the_save(one, _two):
     def last_write(vm):
         return int(one.ask(vm, "cat", "/dev/shm/last"))
@@ -222,6 +263,7 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(main([doubles_a_guest_which_then_hibernates_and_forks, leaves_a_layered_snapshot_and_its_guests_unchanged,
                    replays_the_journal_of_a_full_disk, no_write_succeeds_between_the_sync_and_the_save,
+                   boots_without_a_free_inode, a_hibernate_tells_whether_the_disk_was_frozen,
                    grows_to_the_largest_disk_through_power_cuts,
                    boots_and_says_so_if_it_cannot_extend, needs_neither_the_platform_nor_the_memory,
                    refuses_before_it_creates_anything, gives_a_guest_of_0_6_more_memory_but_no_more_storage]))

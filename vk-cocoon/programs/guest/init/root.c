@@ -16,6 +16,8 @@
 #define DISK_POLL_MS 5
 #define ATTRIBUTE_BYTES_MAX 64
 #define LAYER_PATH "/layer%zu"
+#define SPARE_INODES 8
+#define SPARE_INODE_PATH "/cow/spare-inode-%d"
 
 static int is_visible(const struct dirent *entry) {
     return entry->d_name[0] != '.';
@@ -113,6 +115,19 @@ static bool mount_overlay(size_t layer_count, const char *index) {
            cg_fail("mount the overlay with %s", options);
 }
 
+/* The overlay creates temporary files while it is mounted, and fails without free inodes. ext4 has no reserve of those,
+ * so empty files outside the guest's root hold some from one boot to the next. */
+static void set_spare_inodes(bool are_held) {
+    for (int i = 0; i < SPARE_INODES; i++) {
+        char *path CG_AUTO_FREE = cg_format(SPARE_INODE_PATH, i);
+
+        if (are_held)
+            mknod(path, S_IFREG | 0600, 0);
+        else
+            unlink(path);
+    }
+}
+
 static bool mount_writable(const struct cg_command_line *line) {
     char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
 
@@ -132,9 +147,11 @@ static bool mount_writable(const struct cg_command_line *line) {
      */
     if (reserve)
         cg_write_text(AT_FDCWD, setting, "0");
+    set_spare_inodes(false);
     /* The index refuses a layer that another host has built with another UUID. */
     bool is_mounted = mount_overlay(line->layer_count, "on") || mount_overlay(line->layer_count, "off");
 
+    set_spare_inodes(true);
     if (reserve)
         cg_write_text(AT_FDCWD, setting, reserve);
     return is_mounted;

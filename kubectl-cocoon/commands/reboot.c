@@ -1,4 +1,5 @@
-/* `kubectl cocoon reboot SET`: writes a request (meta/reboot.h), and waits for status.reboot. */
+/* `kubectl cocoon reboot SET`: writes a request (meta/reboot.h), and waits for status.reboot. The set holds one request
+ * and one result, so clients take turns. */
 #include "commands/commands.h"
 
 #include "aio/fiber.h"
@@ -13,18 +14,46 @@
 #include "meta/reboot.h"
 #include "view/output.h"
 
-#define RESPONSE_MS 30000 /* a standby operator takes over within this time */
+#define RESPONSE_MS 30000                          /* a standby operator takes over within this time */
+#define HANDOVER_MS (2 * (int64_t)KC_WAIT_POLL_MS) /* for the client of an earlier reboot to read its result */
 #define ATTEMPTS 20
 #define NO_RESPONSE "the operator has not responded; check that it runs"
 
 struct request {
     char id[CC_UUID_BYTES];
     struct cc_mono acknowledged; /* when it was written, or last found in the operator's record or status */
-    bool may_be_written, is_completed, is_synced;
+    struct cc_mono turn;         /* it is not written before this time */
+    bool is_queued;              /* it waits for its turn, and is not on the set */
+    bool may_be_written, is_completed, is_synced, is_suspended;
 };
 
 static bool is_in(const struct request *request, const struct cc_cocoonset *set, const char *annotation) {
     return cc_text_contains(cc_text_or(cc_strmap_text(&set->base.meta.annotations, annotation), ""), request->id);
+}
+
+/* A request that a tool has applied again stays on the set, and gets no second response. */
+static bool has_pending_request(const struct cc_cocoonset *set) {
+    const char *request = cc_strmap_text(&set->base.meta.annotations, CC_KEY_REBOOT_REQUEST);
+    char *answered cc_cleanup(cc_free_p) = cc_xasprintf("\"%s\"", cc_text_or(set->reboot_status.id, "-"));
+
+    return *request && !cc_text_contains(request, answered);
+}
+
+/* Sets request->is_queued. Fails if the operator does not respond to the request of another client either. */
+static int check_turn(struct request *request, const struct cc_cocoonset *set, struct cc_err *err) {
+    bool is_pending = has_pending_request(set) && !is_in(request, set, CC_KEY_REBOOT_REQUEST);
+    bool is_under_way = cc_text_equal(set->reboot_status.phase, CC_REBOOT_REBOOTING);
+    const char *name = set->base.meta.name;
+    struct cc_mono now = cc_now_mono();
+
+    if (is_under_way || !is_pending || !request->is_queued)
+        request->acknowledged = now;
+    if (is_under_way || is_pending)
+        request->turn = cc_mono_add_ms(now, HANDOVER_MS);
+    request->is_queued = cc_mono_is_before(now, request->turn);
+    if (cc_mono_diff_ms(now, request->acknowledged) > RESPONSE_MS)
+        return cc_err_set(err, CC_INVALID, "cannot reboot CocoonSet %s: " NO_RESPONSE, name);
+    return 0;
 }
 
 /* CONFLICT if the set has changed since that version. A NULL value removes the request. */
@@ -47,6 +76,11 @@ CC_YIELDS static int try_write(struct kc_change *change, struct request *request
 
     if (rc != 0)
         return rc;
+    rc = check_turn(request, set, err);
+    if (rc != 0 || request->is_queued) {
+        cc_object_unref(&set->base);
+        return rc;
+    }
     json_t *fields cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s, s:s, s:I, s:s*, s:s*, s:s*}", "id", request->id, "uid", set->base.meta.uid, "generation",
                   (json_int_t)set->base.meta.generation, "cpu", size->cpu, "memory",
@@ -55,6 +89,7 @@ CC_YIELDS static int try_write(struct kc_change *change, struct request *request
     char *text cc_cleanup(cc_free_p) = cc_json_dump(fields);
 
     request->may_be_written = true;
+    request->acknowledged = cc_now_mono();
     rc = annotate(change->app, set, text, &change->object, err);
     cc_object_unref(&set->base);
     return rc;
@@ -70,7 +105,6 @@ CC_YIELDS static int write_request(struct kc_change *change, struct cc_err *err)
         *err = (struct cc_err){0};
         rc = try_write(change, request, err);
     }
-    request->acknowledged = cc_now_mono();
     change->result = "rebooted";
     return rc;
 }
@@ -107,6 +141,11 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     struct kc_change *change = (struct kc_change *)ctx;
     struct request *request = *(struct request *const *)change->ctx;
     const struct cc_cocoonset *set = NULL;
+
+    if (request->is_queued) {
+        snprintf(ret->text, sizeof ret->text, "%s: waiting for another client's reboot to end", change->name);
+        return write_request(change, err);
+    }
     int rc = kc_get_set(change->app, change->name, &set, err);
 
     if (rc != 0)
@@ -119,7 +158,9 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     rc = is_outdated ? write_request(change, err) : follow(request, set, err);
     if (request->is_completed)
         change->outcome = "The guest has been rebooted, and the set is not ready yet.";
-    if (rc == 0 && request->is_completed)
+    /* The set would not become ready. */
+    ret->is_done = request->is_suspended = request->is_completed && set->suspend;
+    if (rc == 0 && request->is_completed && !ret->is_done)
         rc = kc_set_has_settled(change->app, set, &ret->is_done, err);
     if (rc == 0 && is_ours && !ret->is_done)
         kc_progress_add_transfers(change->app, change->name, ret);
@@ -171,9 +212,14 @@ int kc_reboot(struct kc_app *app, struct cc_err *err) {
 
     if (rc != 0 && request.may_be_written)
         cancel(app, &request);
+    if (rc != 0 && request.is_queued)
+        fputs("No request is pending, and nothing was changed.\n", app->progress);
+    if (request.is_suspended)
+        fputs("warning: another client has suspended the set, so its guest is not ready\n", app->progress);
     if (request.is_completed && !request.is_synced)
-        fputs("warning: the guest could not sync its files, and has booted as after a power cut; its latest writes may "
-              "be missing\n",
-              app->progress);
+        fputs(
+            "warning: the guest's files were not synced, and it has booted as after a power cut; its latest writes may "
+            "be missing\n",
+            app->progress);
     return rc;
 }

@@ -179,6 +179,9 @@ class Objects:
                 _check_not_booted(found, deadline)
             if is_new:
                 return _has_credentials(found, deadline) and ready.get("status") == "True"
+            if not _is_usable(ready) and (self.kind == SET or ready.get("reason") == "Suspended"):
+                # A claim's status may be older than a resume, so only the set shows whether waiting is useless.
+                _check_not_paused(found if self.kind == SET else self.read(deadline, self.set_path), deadline)
             # A revoked key must not keep the owner from the guest's state.
             return _is_usable(ready) and condition(found, "CredentialsReady").get("reason") != "Pending"
         is_new = not self.set_uid
@@ -331,6 +334,15 @@ def _set_readiness(found: Object) -> Object:
     has_variables = agent.get("env") or agent.get("envFrom") or delivered
     needs_variables = condition(found).get("status") == "True" and has_variables
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
+
+
+def _check_not_paused(found_set: Object, deadline: Deadline) -> None:
+    """For a call that waits until the guest is Ready."""
+    if found_set["spec"].get("suspend"):
+        raise Paused(f"{deadline.what}: another client changed spec.suspend before the guest was ready; call resume()")
+    status = found_set.get("status", {})
+    if status.get("suspendReason") == "Expired" and status.get("observedGeneration") == found_set["metadata"]["generation"]:
+        raise Paused(f"{deadline.what}: the sandbox has expired before the guest was ready; call extend()")
 
 
 def _check_space(shown: Object, deadline: Deadline) -> None:

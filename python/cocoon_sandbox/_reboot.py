@@ -1,7 +1,7 @@
 """Asks the operator to reboot a sandbox from its disk, and waits for the result. Everything here blocks.
 
 Only the operator edits the spec, and it removes the request in the same write. So a request that is still on the set
-has changed nothing, and can be cancelled."""
+has changed nothing, and can be cancelled. The set holds one request and one result, so clients take turns."""
 import dataclasses
 import json
 import logging
@@ -11,12 +11,13 @@ from secrets import token_hex
 from . import _values
 from ._api import GROUP, REQUEST_SECONDS, Object
 from ._deadline import Deadline
-from ._errors import ApiError, ConditionError, Error, SandboxGone, Timeout, Unsupported, validating_fields
+from ._errors import ApiError, ConditionError, Error, Paused, SandboxGone, Timeout, Unsupported, validating_fields
 from ._notices import Wait
 from ._objects import Objects
 
 REQUEST, RECORD = f"{GROUP}/reboot-request", f"{GROUP}/reboot"  # CC_KEY_REBOOT_REQUEST and CC_KEY_REBOOT
 RESPONSE_SECONDS = 30  # a standby operator takes over within this time
+HANDOVER_SECONDS = 2  # as in the plugin, which polls each second
 _POLL_SECONDS = 0.2
 _NO_RESPONSE = "the operator has not responded; check that it runs"
 log = logging.getLogger(__package__)
@@ -24,7 +25,7 @@ log = logging.getLogger(__package__)
 
 @dataclasses.dataclass(frozen=True)
 class Reboot:
-    """`synced` is False if the guest could not write its files to its disk first, and booted as after a power cut."""
+    """`synced` is True if the booted disk has each write that the guest had completed. Otherwise it booted as after a power cut."""
     synced: bool
 
 
@@ -39,9 +40,17 @@ def is_under_way(found: Object) -> bool:
     return bool(found.get("status", {}).get("reboot", {}).get("phase") == "Rebooting")
 
 
+def _pending_request(found: Object) -> str:
+    """Returns the request that awaits a response, or "". One that a tool has applied again stays, and gets none."""
+    request: str = found["metadata"].get("annotations", {}).get(REQUEST, "")
+    answered = found.get("status", {}).get("reboot", {}).get("id")
+    return "" if answered and json.dumps(answered) in request else request
+
+
 class _Request:
     def __init__(self, objects: Objects) -> None:
         self._objects, self._id = objects, f"python-{token_hex(8)}"
+        self.may_be_written = False
 
     def _is_in(self, found: Object, annotation: str) -> bool:
         return self._id in found["metadata"].get("annotations", {}).get(annotation, "")
@@ -68,10 +77,32 @@ class _Request:
             return False
         return True
 
+    def _is_written(self, found: Object) -> bool:
+        return self._is_in(found, REQUEST) or self._is_in(found, RECORD) or bool(self.status(found))
+
+    def _await_turn(self, deadline: Deadline) -> Object:
+        """Returns a version that has this request, or no other request or reboot. After one, its client gets some time
+        to read the result."""
+        turn, pending, limit = 0.0, "", 0.0
+        with deadline.waiting(Wait("Rebooting", "another client's reboot has not ended")):
+            while not self._is_written(found := self._read(deadline)):
+                now, earlier, pending = time.monotonic(), pending, _pending_request(found)
+                if is_under_way(found) or pending != earlier:
+                    limit = now + RESPONSE_SECONDS
+                if is_under_way(found) or pending:
+                    turn = now + HANDOVER_SECONDS
+                if now >= turn:
+                    break
+                if pending and now > limit:
+                    raise Unsupported(f"{deadline.what}: {_NO_RESPONSE}. Nothing was changed")
+                time.sleep(min(_POLL_SECONDS, deadline.step()))
+        return found
+
     def write(self, wanted: dict[str, str], deadline: Deadline) -> None:
         """A conflict may follow a write whose response was lost, and that write must not be repeated."""
-        while not (self._is_in(found := self._read(deadline), REQUEST) or self._is_in(found, RECORD) or self.status(found)):
+        while not self._is_written(found := self._await_turn(deadline)):
             request = {"id": self._id, "uid": found["metadata"]["uid"], "generation": found["metadata"]["generation"]}
+            self.may_be_written = True
             if self._annotate(found, json.dumps({**request, **wanted}), deadline):
                 return
             deadline.step()
@@ -112,7 +143,8 @@ class _Request:
 def _abandon(request: _Request, error: BaseException, objects: Objects, deadline: Deadline) -> None:
     """A request that stayed on the set would reboot the guest whenever an operator finds it."""
     try:
-        outcome = "Nothing was changed" if request.cancel(deadline.what) else "A reboot that has begun continues"
+        is_undone = not request.may_be_written or request.cancel(deadline.what)
+        outcome = "Nothing was changed" if is_undone else "A reboot that has begun continues"
     except SandboxGone:
         return
     except Error as failure:
@@ -144,7 +176,10 @@ def reboot(objects: Objects, wanted: dict[str, str], deadline: Deadline) -> Rebo
         raise ConditionError(f"{deadline.what}: {reason}: {status.get('message')}{outcome}", reason)
     deadline.outcome = "The guest has been rebooted, and is not ready yet"
     if not (synced := status.get("synced", False)):
-        log.warning("%s: the guest could not sync its files, and has booted as after a power cut; its latest writes may "
+        log.warning("%s: the guest's files were not synced, and it has booted as after a power cut; its latest writes may "
                     "be missing", deadline.what)
-    objects.await_ready(objects.read(deadline), deadline, has_state=True)
+    try:
+        objects.await_ready(objects.read(deadline), deadline, has_state=True)
+    except Paused as error:
+        raise Paused(f"{error}. The guest has been rebooted") from None
     return Reboot(synced)

@@ -1,6 +1,7 @@
 """What the Python client and the plugin do when a reboot does not succeed, and pause(wait=False).
 client_features.py runs these cases. test/vm/reboot.py has the reboots of real guests."""
 import asyncio
+import functools
 import json
 import signal
 from unittest import mock
@@ -16,6 +17,19 @@ def request_of(case, box):
 
 def expect_unchanged(case, box, before):
     expect("the request and the spec", (request_of(case, box), case.cocoonset(box.set_name)["spec"]), (None, before))
+
+
+def accept(case, box, **status):
+    """Responds to the next request in the place of the operator, and returns it."""
+    path, request = f"{case.sets}/{box.set_name}", wait("the request", PATIENCE, lambda: request_of(case, box))
+    case.api.merge(path, {"metadata": {"annotations": {_reboot.REQUEST: None}}})
+    if status:
+        case.api.merge(f"{path}/status", {"status": {"reboot": {"id": request["id"], **status}}})
+    return request
+
+
+def end_reboot(case, box):
+    case.api.merge(f"{case.sets}/{box.set_name}/status", {"status": {"reboot": {"phase": "Completed", "synced": True}}})
 
 
 def reboots_that_are_refused(case):
@@ -89,18 +103,11 @@ def unanswered_reboots_are_cancelled(case):
 
 def results_of_reboots(case):
     """The test responds in the place of the operator."""
-    def respond(**status):
-        path = f"{case.sets}/{box.set_name}"
-        request = wait("the request", PATIENCE, lambda: request_of(case, box))
-        case.api.merge(path, {"metadata": {"annotations": {_reboot.REQUEST: None}}})
-        if status:
-            case.api.merge(f"{path}/status", {"status": {"reboot": {"id": request["id"], **status}}})
-
     def responding(call, is_outdated=False, **status):
         running = in_background(call)
         if is_outdated:
-            respond(phase="Refused", reason="Outdated")
-        respond(**{"reason": None, **status} if status else {})
+            accept(case, box, phase="Refused", reason="Outdated")
+        accept(case, box, **{"reason": None, **status} if status else {})
         return running.result(PATIENCE)
 
     def plugin(*flags):
@@ -117,10 +124,54 @@ def results_of_reboots(case):
         expect("the reason", raised(ConditionError, "Cause: details", responding, box.reboot, **failed).reason, "Cause")
         expect_in("the plugin's error", "has failed: Cause: details", responding(plugin(), **failed)[2])
         raised(Timeout, "has begun continues", responding, lambda: box.reboot(timeout=3), phase="Rebooting")
+        end_reboot(case, box)
         expect_in("the plugin's timeout", "has begun, and continues", responding(plugin("--timeout=3s"), phase="Rebooting")[2])
+        end_reboot(case, box)
         with mock.patch.object(_reboot, "RESPONSE_SECONDS", 3):
             expect("the reason", raised(ConditionError, "result is unknown", responding, box.reboot).reason, "Superseded")
 
 
+def concurrent_reboots_take_turns(case):
+    """The test responds in the place of the operator. Each caller has its own size, and must get its own result."""
+    user = start(case)
+    with user.claim() as box, case.cluster.operator_stopped():
+        first = in_background(lambda: box.reboot(cpu=1))
+        pending = wait("the first request", PATIENCE, lambda: request_of(case, box))
+        raised(Timeout, "another client's reboot has not ended. Nothing was changed", box.reboot, cpu=9, timeout=1)
+        status, _, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--cpu=9", "--timeout=1s")
+        expect(f"the exit status of {errors!r}", (status, "nothing was changed" in errors), (3, True))
+        expect("the request after those calls", request_of(case, box), pending)
+        second = in_background(lambda: asyncio.run(box.aio.reboot(cpu=2)))
+        third = in_background(lambda: user.run("kubectl", "cocoon", "reboot", box.name, "--cpu=3"))
+        sizes = []
+        for _ in range(3):
+            sizes.append(accept(case, box, phase="Rebooting")["cpu"])
+            end_reboot(case, box)
+        expect("the requests, and the results", (sorted(sizes), first.result(PATIENCE), second.result(PATIENCE), third.result(PATIENCE)[0]),
+               (["1", "2", "3"], Reboot(True), Reboot(True), 0))
+
+
+def pause_ends_the_wait_for_a_rebooted_guest(case):
+    """The operator has completed the reboot, and another client pauses the guest before it is Ready."""
+    def complete(box, call):
+        running = in_background(call)
+        request = wait("the request", PATIENCE, lambda: request_of(case, box))
+        path = f"{case.sets}/{box.set_name}"
+        case.api.merge(path, {"metadata": {"annotations": {_reboot.REQUEST: None}}})
+        case.api.merge(f"{path}/status", {"status": {"reboot": {"id": request["id"], "phase": "Completed", "synced": True}}})
+        return running.result(PATIENCE)
+
+    user = start(case)
+    with user.claim() as claimed, claimed.fork() as alone:
+        for box in (claimed, alone):
+            box.pause()
+        with case.cluster.operator_stopped():
+            for box in (claimed, alone):
+                raised(Paused, "call resume(). The guest has been rebooted", complete, box, functools.partial(box.reboot, timeout=20))
+            status, _, errors = complete(claimed, lambda: user.run("kubectl", "cocoon", "reboot", claimed.name))
+            expect(f"the exit status of {errors!r}, and whether it names the pause", (status, "has suspended the set" in errors), (0, True))
+
+
 CASES = [reboots_that_are_refused, pause_without_waiting]
-ALONE = [unanswered_reboots_are_cancelled, results_of_reboots]
+ALONE = [unanswered_reboots_are_cancelled, results_of_reboots, concurrent_reboots_take_turns,
+         pause_ends_the_wait_for_a_rebooted_guest]

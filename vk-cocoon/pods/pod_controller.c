@@ -470,7 +470,9 @@ static int reconcile(void *ctx, const char *key, struct cc_reconcile_result *ret
     int rc = sync_key(controller, state, ret, &local);
     if (rc && is_busy(&local)) {
         cc_log_debug("pod is busy; it is tried again", CC_KV("error", local.msg));
-        ret->requeue = true;
+        ret->requeue = local.retry_after_ms <= 0;
+        if (!ret->requeue)
+            ret->requeue_after_ms = local.retry_after_ms;
         rc = CC_OK;
     } else if (!rc) {
         vk_rate_limit_forget(controller->limit, key);

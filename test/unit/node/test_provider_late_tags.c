@@ -474,7 +474,28 @@ static void force_deleted_pod_writes_latest_only_if_awaited(struct provider_benc
     }
 }
 
+static void wait_for_an_earlier_save_is_shown(struct provider_bench *bench) {
+    struct cc_err err = {0};
+
+    make(bench, 2);
+    provider_bench_own(bench, "demo-0");
+    fake_kube_put_text(bench->server,
+                       "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','metadata':{'name':'demo',"
+                       "'namespace':'ns'},'status':{'stateLosses':[{'podName':'demo-0','vmName':'" N
+                       "','vmID':'lost','cause':'OlderSnapshot'}]}}");
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", &err), CC_UNAVAILABLE);
+    ck_assert(cc_text_contains(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE),
+                               "the deletion waits up to 120 seconds"));
+    provider_bench_sleep(2 * CC_LATE_WRITE_MS - 1000);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", &err), CC_UNAVAILABLE);
+    ck_assert(err.retry_after_ms > 0 && err.retry_after_ms <= 1000);
+    provider_bench_sleep(err.retry_after_ms);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", &err), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
+}
+
 static void (*const cases[])(struct provider_bench *) = {
+    wait_for_an_earlier_save_is_shown,
     only_a_late_pod_keeps_what_it_replaces,
     force_deleted_pod_writes_latest_only_if_awaited,
     tag_that_stays_is_pushed_once,

@@ -4,6 +4,7 @@
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "meta/vm_name.h"
+#include "obs/log.h"
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
 #include "provider/host/latest_guard.h"
@@ -13,8 +14,11 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/tag.h"
+#include "provider/publish/lifecycle.h"
 #include "provider/publish/patch.h"
 #include "provider/state/busy.h"
+
+#define RECHECK_MS 10000
 
 struct push {
     struct vk_op *op;
@@ -160,6 +164,13 @@ CC_YIELDS static int is_earlier_save_pending(struct vk_op *op, bool *ret, struct
     return rc;
 }
 
+/* This is no event, because a namespace that is being deleted takes none. */
+CC_YIELDS static void show_wait(struct vk_op *op, const char *cause) {
+    cc_log_info("the deletion waits", CC_KV("pod", op->entry->key), CC_KV("cause", cause));
+    vk_lifecycle_set_progress(op->entry, cc_arena_printf(&op->arena, CC_MESSAGE_PROGRESS "%s", cause));
+    vk_lifecycle_flush(op->entry);
+}
+
 int vk_latest_await_earlier_save(struct vk_op *op, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     int64_t wait_ms = cc_pending_save_ms(op->provider->options.late_write_ms);
@@ -169,16 +180,22 @@ int vk_latest_await_earlier_save(struct vk_op *op, struct cc_err *err) {
     if (cc_pod_number(op->pod) <= 1 || cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || !entry->pod ||
         entry->has_left)
         return 0;
-    if (entry->latest_free_at.ns == 0)
+    bool is_first = entry->latest_free_at.ns == 0;
+
+    if (is_first)
         entry->latest_free_at = cc_mono_add_ms(cc_now_mono(), wait_ms);
-    int rc =
-        cc_mono_is_before(cc_now_mono(), entry->latest_free_at) ? is_earlier_save_pending(op, &is_pending, err) : 0;
+    int64_t left_ms = cc_mono_diff_ms(entry->latest_free_at, cc_now_mono());
+    int rc = left_ms > 0 ? is_earlier_save_pending(op, &is_pending, err) : 0;
 
     if (rc != 0 || !is_pending)
         return rc;
-    return vk_busy(
-        err,
-        cc_err_set(err, CC_UNAVAILABLE,
-                   "delete vm %s: the node of an earlier pod may still be writing :latest; this waits up to %d seconds",
-                   op->spec.vm_name, (int)(wait_ms / 1000)));
+    const char *cause = cc_arena_printf(
+        &op->arena, "the node of an earlier pod may still be writing :latest; the deletion waits up to %d seconds",
+        (int)(wait_ms / 1000));
+
+    if (is_first)
+        show_wait(op, cause);
+    rc = vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "delete vm %s: %s", op->spec.vm_name, cause));
+    err->retry_after_ms = (int)(left_ms < RECHECK_MS ? left_ms : RECHECK_MS);
+    return rc;
 }

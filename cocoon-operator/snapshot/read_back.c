@@ -39,6 +39,6 @@ int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct 
     if (rc != CC_PROTOCOL)
         return rc;
     return may_wait_for_repair(reconcile)
-               ? cc_err_wrap(err, "wait for its node to repair the snapshot of %s", member->vm_name)
+               ? cc_err_set(err, rc, "wait for its node to repair the snapshot of %s: %s", member->vm_name, err->msg)
                : cc_snapshot_unusable(err, rc);
 }

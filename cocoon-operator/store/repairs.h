@@ -30,7 +30,8 @@ struct op_deferred_read {
     struct op_slots *slots;
     const struct op_repair_watch *watch; /* may be NULL */
 };
-/* Downloads all blobs, and removes that mark from *stored if they are intact. Without a watch, damage is CC_PROTOCOL.
+/* Downloads all blobs, and removes that mark from *stored if they are intact. Without a watch, damage is CC_PROTOCOL,
+ * and cc_snapshot_is_unusable if a whole response has proved it.
  * With one, *stored may become the node's repair; damage is CC_UNAVAILABLE while a repair may still come, and then 0
  * with a warning. After any other error, try again. */
 CC_YIELDS CC_MUST_USE int op_stored_read_back(const struct op_deferred_read *read, struct op_stored *stored,

@@ -137,6 +137,23 @@ def drained_then_lost(case):
     expect("the guest's node", case.placement(), {"demo-0": first.name})
 
 
+def captured_then_lost(case):
+    """The guest has never been hibernated, and its CocoonSnapshot is deleted, as after a fork to another host."""
+    home = add_host(case)
+    guests = case.start(cocoonset())
+    case.apply({"apiVersion": SET + "v1", "kind": "CocoonSnapshot", "metadata": {"name": "brief"},
+                "spec": {"source": {"kind": "CocoonSet", "name": "demo"}}})
+    case.kubectl("wait", "cocoonsnapshot/brief", "--for=condition=Ready", f"--timeout={PATIENCE}s")
+    case.kubectl("delete", "cocoonsnapshot/brief")
+    away = case.add_node()
+    with powered_off(case, home):
+        taint(case)
+        case.await_running_on(away)
+        case.await_loss("demo-0", "OlderSnapshot")
+        case.watch.read(away, away.vms()[case.vm_name()])
+        expect("the guest", case.watch.history(case.vm_name()).boot_id, guests["demo-0"])
+
+
 def pool_and_claim(case):
     def await_guests_on(node):
         wait(f"a claimed and a warm guest on {node.name}", 2 * PATIENCE, lambda: [
@@ -266,5 +283,5 @@ def other_hosts(case):
 if __name__ == "__main__":
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--enable-admission-plugins=NodeRestriction"
-    sys.exit(run_suite([tainted, drained_then_lost, pool_and_claim, deleted_by_a_cloud, only_copy, cloud_controllers, other_hosts],
-                       cluster_class=CloudCluster))
+    sys.exit(run_suite([tainted, drained_then_lost, captured_then_lost, pool_and_claim, deleted_by_a_cloud, only_copy,
+                        cloud_controllers, other_hosts], cluster_class=CloudCluster))

@@ -9,7 +9,7 @@
 
 #include "sim.h"
 
-/* Notes the memory of each VM. Call it after every change of an object or a tag. */
+/* Notes the memory of each VM. Call it after each write of a manifest, and when objects have changed. */
 void sim_base_observe(struct sim_world *world);
 /* Returns the memory that the guest must resume with if its pod is removed now because its host is lost; 0 = none. */
 uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const json_t *pod);

@@ -187,6 +187,7 @@ void sim_named_after_put(struct sim_daemon *daemon, const char *repository, cons
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_vm(world, repository);
 
+    sim_base_observe(world);
     if (vm && cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX))
         note_checkpoint(daemon, vm, reference);
     if (vm && is_seed(reference, text) && sim_is_copy_of_base(text))

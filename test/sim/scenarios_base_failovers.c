@@ -1,13 +1,18 @@
 /* Guests that are lost with their hosts, and have a base or a CocoonSnapshot. */
+#include <string.h>
+
 #include "api/cocoonset.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "base_failovers.h"
+#include "forks.h"
 #include "lost_hosts.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"
+#include "meta/local_capture.h"
 #include "meta/state_loss.h"
+#include "oci/manifest.h"
 #include "oci/reference.h"
 #include "reboots.h"
 #include "returns.h"
@@ -15,6 +20,7 @@
 #include "support/node/fake_host_internal.h"
 
 #define AWAY_MS 300000 /* for the Node to become Unknown, and for a request of the operator that hangs */
+#define POLL_MS 200
 #define QUIET_INTERVAL_S (720 * 3600)
 
 /* An injected failure may hit the write of the base, so in such a run only the invariant judges the guest. */
@@ -493,7 +499,113 @@ CC_YIELDS static void deleted_capture(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* Nothing of such a fork is in the registry before its first pre-copy. */
+CC_YIELDS static void local_fork(struct sim_world *world) {
+    sim_ledger_add_set(world, "b");
+    sim_user_create_set(world, "b", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    story_settle(world);
+    sim_user_snapshot(world, "s" SIM_LOCAL_FORK, "Pod", "b-0", 0);
+    for (int64_t ms = 0; ms < AWAY_MS && !sim_fork_can_begin(world, "s" SIM_LOCAL_FORK); ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    story_create(world, &(struct sim_set_spec){.policy = "never", .more = "'fromSnapshot':'s" SIM_LOCAL_FORK "',"});
+    expect(world, *sim_annotation(sim_pod(world, "a-0"), CC_KEY_FROM_CAPTURE), "the fork is local");
+    sim_user_delete_snapshot(world, "s" SIM_LOCAL_FORK);
+    sim_user_delete_set(world, "b");
+    story_settle(world);
+    lose_after_pre_copy(world, true);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void leave_base(struct sim_world *world) {
+    capture(world, "t");
+    sim_user_delete_snapshot(world, "t");
+    story_settle(world);
+}
+
+/* Borrowed; "" = absent. */
+static const char *base_manifest(struct sim_world *world) {
+    const char *name = name_of(world, "a-0"), *digest = cc_memory_registry_tag(world->store, name, CC_TAG_BASE);
+
+    return digest ? cc_memory_registry_manifest(world->store, name, digest, NULL) : "";
+}
+
+/* The base has the pod's UID and epoch, but the host has returned without that VM, and another guest has booted. Later
+ * the base of a deleted set is left behind for the next set of that name. */
+CC_YIELDS static void other_guest(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    leave_base(world);
+    bring_back(world, lose_host_of(world, "a-0"));
+    expect(world, sim_ledger_of_pod(world, "a-0")->lineage.is_fresh, "the vanished VM was replaced");
+    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
+    story_delete_set(world);
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    leave_base(world);
+    char *left cc_cleanup(cc_free_p) = cc_xstrdup(base_manifest(world));
+
+    story_delete_set(world);
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    if (*left)
+        cc_memory_registry_put_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE, left);
+    expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
+    story_delete_set(world);
+}
+
+static bool has_discarded_tag(struct sim_world *world) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(world->store, name_of(world, "a-0"), &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if (cc_text_starts_with(tags.items[i], "discarded-"))
+            return true;
+    return false;
+}
+
+/* The damaged blob is one that the base does not share with the CocoonSnapshot. */
+CC_YIELDS static void damaged_base(struct sim_world *world) {
+    struct cc_manifest *base cc_cleanup(cc_manifest_free_p) = NULL;
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    uint64_t memory = capture(world, "s");
+
+    leave_base(world);
+    size_t host = lose_host_of(world, "a-0");
+    const char *text = base_manifest(world);
+
+    if (base_of(world, "a-0") > memory && cc_manifest_parse(text, strlen(text), &base, NULL) == 0) {
+        cc_memory_registry_damage_blob(world->store, name_of(world, "a-0"), base->config.digest, 0);
+        sim_ledger_forget_tags(world);
+    }
+    expect_capture(world, fail_over(world, host), "s", memory);
+    expect(world, has_discarded_tag(world), "the damaged base is kept");
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+CC_YIELDS static int garble_blobs(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                  const char *reference CC_UNUSED, struct cc_err *err) {
+    return op == CC_REGISTRY_GET_BLOB ? cc_err_set(err, CC_PROTOCOL, "the redirect is refused") : 0;
+}
+
+CC_YIELDS static void garbled_responses(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+    size_t host = lose_host_of(world, "a-0");
+
+    cc_memory_registry_set_hook(world->store, garble_blobs, NULL);
+    taint(world, host);
+    expect(world, !sim_pod(world, "a-0"), "the pod waits for the registry");
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    sim_sleep(world, AWAY_MS);
+    expect_resumed(world, "a-0", bring_back(world, host), memory);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-of-local-fork", "a local fork that was never hibernated is lost in a drain", 2, local_fork},
+    {"v3-base-of-other-guest", "the base is of a vanished VM, and then of a deleted set", 2, other_guest},
+    {"v3-base-skipped", "a damaged base gives way to an older CocoonSnapshot", 2, damaged_base},
+    {"v3-base-garbled", "the registry's responses are garbled during a failover", 2, garbled_responses},
     {"v3-base-of-first-drain", "a guest that was never hibernated is lost in a drain", 2, first_drain},
     {"v3-base-after-capture", "a lost guest has a pre-copy and an older CocoonSnapshot", 2, pre_copy_after_capture},
     {"v3-base-of-deleted-capture", "a capture has replaced the base, and was deleted", 2, deleted_capture},

@@ -1,32 +1,59 @@
-"""Mutants of the failover to a guest's base."""
-from edits import OP
+"""Mutants of the choice of a saved state in a failover."""
+from edits import OP, VK
 
-BASE, PODS, GUESTS = OP + "memory/recorded_base.c", OP + "memory/lost_pods.c", "cocoon-operator/guest/guests.c"
+ORDER, GUESTS = "cocoon-operator/guest/saved_states.c", "cocoon-operator/guest/guests.c"
+READ, RESUME, PODS = OP + "memory/failover_states.c", OP + "memory/failover_resume.c", OP + "memory/lost_pods.c"
 
 MUTANTS = [
     {
         "name": "base-is-ignored",
         "scenario": "v3-base-failover",
         "why": "a lost guest boots fresh although the registry has its last hibernate",
-        "edits": [(OP + "memory/failover.c", "return newest ? 0 : resume(pass, guest, vm_name, err);", "return 0;")],
+        "edits": [(READ, "reads_all && op_memory_is_on(pass) &&", "reads_all && !op_memory_is_on(pass) &&")],
     },
     {
         "name": "any-base-is-resumed",
         "scenario": "v3-base-replaced",
         "why": "a failover undoes a rollback",
-        "edits": [(BASE, "!cc_text_equal(ret->snapshot.digest, recorded.digest)", "(!ret->snapshot.manifest || !*recorded.digest)")],
+        "edits": [(ORDER, "cc_text_equal(state->digest, origin.digest)", "*origin.digest")],
     },
     {
-        "name": "pre-copy-is-not-resumed",
-        "scenario": "v3-base-of-pre-copy",
-        "why": "a guest whose host is lost during a move boots fresh",
-        "edits": [(BASE, "position.stage == CC_STAGE_RUNNING &&", "position.stage == CC_STAGE_DELETED &&")],
+        "name": "base-of-any-vm-is-resumed",
+        "scenario": "v3-base-of-other-guest",
+        "why": "a failover resumes an earlier guest of the same pod",
+        "edits": [(ORDER, "*state->vm_id ? names_lost_vm :", "*state->vm_id ? true :")],
     },
     {
-        "name": "base-survives-a-cold-boot",
+        "name": "saved-vm-is-not-named",
+        "scenario": "v3-base-of-first-drain",
+        "why": "a guest that was never hibernated boots fresh although its pre-copy is complete",
+        "edits": [(VK + "state/guest_facts.c", "    if (entry->vm)\n", "    if (entry->vm && !annotations)\n")],
+    },
+    {
+        "name": "older-snapshot-beats-pre-copy",
+        "scenario": "v3-base-after-capture",
+        "why": "a guest resumes an old CocoonSnapshot, and its newer pre-copy is overwritten",
+        "edits": [(ORDER, "return left->saved.ns > right->saved.ns;", "return left->kind > right->kind;")],
+    },
+    {
+        "name": "capture-takes-the-base-away",
+        "scenario": "v3-base-of-deleted-capture",
+        "why": "a fork to another host leaves its source without a state",
+        "edits": [(ORDER, "    base->is_last_upload = true;\n", "    base->age = *base->tag ? OP_STATE_FOREIGN : base->age;\n")],
+    },
+    {
+        "name": "cold-boot-takes-the-base-away",
         "scenario": "v3-base-rebooted",
-        "why": "a failover returns to memory that the guest had lost before",
-        "edits": [(GUESTS, "bool has_loss = cc_state_loss_parse(", "bool has_loss = !*vm_id && cc_state_loss_parse(")],
+        "why": "a guest that has survived a power cut loses all its files with its host",
+        "edits": [(GUESTS, "vm_id) && *known.digest)\n        return guest->snapshot;",
+                   "vm_id) && *known.digest && !has_loss)\n        return guest->snapshot;")],
+    },
+    {
+        "name": "rollback-takes-the-base-away",
+        "scenario": "v3-base-replaced",
+        "why": "a guest that was rolled back has no state to fail over to",
+        "edits": [(OP + "memory/seed.c", "cc_annotations_are_v3(&copy->manifest->annotations) ?",
+                   "offer->kind != OP_OFFER_ROLLBACK && cc_annotations_are_v3(&copy->manifest->annotations) ?")],
     },
     {
         "name": "base-survives-a-deletion",
@@ -38,25 +65,43 @@ MUTANTS = [
         "name": "base-is-not-read-back",
         "scenario": "v3-deferred-base-failover",
         "why": "a guest waits for ever for a snapshot with a damaged pack",
-        "edits": [(BASE, "int rc = op_pass_read_back(", "int rc = snapshot->manifest ? 0 : op_pass_read_back(")],
+        "edits": [(RESUME, "int rc = op_pass_read_back(", "int rc = attempt->stored.manifest ? 0 : op_pass_read_back(")],
+    },
+    {
+        "name": "garbled-response-is-damage",
+        "scenario": "v3-base-garbled",
+        "why": "a guest boots fresh because a proxy has responded in place of the registry",
+        "edits": [(RESUME, "*ret_is_skipped = cc_snapshot_is_unusable(rc, err);", "*ret_is_skipped = rc == CC_PROTOCOL;")],
+    },
+    {
+        "name": "damaged-state-ends-the-failover",
+        "scenario": "v3-base-skipped",
+        "why": "a guest boots fresh although an older state is intact",
+        "edits": [(RESUME, "(i == 0 || is_skipped)", "i == 0")],
+    },
+    {
+        "name": "damaged-base-is-not-kept",
+        "scenario": "v3-base-skipped",
+        "why": "the newest state is overwritten although a backup of the registry could repair it",
+        "edits": [(RESUME, "? keep_base(pass, attempt, &note, err)", "? (note ? 0 : keep_base(pass, attempt, &note, err))")],
     },
     {
         "name": "unknown-base-is-absent",
         "scenario": "v3-base-failover",
         "fault": ("registry GET .*:base", "refused"),
         "why": "a guest boots fresh because the registry did not respond",
-        "edits": [(BASE, 'return cc_err_wrap(err, "read %s:" CC_TAG_BASE, vm_name);', "return 0;")],
+        "edits": [(READ, "    if (!base.manifest)\n        return rc;", "    if (!base.manifest || rc != 0)\n        return 0;")],
     },
     {
         "name": "user-snapshot-is-ignored",
         "scenario": "v3-capture-failover",
         "why": "a lost guest boots fresh although its user has a CocoonSnapshot of it",
-        "edits": [(OP + "memory/user_captures.c", "i < snapshots.count && rc == 0;", "i < snapshots.count && rc != 0;")],
+        "edits": [(READ, "        if (member)\n", "        if (member && !states)\n")],
     },
     {
         "name": "older-checkpoint-beats-base",
         "scenario": "v3-base-or-checkpoint",
         "why": "a guest goes back behind its last hibernate",
-        "edits": [(OP + "memory/failover.c", "(order == CC_ORDER_NEWER ||", "(order == CC_ORDER_OLDER ||")],
+        "edits": [(ORDER, "return left->age > right->age;", "return left->age < right->age;")],
     },
 ]

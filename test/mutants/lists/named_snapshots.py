@@ -83,8 +83,8 @@ MUTANTS = [
         "scenario": "v3-failover",
         "fault": ("registry PUT .*:checkpoint-", "killed after"),
         "why": "a checkpoint is durable, but nobody has noticed yet, and the guest resumes from the one before",
-        "edits": [(OP + "memory/failover.c", "!cc_text_equal(cc_cocoonsnapshot_of(object)->status.phase, CC_SNAPSHOT_FAILED))",
-                   "cc_cocoonsnapshot_is_ready(cc_cocoonsnapshot_of(object)))")],
+        "edits": [(OP + "memory/failover.c", "!cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED))",
+                   "cc_cocoonsnapshot_is_ready(snapshot))")],
     },
     {
         "name": "pod-is-created-before-the-failover",

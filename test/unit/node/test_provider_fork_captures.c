@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "meta/local_capture.h"
 #include "meta/only_copy.h"
+#include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
 #include "provider/host/fork_captures.h"
@@ -227,18 +228,29 @@ static bool shares_a_layer(struct provider_bench *bench, const char *vm_name) {
 }
 
 /* Encrypted packs differ unless they are reused. */
-static void first_pause_reuses_the_base_of_its_source(struct provider_bench *bench) {
+/* The source's base records the namespace's UID "first". */
+static bool reuses_the_base_of_its_source(struct provider_bench *bench, const char *namespace_uid) {
     make(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_NAMESPACE_UIDS "=first");
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     provider_bench_sleep(SOON_MS);
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
     provider_bench_sleep(SOON_MS);
     ck_assert_str_eq(fork_in(bench, "ns", "a-0", ref_to(capture(bench))), "");
     provider_bench_own(bench, "a-0");
+    provider_bench_annotate(bench, "a-0", cc_arena_printf(&arena, CC_KEY_NAMESPACE_UIDS "=%s", namespace_uid));
     provider_bench_sleep(SOON_MS);
     ck_assert_int_eq(provider_bench_change(bench, "a-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     provider_bench_sleep(SOON_MS);
-    ck_assert(shares_a_layer(bench, cc_vm_name("ns", "a-0", &arena)));
+    return shares_a_layer(bench, cc_vm_name("ns", "a-0", &arena));
+}
+
+static void first_pause_reuses_the_base_of_its_source(struct provider_bench *bench) {
+    ck_assert(reuses_the_base_of_its_source(bench, "first"));
+}
+
+static void base_of_an_earlier_namespace_is_not_reused(struct provider_bench *bench) {
+    ck_assert(!reuses_the_base_of_its_source(bench, "second"));
 }
 
 /* --- beside the uploads of other guests --------------------------------------------------------------------------- */
@@ -324,6 +336,7 @@ static const struct {
     {is_not_listed_without_its_journal, false},
     {a_namespace_has_a_limit, false},
     {first_pause_reuses_the_base_of_its_source, true},
+    {base_of_an_earlier_namespace_is_not_reused, true},
     {passes_a_named_snapshot_and_a_checkpoint, false},
     {passes_its_sources_own_waiting_snapshot, false},
     {pushes_release_the_workers_of_pods, false},

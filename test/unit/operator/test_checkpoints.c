@@ -268,13 +268,67 @@ static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
     }
 }
 
+static void begin_failover(struct op_test *t) {
+    op_test_begin(t, true);
+    op_stop_operator(t);
+    op_start_operator(t);
+    t->controller->options.virtual_nodes = op_new_cache(t, &cc_node_resource);
+    t->controller->options.discard_retention_s = 3600;
+    t->controller->options.cluster_id = "here";
+    op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}",
+               "{'guests':[{'podName':'demo-0','podUID':'p','vmID':'v','nodeName':'node-a','hostLost':true}]}");
+    put_capture(t, "old", "2026-01-01T00:00:00Z");
+}
+
+static void end_failover(struct op_test *t) {
+    ck_assert_msg(cc_text_contains(t->event_log.data, "it resumes from CocoonSnapshot old"), "%s", t->event_log.data);
+    cc_cache_free(t->controller->options.virtual_nodes);
+    op_test_end(t);
+}
+
+static void a_damaged_checkpoint_is_skipped_and_kept(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_failover(&t);
+    put_capture(&t, "demo-0-checkpoint-1", "2026-01-02T00:00:00Z");
+    ck_assert(fake_kube_touch(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-1",
+                              "{'metadata':{'labels':{'" CC_KEY_SET_NAME "':'demo','" CC_KEY_SNAPSHOT_KIND
+                              "':'" CC_KIND_CHECKPOINT "'},'annotations':{'" CC_KEY_SNAPSHOT_MEMBERS
+                              "':'[{\\\"podName\\\":\\\"demo-0\\\",\\\"podUID\\\":\\\"p\\\"}]'}},"
+                              "'status':{'completionTime':'2026-01-02T00:00:00Z'}}"));
+    damage_config(&t, "demo-0-checkpoint-1");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_msg(cc_text_contains(t.event_log.data, "SavedStateDamaged") &&
+                      cc_text_contains(t.event_log.data, "skips checkpoint demo-0-checkpoint-1"),
+                  "%s", t.event_log.data);
+    const json_t *kept = fake_kube_get(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-1");
+
+    ck_assert_pstr_eq(cc_json_text(cc_json_path(kept, "metadata", "labels", NULL), CC_KEY_SNAPSHOT_KIND),
+                      CC_KIND_DISCARDED);
+    end_failover(&t);
+}
+
+static void an_error_page_is_no_absent_base(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_failover(&t);
+    cc_memory_registry_put_tag(t.store, VM_M, "base", "<html>Bad gateway</html>");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(!op_has_tag(&t, VM_M, "hibernate") && !fake_kube_get(t.api, "pods", "ns", "demo-0"));
+    cc_memory_registry_drop_tag(t.store, VM_M, "base");
+    ck_assert_int_eq(op_pass(&t), 0);
+    end_failover(&t);
+}
+
 static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm,
                                         an_old_ready_condition_does_not_keep_it,
                                         a_lower_number_never_follows,
                                         the_first_after_a_reboot_is_new,
                                         the_newest_outlives_an_unsaved_guest,
                                         a_late_one_of_another_vm_displaces_none,
-                                        an_unusable_capture_gives_way};
+                                        an_unusable_capture_gives_way,
+                                        a_damaged_checkpoint_is_skipped_and_kept,
+                                        an_error_page_is_no_absent_base};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

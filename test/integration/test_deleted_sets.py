@@ -69,6 +69,16 @@ def latest_is_found(case):
     expect(":latest stays after a deletion under `never`", case.snapshot_digest(tag="latest"), kept_digest(case, name))
 
 
+def restore_creates_the_set_again(case):
+    case.add_node()
+    user = User(case.cluster, case.namespace)
+    guests = work_and_delete(case)
+    expect_in("a dry run", "--dry-run cannot", plugin(user, "restore", "demo", "latest", "--dry-run=server", status=1))
+    expect_in("another set's :latest", "not found", plugin(user, "restore", "other", "demo:latest", status=1))
+    plugin(user, "restore", "demo", "latest")
+    expect_guests(case, guests, "demo")
+
+
 def kept_digest(case, name):
     return await_snapshot(case, name)["members"][0]["sourceDigest"]
 
@@ -143,14 +153,15 @@ def deleted_sandbox_is_gone(case):
     user = User(case.cluster, case.namespace)
     case.start(cocoonset(snapshotPolicy="until-deleted"))
     take(case, "own", ttlSecondsAfterFinished=DAY)
-    gone, saved, forked, of_earlier_set = [], [], [], []
-    for number, names in enumerate((gone, saved, forked, of_earlier_set)):
+    gone, saved, forked, pooled, of_earlier_set = [], [], [], [], []
+    for number, names in enumerate((gone, saved, forked, pooled, of_earlier_set)):
         take(case, f"own-{number}")
         names.append(roll_back(case, f"own-{number}"))
     expect("times to live", [snapshots(case)[name]["spec"].get("ttlSecondsAfterFinished") for name in gone], [DAY])
     user.api.merge(f"{case.snapshots}/{saved[0]}", {"spec": {"ttlSecondsAfterFinished": None}})
     case.api.merge(f"{case.snapshots}/{of_earlier_set[0]}", {"metadata": {"annotations": {SET + "set-uid": None}}})
     case.apply(cocoonset("fork", fromSnapshot=forked[0], agent={"image": "another"}))  # it waits
+    case.apply(cocoonpool(case, template={"fromSnapshot": pooled[0]}, replicas=0))
     case.suspend()
     case.watch.ignore(case.vm_name())
     case.edit(suspend=False, agent={"image": "another"})
@@ -195,8 +206,9 @@ def claims_upload_nothing(case):
     expect("tags and CocoonSnapshots", (tags(case), snapshots(case)), ({}, {}))
 
 
-SUITE = Suite([latest_is_found, latest_outlasts_its_snapshot, later_deletion_keeps_latest, full_quota, latest_of_strangers,
-               deleted_sandbox_is_gone, evicted_copy_is_removed, claims_upload_nothing], cluster_class=TenantCluster)
+SUITE = Suite([latest_is_found, restore_creates_the_set_again, latest_outlasts_its_snapshot, later_deletion_keeps_latest,
+               full_quota, latest_of_strangers, deleted_sandbox_is_gone, evicted_copy_is_removed, claims_upload_nothing],
+              cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     old_agent()

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "meta/vm_name.h"
 #include "oci/encryption.h"
+#include "oci/reference.h"
 
 static const json_t *find_toolbox(const json_t *spec, const char *set, const char *pod_name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -40,6 +41,9 @@ static void make_main(json_t *spec, const char *source_set, const struct cc_snap
     cc_json_set_int(agent, "replicas", 0);
     if (!cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX))
         cc_json_set_text_nonempty(agent, "image", member->image);
+    /* The spec may have been edited to mode clone since, which admits no such image. */
+    if (cc_json_text(agent, "image") && !cc_ref_is_relative(cc_json_text(agent, "image")))
+        cc_json_set_text(agent, "mode", "run");
     cc_json_set_text_nonempty(agent, "os", member->os);
     cc_json_set_text_nonempty(agent, "backend", member->backend);
     cc_json_set_text_nonempty(spec, "snapshotCompatibilityClass", member->snapshot_class);

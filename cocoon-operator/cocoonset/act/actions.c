@@ -191,8 +191,11 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
     case OP_DO_ANNOTATE:
         return op_pass_annotate_pod(pass, owned, next->annotation, only_unchanged, err);
     case OP_DO_ALLOW_EVICTION:
-        /* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. */
-        rc = view->has_registry ? 0 : op_losses_store_evicted(pass, owned, err);
+        /* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. With
+         * one, the snapshot of a requested hibernate does not name the eviction. */
+        rc = view->has_registry && !(cc_pod_is_hibernating(owned->pod) && op_pod_reports_hibernated(owned->pod))
+                 ? 0
+                 : op_losses_store_evicted(pass, owned, err);
         return rc != 0 || (!view->has_registry && op_late_create_keeps_pod(pass, owned->pod))
                    ? rc
                    : op_pass_annotate_pod(pass, owned, (struct cc_pair){CC_KEY_EVICTION_RECORDED, "true"}, false, err);

@@ -206,8 +206,10 @@ static bool read_departed(struct op_pass *pass) {
         struct cc_loss_status loss;
         if (read_report(pass, pod, &loss) && !is_superseded(pass, &loss))
             add_loss(pass, loss);
-        /* After a relist the last version that the cache had may be older than what the status was made from. */
+        /* After a relist the last version that the cache had may be older than what the status was made from. A
+         * terminating pod gets no new generation, and is not resumed any more. */
         bool is_outdated =
+            !(cc_object_is_deleting(&pod->base.meta) && cc_pod_is_hibernating(pod)) &&
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
         bool has_vm = op_pod_may_have_run(pod) && !may_predate_local_save(pass, pod);
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
@@ -220,7 +222,7 @@ static bool read_departed(struct op_pass *pass) {
             is_changed = true;
         }
         /* It was evicted before any status listed it, and its tag must not be left without a name in the set. */
-        if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) &&
+        if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) && !cc_pod_defers_boot(pod) &&
             !op_pods_find(&pass->pods, pod->base.meta.name) && !notes->departed[i].is_read) {
             op_guests_put_hibernated(&pass->guests, pod->base.meta.name, pod, &pass->arena);
             is_changed = true;

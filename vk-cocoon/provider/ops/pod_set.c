@@ -136,7 +136,11 @@ int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
 
     *ret = rc == CC_NOT_FOUND || (rc == 0 && is_another_set(op, set));
     json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
-        *ret = *ret || cc_text_equal(cc_json_text(guest, "podName"), op->entry->name);
+        /* The snapshot of a requested hibernate does not name the eviction. If the status still showed the guest as
+         * running, the operator would report a loss once the pod has gone. */
+        bool is_current = !cc_pod_is_hibernating(op->pod) || cc_json_bool(guest, "hibernated");
+
+        *ret = *ret || (is_current && cc_text_equal(cc_json_text(guest, "podName"), op->entry->name));
     }
     return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key);
 }

@@ -63,8 +63,6 @@ static void expect(struct sim_world *world, struct sim_vm *vm, const json_t *bac
         delete_tags(world, vm);
     if (lost && differs(lost, sim_set(world, vm->set), "image"))
         sim_ledger_permit(world, vm, "the backup has another image");
-    if (lost && differs(lost, sim_set(world, vm->set), "resources") && !world->options->has_reboots)
-        sim_ledger_permit(world, vm, "the backup has other resources");
     /* A :hibernate tag wins over the backup. */
     uint64_t tagged = sim_ledger_tag_value(world, vm->name);
 

@@ -16,6 +16,7 @@
 #include "oci/reference.h"
 #include "oci/snapshot.h"
 #include "returns.h"
+#include "saves.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -146,6 +147,7 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
     sim_returns_check_remove(daemon, live->record->id, guest_memory(live));
     if (!vm || vm->is_stray[daemon->index])
         return;
+    sim_saves_check_remove(daemon, vm, live);
     if (is_pod_deleting(world, vm)) {
         look_at_policy(daemon, vm, live);
         if (sim_is_evicted(sim_pod(world, vm->pod)) && world->has_registry && !vm->may_lose && !vm->is_forfeit &&

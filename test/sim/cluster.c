@@ -15,6 +15,7 @@
 #include "platforms.h"
 #include "reboots.h"
 #include "sim.h"
+#include "tenants.h"
 #include "support/fake_kube_internal.h"
 
 #define TICK_MS 500
@@ -264,6 +265,7 @@ void sim_cluster_run(void *arg) {
         sim_named_check(world);
         sim_domains_tick(world);
         sim_reboots_tick(world);
+        sim_tenants_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);
         if (tick % (GROW_MS / TICK_MS) == 0 && !world->guests_idle)

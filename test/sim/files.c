@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "runtime/guest_calls.h"
 #include "support/node/fake_host_internal.h"
 
@@ -37,6 +38,10 @@ static struct fake_vm *running_on(const struct sim_world *world, size_t host, co
 void sim_files_work(struct sim_world *world, struct sim_vm *vm, struct fake_vm *live) {
     bool is_frozen = cc_text_equal(files_of(vm)->frozen_id, live->record->id);
 
+    /* A guest that has not finished the boot of its disk does no work. Its pod shows the VM once it has. */
+    if (live->has_booted_disk && live->memory == live->booted_memory &&
+        !cc_text_equal(sim_annotation(sim_pod(world, vm->pod), CC_KEY_VM_ID), live->record->id))
+        return;
     advance(vm, live, (is_frozen ? sim_memory_without_write : sim_memory_after)(world, live->memory));
 }
 

@@ -20,6 +20,7 @@
 #include "oci/reference.h"
 #include "plain_images.h"
 #include "reboots.h"
+#include "saves.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -114,8 +115,10 @@ void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *w
 }
 
 void sim_ledger_permit_awake(struct sim_world *world, struct sim_vm *vm, const char *why) {
-    if (!vm->is_asleep)
-        permit(world, vm, why);
+    if (vm->is_asleep)
+        return;
+    sim_losses_note(vm, SIM_VM_ENDED_UNSAVED);
+    permit(world, vm, why);
 }
 
 void sim_ledger_permit_set(struct sim_world *world, const char *set, const char *why) {
@@ -295,6 +298,8 @@ void sim_ledger_disown(struct sim_world *world, struct sim_vm *vm, const char *n
     for (size_t i = 0; i < world->node_count; i++) {
         if (!cc_text_equal(world->nodes[i].name, node))
             continue;
+        if (sim_ledger_guest_on(world, i, vm))
+            sim_losses_note(vm, SIM_VM_ENDED_UNSAVED);
         vm->is_stray[i] = true;
         vm->forced_ms[i] = sim_clock_ms(&world->clock);
     }
@@ -337,10 +342,6 @@ static bool is_pod_current(const struct sim_world *world, const struct sim_vm *v
     const json_t *set = sim_set(world, vm->set);
     const json_t *pod = sim_pod(world, vm->pod);
 
-    if (!world->options->has_reboots && !cc_text_ends_with(vm->pod, "-tb") &&
-        !cc_text_equal(cc_text_or(cc_json_text(cc_json_path(json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0), "resources", "requests", NULL), "memory"), ""),
-                       cc_text_or(cc_json_text(cc_json_path(set, "spec", "agent", "resources", "requests", NULL), "memory"), "")))
-        return false;
     /* A spec that the operator has not seen yet leaves it at work on the one before. */
     if (cc_json_int(cc_json_path(set, "status", NULL), "observedGeneration", 0) <
         cc_json_int(cc_json_path(set, "metadata", NULL), "generation", 0))
@@ -408,6 +409,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     sim_base_note_birth(world, vm, live->record->id, live->memory, is_adopted);
     sim_named_note_birth(world, vm, live->memory, is_adopted);
     sim_losses_note_birth(world, vm, live->memory);
+    sim_saves_note_birth(world, vm, live->memory);
     sim_reboots_note_birth(world, vm, live->memory);
     if (live->memory == 0) {
         live->memory = sim_memory_after(world, 0); /* a fresh boot */

@@ -10,7 +10,9 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "pools.h"
+#include "saves.h"
 #include "sim.h"
 
 #define ENTRY_BYTES 96
@@ -18,10 +20,11 @@
 enum beginning { AS_NEW_GUEST = 1, WITH_OLDER_STATE = 2, ANY = 3 };
 
 struct sim_losses {
-    char shown[ENTRY_BYTES]; /* the guest's entry, when it was last read */
-    char pod_uid[40];        /* of its last pod; "" = it has gone */
-    unsigned mishaps;        /* enum sim_mishap, since the last rest */
-    unsigned due, reported;  /* enum beginning: what has happened, and what entries have said, since it was listed */
+    char shown[ENTRY_BYTES];     /* the guest's entry, when it was last read */
+    char pod_uid[40];            /* of its last pod; "" = it has gone */
+    bool was_drained_hibernated; /* the last version of that pod */
+    unsigned mishaps;            /* enum sim_mishap, since the last rest */
+    unsigned due, reported; /* enum beginning: what has happened, and what entries have said, since it was listed */
 };
 
 /* The operator did not see how the guest's pod ended, or its set came from a backup. It cannot tell then whether the
@@ -34,7 +37,7 @@ static const struct cause {
     unsigned describes; /* these beginnings */
 } causes[] = {
     {"PodReplaced", UNSAVED | SIM_LOSS_PERMITTED, ANY},
-    {"SnapshotGone", UNKNOWN_END | UNSAVED | SIM_LOSS_PERMITTED, ANY},
+    {"SnapshotGone", UNSAVED | SIM_LOSS_PERMITTED, ANY},
     {"ImageChanged", SIM_LOSS_PERMITTED, ANY},
     {"SnapshotDiscarded", SIM_LOSS_PERMITTED, ANY},
     {"Rebooted", SIM_DISK_BOOTED, 0},
@@ -81,12 +84,24 @@ static void read_entry(struct sim_world *world, const json_t *set, struct sim_vm
         losses->reported |= cause->describes;
 }
 
+static bool was_forced(const struct sim_world *world, const struct sim_vm *vm) {
+    for (size_t i = 0; i < world->node_count; i++)
+        if (sim_was_forced_on(&world->nodes[i], vm->pod))
+            return true;
+    return false;
+}
+
+/* A node ends the evicted pod of a hibernated guest in order, so that end is never unknown. */
 static void follow_pod(const struct sim_world *world, struct sim_vm *vm) {
-    const char *uid = sim_text(sim_pod(world, vm->pod), "metadata", "uid");
+    const json_t *pod = sim_pod(world, vm->pod);
+    const char *uid = sim_text(pod, "metadata", "uid");
     struct sim_losses *losses = losses_of(vm);
 
     if (*losses->pod_uid && !cc_text_equal(uid, losses->pod_uid))
-        losses->mishaps |= UNKNOWN_END;
+        losses->mishaps |= losses->was_drained_hibernated && !was_forced(world, vm) ? 0 : UNKNOWN_END;
+    losses->was_drained_hibernated = sim_is_evicted(pod) &&
+                                     cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") &&
+                                     cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
     snprintf(losses->pod_uid, sizeof losses->pod_uid, "%s", uid);
 }
 
@@ -119,6 +134,7 @@ void sim_losses_observe(struct sim_world *world) {
     if (version == world->losses_version)
         return;
     world->losses_version = version;
+    sim_saves_observe(world);
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
         struct sim_losses *losses = losses_of(vm);

@@ -33,7 +33,7 @@ json_t *sim_snapshots(const struct sim_world *world) {
     json_t *all = json_array();
 
     for (size_t i = 0; i < world->api->object_count; i++)
-        if (world->api->objects[i]->resource == kind)
+        if (world->api->objects[i]->resource == kind && cc_text_equal(world->api->objects[i]->namespace, SIM_NAMESPACE))
             json_array_append(all, world->api->objects[i]->json);
     return all;
 }

@@ -242,8 +242,13 @@ static void open_provider(struct sim_node_core *core) {
         .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
         .pre_copy_ms = SIM_PRE_COPY_MS,
+        .copy_interval_ms = daemon->world->copy_interval_ms,
     };
     core->provider = vk_provider_new(loop, &options);
+}
+
+struct vk_provider *sim_node_provider(const struct sim_daemon *daemon) {
+    return daemon->node_core ? daemon->node_core->provider : NULL;
 }
 
 static int reconcile_startup(struct sim_node_core *core, struct cc_err *err) {

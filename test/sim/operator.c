@@ -18,6 +18,7 @@
 #include "hosts/memory_evictions.h"
 #include "kube/event_recorder.h"
 #include "kube/leader.h"
+#include "api/namespace.h"
 #include "api/node.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
@@ -36,6 +37,7 @@ struct sim_operator_core {
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
     struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *nodes, *hosts;
+    struct cc_cache *namespaces; /* NULL in a run without tenants */
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
@@ -83,8 +85,10 @@ static void set_up(struct sim_operator_core *core) {
     core->snapshots = new_cache(core, &cc_cocoonsnapshot_resource, NULL);
     core->nodes = new_cache(core, &cc_node_resource, is_virtual);
     core->hosts = new_cache(core, &cc_node_resource, NULL);
+    core->namespaces = world->tenants ? new_cache(core, &cc_namespace_resource, NULL) : NULL;
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
+        .namespaces = core->namespaces,
         .late_write_ms = CC_LATE_WRITE_MS,
         .snapshots = core->snapshots,
         .virtual_nodes = core->nodes,
@@ -105,6 +109,7 @@ static void set_up(struct sim_operator_core *core) {
                                            .late_write_ms = options.late_write_ms};
     op_base_sweeper_watch(&core->bases);
     struct op_hibernation_options hibernation = {
+        .namespaces = core->namespaces,
         .late_write_ms = CC_LATE_WRITE_MS,
         .kube = &core->daemon->kube,
         .sets = core->sets,
@@ -121,6 +126,7 @@ static void set_up(struct sim_operator_core *core) {
     };
     core->hibernation = op_hibernation_new(world->loop, &hibernation);
     struct op_snapshot_options snapshot = {
+        .namespaces = core->namespaces,
         .kube = &core->daemon->kube,
         .sets = core->sets,
         .pods = core->pods,
@@ -281,6 +287,10 @@ CC_YIELDS static void work(void *arg) {
     struct sim_operator_core *core = arg;
     struct cc_err err = {0};
     int rc = cc_event_wait(&core->elected, &err);
+    if (rc == 0 && core->namespaces) {
+        cc_cache_start(core->namespaces);
+        rc = cc_cache_wait_synced(core->namespaces, &err);
+    }
     if (rc == 0)
         rc = run_controllers(core, &err);
     if (rc != 0 && rc != CC_CANCELED)
@@ -328,6 +338,7 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->claims);
     cc_cache_free(core->nodes);
     cc_cache_free(core->hosts);
+    cc_cache_free(core->namespaces);
     op_lost_hosts_free(core->lost_hosts);
     op_hosts_free(core->host_controller);
     op_memory_evictions_free(core->evictions);

@@ -184,7 +184,7 @@ void sim_overlaps_run(void *world) {
     struct user user = {.world = world};
 
     sim_random_init(&user.random, user.world->options->seed, "overlaps");
-    if (!user.world->has_registry || !user.world->options->has_reboots)
+    if (!user.world->has_registry)
         return;
     sim_sleep(world, 1000);
     sim_ledger_add_set(world, SET);

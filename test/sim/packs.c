@@ -194,7 +194,9 @@ void sim_packs_tick(struct sim_world *world) {
         return;
     sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
-    for (const struct sim_vm *vm = world->vms; vm && world->has_registry; vm = vm->next) {
+    /* Periodic copies read reused packs back once a day, which is longer than a run. */
+    for (const struct sim_vm *vm = world->vms; vm && world->has_registry && world->copy_interval_ms == 0;
+         vm = vm->next) {
         if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set) || may_be_failing_over(world, vm))
             continue;
         tally[SIM_DAMAGE_BASE][0]++;

@@ -156,9 +156,6 @@ static void check_completed(struct sim_world *world, const struct sim_vm *vm, co
         sim_violation(world, "q", "set %s calls reboot %s completed, and no disk was booted", vm->set, id);
     if (!loss)
         sim_violation(world, "q", "set %s reports no loss for reboot %s", vm->set, id);
-    if (!world->options->has_reboots &&
-        !(world->options->scenario && strstr(world->options->scenario->name, "overlap-")))
-        return;
     /* Only a request permits a boot as after a power cut. An edit asks for a size. */
     if ((is_synced || *id != 'r') && on_disk != vm->reboot->confirmed)
         sim_violation(world, "q",

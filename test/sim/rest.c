@@ -14,10 +14,12 @@
 #include "pools.h"
 #include "reboots.h"
 #include "returns.h"
+#include "saves.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 #include "support/node/fake_host_internal.h"
 #include "tag_clones.h"
+#include "tenants.h"
 
 #define POLL_MS 5000
 #define QUIET_MS 45000
@@ -347,11 +349,11 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         not_yet(&look, "a request is still on its way");
         return buffer;
     }
-    if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
+    if (!sim_tenants_rest(world, buffer, bytes) || !sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
         !sim_pools_rest(world, buffer, bytes) || !sim_local_copies_rest(world, buffer, bytes) ||
         !sim_returns_rest(world, buffer, bytes) || !sim_forks_rest(world, buffer, bytes) ||
         !sim_domains_rest(world, buffer, bytes) || !sim_reboots_rest(world, buffer, bytes) ||
-        !sim_drafts_rest(world, buffer, bytes))
+        !sim_drafts_rest(world, buffer, bytes) || !sim_saves_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

@@ -60,6 +60,10 @@ void sim_runtimes_run(void *arg) {
 
 /* --- invariants --------------------------------------------------------------------------------------------------- */
 
+bool sim_runtimes_cannot_save(const struct fake_vm *vm) {
+    return vm->record->disk_count == TOO_MANY_DISKS && cc_text_equal(vm->record->hypervisor, "cloud-hypervisor");
+}
+
 void sim_runtimes_check_manifest(struct sim_daemon *daemon, const char *vm_name, const char *tag, const char *text) {
     struct sim_world *world = daemon->world;
 
@@ -68,7 +72,7 @@ void sim_runtimes_check_manifest(struct sim_daemon *daemon, const char *vm_name,
         return;
     const struct fake_vm *vm = fake_vm_find(world->hosts[daemon->index], vm_name);
 
-    if (vm && vm->record->disk_count == TOO_MANY_DISKS && cc_text_equal(vm->record->hypervisor, "cloud-hypervisor"))
+    if (vm && sim_runtimes_cannot_save(vm))
         sim_violation(world, "a", "%s writes %s:%s, which cannot resume", daemon->name, vm_name, tag);
     if (vm && vk_image_is_plain(vm->record->image) && !strstr(text, CC_ANNOTATION_PREPARED_IMAGE))
         sim_violation(world, "i", "%s does not mark %s:%s as of a plain image", daemon->name, vm_name, tag);

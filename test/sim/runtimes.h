@@ -15,5 +15,7 @@ void sim_runtimes_check_new_pod(struct sim_daemon *daemon, const json_t *pod);
 
 CC_YIELDS void story_many_layers(struct sim_world *world);
 CC_YIELDS void story_other_runtime(struct sim_world *world);
+/* No snapshot of that VM could resume. */
+bool sim_runtimes_cannot_save(const struct fake_vm *vm);
 
 #endif

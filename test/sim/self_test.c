@@ -201,6 +201,38 @@ CC_YIELDS static void sleeper_pays_for_an_accident(struct sim_world *world) {
     sim_ledger_observe(world);
 }
 
+CC_YIELDS static void loss_is_invented(struct sim_world *world) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = sim_json(
+        "{'status':{'stateLosses':[{'podName':'a-0','cause':'VMStopped','time':'2026-01-01T00:00:00Z'}]}}");
+
+    one_main(world);
+    fake_kube_request(world->api, "PATCH", "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/a/status",
+                      "application/merge-patch+json", patch, NULL);
+    sim_ledger_observe(world);
+}
+
+CC_YIELDS static void disk_is_removed_unsaved(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
+    struct sim_vm *vm = vm_of(world, MAIN_VM);
+    size_t host = host_of(world, MAIN_VM);
+
+    sim_ledger_permit(world, vm, "its VM stopped");
+    fake_host_set_vm_state(world->hosts[host], vm->name, "stopped", false);
+    sim_check_vm_remove(&world->nodes[host], vm->name);
+}
+
+CC_YIELDS static void save_expires_early(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
+    sim_user_delete_pod(world, "a-0");
+    story_settle(world);
+    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    fake_kube_touch(world->api, "cocoonsnapshots", SIM_NAMESPACE,
+                    cc_json_text(cc_json_member(json_array_get(snapshots, 0), "metadata"), "name"),
+                    "{'spec':{'ttlSecondsAfterFinished':3600}}");
+    sim_await_rest(world, 1000);
+}
+
 CC_YIELDS static void guest_comes_back_older(struct sim_world *world) {
     one_main_asleep(world);
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = 1});
@@ -553,6 +585,9 @@ static const struct {
     {"n", {"a push skips packs without a record", "in the journal", 1, deferred_without_a_check}},
     {"f", {"a host caches a snapshot that is gone", "whose snapshot is gone", 1, deleted_snapshot_is_cached}},
     {"o", {"a VM that is set aside is removed unsaved", "before the registry has it", 2, lost_vm_removed_unsaved}},
+    {"a", {"a loss is invented", "has had none of that kind", 2, loss_is_invented}},
+    {"s", {"a stopped VM is removed unsaved", "before the registry has its disk", 2, disk_is_removed_unsaved}},
+    {"f", {"a removed guest is kept for an hour", "will not stay for 24 hours", 2, save_expires_early}},
     {"p", {"an old VM keeps its network", "runs twice", 2, story_old_vm_stays_connected}},
 };
 

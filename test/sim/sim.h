@@ -41,6 +41,7 @@
 
 struct sim_world;
 struct sim_node_core;
+struct vk_provider;
 struct sim_operator_core;
 
 /* --- one run ------------------------------------------------------------------------------------------------------ */
@@ -165,6 +166,7 @@ CC_YIELDS void sim_daemon_end(struct sim_daemon *daemon);
 CC_YIELDS int sim_node_start(struct sim_daemon *daemon, struct cc_err *err);
 /* A session of the kubelet API with the pod's guest, for so long once it is open. False when its node does not run. */
 bool sim_node_open_session(struct sim_daemon *daemon, const char *pod, int64_t ms);
+struct vk_provider *sim_node_provider(const struct sim_daemon *daemon); /* NULL while it has none */
 CC_YIELDS void sim_node_drain(struct sim_daemon *daemon);
 CC_YIELDS void sim_node_free(struct sim_daemon *daemon);
 CC_YIELDS int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err);
@@ -462,6 +464,8 @@ struct sim_world {
     struct sim_memory *memory;   /* NULL = no host is short of memory */
     struct sim_pools *pools;     /* NULL = the operators know no pools */
     struct sim_domains *domains; /* NULL = no user edits a domain list */
+
+    int64_t copy_interval_ms; /* of the agents that start from now on; 0 = they make no periodic copies */
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */

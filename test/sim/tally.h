@@ -120,6 +120,7 @@
     X(PREFETCH, "move a guest whose target is asked to prefetch")                                                      \
     X(CLONE_CACHED, "fork or roll back from a cached snapshot")                                                        \
     X(FAIL_OVER_TO_BASE, "fail a guest over to its base")                                                              \
+    X(PERIODIC_COPY, "keep a recent copy of a running guest")                                                          \
     X(DEFER_CHECK, "push without reading the base back")                                                               \
     X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
     X(DAMAGE_BASE, "damage a blob of a base")

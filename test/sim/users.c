@@ -10,6 +10,7 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "quotas.h"
+#include "saves.h"
 
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
 #define PODS_PATH "/api/v1/namespaces/" SIM_NAMESPACE "/pods"
@@ -94,10 +95,14 @@ bool sim_user_send(struct sim_world *world, const char *method, const char *path
     json_t *spoilt cc_cleanup(cc_json_decref_p) = world->user_errs ? spoil(method, body) : NULL;
     const json_t *sent = spoilt ? spoilt : body;
     char *text cc_cleanup(cc_free_p) = sent && sim_is_tracing(world) ? cc_json_dump(sent) : NULL;
+
+    if (!spoilt && cc_text_equal(method, "DELETE") && strstr(path, "/cocoonsnapshots/"))
+        sim_saves_give_up(world, sim_snapshot(world, strrchr(path, '/') + 1));
     int status =
         sim_quota_refuses(world, method, path) ? 403 : fake_kube_request(world->api, method, path, type, sent, NULL);
 
     world->user_errs = false;
+    sim_saves_observe(world);
     sim_trace(world, "user", "%s %s %s -> %d", method, path, text ? text : "", status);
     return status < 300;
 }
@@ -141,11 +146,11 @@ void sim_forfeit_unwanted(struct sim_world *world, const char *name, const char 
 }
 
 bool sim_user_create_set(struct sim_world *world, const char *name, const struct sim_set_spec *spec) {
-    static const char *const policies[] = {"always", "main-only", "never"};
+    static const char *const policies[] = {"always", "main-only", "never", "until-deleted"};
     char *vm cc_cleanup(cc_free_p) = vm_text(spec->image, cc_text_or(spec->os, "linux"), &world->guests);
     char *boxes cc_cleanup(cc_free_p) = sim_toolboxes_text(spec->has_toolbox, spec->has_static, spec->image);
     char *pin cc_cleanup(cc_free_p) = spec->node ? cc_xasprintf("'nodeName':'%s',", spec->node) : cc_xstrdup("");
-    const char *any_policy = policies[sim_random_below(&world->users_random, 3)];
+    const char *any_policy = policies[sim_random_below(&world->users_random, CC_ARRAY_LENGTH(policies))];
     char *text cc_cleanup(cc_free_p) = cc_xasprintf(
         "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','metadata':{'name':'%s','namespace':'%s'},"
         "'spec':{'suspend':false,'snapshotPolicy':'%s','hibernatePolicy':'%s','nodePool':'default',%s%s"

@@ -64,17 +64,15 @@ static bool edit_image(struct sim_world *world, const char *name) {
 static bool edit_resources(struct sim_world *world, const char *name) {
     char *patch cc_cleanup(cc_free_p) = cc_xasprintf("{'spec':{'agent':{'resources':{'requests':{'memory':'%dMi'}}}}}",
                                                      256 * (int)sim_random_between(&world->users_random, 1, 4));
-    bool done = sim_user_patch_set(world, name, patch);
 
-    if (done && !world->options->has_reboots)
-        sim_ledger_permit_set(world, name, "its resources were edited");
-    return done;
+    return sim_user_patch_set(world, name, patch);
 }
 
 static bool edit_in_place(struct sim_world *world, const char *name) {
     static const char *const patches[] = {
         "{'spec':{'snapshotPolicy':'always'}}",
         "{'spec':{'snapshotPolicy':'never'}}",
+        "{'spec':{'snapshotPolicy':'until-deleted'}}",
         "{'spec':{'podMetadata':{'labels':{'team':'a'}}}}",
         "{'spec':{'podMetadata':null,'agent':{'resources':{'requests':{'cpu':'1000m'}}}}}",
     };

@@ -11,6 +11,7 @@
 #include "autoscaler.h"
 #include "backups.h"
 #include "base/alloc.h"
+#include "copies.h"
 #include "domains.h"
 #include "local_copies.h"
 #include "pools.h"
@@ -22,6 +23,7 @@
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 #include "tag_clones.h"
+#include "tenants.h"
 
 #ifdef CC_ASAN
 #define CHECKS_ALLOCATIONS true
@@ -101,6 +103,11 @@ static void on_step(void *ctx) {
     sim_daemon_kill(daemon, "between two yields");
 }
 
+static bool has_plain_images(const char *scenario) {
+    return strstr(scenario, "prepared-image") || strstr(scenario, "overlap-") || strstr(scenario, "disk-boot") ||
+           strncmp(scenario, "edit-reboot", strlen("edit-reboot")) == 0 || strstr(scenario, "plain-");
+}
+
 static void build(struct sim_world *world) {
     uint64_t seed = world->options->seed;
     const struct sim_scenario *scenario = world->options->scenario;
@@ -116,7 +123,7 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->named_random, seed, "named");
     sim_random_init(&world->idle_random, seed, "idle");
     world->stresses_packs = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
-    if (scenario && (strstr(scenario->name, "prepared-image") || strstr(scenario->name, "overlap-")))
+    if (scenario && has_plain_images(scenario->name))
         world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->defers_checks = scenario && world->stresses_packs && strstr(scenario->name, "-deferred-");
@@ -163,7 +170,9 @@ static void build(struct sim_world *world) {
     sim_guests_build(world);
     sim_pools_build(world);
     sim_domains_build(world);
+    sim_copies_build(world);
     sim_plain_images_build(world);
+    sim_tenants_build(world);
     for (size_t i = 0; i < world->operator_count; i++)
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
 }
@@ -196,6 +205,7 @@ static void tear_down(struct sim_world *world) {
     sim_full_memory_free(world);
     sim_ledger_free(world);
     free(world->writers);
+    free(world->tenants);
     json_decref(world->named);
     json_decref(world->forks);
     json_decref(world->cached_names);
@@ -222,6 +232,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
         world->image_source ? cc_fiber_start(world->loop, "authors of images", sim_plain_images_run, world) : NULL;
     struct cc_fiber *domains =
         world->domains ? cc_fiber_start(world->loop, "users of domain lists", sim_domain_users_run, world) : NULL;
+    struct cc_fiber *tenants = world->tenants ? cc_fiber_start(world->loop, "tenants", sim_tenants_run, world) : NULL;
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -243,6 +254,8 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&pools);
     cc_fiber_join_p(&images);
     cc_fiber_join_p(&domains);
+    cc_fiber_join_p(&tenants);
+    sim_copies_check(world);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

@@ -1,0 +1,15 @@
+/* Periodic copies, and invariant (u): once the faults have ended, :base soon has recent memory of each running guest
+ * that copies protect. Hosts make copies in most of the seeds in which they have drafts. */
+#ifndef SIM_COPIES_H
+#define SIM_COPIES_H
+
+#include "sim.h"
+
+/* Draws the run's interval, once the hosts are there. */
+void sim_copies_build(struct sim_world *world);
+/* Call it when faults and users have stopped. It waits for the copies, and then ends them. */
+CC_YIELDS void sim_copies_check(struct sim_world *world);
+/* Makes no copy due any more, so that the world can come to rest. The agents keep running. */
+void sim_copies_end(struct sim_world *world);
+
+#endif

@@ -1,0 +1,104 @@
+"""Mutants of periodic copies."""
+from edits import VK
+
+COPY, LOOP, SCHEDULE = VK + "ops/periodic_copy.c", VK + "monitor/periodic_copies.c", VK + "monitor/copy_schedule.c"
+
+MUTANTS = [
+    {
+        "name": "copy-is-made-only-once",
+        "scenario": "v3-copies-failover",
+        "why": "a lost host takes all that its guests have done since their first hour",
+        "edits": [(LOOP, "    state->delay_ms = 0;\n", "    state->not_before = after_ms(100 * interval_of(entry));\n")],
+    },
+    {
+        "name": "young-guest-is-copied",
+        "scenario": "v3-copies-failover",
+        "why": "each short-lived sandbox is uploaded",
+        "edits": [(SCHEDULE, "guest->age_ms < interval_ms || guest->state_age_ms < interval_ms / 2)", "interval_ms == 0)"),
+                  (SCHEDULE, "guest->state_age_ms >= interval_ms ? VK_COPY_DUE : VK_COPY_POSSIBLE", "VK_COPY_DUE")],
+    },
+    {
+        "name": "failed-copy-counts",
+        "scenario": "v3-copies-overdue",
+        "why": "the status shows a state that the registry does not have, and nothing warns",
+        "edits": [(COPY, "    if (failure.code == 0) {\n", "    if (cc_wall_is_set(op->saved)) {\n")],
+    },
+    {
+        "name": "failed-copy-does-not-back-off",
+        "scenario": "v3-copies-overdue",
+        "why": "guests are stopped again and again while the registry is down",
+        "edits": [(LOOP, "is_free(entry) && !cc_mono_is_before(cc_now_mono(), state->not_before),", "is_free(entry),")],
+    },
+    {
+        "name": "restart-forgets-the-copies",
+        "scenario": "v3-copies-restart",
+        "why": "each restart of an agent copies all its guests",
+        "edits": [(LOOP, "        state->covered = mono_of(saved);\n", "")],
+    },
+    {
+        "name": "restart-begins-the-interval-again",
+        "scenario": "v3-copies-restart",
+        "why": "an agent that restarts often never makes a copy",
+        "edits": [(LOOP, "mono_of(entry->vm->created) : cc_now_mono();", "cc_now_mono() : cc_now_mono();")],
+    },
+    {
+        "name": "killed-copy-stays-paused",
+        "scenario": "v3-copies-restart",
+        "why": "the guest stands still after a restart of its agent",
+        "edits": [(COPY, "vk_capture_end_pause(op, &failure) != 0)", "(op->entry->capture.pause = VK_PAUSE_NONE) != 0)")],
+    },
+    {
+        "name": "discardable-guest-is-copied",
+        "scenario": "v3-copies-skipped",
+        "why": "a guest that nobody wants to keep costs traffic and storage",
+        "edits": [(LOOP, "CC_DISRUPTION_DISCARD);", '"?");')],
+    },
+    {
+        "name": "any-runtime-copies",
+        "scenario": "v3-copies-skipped",
+        "why": "the cocoon CLI stops each guest for a whole save, every hour",
+        "edits": [(LOOP, " && vk_drafts_are_supported(entry->provider->options.snapshots)", "")],
+    },
+    {
+        "name": "checkpoint-is-no-state",
+        "scenario": "v3-copies-skipped",
+        "why": "a guest with checkpoints is saved twice as often",
+        "edits": [(VK + "ops/capture.c", "        vk_copies_note_state(op->entry, op->saved);\n", "        state->delay_ms = 0;\n")],
+    },
+    {
+        "name": "save-of-a-copy-is-not-interrupted",
+        "scenario": "v3-copies-suspended",
+        "why": "a suspend waits for a snapshot that nobody needs",
+        "edits": [(VK + "ops/capture.c", "    if (op->event != VK_ON_COPY)\n", "")],
+    },
+    {
+        "name": "fork-waits-for-a-copy",
+        "scenario": "v3-copies-forked",
+        "why": "a fork takes as long as the upload of its source",
+        "edits": [(COPY, " && !vk_capture_is_pending(entry)", "")],
+    },
+    {
+        "name": "interrupted-copy-holds-the-deletion",
+        "scenario": "v3-copies-deleted",
+        "why": "a deletion waits a minute for a manifest that was never sent",
+        "edits": [("vk-cocoon/snapshots/incremental.c", "        base->may_arrive_late &= write.has_begun;\n", "")],
+    },
+    {
+        "name": "copy-ignores-a-busy-host",
+        "scenario": "v3-copies-busy-host",
+        "why": "pauses and forks share the disk and the link with a copy",
+        "edits": [(LOOP, "    return entry || provider->push_queue;", "    return entry && !entry->provider;")],
+    },
+    {
+        "name": "busy-host-never-copies",
+        "scenario": "v3-copies-busy-host",
+        "why": "the guests of a host that is never idle have no copy",
+        "edits": [(SCHEDULE, "? has_place(load, guest) :", "? has_place(load, guest) && !host->is_busy :")],
+    },
+    {
+        "name": "copy-keeps-its-space",
+        "scenario": "v3-copies-space",
+        "why": "a new guest waits for a copy, or is refused",
+        "edits": [(VK + "host/space.c", "        vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);\n", "")],
+    },
+]

@@ -89,6 +89,8 @@ int main(int argc, char **argv) {
         return network_daemon_main(argv[2]);
     if (cc_text_starts_with(program_invocation_short_name, "cocoon-macos"))
         return macos_main(argc - 1, argv + 1);
+    if (profile_answers(argc, argv))
+        return 0;
     if (argc == 2 && strcmp(argv[1], "version") == 0)
         return print_version();
     static const struct cli program = {"cocoon", "A simulated cocoon", verbs, CC_ARRAY_LENGTH(verbs), lacks, enter,

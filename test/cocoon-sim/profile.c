@@ -3,11 +3,15 @@
 
 #include "base/text.h"
 
-bool profile_is_older(void) {
+bool profile_is(const char *name) {
     const char *profile = env_or("COCOON_SIM_PROFILE", "newer");
-    if (!cc_text_equal(profile, "older") && !cc_text_equal(profile, "newer"))
-        die("COCOON_SIM_PROFILE: must be older or newer");
-    return cc_text_equal(profile, "older");
+    if (!cc_text_equal(profile, "older") && !cc_text_equal(profile, "newer") && !cc_text_equal(profile, "cocoon-qemu"))
+        die("COCOON_SIM_PROFILE: must be older, newer or cocoon-qemu");
+    return cc_text_equal(profile, name);
+}
+
+bool profile_is_older(void) {
+    return profile_is("older");
 }
 
 bool profile_lacks(const char *verb_or_flag) {

@@ -47,6 +47,10 @@
 #include "store/store.h"
 
 /* profile.c */
+bool profile_is(const char *name);
+const char *profile_hypervisor(void); /* of new guests, without --fc */
+/* Prints the result of a command that only cocoon-qemu has, in that profile. False for any other command. */
+bool profile_answers(int argc, char **argv);
 bool profile_is_older(void);
 bool profile_lacks(const char *verb_or_flag);
 

@@ -73,7 +73,7 @@ int vm_run(struct arguments *arguments) {
         die("--fc requires OCI images (direct kernel boot)");
     if (cc_json_bool(config, "windows") && has_kernel)
         die("--windows requires cloudimg (UEFI boot), got OCI direct boot image");
-    json_t *vm cc_cleanup(cc_json_decref_p) = create(config, firecracker ? "firecracker" : "cloud-hypervisor", nics);
+    json_t *vm cc_cleanup(cc_json_decref_p) = create(config, firecracker ? "firecracker" : profile_hypervisor(), nics);
     vm_save(vm, "created");
     guest_make_files(vm, 1);
     vm_boot(vm);

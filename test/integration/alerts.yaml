@@ -23,6 +23,16 @@ tests:
   - expr: count by (alertname) (ALERTS{alertname!="CocoonOperatorAbsent"})
     eval_time: 3h
     exp_samples: []
+# Copies of host a are overdue for good, and those of host b catch up after a reboot.
+- interval: 30s
+  input_series:
+  - {series: 'cocoon_vk_copies_overdue{instance="a"}', values: '0x20 3x100'}
+  - {series: 'cocoon_vk_copies_overdue{instance="b"}', values: '0x40 30-1x30 0x50'}
+  promql_expr_test:
+  - expr: count by (instance) (max_over_time(ALERTS{alertname="CocoonCopiesOverdue",alertstate="firing"}[1h]))
+    eval_time: 1h
+    exp_samples:
+    - {labels: '{instance="a"}', value: 1}
 # A pass that fails for good, an hour after the start: at most 5 minutes lie between its tries (decision 56). One that a
 # conflict fails now and then is no news.
 - interval: 30s

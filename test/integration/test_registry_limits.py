@@ -112,10 +112,10 @@ def throttled_shutdown(case):
     case.expect_kept(guests)
 
 
-def downloads_of_three_checkpoints(case, setting):
+def downloads_of_three_checkpoints(case):
     """Measures the downloads as a multiple of the snapshot's size. The agent is restarted first, so it has not read the
     base yet."""
-    node, meter = case.add_node(SNAPSHOT_CHECKPOINT_READ_BACK=setting), case.cluster.meter
+    node, meter = case.add_node(), case.cluster.meter
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release"))
     with memory_of(case).open("ab") as memory:
         memory.write(os.urandom(32 << 20))
@@ -128,16 +128,12 @@ def downloads_of_three_checkpoints(case, setting):
     case.edit(checkpoints=EVERY_10S)
     await_checkpoint(case, 4)
     case.edit(checkpoints={"interval": "720h"})
-    print(f"{setting}: three checkpoints downloaded {meter.downloaded} bytes, {meter.downloaded / size:.2f} times the snapshot's {size}")
+    print(f"three checkpoints downloaded {meter.downloaded} bytes, {meter.downloaded / size:.2f} times the snapshot's {size}")
     return meter.downloaded / size, node, guests, data
 
 
-def checkpoints_read_always(case):
-    expect("each reads the whole snapshot", downloads_of_three_checkpoints(case, "always")[0] > 2.9, True)
-
-
 def checkpoints_read_daily(case):
-    share, node, guests, data = downloads_of_three_checkpoints(case, "daily")
+    share, node, guests, data = downloads_of_three_checkpoints(case)
     expect("only the first reads the snapshot", 0.9 < share < 1.2, True)
     # The hibernate removes the VM, so it must not trust what the checkpoints have read.
     damage_first_pack(case, "base")
@@ -150,5 +146,5 @@ def checkpoints_read_daily(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([], alone=[checkpoints_read_daily, checkpoints_read_always, throttled_drain, throttled_shutdown],
+    sys.exit(run_suite([], alone=[checkpoints_read_daily, throttled_drain, throttled_shutdown],
                        cluster_class=MeteredCluster))

@@ -191,8 +191,9 @@ static void named_snapshot_defers_nothing(void) {
     expect_sound(TAG);
 }
 
-static void checkpoint_ignores_the_mark(void) {
+static void checkpoint_reads_back_after_a_day(void) {
     damage_base();
+    provider_bench_sleep(CC_PACK_TRUST_MS);
     request("checkpoint-1", true);
     expect_sound("checkpoint-1");
 }
@@ -398,7 +399,7 @@ static const struct {
     {.body = unwritable_node_defers_nothing},
     {.body = eviction_defers_nothing},
     {.body = named_snapshot_defers_nothing},
-    {.body = checkpoint_ignores_the_mark},
+    {.body = checkpoint_reads_back_after_a_day},
     {.body = damage_is_repaired},
     {.body = damage_is_repaired, .encrypts = true},
     {.body = cordon_makes_the_check_due},

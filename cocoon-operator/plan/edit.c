@@ -132,9 +132,11 @@ static bool is_paused(const struct subject *it) {
            cc_cocoonset_is_restoring(it->view->set);
 }
 
+/* A guest that is still starting could not sync. */
 static bool is_running(const struct cc_pod *pod) {
     return pod && op_pod_has_vm(pod) && !op_pod_has_no_guest(pod) && !cc_pod_has_id_of_lost_vm(pod) &&
-           !cc_pod_is_hibernating(pod) && !op_pod_reports_hibernated(pod);
+           !cc_pod_is_hibernating(pod) && !op_pod_reports_hibernated(pod) &&
+           !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
 }
 
 /* For a main agent whose size was edited. */

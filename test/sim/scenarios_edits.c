@@ -26,6 +26,7 @@ CC_YIELDS static void begin(struct sim_world *world, struct sim_set_spec spec) {
     sim_sleep(world, LABELS_MS);
     spec.image = SIM_PLAIN_IMAGE;
     spec.policy = "never";
+    fake_image_push(world->image_source, SIM_PLAIN_IMAGE, CC_TAG_LATEST, CC_MERGE_PLAIN, "files");
     sim_ledger_add_set(world, "a");
     sim_user_create_set(world, "a", &spec);
     story_settle(world);
@@ -164,9 +165,9 @@ CC_YIELDS static void reboot_undone(struct sim_world *world) {
 }
 
 SIM_SCENARIOS = {
-    {"edit-refused", "a refused size meets a reboot, a pause, an eviction, a failover and scaling", 2, refused},
-    {"edit-paused", "the size of a released guest is edited", 1, paused},
-    {"edit-sub-agent", "the size of a set with a sub-agent is edited", 1, with_sub_agent},
+    {"edit-plain-refused", "a refused size meets a reboot, a pause, an eviction, a failover and scaling", 2, refused},
+    {"edit-plain-paused", "the size of a released guest is edited", 1, paused},
+    {"edit-plain-sub-agent", "the size of a set with a sub-agent is edited", 1, with_sub_agent},
     {"edit-reboot-evicted", "a reboot is requested while an eviction saves the guest", 1, reboot_during_eviction},
     {"edit-reboot-undone", "a failover resumes the state from before a reboot", 2, reboot_undone},
 };

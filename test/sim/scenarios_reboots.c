@@ -5,6 +5,7 @@
 #include "meta/epoch.h"
 #include "meta/keys.h"
 #include "meta/reboot.h"
+#include "pools.h"
 #include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
@@ -50,7 +51,11 @@ static void set_platforms(struct sim_world *world, const char *platform) {
 CC_YIELDS static void begin(struct sim_world *world, bool releases) {
     set_platforms(world, SIM_BOOTS_DISKS);
     sim_sleep(world, LABELS_MS);
-    story_create(world, &(struct sim_set_spec){.policy = "never", .releases = releases});
+    fake_image_push(world->image_source, SIM_PLAIN_IMAGE, CC_TAG_LATEST, CC_MERGE_PLAIN, "files");
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a",
+                        &(struct sim_set_spec){.image = SIM_PLAIN_IMAGE, .policy = "never", .releases = releases});
+    story_settle(world);
 }
 
 CC_YIELDS static void expect_end(struct sim_world *world, const char *phase, const char *reason) {
@@ -123,7 +128,7 @@ void story_disk_boot_edit(struct sim_world *world) {
     suspend(world, true);
     edit_memory(world, "3Gi");
     suspend(world, false);
-    expect(world, has_its_memory(world), "a hibernated guest resumes with its old size");
+    expect(world, has_its_memory(world) && is_edit_not_applied(world), "a hibernated guest resumes with its old size");
     story_delete_set(world);
 }
 

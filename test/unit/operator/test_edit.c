@@ -1,5 +1,7 @@
 /* What each edit does to a guest in each state. */
 #include "op_harness.h"
+
+#include "guest/reclaim.h"
 #include "plan/edit.h"
 
 #define SET(agent, rest) "{'agent':{'image':'" IMG "'" agent "}" rest "}"

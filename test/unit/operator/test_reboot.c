@@ -5,7 +5,11 @@
 #include "api/node.h"
 #include "guest/reboot.h"
 #include "meta/guest_size.h"
+#include "meta/pod_reason.h"
 #include "meta/reboot.h"
+#include "meta/state_loss.h"
+#include "meta/synced.h"
+#include "oci/manifest.h"
 
 #define AGENT(memory, more)                                                                                            \
     "{'agent':{'image':'" IMG "','mode':'run','storage':'20Gi'," more "'resources':{'requests':{'cpu':'500m'},"        \
@@ -210,29 +214,55 @@ static void node_does_not_sync(void *arg CC_UNUSED) {
     end(&t);
 }
 
-/* The spec keeps the new pod's size. Reverting it would be an edit, for which the guest would be rebuilt on this
- * node. */
+static void annotate_snapshot(struct op_test *t, const char *key, const char *value) {
+    const char *digest = cc_memory_registry_tag(t->store, VM_M, "hibernate");
+    json_t *manifest cc_cleanup(cc_json_decref_p) =
+        json_loads(cc_memory_registry_manifest(t->store, VM_M, digest, NULL), 0, NULL);
+
+    cc_json_set_text(json_object_get(manifest, "annotations"), key, value);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(manifest);
+
+    cc_memory_registry_put_tag(t->store, VM_M, "hibernate", text);
+}
+
+/* The node saves the guest, with that annotation on the manifest unless key is NULL, and its pod goes. */
+static void save(struct op_test *t, const char *key, const char *value) {
+    op_put_tag(t, VM_M, "hibernate", IMG);
+    if (key)
+        annotate_snapshot(t, key, value);
+    op_set_state(t, "demo-0", P_SLEEPS, 2);
+    reconcile(t);
+    ck_assert_uint_eq(fake_kube_requests(t->api, "DELETE", "/pods/"), 1);
+    fake_kube_drop(t->api, "pods", "ns", "demo-0");
+    reconcile(t);
+}
+
+static void begin_booting(struct op_test *t) {
+    begin(t, SPEC, true);
+    request(t, REQUEST(",'memory':'2Gi'"));
+    op_annotate(t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(t, CC_ANNOTATION_SYNCED_FOR, "r1");
+    ck_assert_pstr_eq(op_annotation(t, "pods", "demo-0", CC_KEY_BOOT_FROM),
+                      cc_memory_registry_tag(t->store, VM_M, "hibernate"));
+}
+
+static void start_new_pod(struct op_test *t, bool has_booted, int state) {
+    json_t *pod = op_copy(t, "pods", "demo-0");
+
+    ck_assert_ptr_nonnull(cc_json_path(pod, "spec", "nodeSelector", CC_KEY_BOOTS_DISKS, NULL));
+    if (has_booted)
+        cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_BOOTED_FROM,
+                         cc_memory_registry_tag(t->store, VM_M, "hibernate"));
+    op_put_built_pod(t, pod, "node-a", state, 2);
+}
+
+/* The spec keeps the new pod's size. Reverting it would be another edit. */
 static void node_resumes(void *arg) {
     bool has_booted = *(const bool *)arg;
     struct op_test t;
 
-    begin(&t, SPEC, true);
-    request(&t, REQUEST(",'memory':'2Gi'"));
-    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
-    op_put_tag(&t, VM_M, "hibernate", IMG);
-    op_set_state(&t, "demo-0", P_SLEEPS, 2);
-    reconcile(&t);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
-    fake_kube_drop(t.api, "pods", "ns", "demo-0");
-    reconcile(&t);
-    const char *digest = cc_memory_registry_tag(t.store, VM_M, "hibernate");
-    json_t *pod = op_copy(&t, "pods", "demo-0");
-
-    ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_BOOT_FROM), digest);
-    ck_assert_ptr_nonnull(cc_json_path(pod, "spec", "nodeSelector", CC_KEY_BOOTS_DISKS, NULL));
-    if (has_booted)
-        cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_BOOTED_FROM, digest);
-    op_put_built_pod(&t, pod, "node-a", P_RUNS, 2);
+    begin_booting(&t);
+    start_new_pod(&t, has_booted, P_RUNS);
     put_node(&t, has_booted);
     reconcile(&t);
     expect_status(&t, has_booted ? "Completed" : "Failed", has_booted ? "Rebooted" : "NotBooted");
@@ -246,6 +276,130 @@ START_TEST(node__that_does_not_sync_loses_nothing) {
     cc_test_run_virtual(node_does_not_sync, NULL);
     cc_test_run_virtual(node_resumes, &(bool){false});
     cc_test_run_virtual(node_resumes, &(bool){true});
+}
+END_TEST
+
+static bool is_synced(const struct op_test *t) {
+    return json_is_true(
+        cc_json_path(fake_kube_get(t->api, "cocoonsets", "ns", "demo"), "status", "reboot", "synced", NULL));
+}
+
+static const char *memory_of_pod(const struct op_test *t) {
+    const json_t *containers = cc_json_path(fake_kube_get(t->api, "pods", "ns", "demo-0"), "spec", "containers", NULL);
+
+    return cc_json_text(cc_json_path(json_array_get(containers, 0), "resources", "limits", NULL), "memory");
+}
+
+static void expect_resume_with_old_size(const struct op_test *t) {
+    ck_assert(op_is_flagged(t, "demo-0", CC_KEY_RESTORE) && !op_annotation(t, "pods", "demo-0", CC_KEY_BOOT_FROM));
+    ck_assert_pstr_eq(memory_of_pod(t), "1Gi");
+}
+
+/* As a node of release 0.7.0 reports it. */
+static void vm_starts_before_its_guest(void *arg) {
+    bool becomes_ready = *(const bool *)arg;
+    struct op_test t;
+
+    begin_booting(&t);
+    start_new_pod(&t, true, P_LIVE);
+    reconcile(&t);
+    expect_status(&t, "Rebooting", "Booting");
+    if (becomes_ready)
+        op_set_state(&t, "demo-0", P_RUNS, 2);
+    else
+        ck_assert_int_eq(cc_sleep_ms(180000, NULL), 0);
+    reconcile(&t);
+    expect_status(&t, becomes_ready ? "Completed" : "Failed", becomes_ready ? "Rebooted" : "NotReady");
+    ck_assert(is_synced(&t));
+    end(&t);
+}
+
+static void guest_does_not_boot(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_booting(&t);
+    start_new_pod(&t, true, P_STATE_FAILED);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_MESSAGE, "no free inode");
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_lifecycle failed = {.state = CC_STATE_FAILED, .observed_generation = 2, .message = "no free inode"};
+
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_NOT_BOOTED, &failed, &arena));
+    reconcile(&t);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 2);
+    fake_kube_drop(t.api, "pods", "ns", "demo-0");
+    reconcile(&t);
+    expect_status(&t, "Failed", "NotBooted");
+    ck_assert_ptr_nonnull(strstr(op_set_text(&t, "status/reboot/message"), "no free inode"));
+    expect_resume_with_old_size(&t);
+    end(&t);
+}
+
+START_TEST(reboot__is_complete_only_when_the_guest_has_booted) {
+    cc_test_run_virtual(vm_starts_before_its_guest, &(bool){true});
+    cc_test_run_virtual(vm_starts_before_its_guest, &(bool){false});
+    cc_test_run_virtual(guest_does_not_boot, NULL);
+}
+END_TEST
+
+static void snapshot_is_of_failover(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    request(&t, REQUEST(",'memory':'2Gi'"));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(&t, CC_ANNOTATION_COPIED_FROM, "id-1/base");
+    expect_status(&t, "Failed", "Interrupted");
+    ck_assert(!is_synced(&t));
+    expect_resume_with_old_size(&t);
+    end(&t);
+}
+
+static void vm_stops_during_reboot(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_booting(&t);
+    start_new_pod(&t, true, P_RUNS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
+                "{\"cause\":\"VMStopped\",\"time\":\"2026-01-01T00:00:00Z\",\"message\":\"it stopped\"}");
+    reconcile(&t);
+    expect_status(&t, "Completed", "Rebooted");
+    const json_t *losses =
+        cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "stateLosses", NULL);
+
+    ck_assert_pstr_eq(cc_json_text(json_array_get(losses, 0), "cause"), CC_LOSS_VM_STOPPED);
+    ck_assert(!is_synced(&t));
+    end(&t);
+}
+
+START_TEST(reboot__hides_no_other_loss) {
+    cc_test_run_virtual(snapshot_is_of_failover, NULL);
+    cc_test_run_virtual(vm_stops_during_reboot, NULL);
+}
+END_TEST
+
+static void snapshot_is_not_frozen(void *arg) {
+    bool is_edit = *(const bool *)arg;
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    if (is_edit)
+        op_edit_spec(&t, 2, AGENT("2Gi", ""));
+    else
+        request(&t, REQUEST(",'memory':'2Gi'"));
+    reconcile(&t);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, is_edit ? "edit-2 true" : "r1 true");
+    save(&t, NULL, NULL);
+    expect_status(&t, is_edit ? "Failed" : "Rebooting", is_edit ? "NotSynced" : "Booting");
+    ck_assert(!is_synced(&t));
+    if (is_edit)
+        expect_resume_with_old_size(&t);
+    end(&t);
+}
+
+START_TEST(reboot__is_synced_only_if_its_snapshot_says_so) {
+    cc_test_run_virtual(snapshot_is_not_frozen, &(bool){false});
+    cc_test_run_virtual(snapshot_is_not_frozen, &(bool){true});
 }
 END_TEST
 
@@ -425,47 +579,75 @@ START_TEST(edit__that_is_refused_leaves_the_variables_as_they_are) {
 }
 END_TEST
 
+static void expect_not_applied(const struct op_test *t, const char *cause) {
+    const struct cc_cocoonset *set = op_stored_set(t);
+    const struct cc_condition *found =
+        cc_condition_find(set->status.conditions, set->status.condition_count, "Progressing");
+
+    ck_assert_msg(cc_text_equal(found->reason, "EditNotApplied") && cc_text_contains(found->message, cause), "%s: %s",
+                  found->reason, found->message);
+    ck_assert(!op_is_flagged(t, "demo-0", CC_KEY_HIBERNATE));
+    ck_assert_uint_eq(fake_kube_requests(t->api, "DELETE", "/pods/"), 0);
+    api_set_free(set);
+}
+
 static void sub_agent_follows_refusal(void *arg CC_UNUSED) {
     struct op_test t;
 
     begin(&t, SPEC, true);
     op_edit_spec(&t, 2, AGENT("1Ti", ""));
-    reconcile(&t);
+    request(&t, "{'id':'r1','uid':'" SET_UID "','generation':2}");
+    ck_assert_str_eq(op_set_text(&t, "status/reboot/id"), "r1");
     op_edit_spec(&t, 3, AGENT("1Ti", "'replicas':1,"));
     reconcile(&t);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
-    expect_status(&t, "Refused", "Unsupported");
+    ck_assert_ptr_nonnull(strstr(op_annotation(&t, "pods", "demo-1", CC_KEY_BUILT_FROM), "1Gi"));
+    op_set_state(&t, "demo-1", P_RUNS, 3);
+    reconcile(&t);
+    expect_not_applied(&t, "up to 255 CPUs");
+    end(&t);
+}
+
+/* A host may have been added in between. */
+static void refused_size_returns(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, false);
+    op_edit_spec(&t, 2, AGENT("2Gi", ""));
+    reconcile(&t);
+    put_node(&t, true);
+    op_edit_spec(&t, 3, AGENT("2Gi", "'probePort':80,"));
+    reconcile(&t);
+    expect_not_applied(&t, "lacks the label");
+    op_edit_spec(&t, 4, SPEC);
+    reconcile(&t);
+    op_edit_spec(&t, 5, AGENT("2Gi", ""));
+    reconcile(&t);
+    expect_status(&t, "Rebooting", "Syncing");
+    end(&t);
+}
+
+static void refusal_of_0_7(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    op_annotate_set(&t, CC_KEY_REBOOT,
+                    "{\"uid\":\"" SET_UID "\",\"id\":\"edit-2\",\"stage\":\"Failed\",\"generation\":2,"
+                    "\"reason\":\"NotSynced\",\"message\":\"it hung\",\"previous\":{\"memoryLimit\":\"1Gi\"}}");
+    op_edit_spec(&t, 2, AGENT("2Gi", ""));
+    reconcile(&t);
+    expect_not_applied(&t, "it hung");
+    op_edit_spec(&t, 3, AGENT("2Gi", "'probePort':80,"));
+    reconcile(&t);
+    expect_not_applied(&t, "it hung");
     end(&t);
 }
 
 START_TEST(edit__that_was_refused_never_rebuilds_later) {
     cc_test_run_virtual(sub_agent_follows_refusal, NULL);
+    cc_test_run_virtual(refused_size_returns, NULL);
+    cc_test_run_virtual(refusal_of_0_7, NULL);
 }
 END_TEST
-
-static const struct edit {
-    const char *spec, *phase; /* of status.reboot; NULL = the pod is rebuilt */
-    bool boots_disks;
-} edits[] = {
-    {AGENT("2Gi", ""), "Rebooting", true},
-    {AGENT("1Ti", ""), "Refused", true},
-    {AGENT("2Gi", ""), NULL, false},
-    {AGENT("2Gi", "'replicas':1,"), NULL, true},
-    {AGENT("2Gi", "'network':'other',"), NULL, true},
-};
-
-static void check_edit(void *arg) {
-    const struct edit *row = arg;
-    struct op_test t;
-
-    begin(&t, SPEC, row->boots_disks);
-    op_edit_spec(&t, 2, row->spec);
-    reconcile(&t);
-    ck_assert_str_eq(op_set_text(&t, "status/reboot/phase"), cc_text_or(row->phase, ""));
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), !row->phase);
-    ck_assert(op_has_event(&t, "loses its memory and its files") == !row->phase);
-    end(&t);
-}
 
 static void node_is_starting(void *arg CC_UNUSED) {
     struct op_test t;
@@ -481,20 +663,17 @@ static void node_is_starting(void *arg CC_UNUSED) {
     end(&t);
 }
 
-START_TEST(edit__rebuilds_only_a_guest_that_cannot_reboot) {
+START_TEST(edit__waits_for_a_node_that_is_starting) {
     cc_test_run_virtual(node_is_starting, NULL);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(edits); i++) {
-        struct edit row = edits[i];
-
-        cc_test_run_virtual(check_edit, &row);
-    }
 }
 END_TEST
 
 OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_does_not_sync_loses_nothing,
-              guest__that_is_paused_for_memory_keeps_its_writes, edit__rebuilds_only_a_guest_that_cannot_reboot,
-              request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
-              edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,
-              edit__that_leaves_the_size_keeps_the_memory, edit__that_is_refused_leaves_the_variables_as_they_are,
-              edit__that_was_refused_never_rebuilds_later, request__names_the_resource_that_the_host_lacks,
+              guest__that_is_paused_for_memory_keeps_its_writes, edit__waits_for_a_node_that_is_starting,
+              reboot__is_complete_only_when_the_guest_has_booted, reboot__hides_no_other_loss,
+              reboot__is_synced_only_if_its_snapshot_says_so, request__is_refused_while_no_host_takes_pods,
+              old_guest__does_not_wait_for_a_disk_that_cannot_grow, edit__is_not_applied_if_the_last_sync_fails,
+              edit__that_is_reverted_during_the_save_keeps_the_memory, edit__that_leaves_the_size_keeps_the_memory,
+              edit__that_is_refused_leaves_the_variables_as_they_are, edit__that_was_refused_never_rebuilds_later,
+              request__names_the_resource_that_the_host_lacks,
               request__keeps_the_cpu_request_of_a_guest_that_shares_cores)

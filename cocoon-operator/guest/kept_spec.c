@@ -1,0 +1,48 @@
+#include "guest/kept_spec.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "guest/guests.h"
+#include "meta/vm_name.h"
+
+static void put_quantity(json_t *object, const char *key, const char *quantity) {
+    if (*quantity)
+        cc_json_set_text(object, key, quantity);
+    else
+        json_object_del(object, key);
+}
+
+static json_t *object_in(json_t *parent, const char *key) {
+    if (!json_is_object(json_object_get(parent, key)))
+        cc_json_set_new(parent, key, json_object());
+    return json_object_get(parent, key);
+}
+
+static void restore(json_t *options, const struct cc_vm_options *stated, const struct cc_guest_status *guest,
+                    struct cc_arena *arena) {
+    struct op_sizes present = op_sizes_parse(guest ? guest->size : NULL, arena);
+
+    if (!json_is_object(options) || !present.storage || !op_sizes_differ(op_sizes_of_options(stated), present))
+        return;
+    json_t *resources = object_in(options, "resources");
+
+    put_quantity(options, "storage", present.storage);
+    put_quantity(object_in(resources, "limits"), "cpu", present.cpu.limit);
+    put_quantity(object_in(resources, "limits"), "memory", present.memory.limit);
+    put_quantity(object_in(resources, "requests"), "cpu", present.cpu.request);
+    put_quantity(object_in(resources, "requests"), "memory", present.memory.request);
+}
+
+void op_spec_drop_unapplied_sizes(json_t *spec, const struct cc_cocoonset *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct op_guests guests = {set->status.guests, set->status.guest_count, 0};
+    const char *name = set->base.meta.name;
+
+    if (guests.count == 0)
+        return;
+    restore(json_object_get(spec, "agent"), &set->agent.vm, op_guests_find(&guests, cc_agent_pod_name(name, 0, &arena)),
+            &arena);
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        restore(json_array_get(json_object_get(spec, "toolboxes"), i), &set->toolboxes[i].vm,
+                op_guests_find(&guests, cc_toolbox_pod_name(name, set->toolboxes[i].name, &arena)), &arena);
+}

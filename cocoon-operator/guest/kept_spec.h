@@ -1,0 +1,13 @@
+/* The spec that describes a set's guests as they are. Pure. */
+#ifndef OP_GUEST_KEPT_SPEC_H
+#define OP_GUEST_KEPT_SPEC_H
+
+#include <jansson.h>
+
+#include "api/cocoonset.h"
+
+/* Replaces each size in `spec`, a copy of the set's, that is not applied with the guest's own from status.guests. A
+ * fork of the guest then gets a pod that fits it. */
+void op_spec_drop_unapplied_sizes(json_t *spec, const struct cc_cocoonset *set);
+
+#endif

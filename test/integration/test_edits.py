@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Edits of a set, admission and everyday mishaps on real servers: only an edit of the VM replaces a guest, and a loss is
+"""Edits of a set, admission and everyday mishaps on real servers: only an edit that names another guest replaces one, and a loss is
 reported. Words on the command line choose cases."""
 import base64
 import contextlib
@@ -13,8 +13,9 @@ import threading
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, all_roles, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
 from cluster import IMAGE, enter_namespace, wait  # noqa: E402
+from host import write_conflists  # noqa: E402
 from kubelet_suite import Certificates  # noqa: E402
 from real_guests import kubelet_access  # noqa: E402
 
@@ -223,15 +224,63 @@ def host_crash(case):
     case.await_loss("demo-0", "VMStopped")
 
 
+def has_memory(quantity):
+    return lambda pod: pod["spec"]["containers"][0]["resources"]["limits"]["memory"] == quantity
+
+
+def size_that_cannot_be_applied(case):
+    """No host has that size, and the set cannot reboot."""
+    def sized(memory):
+        return {"resources": {"limits": {"memory": memory}}}
+
+    first, manifest = case.add_node(), all_roles(agent=sized("1Gi"))
+    toolbox = manifest["spec"]["toolboxes"][0]
+    toolbox.update(sized("1Gi"))
+    guests = case.start(manifest)
+    edit_in_place(case, agent=sized("400Gi"), toolboxes=[{**toolbox, **sized("400Gi")}])
+    case.await_condition("EditNotApplied", "a set with sub-agents cannot be rebooted")
+    second = case.add_node()
+    case.drain(first)
+    case.await_running(where=lambda pod: pod["spec"]["nodeName"] == second.name and has_memory("1Gi")(pod))
+    case.expect_kept(guests)
+    case.edit(agent={"replicas": 2})
+    case.await_running(where=has_memory("1Gi"))
+    case.await_condition("EditNotApplied", "old size")
+    case.apply(cocoonsnapshot("now"))
+    recorded = wait("the snapshot has the spec", PATIENCE,
+                    lambda: case.api.get(f"{case.sets.replace('cocoonsets', 'cocoonsnapshots')}/now").get("status", {}).get("setSpec"))
+    expect("the memory of forks", [each["resources"]["limits"]["memory"] for each in (recorded["agent"], *recorded["toolboxes"])], ["1Gi"] * 2)
+
+
+def network(case):
+    """A name that no host has keeps the guest in its snapshot until the spec is corrected."""
+    def is_on(name):
+        return lambda pod: pod["metadata"]["annotations"].get(SET + "network") == name
+
+    node = case.add_node()
+    write_conflists(node.root)
+    conflist = json.loads((node.root / "cni/net.d/30-cocoon-dhcp.conflist").read_text())
+    (node.root / "cni/net.d/40-second.conflist").write_text(json.dumps({**conflist, "name": "second"}))
+    guests = case.start(cocoonset())
+    case.edit(agent={"network": "secnod"})
+    case.await_warning("RestoreFailed")
+    case.edit(agent={"network": "second", "noDirectIO": True})
+    case.await_running(where=is_on("second"))
+    expect("the VM's network", case.vm_of(case.pods()["demo-0"])[1]["config"]["network"], "second")
+    edit_in_place(case, is_on("second"), agent={"network": None})
+    case.await_condition("EditNotApplied", "old network")
+    case.expect_kept(guests)
+
+
 def resize_while_suspended(case, policy):
     case.add_node()
     guests = case.start(cocoonset(hibernatePolicy=policy, agent={"resources": {"limits": {"memory": "8Gi"}}}))
     case.suspend()
     case.edit(agent={"resources": {"limits": {"memory": "1Gi"}}})
     case.edit(suspend=False)
-    case.await_running(where=lambda pod: pod["spec"]["containers"][0]["resources"]["limits"]["memory"] == "1Gi")
+    case.await_running(where=has_memory("8Gi"))
     case.expect_kept(guests)
-    expect_in("Warning", "it has 8192Mi of memory and the pod asks for 1024Mi", case.await_warning("GuestSizeDiffers"))
+    case.await_condition("EditNotApplied", "old size")
 
 
 def resize_released(case):
@@ -284,5 +333,5 @@ if __name__ == "__main__":
     sys.exit(run_suite(
         [force_pull, pod_metadata, mutating_admission, restricted_namespace, snapshot_policy, same_quantity, service_account,
          env_from, node_pool, snapshot_deleted_in_registry, host_crash, resize_released, resize_retained, kubectl_debug,
-         size_of_a_pod_without_a_set, long_node_names],
+         size_of_a_pod_without_a_set, long_node_names, size_that_cannot_be_applied, network],
         prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

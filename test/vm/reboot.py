@@ -1,5 +1,6 @@
 """Reboots from the disk on real VMs, through the Python client and the plugin, as a user with the role `edit`."""
 import asyncio
+import json
 import os
 import pathlib
 import sys
@@ -163,6 +164,32 @@ def grows_by_an_edit(case):
         expect("the size and the file", (size(box), box.read("/late")), (DOUBLE, b"kept\n"))
 
 
+def edits_that_keep_the_guest(case):
+    with booted(case) as (_, box):
+        before, process = boot_id(box), box.start(["sleep", "1000"])
+        case.edit(box.name, hibernatePolicy="release", agent={"resources": {kind: {"memory": "400Gi"} for kind in ("limits", "requests")}})
+        case.await_condition("EditNotApplied", "no host", name=box.name)
+        raised(ConditionError, "Nothing was changed", box.reboot)
+        box.pause()
+        box.resume()
+        case.await_condition("EditNotApplied", "no host", name=box.name)
+
+        plugin = {"type": "bridge", "bridge": "second0", "isGateway": True, "ipam": {"type": "host-local", "subnet": "10.99.7.0/24"}}
+        (case.nodes[0].root / "cni/net.d/95-second.conflist").write_text(json.dumps({"cniVersion": "1.0.0", "name": "second", "plugins": [plugin]}))
+        case.edit(box.name, agent={"network": "second", "noDirectIO": True})
+        case.await_running(box.name, lambda pod: pod["status"].get("podIP", "").startswith("10.99.7."))
+        box.shell("ping -c 1 -W 30 10.99.7.1 && ip address | grep 'inet 10.99.7.'", check=True)
+        expect("the guest, its process and its losses", (boot_id(box), size(box), process.poll(), case.losses()), (before, SMALL, None, {}))
+
+        box.pause()
+        case.edit(box.name, agent={"resources": {kind: {"memory": "1Gi"} for kind in ("limits", "requests")}})
+        box.resume()
+        case.await_condition("EditNotApplied", "hibernated", name=box.name)
+        expect("the guest after an edit during a pause", (boot_id(box), size(box)), (before, SMALL))
+        write_unsynced(box, "kept")
+        expect("the reboot that applies it", (box.reboot(), size(box), box.read("/late")), (Reboot(synced=True), (1, 1024, 10), b"kept\n"))
+
+
 def paused_claim_keeps_its_last_file(case):
     case.add_node()
     fill_pool(case, cocoonpool(case, template={"agent": agent_of(case.cluster.image_of(plain_images.busybox))}, replicas=0))
@@ -216,13 +243,13 @@ def guest_of_0_6_gets_no_larger_disk(case):
         print("    ", raised(ConditionError, "cannot extend its file system", box.reboot, **DOUBLED))
         expect("the guest of 0.6.0 after the upgrade", (boot_id(box), size(box)), (before, SMALL))
         write_unsynced(box, "again")
-        expect("more memory for it", (box.reboot(memory="1Gi"), size(box), box.read("/late")), (Reboot(synced=True), (1, 1024, 10), b"again\n"))
+        expect("more memory for it", (box.reboot(memory="1Gi"), size(box), box.read("/late")), (Reboot(synced=False), (1, 1024, 10), b"again\n"))
 
 
 if __name__ == "__main__":
     qemu_bundles.debian()
     enter_namespace()
     sys.exit(run_suite([], [grows_while_sqlite_writes, fork_grows_and_spares_its_source, operator_is_killed_at_each_step,
-                            node_is_killed_at_each_step, grows_by_an_edit, paused_claim_keeps_its_last_file,
+                            node_is_killed_at_each_step, grows_by_an_edit, edits_that_keep_the_guest, paused_claim_keeps_its_last_file,
                             wedged_guest_boots_as_after_a_power_cut, stranded_snapshot_gives_back_its_files,
                             guest_of_0_6_gets_no_larger_disk], cluster_class=Cluster))

@@ -84,8 +84,8 @@ MUTANTS = [
         "name": "carried-before-hibernated",
         "scenario": "carried",
         "why": "an edit deletes the pod of a running guest",
-        "edits": [(PLAN + "decide.c", "if (drift == CC_DRIFT_POD && has_no_guest(pod))",
-                   "if (drift == CC_DRIFT_POD)")],
+        "edits": [(PLAN + "decide.c", "if (edit == OP_EDIT_NEW_POD && op_pod_has_no_guest(pod))",
+                   "if (edit == OP_EDIT_NEW_POD)")],
     },
     {
         "name": "admission-is-drift",

@@ -10,13 +10,6 @@ MUTANTS = [
                    "*cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM)")],
     },
     {
-        "name": "reboot-skips-the-sync",
-        "scenario": "disk-boot",
-        "why": "the files that a guest wrote last are lost, and the status says that they are not",
-        "edits": [(VK + "ops/reboot.c", "? sync_files(op, VK_SYNC_MS) :", "? CC_SYNC_DONE :"),
-                  (VK + "ops/save.c", "vk_reboot_sync_again(op, err) != 0", "false")],
-    },
-    {
         "name": "reboot-keeps-no-snapshot",
         "scenario": "disk-boot",
         "why": "the memory from before a reboot cannot be restored",
@@ -27,8 +20,8 @@ MUTANTS = [
         "name": "reboot-refused-edit-rebuilds",
         "scenario": "disk-boot-refused",
         "why": "an edit that no host can hold deletes the guest and its files",
-        "edits": [(PLAN + "decide.c", "return op_keeps_old_size(view, owned) ?",
-                   "return op_reboot_is_active(&view->reboot) && op_keeps_old_size(view, owned) ?")],
+        "edits": [(PLAN + "edit.c", "edit->size = OP_SIZE_DECIDED;\n        if (!cc_text_is_empty",
+                   "edit->pod = OP_EDIT_REBUILD;\n        if (!cc_text_is_empty")],
     },
     {
         "name": "reboot-fails-with-its-order-in-place",

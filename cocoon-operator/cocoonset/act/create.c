@@ -286,6 +286,8 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     bool is_managed = !item->toolbox || !cc_toolbox_is_static(item->toolbox);
 
     job->failure.code = build(job, &job->failure);
+    if (job->failure.code == 0 && cc_strlist_has(&pass->postponed_pods, item->pod_name))
+        job->failure = pass->discard_failure;
     /* Until the old pod is gone its guest may still be hibernated, and a pod that was built without that snapshot
      * would be refused over it for good. */
     if (job->failure.code != 0 || op_pass_is_pod_terminating(pass, item->pod_name) ||

@@ -4,10 +4,11 @@
 #include "base/text.h"
 #include "lost_hosts.h"
 #include "meta/keys.h"
-#include "pools.h"
+#include "oci/reference.h"
 #include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
+#include "support/node/fake_images.h"
 
 #define LABELS_MS 30000
 #define AWAY_MS 300000

@@ -5,10 +5,11 @@
 #include "meta/epoch.h"
 #include "meta/keys.h"
 #include "meta/reboot.h"
-#include "pools.h"
+#include "oci/reference.h"
 #include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
+#include "support/node/fake_images.h"
 
 #define LABELS_MS 30000
 #define ACCEPT_MS 2000

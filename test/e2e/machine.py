@@ -136,6 +136,12 @@ class Machine(ApiCluster):
     def start_containerd(self):
         for path in ("/var/lib/kubelet", "/var/log/pods", "/var/log/containers", "/var/lib/cni", "/run/containerd"):
             self.own(path)
+        if os.path.isdir("/run/systemd/system"):  # the agent must not give this machine's systemd a unit
+            resolver = {file: file.read_bytes() for file in pathlib.Path("/run/systemd").glob("resolve/*.conf")}
+            self.own("/run/systemd")
+            for file, content in resolver.items():
+                file.parent.mkdir(exist_ok=True)
+                file.write_bytes(content)
         network = self.dir / "cni"
         network.mkdir()
         (network / "10-bridge.conflist").write_text(json.dumps({

@@ -205,7 +205,8 @@ class Suite:
         expect("the user's own term", affinity["operator"]["requiredDuringSchedulingIgnoredDuringExecution"], required)
 
     def test_removed_values_are_refused_with_a_remedy_that_works(self):
-        removed = ("admission.policies=on", "operator.tmpVolume.emptyDir.sizeLimit=1Gi", "node.snapshotFormat=v3", "node.peerAllowPlaintext=false",
+        removed = ("node.checkpointReadBack=daily",
+                   "admission.policies=on", "operator.tmpVolume.emptyDir.sizeLimit=1Gi", "node.snapshotFormat=v3", "node.peerAllowPlaintext=false",
                    "node.orphanPolicy=alert", "node.cloudImagePassword=random", "node.guestNetwork.isolateNamespaces=true",
                    "node.guestNetwork.protectHost=false", "node.guestNetwork.nxdomain=true", "node.restoreMode=ondemand", "node.snapshotBaseCheck=size")
         old = "--set=" + ",".join(removed)

@@ -6,7 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "cocoonset/memory/failover_resume.h"
+#include "cocoonset/memory/failover_states.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "support/node/fake_host_internal.h"

@@ -40,19 +40,13 @@ static struct op_offer offer_of(struct op_pass *pass, const struct cc_guest_stat
                                 const struct attempt *attempt) {
     const struct op_saved_state *state = attempt->state;
     struct cc_memory_id origin = cc_memory_id_parse(guest->snapshot);
-    struct op_offer offer = {OP_OFFER_CHECKPOINT, .supersedes = "",
+    struct op_offer offer = {OP_OFFER_CHECKPOINT, op_saved_state_mark(pass, guest, state), .supersedes = "",
                              .position = cc_position_of_manifest(&attempt->stored.manifest->annotations),
                              .is_of_lost_vm = state->age >= OP_STATE_ORIGIN};
 
-    if (state->kind == OP_STATE_CHECKPOINT) {
-        offer.mark = op_seed_mark(pass, state->snapshot, CC_KIND_CHECKPOINT);
+    if (state->kind == OP_STATE_CHECKPOINT)
         offer.supersedes = cc_strmap_text(&state->snapshot->base.meta.annotations, CC_KEY_SUPERSEDES);
-        return offer;
-    }
-    offer.mark = state->kind == OP_STATE_BASE ? cc_arena_printf(&pass->arena, "%s/" OP_MARK_RECORDED_BASE, guest->vm_id)
-                                              : cc_arena_printf(&pass->arena, "%s/%s/" OP_MARK_USER_CAPTURE,
-                                                                guest->vm_id, state->snapshot->base.meta.uid);
-    if (state->age == OP_STATE_OF_LOST_VM && cc_epoch_compare(origin.epoch, offer.position.epoch) <= 0)
+    else if (state->age == OP_STATE_OF_LOST_VM && cc_epoch_compare(origin.epoch, offer.position.epoch) <= 0)
         offer.supersedes = cc_arena_strdup(&pass->arena, origin.digest);
     return offer;
 }
@@ -100,7 +94,7 @@ CC_YIELDS static int keep_damaged(struct op_pass *pass, struct attempt *attempt,
     return rc;
 }
 
-/* If the operator crashes before this, the loss is still reported when the new pod is seen, as for any older tag. */
+/* After a crash before this, the mark on :hibernate leads here again. */
 CC_YIELDS static int report(struct op_pass *pass, const struct attempt *attempt, struct cc_epoch epoch,
                             struct cc_err *err) {
     struct cc_guest_status *guest = op_guests_find(&pass->guests, attempt->seed.pod_name);

@@ -4,11 +4,6 @@
 
 #include "cocoonset/pass/pass.h"
 
-/* The copy's copied-from is "<id of the lost VM>/" and the first of these, or "<id of the lost VM>/<UID of the
- * CocoonSnapshot>/" and the second. That of a checkpoint is op_seed_mark's. */
-#define OP_MARK_RECORDED_BASE "recorded-base"
-#define OP_MARK_USER_CAPTURE "user-capture"
-
 #define OP_EVENT_STATE_DAMAGED "SavedStateDamaged"
 
 /* Stores the loss too. Writes nothing if :hibernate is at least as new, or if the guest is discarded. A damaged state

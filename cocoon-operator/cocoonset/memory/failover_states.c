@@ -72,6 +72,15 @@ static void add_user_snapshots(struct op_pass *pass, const struct cc_guest_statu
     }
 }
 
+const char *op_saved_state_mark(struct op_pass *pass, const struct cc_guest_status *guest,
+                                const struct op_saved_state *state) {
+    if (state->kind == OP_STATE_CHECKPOINT)
+        return op_seed_mark(pass, state->snapshot, CC_KIND_CHECKPOINT);
+    if (state->kind == OP_STATE_BASE)
+        return cc_arena_printf(&pass->arena, "%s/" OP_MARK_RECORDED_BASE, guest->vm_id);
+    return cc_arena_printf(&pass->arena, "%s/%s/" OP_MARK_USER_CAPTURE, guest->vm_id, state->snapshot->base.meta.uid);
+}
+
 /* Reads the base as a snapshot, and leaves *ret empty unless the set owns one. A response that is no manifest, such as
  * the error page of a proxy, must not pass for an absent tag. */
 CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, struct op_stored *ret, struct cc_err *err) {
@@ -92,10 +101,10 @@ CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, struct
     return rc == 0 ? 0 : cc_err_wrap(err, "read %s:" CC_TAG_BASE, vm_name);
 }
 
-CC_YIELDS static int add_base(struct op_pass *pass, const char *vm_name, struct op_saved_states *states,
+CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status *guest, struct op_saved_states *states,
                               struct cc_err *err) {
     struct op_stored base cc_cleanup(op_stored_done) = {0};
-    int rc = read_base(pass, vm_name, &base, err);
+    int rc = read_base(pass, op_pass_vm_name(pass, guest->pod_name), &base, err);
 
     if (!base.manifest)
         return rc;
@@ -107,6 +116,12 @@ CC_YIELDS static int add_base(struct op_pass *pass, const char *vm_name, struct 
         .is_copy = *op_stored_annotation(&base, CC_ANNOTATION_COPIED_FROM) != '\0',
         .position = cc_position_of_manifest(&base.manifest->annotations)};
 
+    /* This failover has replaced the base with its copy, and was interrupted before it had stored the loss. */
+    if (cc_text_equal(op_stored_annotation(&base, CC_ANNOTATION_COPIED_FROM),
+                      op_saved_state_mark(pass, guest, &state))) {
+        state.vm_id = guest->vm_id;
+        state.is_copy = false;
+    }
     cc_ignore(cc_rfc3339_parse(op_stored_annotation(&base, CC_ANNOTATION_SAVED), &state.saved), "it stays unset");
     states->items[states->count++] = state;
     return 0;
@@ -128,7 +143,7 @@ int op_saved_states_read(struct op_pass *pass, const struct cc_guest_status *gue
 
     add_checkpoints(pass, guest, &states);
     add_user_snapshots(pass, guest, &snapshots, &states);
-    if (reads_all && op_memory_is_on(pass) && add_base(pass, op_pass_vm_name(pass, guest->pod_name), &states, err) != 0)
+    if (reads_all && op_memory_is_on(pass) && add_base(pass, guest, &states, err) != 0)
         return err->code;
     *ret = (struct op_saved_states){states.items, op_saved_states_sort(guest, states.items, states.count)};
     return 0;
@@ -138,6 +153,8 @@ int op_saved_state_read_manifest(struct op_pass *pass, const char *vm_name, cons
                                  struct op_stored *ret, struct cc_err *err) {
     if (state->kind == OP_STATE_BASE) {
         int rc = read_base(pass, vm_name, ret, err);
+        if (ret->manifest && !state->is_copy) /* the mark of an interrupted failover would hide the position */
+            cc_strmap_remove(&ret->manifest->annotations, CC_ANNOTATION_COPIED_FROM);
         return rc != 0 || cc_text_equal(ret->digest, state->digest)
                    ? rc
                    : cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:" CC_TAG_BASE, vm_name);

@@ -6,6 +6,10 @@
 #include "guest/saved_states.h"
 #include "store/copies.h"
 
+/* The ends of the marks of a base and of a user's CocoonSnapshot, which begin with the lost VM's id. */
+#define OP_MARK_RECORDED_BASE "recorded-base"
+#define OP_MARK_USER_CAPTURE "user-capture"
+
 /* All of it is valid until the reconcile ends. */
 struct op_saved_states {
     struct op_saved_state *items; /* the newest first */
@@ -19,6 +23,9 @@ CC_YIELDS CC_MUST_USE int op_saved_states_read(struct op_pass *pass, const struc
 CC_YIELDS CC_MUST_USE int op_saved_state_read_manifest(struct op_pass *pass, const char *vm_name,
                                                        const struct op_saved_state *state, struct op_stored *ret,
                                                        struct cc_err *err);
+/* The value of CC_ANNOTATION_COPIED_FROM for a failover's copy of that state, in the arena. */
+const char *op_saved_state_mark(struct op_pass *pass, const struct cc_guest_status *guest,
+                                const struct op_saved_state *state);
 /* The number of that checkpoint if it is the guest's, also from one of its earlier pods; else 0. */
 int64_t op_guest_checkpoint_number(const struct cc_guest_status *guest, const struct cc_object *snapshot);
 

@@ -18,6 +18,7 @@ import plain_images
 from cases import cocoonset, run_suite
 from claims import cocoonpool, fill_pool
 from cluster import enter_namespace
+from old_releases import run_by
 from plain_guests import agent_of
 
 
@@ -76,11 +77,11 @@ class Guest:
 def try_each_edit(guest):
     case, uid = guest.case, guest.uid()
     guest.edit(podMetadata={"labels": {"edited": "yes"}}, disruptionPolicy="hibernate", hibernatePolicy="retain",
-               agent={"connType": "ssh", "forcePull": False, "guestAgentTimeoutSeconds": 600})
+               agent={"connType": "ssh", "forcePull": False, "guestAgentTimeoutSeconds": 600, "command": ["sleep", "100000"]})
     guest.expect_in_set(guest.name)
     expect("the pod after edits that are patched into it", guest.uid(), uid)
 
-    guest.edit(agent={"env": [{"name": "EDITED", "value": "yes"}], "noDirectIO": True})
+    guest.edit(agent={"env": [{"name": "EDITED", "value": "yes"}], "noDirectIO": True, "resources": {"requests": {"cpu": "500m"}}})
     case.await_running(guest.name, lambda pod: pod["metadata"]["uid"] != uid)
     guest.expect_in_set(guest.name)
     expect("the loss after edits that need a new pod", guest.loss(), None)
@@ -88,12 +89,13 @@ def try_each_edit(guest):
     guest.user.kubectl("delete", "pod", guest.pod, "--wait=false")
     expect_in("the command", "restore", guest.bring_back("a deleted pod"))
 
-    for field, wrong, right in (("image", guest.image.replace("latest", "latets"), guest.image), ("mode", "clone", "run"),
-                                ("os", "windows", "linux"), ("backend", "firecracker", "cloud-hypervisor")):
+    right = {"image": guest.image, "mode": "run", "os": "linux", "backend": "cloud-hypervisor"}
+    for wrong in ({"image": guest.image.replace("latest", "latets")}, {"mode": "clone", "image": "absent:latest"}, {"os": "windows", "command": None},
+                  {"backend": "firecracker"}):
         earlier = guest.loss()
-        guest.edit(agent={field: wrong})
-        words = guest.bring_back(field, earlier)
-        guest.edit(agent={field: right})
+        guest.edit(agent=wrong)
+        words = guest.bring_back(" and ".join(wrong), earlier)
+        guest.edit(agent=right)
         if "fork" in words:  # it returns to its own set too, once the edit is undone
             status, _, errors = guest.user.run("kubectl", "cocoon", "restore", guest.name, words[-2])
             expect(f"the exit status of the rollback ({errors})", status, 0)
@@ -102,6 +104,12 @@ def try_each_edit(guest):
     earlier, size = guest.loss(), {"cpu": "1", "memory": "640Mi"}
     guest.edit(agent={"resources": {"limits": size, "requests": size}})
     guest.bring_back("the size", earlier)
+
+    earlier, uid = guest.loss(), guest.uid()
+    guest.edit(agent={"storage": "1Gi"})
+    case.await_condition("EditNotApplied", name=guest.name)
+    guest.expect_in_set(guest.name)
+    expect("the pod and the loss after a size that cannot be applied", (guest.uid(), guest.loss()), (uid, earlier))
 
 
 def from_manifest(case, **spec):
@@ -132,6 +140,16 @@ def edits_of_a_created_sandbox(case):
     user = Tenant(case)
     with create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
         try_each_edit(Guest(case, user, box.name))
+
+
+def guest_of_0_7_is_kept(case):
+    node = case.add_node()
+    with run_by(case, node, "0.7.0"):
+        case.apply(cocoonset(agent=agent_of(case.cluster.image_of(plain_images.busybox))))
+        guest = Guest(case, Tenant(case), "demo")
+    guest.edit(snapshotPolicy="until-deleted")
+    guest.mistype_image()
+    guest.bring_back("image, for a guest that 0.7.0 started")
 
 
 def sub_agent_is_scaled_away(case):
@@ -218,6 +236,7 @@ def node_is_killed_at_each_step(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([], [edits_of_a_manifest, edits_of_a_claim, edits_of_a_created_sandbox, sub_agent_is_scaled_away, registry_is_down,
-                            failing_save_is_given_up, quota_is_full, operator_is_killed_at_each_step, node_is_killed_at_each_step],
+    sys.exit(run_suite([], [edits_of_a_manifest, edits_of_a_claim, edits_of_a_created_sandbox, guest_of_0_7_is_kept,
+                            sub_agent_is_scaled_away, registry_is_down, failing_save_is_given_up, quota_is_full,
+                            operator_is_killed_at_each_step, node_is_killed_at_each_step],
                        cluster_class=Cluster))

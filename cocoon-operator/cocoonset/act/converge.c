@@ -353,7 +353,7 @@ void op_explain_edits(struct op_pass *pass) {
         struct op_edit edit = op_edit_decide(&view, &guest);
 
         if (edit.obstacle)
-            op_pass_wait_for(pass, "EditNotApplied", "pod %s keeps its guest and its old %s: %s; %s", guest.pod_name,
+            op_pass_wait_for(pass, "EditNotApplied", "pod %s keeps its old %s and its guest: %s; %s", guest.pod_name,
                              edit.kept_field, edit.obstacle, edit.remedy);
     }
 }

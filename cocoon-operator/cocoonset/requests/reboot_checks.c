@@ -143,7 +143,7 @@ int op_reboot_check_sizes(struct op_pass *pass, struct op_sizes present, struct 
         return refuse(ret, "SmallerDisk",
                       cc_arena_printf(&pass->arena, "a disk cannot shrink; storage must be at least %s",
                                       cc_quantity_format_bytes(op_disk_bytes(present), &pass->arena)));
-    if (boots && !is_within_runtime(demands))
+    if (!is_within_runtime(demands))
         return refuse(ret, "InvalidSize",
                       "a guest can have up to 255 CPUs, 512Mi to 512Gi of memory, and up to 1Ti of storage");
     if (cc_build_agent_pod(&set, 0, NULL, &pod, err) != 0)

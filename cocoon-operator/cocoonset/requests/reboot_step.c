@@ -28,8 +28,9 @@ int op_reboot_show(struct op_pass *pass, struct cc_err *err) {
                         : reboot->stage == OP_REBOOT_COMPLETED ? CC_REBOOT_COMPLETED
                         : reboot->stage == OP_REBOOT_REFUSED   ? CC_REBOOT_REFUSED
                                                                : CC_REBOOT_FAILED;
+    bool has_disk = reboot->stage == OP_REBOOT_BOOTING || reboot->stage == OP_REBOOT_COMPLETED;
     struct cc_reboot_status wanted = {reboot->id, phase, reboot->reason, reboot->message,
-                                      reboot->is_synced && reboot->stage >= OP_REBOOT_BOOTING};
+                                      reboot->is_synced && has_disk};
 
     if (reboot->stage == OP_REBOOT_NONE && !cc_text_equal(shown->phase, CC_REBOOT_REBOOTING))
         return 0;

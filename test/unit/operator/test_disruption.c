@@ -548,8 +548,9 @@ static void admission_is_no_drift_and_an_older_pod_gets_the_record(void *arg) {
     op_passes(&t, 3);
     ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
     op_edit_spec(&t, 2, SPEC(",'resources':{'requests':{'cpu':'3'}}"));
-    ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/demo-0"), 1);
+    op_passes(&t, 3);
+    ck_assert(status_says(&t, "pod demo-0 keeps its old size"));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
     op_test_end(&t);
 }
 

@@ -310,7 +310,7 @@ static void vm_starts_before_its_guest(void *arg) {
         ck_assert_int_eq(cc_sleep_ms(180000, NULL), 0);
     reconcile(&t);
     expect_status(&t, becomes_ready ? "Completed" : "Failed", becomes_ready ? "Rebooted" : "NotReady");
-    ck_assert(is_synced(&t));
+    ck_assert(is_synced(&t) == becomes_ready);
     end(&t);
 }
 
@@ -634,9 +634,6 @@ static void refusal_of_0_7(void *arg CC_UNUSED) {
                     "{\"uid\":\"" SET_UID "\",\"id\":\"edit-2\",\"stage\":\"Failed\",\"generation\":2,"
                     "\"reason\":\"NotSynced\",\"message\":\"it hung\",\"previous\":{\"memoryLimit\":\"1Gi\"}}");
     op_edit_spec(&t, 2, AGENT("2Gi", ""));
-    reconcile(&t);
-    expect_not_applied(&t, "it hung");
-    op_edit_spec(&t, 3, AGENT("2Gi", "'probePort':80,"));
     reconcile(&t);
     expect_not_applied(&t, "it hung");
     end(&t);

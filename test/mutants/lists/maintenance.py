@@ -69,8 +69,8 @@ MUTANTS = [
         "scenario": "drain-unseen",
         "why": "a guest that lost nothing is reported as lost",
         "edits": [(OP + "memory/losses.c",
-                   "guest->hibernated = tag.is_present && *tag.evicted_pod",
-                   "guest->hibernated = !tag.is_present && *tag.evicted_pod")],
+                   "if (tag.is_present && *tag.evicted_pod",
+                   "if (!tag.is_present && *tag.evicted_pod")],
     },
     {
         "name": "shutdown-saves-nothing",

@@ -51,7 +51,7 @@ MUTANTS = [
         "name": "never-repacked",
         "scenario": "v3-repack",
         "why": "a snapshot grows with its history",
-        "edits": [(OCI + "pages/page_push.c", "if (rc == 0 && cc_repack_is_overdue(push.table)) {", "if (rc == -1) {")],
+        "edits": [(OCI + "pages/page_push.c", "if (rc == 0 && !options->defers_repack && cc_repack_is_overdue(push.table)) {", "if (rc == -1) {")],
     },
     {
         "name": "base-not-written",

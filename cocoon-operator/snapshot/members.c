@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "guest/checkpoint.h"
+#include "guest/kept_spec.h"
 #include "meta/claim.h"
 #include "meta/fork.h"
 #include "meta/lost_vms.h"
@@ -66,6 +67,7 @@ CC_YIELDS static int read_set(struct op_snapshot_reconcile *reconcile, const cha
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : rc;
     reconcile->set_spec = json_deep_copy(cc_json_member(json, "spec"));
+    op_spec_drop_unapplied_sizes(reconcile->set_spec, cc_cocoonset_of(*ret));
     reconcile->had_claim_variables = cc_claim_has_variables(&(*ret)->meta);
     return 0;
 }

@@ -468,7 +468,7 @@ static void check_size(struct op_pass *pass, const char *pod_name, struct cc_gue
     seeds->message = cc_arena_printf(&pass->arena,
                                      "CocoonSnapshot %s cannot be used: its guest has %s of memory, and pod %s has "
                                      "less; fork the snapshot, or raise "
-                                     "the memory in the spec, which discards the running guest",
+                                     "the memory in the spec, which reboots the running guest",
                                      seeds->snapshot->base.meta.name,
                                      cc_quantity_format_bytes(size.memory_bytes, &pass->arena), pod_name);
 }

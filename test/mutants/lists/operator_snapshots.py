@@ -54,8 +54,8 @@ MUTANTS = [
         "scenario": "deleted-set",
         "fault": ("operator-0 registry GET .*-0-.*:hibernate$", "hangs"),
         "why": "the set goes, its tags stay",
-        "edits": [(OP + "requests/deletion.c", "    rc = drop_tags(pass, &names, err);\n    if (rc == 0)\n",
-                   "    rc = drop_tags(pass, &names, err);\n    if (rc != CC_CANCELED)\n")],
+        "edits": [(OP + "requests/deletion.c", "    rc = drop_tags(pass, names, err);\n    if (rc == 0)\n",
+                   "    rc = drop_tags(pass, names, err);\n    if (rc != CC_CANCELED)\n")],
     },
     {
         "name": "stale-failure-believed",

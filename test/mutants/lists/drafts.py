@@ -27,7 +27,7 @@ MUTANTS = [
         "name": "any-node-gets-a-draft",
         "scenario": "v3-draft-unschedulable",
         "why": "a set's user puts a guest's decrypted memory on a host that the guest may not use",
-        "edits": [("vk-cocoon/snapshots/prefetch.c", "return obstacle ? ", "return obstacle && !move ? ")],
+        "edits": [("vk-cocoon/snapshots/prefetch.c", "return obstacles ? ", "return obstacles && !move ? ")],
     },
     {
         "name": "draft-takes-the-reserve",

@@ -90,7 +90,7 @@ MUTANTS = [
         "name": "pod-is-created-before-the-failover",
         "scenario": "silent-node",
         "why": "the replacement boots fresh while the checkpoint is being chosen",
-        "edits": [(OP + "act/create.c", "(&pass->postponed_pods, item->pod_name)", "(&pass->postponed_pods, \"\")")],
+        "edits": [(OP + "act/create.c", "        cc_strlist_has(&pass->postponed_pods, item->pod_name))", "        false)")],
     },
     {
         "name": "checkpoint-replaces-a-hibernate",

@@ -27,6 +27,7 @@
     } while (0)
 
 struct scene {
+    bool defers_repack;
     struct cc_memory_registry *store;
     struct cc_registry port;
     struct paged_guest guest;
@@ -84,6 +85,7 @@ static inline int push(struct scene *scene, const char *repository, struct cc_pa
         .snapshot = {.repository = repository, .tag = CC_TAG_HIBERNATE, .spool_directory = scene->spool},
         .cache = scene->cache,
         .key = scene->key,
+        .defers_repack = scene->defers_repack,
         .pack_bytes = SMALL_PACK_BYTES};
     const struct cc_archive_source source = paged_guest_source(&scene->guest);
     return cc_pages_push(&scene->port, &options, &source, take_base, &scene->pushed, err);

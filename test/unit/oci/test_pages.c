@@ -102,6 +102,31 @@ static void most_pages_change(void *arg CC_UNUSED) {
     scene_close(&scene);
 }
 
+/* The same history as for a drain. However often that is repeated, a reader's limit of generations holds. */
+static void repack_is_deferred(void *arg CC_UNUSED) {
+    struct scene scene;
+    scene_open(&scene, 3, 1000);
+    paged_guest_touch(&scene.guest, 0, 1000, 1);
+    hibernate(&scene);
+    scene.defers_repack = true;
+    paged_guest_touch(&scene.guest, 0, 500, 2);
+    scene.guest.exports = 0;
+    hibernate(&scene);
+    ck_assert(scene.guest.exports == 1 && scene.pushed.repacked == 0);
+    ck_assert_int_lt(scene.pushed.uploaded_bytes, 520 * 4096);
+    for (size_t round = 0; round < CC_GENERATIONS_MAX + 2; round++) {
+        paged_guest_touch(&scene.guest, round * 2, 1, 1);
+        hibernate(&scene);
+        ck_assert_uint_le(generations(&scene), CC_GENERATIONS_MAX);
+    }
+    CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+    scene.defers_repack = false;
+    hibernate(&scene);
+    ck_assert_uint_gt(scene.pushed.repacked, 0);
+    expect_compact(&scene);
+    scene_close(&scene);
+}
+
 static void mounts(void *arg CC_UNUSED) {
     struct scene scene;
     scene_open(&scene, 4, 1000);
@@ -216,8 +241,8 @@ static void golden(void *arg CC_UNUSED) {
     scene_close(&scene);
 }
 
-static void (*const CASES[])(void *) = {delta, slow_growth, most_pages_change, mounts, base_is_no_snapshot, converts,
-                                        cache, golden};
+static void (*const CASES[])(void *) = {
+    delta, slow_growth, repack_is_deferred, most_pages_change, mounts, base_is_no_snapshot, converts, cache, golden};
 
 START_TEST(pages__case) {
     cc_test_run(CASES[_i], NULL);

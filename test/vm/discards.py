@@ -106,7 +106,8 @@ def try_each_edit(guest):
     guest.bring_back("the size", earlier)
 
     earlier, uid = guest.loss(), guest.uid()
-    guest.edit(agent={"storage": "1Gi"})
+    size = {"memory": "1000Gi"}
+    guest.edit(agent={"resources": {"limits": size, "requests": size}})
     case.await_condition("EditNotApplied", name=guest.name)
     guest.expect_in_set(guest.name)
     expect("the pod and the loss after a size that cannot be applied", (guest.uid(), guest.loss()), (uid, earlier))

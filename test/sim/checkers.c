@@ -134,7 +134,7 @@ static void look_at_policy(struct sim_daemon *daemon, const struct sim_vm *vm, c
                       daemon->name, vm->name);
 }
 
-void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
+static void look_at_remove(struct sim_daemon *daemon, const char *vm_name) {
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_vm(world, vm_name);
     const struct fake_vm *live = vm_on_host(daemon, vm_name);
@@ -147,7 +147,6 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
     sim_returns_check_remove(daemon, live->record->id, guest_memory(live));
     if (!vm || vm->is_stray[daemon->index])
         return;
-    sim_saves_check_remove(daemon, vm, live);
     if (is_pod_deleting(world, vm)) {
         look_at_policy(daemon, vm, live);
         if (sim_is_evicted(sim_pod(world, vm->pod)) && world->has_registry && !vm->may_lose && !vm->is_forfeit &&
@@ -165,6 +164,14 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
         sim_ledger_tag_value(world, vm_name) < guest_memory(live))
         sim_violation(world, "a", "%s removes vm %s with memory %llu before the registry has it", daemon->name, vm_name,
                       (unsigned long long)guest_memory(live));
+}
+
+void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
+    struct sim_vm *vm = sim_ledger_vm(daemon->world, vm_name);
+
+    look_at_remove(daemon, vm_name);
+    if (vm && sim_ledger_guest_on(daemon->world, daemon->index, vm))
+        sim_saves_check_remove(daemon, vm, vm_on_host(daemon, vm_name));
 }
 
 static bool is_tag_in_doubt(const struct sim_daemon *daemon, const char *vm_name) {

@@ -89,13 +89,16 @@ void sim_saves_give_up(struct sim_world *world, const json_t *snapshot) {
 
 /* --- the rule ----------------------------------------------------------------------------------------------------- */
 
-/* Nothing but a resume, a discard or an expiry after a day may remove these tags. */
-static bool stays(const struct sim_world *world, const char *tag) {
+/* Nothing but a resume, a discard or an expiry after a day may remove these tags. A node's tag goes with the
+ * CocoonSnapshot that is named after it. */
+static bool stays(const struct sim_world *world, const struct sim_vm *vm, const char *tag) {
+    char *namesake cc_cleanup(cc_free_p) = cc_xasprintf("%s-%s", vm->pod, tag);
     json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world), *snapshot;
     size_t i;
 
     json_array_foreach (snapshots, i, snapshot)
-        if (cc_text_equal(sim_text(snapshot, "status", "tag"), tag))
+        if (cc_text_equal(sim_text(snapshot, "status", "tag"), tag) ||
+            cc_text_equal(sim_text(snapshot, "metadata", "name"), namesake))
             return !sim_is_deleting(snapshot) &&
                    cc_json_int(cc_json_member(snapshot, "spec"), "ttlSecondsAfterFinished", DAY_S) >= DAY_S;
     return cc_text_equal(tag, CC_TAG_HIBERNATE) || sim_is_pin(tag) || cc_text_starts_with(tag, "discarded-");
@@ -108,7 +111,7 @@ static bool is_in_registry(struct sim_world *world, const struct sim_vm *vm, uin
     cc_memory_registry_tags(world->store, vm->name, &arena, &tags);
     for (size_t i = 0; i < tags.count; i++)
         if (sim_memory_includes(world, sim_ledger_value_at(world, vm->name, tags.items[i]), memory) &&
-            (!must_stay || stays(world, tags.items[i])))
+            (!must_stay || stays(world, vm, tags.items[i])))
             return true;
     return false;
 }

@@ -66,6 +66,9 @@ static void expect(struct sim_world *world, struct sim_vm *vm, const json_t *bac
     /* A :hibernate tag wins over the backup. */
     uint64_t tagged = sim_ledger_tag_value(world, vm->name);
 
+    /* A backup has no status, so the operator cannot tell a guest that is lost from one that had not started. */
+    if (tagged == 0)
+        sim_losses_note(vm, SIM_LOSS_PERMITTED);
     vm->loss = (struct sim_loss){.is_listed = saved > 0, .newest = tagged > 0 ? tagged : saved};
 }
 

@@ -158,7 +158,12 @@ static const char *choose_node(struct sim_world *world, const json_t *pod) {
     const char *wish = affinity_host(preference), *last_resort = NULL;
     size_t first = sim_random_below(&world->cluster_random, world->node_count);
     const char *best = NULL;
+    const json_t *requests =
+        cc_json_path(json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0), "resources", "requests", NULL);
 
+    /* Nodes otherwise count only their pods. Users edit their sets to this size to have it refused. */
+    if (cc_text_equal(cc_json_text(requests, "memory"), "500Gi"))
+        return NULL;
     for (size_t i = 0; i < world->node_count; i++) {
         const char *name = world->nodes[(first + i) % world->node_count].name;
         if (!is_fit(world, pod, name))

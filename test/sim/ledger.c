@@ -1,8 +1,9 @@
 /* Invariants (a) and (b): what became of each VM's memory.
  *
  * The memory of a guest is one number. All numbers of a world come from one counter, and ancestry.c knows which
- * came from which, and what the disk held in each. A guest is safe as long as its number is where a resume can find it: in a VM, behind the :hibernate
- * tag or a pin, in a local snapshot. After every call of a daemon the ledger looks for it there. */
+ * came from which, and what the disk held in each. A guest is safe as long as its number is where a resume can find it:
+ * in a VM, behind the :hibernate tag or a pin, in a local snapshot. After every call of a daemon the ledger looks for
+ * it there. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -438,8 +439,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     /* The VM of a pod that is being deleted goes again at once. */
     bool is_outdated = is_pod_leaving(world, vm) || !is_pod_current(world, vm);
     vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
-    vm->may_lose = vm->may_lose_asleep || is_given_up(world, vm) ||
-                   (is_adopted && !vk_vm_is_running(live->record));
+    vm->may_lose = vm->may_lose_asleep || is_given_up(world, vm) || (is_adopted && !vk_vm_is_running(live->record));
     vm->is_asleep = vm->is_down_late = false;
 }
 

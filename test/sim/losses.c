@@ -27,8 +27,8 @@ struct sim_losses {
     unsigned due, reported; /* enum beginning: what has happened, and what entries have said, since it was listed */
 };
 
-/* The operator did not see how the guest's pod ended, or its set came from a backup. It cannot tell then whether the
- * guest ran after its snapshot, and docs/reference/losses.md calls that report a possible false alarm. */
+/* The operator may not have seen how the guest's pod ended. It cannot tell then whether the guest ran after its
+ * snapshot, and docs/reference/losses.md calls that report a possible false alarm. */
 #define UNKNOWN_END 0x100
 #define UNSAVED (SIM_VM_STOPPED | SIM_VM_ENDED_UNSAVED)
 static const struct cause {
@@ -77,7 +77,10 @@ static void read_entry(struct sim_world *world, const json_t *set, struct sim_vm
     for (size_t i = 0; i < CC_ARRAY_LENGTH(causes); i++)
         if (cc_text_equal(causes[i].name, name))
             cause = &causes[i];
-    if (!cause || !(cause->needs & losses->mishaps))
+    /* Without a registry it cannot see the snapshot either, and expects a fresh boot. */
+    bool is_guess = !world->has_registry && cc_text_equal(name, "PodReplaced") && (losses->mishaps & UNKNOWN_END);
+
+    if (!cause || !(is_guess || (cause->needs & losses->mishaps)))
         sim_violation(world, "a", "set %s reports the loss %s of vm %s, which has had none of that kind", vm->set, name,
                       vm->name);
     else

@@ -28,7 +28,8 @@ struct arguments {
     int way;
     bool lists_calls;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local, is_plain, has_reboots;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local, is_plain,
+        has_reboots;
     const char *scenario, *crash_points;
 };
 
@@ -115,7 +116,7 @@ static struct sim_options options_of(const struct arguments *arguments, uint64_t
                                 .is_dense = arguments->is_dense,
                                 .has_pool = arguments->has_pool,
                                 .is_plain = arguments->is_plain || arguments->has_reboots,
-.has_reboots = arguments->has_reboots,
+                                .has_reboots = arguments->has_reboots,
                                 .is_local = arguments->is_local};
 }
 
@@ -204,7 +205,8 @@ static int run_many(const struct arguments *arguments) {
         for (size_t i = 0; i < campaign.failed_count; i++)
             printf("replay: sim --seed %" PRIu64 " --trace%s%s%s%s%s\n", campaign.failed_seeds[i],
                    arguments->is_dense ? " --dense" : "", arguments->has_pool ? " --pools" : "",
-                   arguments->is_local ? " --local" : "", arguments->is_plain ? " --plain" : "", arguments->has_reboots ? " --reboots" : "");
+                   arguments->is_local ? " --local" : "", arguments->is_plain ? " --plain" : "",
+                   arguments->has_reboots ? " --reboots" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -225,17 +227,29 @@ static uint64_t number(const char *text) {
 }
 
 static void parse(int argc, char **argv, struct arguments *ret) {
-    static const struct option options[] = {{"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},
-                                            {"first", 1, NULL, 'f'},        {"jobs", 1, NULL, 'j'},
-                                            {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
-                                            {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},
-                                            {"call", 1, NULL, 'k'},         {"way", 1, NULL, 'w'},
-                                            {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
-                                            {"brief", 0, NULL, 'b'},        {"dense", 0, NULL, 'L'},
-                                            {"pools", 0, NULL, 'P'},        {"local", 0, NULL, 'R'},
-                                            {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
-                                            {"sample", 1, NULL, 'p'},       {"list-calls", 0, NULL, 'l'},
-                                            {"plain", 0, NULL, 'I'}, {"reboots", 0, NULL, 'O'},        {0}};
+    static const struct option options[] = {{"seed", 1, NULL, 's'},
+                                            {"runs", 1, NULL, 'n'},
+                                            {"first", 1, NULL, 'f'},
+                                            {"jobs", 1, NULL, 'j'},
+                                            {"trace", 0, NULL, 't'},
+                                            {"hashes", 0, NULL, 'x'},
+                                            {"crash-points", 1, NULL, 'c'},
+                                            {"scenario", 1, NULL, 'o'},
+                                            {"call", 1, NULL, 'k'},
+                                            {"way", 1, NULL, 'w'},
+                                            {"max-failures", 1, NULL, 'm'},
+                                            {"help", 0, NULL, 'h'},
+                                            {"brief", 0, NULL, 'b'},
+                                            {"dense", 0, NULL, 'L'},
+                                            {"pools", 0, NULL, 'P'},
+                                            {"local", 0, NULL, 'R'},
+                                            {"conformance", 0, NULL, 'C'},
+                                            {"self-test", 0, NULL, 'S'},
+                                            {"sample", 1, NULL, 'p'},
+                                            {"list-calls", 0, NULL, 'l'},
+                                            {"plain", 0, NULL, 'I'},
+                                            {"reboots", 0, NULL, 'O'},
+                                            {0}};
     struct timespec now;
     int option;
 

@@ -19,6 +19,7 @@
 /* The strings are ids of reboots, except for vm_id. */
 struct sim_reboot {
     char booted_for[ID_BYTES], judged[ID_BYTES];
+    char ran_in[ID_BYTES];       /* a VM of the guest ran while that reboot was active */
     char went_back_in[ID_BYTES]; /* a VM came up with less than the guest had while that reboot was active */
     char vm_id[32];              /* of the boot */
     uint64_t booted_memory;
@@ -104,7 +105,8 @@ void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name) {
 void sim_reboots_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
     char id[ID_BYTES];
 
-    if (*accepted(sim_set(world, vm->set), id) && !cc_text_equal(id, reboot_of(vm)->booted_for) &&
+    if (*accepted(sim_set(world, vm->set), id) && cc_text_equal(id, reboot_of(vm)->ran_in) &&
+        !cc_text_equal(id, vm->reboot->booted_for) &&
         !sim_memory_includes(world, memory, sim_files_last_confirmed(world, vm)))
         snprintf(vm->reboot->went_back_in, sizeof vm->reboot->went_back_in, "%s", id);
 }
@@ -182,6 +184,8 @@ void sim_reboots_tick(struct sim_world *world) {
         const json_t *set = is_main(vm) ? sim_set(world, vm->set) : NULL;
         const char *id = shown(set, "id");
 
+        if (set && sim_ledger_is_live(world, vm->name))
+            accepted(set, reboot_of(vm)->ran_in);
         if (!*id || cc_text_equal(shown(set, "phase"), "Rebooting") || cc_text_equal(id, reboot_of(vm)->judged))
             continue;
         check_status(world, vm, set);

@@ -269,8 +269,7 @@ static bool has_no_seat(const json_t *pod) {
 static bool is_any_guest_parked(const struct sim_world *world, const char *set) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *pod = sim_pod(world, vm->pod);
-        if (strcmp(vm->set, set) == 0 && vm->value > 0 && !vm->may_lose &&
-            *sim_annotation(pod, CC_KEY_DEAD_LETTER) &&
+        if (strcmp(vm->set, set) == 0 && vm->value > 0 && !vm->may_lose && *sim_annotation(pod, CC_KEY_DEAD_LETTER) &&
             cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED))
             return true;
     }
@@ -349,11 +348,12 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         not_yet(&look, "a request is still on its way");
         return buffer;
     }
-    if (!sim_tenants_rest(world, buffer, bytes) || !sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
-        !sim_pools_rest(world, buffer, bytes) || !sim_local_copies_rest(world, buffer, bytes) ||
-        !sim_returns_rest(world, buffer, bytes) || !sim_forks_rest(world, buffer, bytes) ||
-        !sim_domains_rest(world, buffer, bytes) || !sim_reboots_rest(world, buffer, bytes) ||
-        !sim_drafts_rest(world, buffer, bytes) || !sim_saves_rest(world, buffer, bytes))
+    if (!sim_tenants_rest(world, buffer, bytes) || !sim_named_rest(world, buffer, bytes) ||
+        !sim_tag_clones_rest(world, buffer, bytes) || !sim_pools_rest(world, buffer, bytes) ||
+        !sim_local_copies_rest(world, buffer, bytes) || !sim_returns_rest(world, buffer, bytes) ||
+        !sim_forks_rest(world, buffer, bytes) || !sim_domains_rest(world, buffer, bytes) ||
+        !sim_reboots_rest(world, buffer, bytes) || !sim_drafts_rest(world, buffer, bytes) ||
+        !sim_saves_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

@@ -202,8 +202,8 @@ CC_YIELDS static void sleeper_pays_for_an_accident(struct sim_world *world) {
 }
 
 CC_YIELDS static void loss_is_invented(struct sim_world *world) {
-    json_t *patch cc_cleanup(cc_json_decref_p) = sim_json(
-        "{'status':{'stateLosses':[{'podName':'a-0','cause':'VMStopped','time':'2026-01-01T00:00:00Z'}]}}");
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        sim_json("{'status':{'stateLosses':[{'podName':'a-0','cause':'VMStopped','time':'2026-01-01T00:00:00Z'}]}}");
 
     one_main(world);
     fake_kube_request(world->api, "PATCH", "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/a/status",

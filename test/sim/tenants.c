@@ -97,12 +97,15 @@ static void check_tag(struct sim_world *world, const char *repository, const cha
     }
 }
 
-/* A VM that has no pod of the present tenant is left over from an earlier one. */
+/* A VM that has no pod of the present tenant is left over from an earlier one. sim_host_lose removes only the VMs
+ * of the ledger. */
 static void follow_guest(struct sim_world *world, const char *pod_name, const char *vm_name) {
     const struct sim_tenants *tenants = world->tenants;
     const json_t *pod = get(world, "pods", pod_name);
 
     for (size_t i = 0; i < world->node_count; i++) {
+        if (world->nodes[i].is_lost && fake_host_has_vm(world->hosts[i], vm_name))
+            fake_host_lose_vm(world->hosts[i], vm_name, false);
         struct fake_vm *vm = fake_vm_find(world->hosts[i], vm_name);
 
         if (!vm || !vk_vm_is_running(vm->record) || !cc_text_equal(sim_annotation(pod, CC_KEY_VM_ID), vm->record->id))

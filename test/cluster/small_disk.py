@@ -7,18 +7,20 @@ import subprocess
 from collections.abc import Iterator
 
 MIB = 1 << 20
+# The flags of mkfs, and the options of the mount.
+FILE_SYSTEMS: dict[str, tuple[list[str], list[str]]] = {"ext4": (["-m0"], ["noinit_itable"]), "btrfs": ([], []), "xfs": ([], [])}
 
 
 @contextlib.contextmanager
-def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str, btrfs: bool = False) -> Iterator[pathlib.Path]:
-    """An ext4 without blocks reserved for root, or a btrfs, in a sparse file. Needs root."""
+def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str, file_system: str = "ext4") -> Iterator[pathlib.Path]:
+    """An ext4 without blocks reserved for root, or another of FILE_SYSTEMS, in a sparse file. Needs root."""
     image = directory.with_suffix(".image")
     directory.mkdir(exist_ok=True)
     with open(image, "wb") as file:
         file.truncate(size_mib * MIB)
-    program, options = (["mkfs.btrfs"], ["loop"]) if btrfs else (["mkfs.ext4", "-m0"], ["loop", "noinit_itable"])
-    subprocess.run([*program, "-q", image], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", ",".join([*options, *mount_options]), image, directory], check=True)
+    flags, options = FILE_SYSTEMS[file_system]
+    subprocess.run([f"mkfs.{file_system}", *flags, "-q", image], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", ",".join(["loop", *options, *mount_options]), image, directory], check=True)
     try:
         image.unlink()
         yield directory

@@ -1,5 +1,6 @@
 /* Runs in a guest: fills, deletes and rewrites files on its disk and in its memory, and checks them.
  *   churn start MARK [disk|memory VERB PERCENT]...    does that work in the background, with MARK as its seed
+ *   churn start MARK                                  waits for the work, and notes the disk's files for the next boot
  *   churn check MARK                                  waits for the work, and reads every file and the kernel's log
  * The verbs `small` and `large` add such files until the file system is that full. `delete` and `rewrite` take that
  * share of the files. Each call prints the boot id and the last call's mark, and may be repeated with its own. */
@@ -30,6 +31,7 @@
 #define ODD UINT64_C(0x9e3779b97f4a7c15)
 #define STATE_FILE "/dev/shm/churn"
 #define ERRORS_FILE "/dev/shm/churn-errors"
+#define KEPT_FILE "/kept"
 #define SYSLOG_READ_ALL 3
 
 enum area { DISK, MEMORY, AREA_COUNT };
@@ -233,11 +235,33 @@ static void check(void) {
 
 /* --- the state ---------------------------------------------------------------------------------------------------- */
 
-static void create_areas(void) {
+/* It is not synced, so the next boot finds this mark only if the reboot has synced it. */
+static void keep_state(void) {
+    int fd = (int)must(open(KEPT_FILE, O_WRONLY | O_CREAT, 0600), KEPT_FILE);
+    if (must(write(fd, state, sizeof *state), KEPT_FILE) != sizeof *state)
+        errx(1, KEPT_FILE ": a short write");
+    close(fd);
+}
+
+/* False on a new disk. */
+static bool recall_state(void) {
+    int fd = open(KEPT_FILE, O_RDONLY);
+    if (fd < 0)
+        return false;
+    if (must(read(fd, state, sizeof *state), KEPT_FILE) != sizeof *state)
+        errx(1, KEPT_FILE ": a short read");
+    close(fd);
+    memset(state->files[MEMORY], 0, sizeof state->files[MEMORY]);
+    return true;
+}
+
+static void begin_after_boot(void) {
     char options[32];
     struct sysinfo system;
-    for (enum area area = DISK; area < AREA_COUNT; area++)
-        must(mkdir(folders[area], 0700), folders[area]);
+    if (!recall_state()) {
+        for (enum area area = DISK; area < AREA_COUNT; area++)
+            must(mkdir(folders[area], 0700), folders[area]);
+    }
     must(sysinfo(&system), "sysinfo");
     snprintf(options, sizeof options, "size=%" PRId64, (int64_t)system.totalram - KERNEL_BYTES);
     must(mount("memory", folders[MEMORY], "tmpfs", 0, options), "mount");
@@ -257,13 +281,15 @@ int main(int argc, char **argv) {
     if (!checks && (argc < 3 || argc % 3 != 0 || strcmp(argv[1], "start") != 0))
         errx(2, "usage: churn start MARK [disk|memory small|large|delete|rewrite PERCENT]..., or churn check MARK");
     lock_state();
+    if (state->mark == 0)
+        begin_after_boot();
     uint64_t last = state->mark;
     dprintf(STDOUT_FILENO, "%s%" PRIu64 "\n", text_of("/proc/sys/kernel/random/boot_id"), last);
-    if (last == 0)
-        create_areas();
     chooser = state->mark = strtoull(argv[2], NULL, 10);
     if (checks)
         check();
+    else if (argc == 3)
+        keep_state();
     else if (state->mark != last && !state->is_working)
         start(argv + 3);
     return 0;

@@ -17,10 +17,10 @@ def write_image(folder):
     return write_layout(folder / "image", [tar_of([entry("bin/"), entry("bin/churn", program.read_bytes(), mode=0o755)])])
 
 
-def choose_work(chooser, is_light):
-    """The arguments of `churn start`."""
+def choose_work(chooser, is_light, light_levels=(5, 20)):
+    """The arguments of `churn start`. Light work fills to a percentage in that range."""
     def fill(area, levels):
-        level = chooser.randrange(5, 20) if is_light else chooser.choice(levels)
+        level = chooser.randrange(*light_levels) if is_light else chooser.choice(levels)
         small = [area, "small", chooser.randrange(level + 1)] if chooser.random() < 0.5 else []
         return [*small, area, chooser.choice(["small", "large"]), level, area, "large", level]
 
@@ -44,6 +44,9 @@ class Guest:
     memory_mib: int
     boot_id: str = ""
     mark: int = 0  # of the last call, which only grows
+    former_boot_id: str = ""  # which it must not have, since it was rebooted
+    is_heavy: bool = False  # it fills its disk and memory
+    losses: tuple = ()  # the entries of status.stateLosses that the test has caused
     files: str = ""  # their size at the last check
     left_by_pause_mib: int | None = None  # the host's free space; None unless it is paused
 
@@ -60,10 +63,18 @@ class Guest:
         boot_id, last, *rest = output.split()
         if boot_id != (self.boot_id or boot_id):
             raise StateLost(f"{self.name} has the boot id {boot_id} instead of {self.boot_id}")
+        if boot_id == self.former_boot_id:
+            raise StateLost(f"{self.name} has not been rebooted")
         if int(last) not in (self.mark, mark):
             raise StateLost(f"the counter of {self.name} is {last} instead of {self.mark}")
         self.boot_id, self.mark = boot_id, mark
         return rest
+
+    def note_reboot(self):
+        self.former_boot_id, self.boot_id = self.boot_id, ""
+
+    def return_to(self, saved):
+        self.mark, self.boot_id, self.former_boot_id = saved.mark, saved.boot_id, saved.former_boot_id
 
     def start(self, mark, work):
         self._call("start", mark, work)

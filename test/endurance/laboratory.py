@@ -21,6 +21,7 @@ class Laboratory:
         self.guests, self.snapshot = [], None  # the latter: its name, and the Guest that it has
         self.numbers, self.marks = itertools.count(1), itertools.count(seed * 10**6 + 1)
         self.random, self.notes = random.Random(seed), []  # both of the present step
+        self.touched = set()  # the names of the guests that the present step has used
         pool = self.host.call("PATCH", f"{COCOON}/cocoonpools/python", {"spec": {"replicas": 0}})
         self.image = pool["spec"]["template"]["spec"]["agent"]["image"]
         wait("the pool is empty", PATIENCE, lambda: not self.host.items(PODS), 0.3)
@@ -82,11 +83,16 @@ class Laboratory:
             self.note_refusal(refusal)
         return refusal
 
-    def await_phase(self, guest, phase, **options):
+    def await_phase(self, guest, phase, causes=(), **options):
+        """causes: of the new losses that the set may report."""
+        self.touched.add(guest.name)
+
         def is_reached(found):
             status = found.get("status", {})
-            if status.get("stateLosses"):
-                raise StateLost(f"{guest.name} reports {status['stateLosses']}")
+            for loss in status.get("stateLosses") or []:
+                if loss not in guest.losses and loss["cause"] not in causes:
+                    raise StateLost(f"{guest.name} reports {loss}")
+            guest.losses = tuple(status.get("stateLosses") or ())
             return status.get("observedGeneration") == found["metadata"]["generation"] and status.get("phase") == phase
         return self.await_outcome(f"{guest.name} is {phase}", f"{SETS}/{guest.name}", is_reached, **options)
 
@@ -108,10 +114,13 @@ class Laboratory:
 
     def start_work(self, work):
         """work: pairs of a guest and its words, which may be none. A guest first ends its earlier work."""
+        self.touched.update(guest.name for guest, words in work if words)
         self.notes += [f"{guest.name}: {' '.join(map(str, words))}" for guest, words in work if words]
         self.in_guests([functools.partial(guest.start, next(self.marks), words) for guest, words in work])
 
     def check(self):
+        """A long run checks only the guests that the step has used. Damage to another lasts until that one is checked."""
         self.expect_space_for_shutdown()
-        self.in_guests([functools.partial(guest.check, next(self.marks)) for guest in self.running()])
+        self.in_guests([functools.partial(guest.check, next(self.marks)) for guest in self.running()
+                        if self.is_short or guest.name in self.touched])
         self.expect_space_for_shutdown()

@@ -12,19 +12,19 @@ from installation import PATIENCE, PODS, SETS, SNAPSHOTS, condition, run
 from laboratory import AMPLE_MIB, SERVERS_MIB
 
 
-def boot(lab, memory_mib):
-    guest = Guest(f"guest-{next(lab.numbers)}", memory_mib)
+def boot(lab, memory_mib, is_heavy):
+    guest = Guest(f"guest-{next(lab.numbers)}", memory_mib, is_heavy=is_heavy)
     lab.guests.append(guest)
     lab.set_level(AMPLE_MIB)
     agent = {"mode": "run", "image": lab.image, "resources": {"requests": {"cpu": "100m", "memory": f"{memory_mib}Mi"}}}
     metadata = {"name": guest.name, "labels": {"app.kubernetes.io/managed-by": "cocoon-sandbox"}}
     lab.host.call("POST", SETS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": metadata,
-                                 "spec": {"agent": agent, "snapshotPolicy": "never"}})
+                                 "spec": {"agent": agent, "snapshotPolicy": "until-deleted"}})
     lab.await_phase(guest, "Running", insists=True)
-    lab.start_work([(guest, ["memory", "large", 10 if lab.is_short else 99])])
+    lab.start_work([(guest, ["memory", "large", 99 if is_heavy else 10])])
 
 
-def _delete(lab, guest):
+def delete(lab, guest):
     lab.guests.remove(guest)
     lab.host.call("DELETE", f"{SETS}/{guest.name}")
     wait(f"{guest.name} is deleted", PATIENCE, lambda: f"{guest.name}-0" not in lab.host.items(PODS), 0.3)
@@ -85,7 +85,7 @@ def pull(lab, guest):
 
 
 def fork(lab, guest):
-    """Then the source or the fork is deleted, if there are too many guests."""
+    """Then the source or the fork is deleted, if there would be too many guests, or two heavy ones."""
     keeps_source = lab.random.random() < 0.5
     try:
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -93,7 +93,7 @@ def fork(lab, guest):
             while concurrent.futures.wait([call], 10).not_done:
                 if lab.host.stopped_for_space():
                     lab.relieve("the fork")
-        fork = dataclasses.replace(guest, name=call.result().name)
+        fork = dataclasses.replace(guest, name=call.result().name, losses=())
     except cocoon_sandbox.ConditionError as error:
         if error.reason != "DiskFull":
             raise
@@ -102,10 +102,11 @@ def fork(lab, guest):
         wait("the refused fork is deleted", PATIENCE, lambda: set(lab.host.items(PODS)) <= known, 0.3)
         return
     lab.guests.append(fork)
+    lab.touched.add(fork.name)
     lab.notes.append(f"its fork is {fork.name}")
-    if len(lab.guests) > 3:
+    if len(lab.guests) > 3 or guest.is_heavy:
         lab.check()
-        _delete(lab, fork if keeps_source else guest)
+        delete(lab, fork if keeps_source else guest)
 
 
 def checkpoint(lab, guest):
@@ -114,13 +115,31 @@ def checkpoint(lab, guest):
                                       "spec": {"source": {"kind": "CocoonSet", "name": guest.name}}})
     if not lab.await_outcome(f"{name} is ready", f"{SNAPSHOTS}/{name}", lambda found: condition(found).get("status") == "True"):
         lab.snapshot = name, dataclasses.replace(guest)
-    _delete_old_snapshots(lab)
+    delete_old_snapshots(lab)
 
 
-def _delete_old_snapshots(lab):
+def delete_old_snapshots(lab):
     for name in lab.host.items(SNAPSHOTS):
         if not name.startswith("fork-") and name != (lab.snapshot or [""])[0]:
-            lab.host.call("DELETE", f"{SNAPSHOTS}/{name}")
+            with contextlib.suppress(urllib.error.HTTPError):  # that of a reboot may have gone by itself
+                lab.host.call("DELETE", f"{SNAPSHOTS}/{name}")
+
+
+def restore(lab, guest, name, saved, causes=()):
+    """Rolls the guest back to the CocoonSnapshot of that name, which has the Guest `saved`."""
+    request = str(next(lab.numbers))
+
+    def is_completed(found):
+        status = found["status"].get("restore", {})
+        if status.get("requestID") == request and status["phase"] in ("Failed", "Skipped"):
+            raise StateLost(f"the rollback has failed: {status}")
+        return status.get("requestID") == request and status["phase"] == "Completed"
+    lab.notes.append(f"{guest.name} returns to {name}")
+    lab.host.edit(guest.name, restore={"snapshotName": name, "requestID": request})
+    lab.await_outcome("the rollback", f"{SETS}/{guest.name}", is_completed, insists=True)
+    lab.await_phase(guest, "Running", causes, insists=True)
+    guest.return_to(saved)
+    delete_old_snapshots(lab)
 
 
 def roll_back(lab, guest):
@@ -131,23 +150,13 @@ def roll_back(lab, guest):
     if not lab.snapshot:
         return
     name, saved = lab.snapshot
-    guest, request = next(other for other in lab.guests if other.name == saved.name), str(next(lab.numbers))
-
-    def is_completed(found):
-        restore = found["status"].get("restore", {})
-        if restore.get("requestID") == request and restore["phase"] in ("Failed", "Skipped"):
-            raise StateLost(f"the rollback has failed: {restore}")
-        return restore.get("requestID") == request and restore["phase"] == "Completed"
+    guest = next(other for other in lab.guests if other.name == saved.name)
     lab.start_work([(guest, [])])
-    lab.notes.append(f"{guest.name} returns to {name}")
-    lab.host.edit(guest.name, restore={"snapshotName": name, "requestID": request})
-    lab.await_outcome("the rollback", f"{SETS}/{guest.name}", is_completed, insists=True)
-    lab.await_phase(guest, "Running", insists=True)
-    guest.mark = saved.mark
-    _delete_old_snapshots(lab)
+    restore(lab, guest, name, saved)
 
 
-def restart(_lab, _guest):
+def restart(lab, _guest):
+    lab.touched.update(guest.name for guest in lab.guests)
     run("make", "down")
     output = run("make", "up")
     if "lost its memory" in output or "has not resumed" in output:
@@ -156,8 +165,8 @@ def restart(_lab, _guest):
 
 def replace(lab, guest):
     """By a guest that boots, and so has no base."""
-    _delete(lab, guest)
-    boot(lab, guest.memory_mib)
+    delete(lab, guest)
+    boot(lab, guest.memory_mib, guest.is_heavy)
 
 
 def delete_all(lab):
@@ -167,7 +176,7 @@ def delete_all(lab):
             raise Mismatch(left)
         return True
     for guest in list(lab.guests):
-        _delete(lab, guest)
+        delete(lab, guest)
     for name in lab.host.items(SNAPSHOTS):
         with contextlib.suppress(urllib.error.HTTPError):  # that of a fork goes by itself
             lab.host.call("DELETE", f"{SNAPSHOTS}/{name}")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Real guests under `make up`, on a small file system, fill, delete and rewrite their disks and memory. Meanwhile they are
-paused, forked, checkpointed, rolled back and pulled, and the installation goes down and up. It needs root.
+paused, forked, checkpointed, rolled back, pulled, rebooted, edited, removed and brought back, also by several callers at once, and
+the installation goes down and up. It needs root.
 
 The seed fixes each choice, but not the timing. Each run has its own namespaces, so several can run side by side."""
 import argparse
@@ -18,7 +19,7 @@ sys.path += [str(HERE.parent / "local"), str(HERE.parent / "cluster")]
 from cluster import REPO, Mismatch  # noqa: E402
 from guest import write_image  # noqa: E402
 from machine import Machine, create_outside  # noqa: E402
-from small_disk import small_disk  # noqa: E402
+from small_disk import FILE_SYSTEMS, small_disk  # noqa: E402
 
 DISK_MIB = 40 << 10  # a file of the test takes what a step does not want free
 BUILD = "build/release"
@@ -32,6 +33,9 @@ def parse():
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="by default a new one")
     parser.add_argument("--minutes", type=float, default=10, help="only a last restart begins after this time (default: 10)")
     parser.add_argument("--short", action="store_true", help="one round of the main steps instead, with little data")
+    parser.add_argument("--only", metavar="STEP,...", default="", help="these steps in turn, instead of random ones")
+    parser.add_argument("--file-system", choices=FILE_SYSTEMS, default=os.environ.get("ENDURANCE_FILE_SYSTEM", "ext4"),
+                        help="of the host's data (default: $ENDURANCE_FILE_SYSTEM, or ext4)")
     parser.add_argument("--tree", type=pathlib.Path, default=REPO, help="the checkout whose `make up` is tested")
     return parser.parse_args()
 
@@ -44,8 +48,9 @@ def fill_caches(tree):
 
 def play(machine, options, image):
     """rounds.py runs on the machine, where the servers listen."""
-    words = [HERE / "rounds.py", options.seed, "short" if options.short else options.minutes]
-    machine.env["COCOON_QEMU_TEST"] = "small-disk" if options.seed % 2 else "small-disk,no-tracking"
+    words = [HERE / "rounds.py", options.seed, "short" if options.short else options.minutes, options.only]
+    machine.env["COCOON_QEMU_TEST"] = "small-disk"
+    machine.env["COCOON_QEMU_TRACK_WRITES"] = "true" if options.seed % 2 else "false"
     machine.env.pop("VARIANT", None)
     machine.boot()
     machine.run(f"make -C {shlex.quote(str(options.tree))} up IMAGE={image}")
@@ -61,7 +66,7 @@ def run(options):
     with create_outside(), tempfile.TemporaryDirectory(prefix="up-", dir="/var/tmp") as name:
         folder = pathlib.Path(name)
         folder.chmod(0o755)
-        with small_disk(folder / "disk", DISK_MIB, "discard") as disk:
+        with small_disk(folder / "disk", DISK_MIB, "discard", file_system=options.file_system) as disk:
             machine = Machine(disk, BUILD)
             try:
                 has_passed = play(machine, options, write_image(folder))

@@ -133,7 +133,7 @@ def takes_no_space_for_rewrites_on_btrfs(one, _two):
         return shutil.disk_usage(directory).free // MIB
     if not os.access("/dev/loop-control", os.W_OK):
         raise Skipped("a file system of its own needs root and loop devices")
-    with small_disk(one.root.parent / "btrfs", 2048, btrfs=True) as directory:
+    with small_disk(one.root.parent / "btrfs", 2048, file_system="btrfs") as directory:
         host = QemuHost(directory, 3, one.build)
         try:
             expect("import", host.run("image", "import", "busybox", input=one.tar).stderr, b"")

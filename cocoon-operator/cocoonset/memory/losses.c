@@ -170,6 +170,15 @@ static bool left_hibernated(const struct cc_pod *pod) {
     return op_pod_reports_hibernated(pod) || (!op_pod_may_have_run(pod) && cc_pod_is_hibernating(pod));
 }
 
+/* A pod is also asked to hibernate before it has a VM, and then has nothing to lose. */
+static bool has_saved_guest(const struct cc_pod *pod) {
+    struct cc_memory_id saved = cc_pod_memory(pod);
+
+    return !cc_pod_defers_boot(pod) &&
+           (op_pod_reports_hibernated(pod) || *saved.digest ||
+            cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATING));
+}
+
 /* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
 static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *report) {
     const struct cc_loss_status *known = latest_loss(pass, report->pod_name);
@@ -222,7 +231,7 @@ static bool read_departed(struct op_pass *pass) {
             is_changed = true;
         }
         /* It was evicted before any status listed it, and its tag must not be left without a name in the set. */
-        if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) && !cc_pod_defers_boot(pod) &&
+        if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) && has_saved_guest(pod) &&
             !op_pods_find(&pass->pods, pod->base.meta.name) && !notes->departed[i].is_read) {
             op_guests_put_hibernated(&pass->guests, pod->base.meta.name, pod, &pass->arena);
             is_changed = true;

@@ -1,5 +1,5 @@
-/* Fuzzes the request for a reboot and the set's record. An accepted request has valid sizes, and a record is unchanged
- * after it is encoded and parsed again. */
+/* Fuzzes the request for a reboot, the set's record and a guest's sizes. An accepted request has valid sizes, and the
+ * other two are unchanged after they are encoded and parsed again. */
 #include <string.h>
 
 #include "api/pod_requests.h"
@@ -30,6 +30,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         fuzz_require(cc_amount_of("cpu", next.cpu.request) <= cc_amount_of("cpu", next.cpu.limit));
         json_decref(op_sizes_patch(present, next));
     }
+    struct op_sizes listed = op_sizes_parse(text, &arena);
+    const char *encoded = op_sizes_encode(listed, &arena);
+
+    fuzz_require(!listed.storage || cc_text_equal(op_sizes_encode(op_sizes_parse(encoded, &arena), &arena), encoded));
     struct op_reboot record = parse_record(text, &arena);
     const char *written = op_reboot_encode(&record, "uid", &arena);
     struct op_reboot again = parse_record(written, &arena);

@@ -167,12 +167,12 @@ def grows_by_an_edit(case):
 def edits_that_keep_the_guest(case):
     with booted(case) as (_, box):
         before, process = boot_id(box), box.start(["sleep", "1000"])
-        case.edit(box.name, hibernatePolicy="release", agent={"resources": {kind: {"memory": "400Gi"} for kind in ("limits", "requests")}})
-        case.await_condition("EditNotApplied", "no host", name=box.name)
+        case.edit(box.name, hibernatePolicy="release", agent={"resources": {kind: {"memory": "1Ti"} for kind in ("limits", "requests")}})
+        case.await_condition("EditNotApplied", "512Gi of memory", name=box.name)
         raised(ConditionError, "Nothing was changed", box.reboot)
         box.pause()
         box.resume()
-        case.await_condition("EditNotApplied", "no host", name=box.name)
+        case.await_condition("EditNotApplied", "512Gi of memory", name=box.name)
 
         plugin = {"type": "bridge", "bridge": "second0", "isGateway": True, "ipam": {"type": "host-local", "subnet": "10.99.7.0/24"}}
         (case.nodes[0].root / "cni/net.d/95-second.conflist").write_text(json.dumps({"cniVersion": "1.0.0", "name": "second", "plugins": [plugin]}))

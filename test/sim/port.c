@@ -6,6 +6,7 @@
 #include "aio/fiber.h"
 #include "base/error.h"
 
+#define INSTANT_CALLS_MAX 3000
 #define STORY_CALLS_MAX 20000 /* the longest makes about 1,000 */
 
 const char *sim_way_text(enum sim_way way) {
@@ -86,6 +87,16 @@ static void draw_way(struct sim_world *world, struct sim_passage *passage, const
     }
 }
 
+/* Calls may take no time, so a daemon that triggers itself would keep the clock from advancing. */
+static void check_livelock(struct sim_world *world, const char *what) {
+    if (world->instant_ms != sim_clock_ms(&world->clock)) {
+        world->instant_ms = sim_clock_ms(&world->clock);
+        world->calls_before_instant = world->calls;
+    }
+    if (world->calls - world->calls_before_instant > INSTANT_CALLS_MAX && !world->options->scenario)
+        sim_violation(world, "f", "%d calls in one millisecond, the last of which is %s", INSTANT_CALLS_MAX, what);
+}
+
 void sim_port_decide(struct sim_daemon *daemon, enum sim_port port, bool writes, const char *what,
                      struct sim_passage *ret) {
     struct sim_world *world = daemon->world;
@@ -97,6 +108,7 @@ void sim_port_decide(struct sim_daemon *daemon, enum sim_port port, bool writes,
     world->calls++;
     if (world->options->scenario && world->calls > STORY_CALLS_MAX)
         sim_violation(world, "f", "%d calls in a story: the daemons work against each other", STORY_CALLS_MAX);
+    check_livelock(world, what);
     if (world->options->before_call)
         world->options->before_call(world->options->hook_ctx, world->calls, daemon->name, what);
     if (world->options->scenario) {

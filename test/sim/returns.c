@@ -105,6 +105,8 @@ void sim_returns_administer(struct sim_world *world) {
 
             if (vm.state == CC_LOST_SAVING && !world->has_registry)
                 sim_admin_request(&world->nodes[i], CC_KEY_DISCARD_VMS, id);
+            else if (vm.state == CC_LOST_SAVED && !cc_text_equal(vm.namespace, SIM_NAMESPACE))
+                sim_admin_request(&world->nodes[i], CC_KEY_DISCARD_VMS, id); /* a step of erasing a tenant */
             else if (vm.state == CC_LOST_ORPHANED && message && strstr(message, CC_KEY_SAVE_VMS))
                 sim_admin_request(&world->nodes[i], CC_KEY_SAVE_VMS, id);
             else if (vm.state == CC_LOST_SAVED && world->quotas[SIM_QUOTA_SNAPSHOTS].is_set &&

@@ -482,7 +482,9 @@ struct sim_world {
     size_t value_count;
     uint64_t writes;
     struct cc_buf trace_line;
-    uint64_t calls; /* of daemons, counted for crash points */
+    uint64_t calls;     /* of daemons, counted for crash points */
+    int64_t instant_ms; /* of the last call */
+    uint64_t calls_before_instant;
 };
 
 bool sim_is_tracing(const struct sim_world *world);

@@ -458,7 +458,11 @@ CC_YIELDS static int for_each(struct job *jobs, size_t count, cc_group_fn work, 
 CC_YIELDS static int store(struct op_pass *pass, const struct job *first, bool was_in_transit, struct cc_err *err) {
     const char *phase = first->item->phase;
     int rc = op_pass_annotate_set(pass, was_in_transit && !phase ? CC_KEY_HIBERNATED_ON_NODE : NULL, NULL, err);
-    if (rc == 0 && first->is_prepared && cc_text_equal(phase, OP_PHASE_WAKING))
+    /* This write lacks the notices of later steps. Repeating it would change the conditions twice in each reconcile,
+     * and so start the next one, until the cache shows the pod. */
+    bool is_shown = cc_text_equal(pass->set->status.phase, OP_PHASE_WAKING) &&
+                    pass->set->status.observed_generation == pass->generation;
+    if (rc == 0 && first->is_prepared && cc_text_equal(phase, OP_PHASE_WAKING) && !is_shown)
         rc = op_pass_write_status(pass, phase, err);
     return rc == 0 && first->is_prepared && phase ? op_pass_confirm_set(pass, err) : rc;
 }

@@ -220,6 +220,8 @@ static void cordon_makes_the_check_due(void) {
 
 static void evicted_pod_waits_for_the_repair(void) {
     hibernate_on_damage();
+    fake_kube_touch(bench->server, "cocoonsets", "ns", "demo",
+                    "{'status':{'guests':[{'podName':'demo-0','hibernated':true}]}}");
     provider_bench_break_registry(bench, CC_REGISTRY_PUT_BLOB, -1);
     provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
     provider_bench_evict(bench, "demo-0");

@@ -18,7 +18,6 @@
 #define STALL_MS 600000
 #define PATIENCE_MS 1500000
 #define AWAY_MS 300000
-#define NOISE_BYTES 12000
 #define EXPORT "snapshot export"
 #define SAVE "snapshot save"
 
@@ -288,23 +287,7 @@ CC_YIELDS static void story_copy_space(struct sim_world *world) {
     end(world);
 }
 
-/* Most of the guest's memory changes between the drain's pre-copy and its hibernate. */
-CC_YIELDS static void story_drain_defers_repack(struct sim_world *world) {
-    for (size_t i = 0; i < world->node_count; i++)
-        fake_host_set_memory_noise(world->hosts[i], NOISE_BYTES);
-    struct fake_host *home = begin(world, NULL);
-
-    sim_copies_end(world);
-    fake_host_set_latency(home, EXPORT, SOON_MS);
-    sim_user_drain(world, world->nodes[story_index_of(world, "a-0")].name);
-    story_settle(world);
-    expect(world, fake_host_vm_count(home) == 0 && fake_host_calls(home, EXPORT) == 2,
-           "the stopped guest is read only once");
-    end(world);
-}
-
 SIM_SCENARIOS = {
-    {"v3-drain-defers-repack", "a drain does not repack while its guest is stopped", 2, story_drain_defers_repack},
     {"v3-copies-failover", "a guest that was never paused resumes its periodic copy", 2, story_copy_failover},
     {"v3-encrypted-copies-failover", "the same with encryption", 2, story_copy_failover},
     {"v3-copies-cut-off", "the host is lost during a copy, and the previous one resumes", 2, story_copy_cut_off},

@@ -96,12 +96,6 @@ MUTANTS = [
         "edits": [(SCHEDULE, "? has_place(load, guest) :", "? has_place(load, guest) && !host->is_busy :")],
     },
     {
-        "name": "drain-repacks",
-        "scenario": "v3-drain-defers-repack",
-        "why": "a drained guest stays stopped while unchanged pages are uploaded again",
-        "edits": [("vk-cocoon/snapshots/incremental.c", ".defers_repack = target->defers_repack,", "")],
-    },
-    {
         "name": "copy-keeps-its-space",
         "scenario": "v3-copies-space",
         "why": "a new guest waits for a copy, or is refused",

@@ -92,10 +92,11 @@ CC_YIELDS static void thawed_and_killed(struct sim_world *world) {
 
 /* The hibernate waits for the registry after the guest's first sync. */
 CC_YIELDS static void shutdown_after_thaw(struct sim_world *world) {
-    begin(world);
+    fake_host_set_latency(begin(world), "vm exec", 1000);
     reboot_until(world, "vm exec");
     world->registry_is_down = true;
     sim_sleep(world, THAWED_MS);
+    expect(world, fake_host_calls(world->hosts[0], "vm hibernate") == 0, "the guest still runs at the shutdown");
     sim_host_shut_down(world, 0);
     sim_sleep(world, 10000);
     world->registry_is_down = false;

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A reboot or poweroff of a host saves its guests, with no setting of the kubelet.
 
-The host is emulated, and has a real systemd, nested KVM, the agent and one real guest. The control plane runs outside.
-The steps build on each other."""
+The host is emulated, and has a real systemd, the agent and one real guest. The control plane runs outside. The guest is
+emulated too, because nested KVM can hang through a fault of the emulator. The steps build on each other."""
 import contextlib
 import json
 import os
@@ -16,7 +16,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / folder) for fo
 import host_root  # noqa: E402
 import plain_images  # noqa: E402
 from cases import cocoonset, expect, expect_in, is_ready, run_suite  # noqa: E402
-from cluster import REPO, Mismatch, enter_namespace, wait  # noqa: E402
+from cluster import REPO, Mismatch, StateLost, enter_namespace, wait  # noqa: E402
 from plain_guests import ImageCluster, agent_of  # noqa: E402
 from systemd_host import LIKE_RUNC, STOPPED_AT_ONCE, SystemdHost, assignments  # noqa: E402
 
@@ -25,7 +25,7 @@ NODE, OLD, NEW = "emulated", "/home/old/vk-cocoon", "/home/new/vk-cocoon"
 PROGRAMS = ("vk-cocoon", "cocoon-guest", "cocoon-image", "cocoon-qemu", "cocoon-host", "boot-layer.tar")
 NETWORK = {"name": "guests", "plugins": [{"type": "bridge", "bridge": "guests", "ipam": {"subnet": "10.88.0.0/24"}}]}
 RUNTIME = {"PATH": "/home/old:/usr/sbin:/usr/bin", "LD_LIBRARY_PATH": "/home/lib", "COCOON_ROOT_DIR": "/home/cocoon",
-           "COCOON_CNI_CONF_DIR": "/home/cni", "COCOON_DNS": "10.88.0.1"}
+           "COCOON_CNI_CONF_DIR": "/home/cni", "COCOON_DNS": "10.88.0.1", "COCOON_QEMU_ACCELERATOR": "tcg"}
 MEMORY = "cat /proc/sys/kernel/random/boot_id /dev/shm/memory 2>&1 || true"
 
 
@@ -55,7 +55,8 @@ def new_host(case):
         "KUBECONFIG": "/home/kubeconfig", "OCI_REGISTRY": cluster.oci_registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": "10.0.2.15",
         "VK_NODE_POOL": case.pool, "VK_HOST_NAMESPACES": "1", "VK_ALLOWED_IMAGE_REGISTRIES": cluster.source_address,
         "VK_GUEST_NETWORK": "Off", "VK_GUEST_CIDRS": "10.88.0.0/16", "VK_DEFAULT_NETWORK": "guests", "VK_NODE_CPU": "4",
-        "VK_NODE_STORAGE": "1Ti", "VK_BOOT_LAYER": "/home/old/boot-layer.tar", "VK_STAGING_DIR": "/home/cocoon/vk-staging",
+        "VK_NODE_STORAGE": "1Ti", "VK_REQUIRE_KVM": "false",
+        "VK_BOOT_LAYER": "/home/old/boot-layer.tar", "VK_STAGING_DIR": "/home/cocoon/vk-staging",
         "VK_COCOON_SNAPSHOT_DIR": "/home/cocoon/snapshot/localfile"}))
     ports = [int(re.search(r":(\d+)", address)[1]) for address in (cluster.oci_registry, cluster.source_address)]
     return SystemdHost(home.parent, home, [int((cluster.dir / "kube/apiserver.port").read_text()), *ports])
@@ -84,15 +85,23 @@ class Story:
     def log(self):
         return self.host.run("cat /home/log")
 
+    def wait(self, what, probe):
+        """It ends at once if the host has."""
+        def is_so():
+            if self.host.is_hung or self.host.qemu.poll() is not None:
+                raise StateLost(f"{what}: the host hangs or has ended")
+            return probe()
+        wait(what, PATIENCE, is_so, 3)
+
     def await_agent(self):
         def has_started():
             pid = self.host.run("cat /home/cocoon/vk-cocoon.lock")
             return self.host.run(f"test -d /proc/{pid}; busybox wget -qO- http://127.0.0.1:9091/readyz")
-        wait("the agent is ready", PATIENCE, has_started, 3)
+        self.wait("the agent is ready", has_started)
 
     def await_guest(self):
         self.await_agent()
-        wait("the guest runs", PATIENCE, lambda: is_ready(self.case.pods().get("demo-0", {"metadata": {}})) and self.guest("echo up"), 3)
+        self.wait("the guest runs", lambda: is_ready(self.case.pods().get("demo-0", {"metadata": {}})) and self.guest("echo up"))
 
     def stop_agent(self, signal):
         self.host.run(f"systemctl stop kubelet; kill -{signal} $(cat /home/cocoon/vk-cocoon.lock); flock /home/cocoon/vk-cocoon.lock true")
@@ -132,7 +141,7 @@ def upgrades_and_restarts_touch_no_guest(story):
     second = story.units()
     expect("the next agent has replaced the unit", (len(second), second == first), (1, False))
     story.host.run(f"systemctl daemon-reload; systemctl daemon-reexec; systemctl restart {second[0]}; systemctl stop {second[0]}")
-    wait("the agent starts a stopped unit again", PATIENCE, lambda: story.units() == second, 3)
+    story.wait("the agent starts a stopped unit again", lambda: story.units() == second)
     expect("the guest's process", story.guest_pids(), pids)
 
 

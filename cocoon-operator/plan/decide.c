@@ -291,8 +291,13 @@ static struct op_decision evict(const struct op_view *view, const struct op_gues
     const struct cc_pod *pod = guest->owned->pod;
     bool is_discarded = cc_pod_is_discarded_by_eviction(pod),
          is_saved = !is_discarded && (op_pod_reports_hibernated(pod) || has_left_its_vm(view, pod));
+    /* The snapshot of a hibernate that has begun may not name the eviction, so only the status can say that it is the
+     * guest's last state. The record lets the pod go, and therefore waits for that hibernate. */
+    bool is_saving = cc_pod_is_hibernating(pod) &&
+                     cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATING);
     bool is_to_record = !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED) && *guest->vm_name &&
-                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) && (view->has_registry || is_saved);
+                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&
+                        (view->has_registry ? !is_saving : is_saved);
 
     if (!is_discarded && !cc_pod_is_hibernated_by_eviction(pod))
         return NOTHING;

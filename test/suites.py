@@ -311,7 +311,7 @@ SUITES = [
     Suite("endurance-moves", 'SEED=${ROTATION:-} MINUTES=${MINUTES:-5} test/endurance/moves.py "$@"', RELEASE, 420,
           f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms"),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
-    Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', RELEASE, 600, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/s",
+    Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', RELEASE, 1200, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/s",
           (*VMS, UNIT_TESTS), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms"),

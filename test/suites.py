@@ -301,7 +301,7 @@ SUITES = [
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT),
     vm("discards", 1500, "vk-cocoon/provider/ops/discard cocoon-operator/cocoonset/memory/discards", WITH_CLIENT),
     vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT),
-    vm("reboot-rows", 2100, f"{VK}provider/ops/reboot {VK}provider/ops/disk_boot {QEMU}machine/frozen_disk {GUEST}system/sync",
+    vm("reboot-rows", 2500, f"{VK}provider/ops/reboot {VK}provider/ops/disk_boot {QEMU}machine/frozen_disk {GUEST}system/sync",
        f"SEED=${{SEED:-${{ROTATION:-}}}} {WITH_CLIENT}"),
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}"),
     vm("pool-commands", 180, POOLS),

@@ -329,6 +329,10 @@ static void hibernate(struct provider_bench *bench) {
 static void hibernated_pod_keeps_both(struct provider_bench *bench) {
     hibernate(bench);
     evict(bench);
+    ck_assert_msg(has_pod(bench), "the pod has gone while its set shows a running guest");
+    fake_kube_touch(bench->server, "cocoonsets", "ns", "demo",
+                    "{'status':{'guests':[{'podName':'demo-0','hibernated':true}]}}");
+    provider_bench_drive(bench, 10000);
     ck_assert_str_eq(fake_host_log(bench->host), "");
     expect_hibernated(bench, 77);
 }

@@ -116,6 +116,8 @@ static void stop_and_lose_config(struct provider_bench *bench) {
 
 static void start_and_evict(struct provider_bench *bench) {
     provider_bench_own(bench, "demo-0");
+    fake_kube_touch(bench->server, "cocoonsets", "ns", "demo",
+                    "{'status':{'guests':[{'podName':'demo-0','hibernated':true}]}}");
     provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
     provider_bench_evict(bench, "demo-0");
     ck_assert_int_eq(provider_bench_start(bench, NULL), 0);

@@ -537,7 +537,7 @@ START_TEST(app__exits_over_a_missing_right_or_an_outdated_crd) {
     } rows[] = {
         {{.denied_resource = "namespaces"},
          "which allow: list namespaces, watch namespaces, get namespaces kube-system"},
-        {{.denied_resource = "pods"}, "get pods, list pods, watch pods, create pods, and 3 more"},
+        {{.denied_resource = "pods"}, "get pods, list pods, watch pods, create pods, and 4 more"},
         {{.missing_crd = "cocoonclaims.cocoonset.cocoonstack.io"},
          "the CRD cocoonclaims.cocoonset.cocoonstack.io is missing; apply"},
         {{.edit_version = drop_field_of_item}, "is outdated: it lacks the field status.guests.podName; apply"},

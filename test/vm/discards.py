@@ -48,7 +48,7 @@ class Guest:
         self.user.kubectl("patch", "cocoonset", self.name, "--type=merge", "-p", json.dumps({"spec": spec}))
 
     def mistype_image(self):
-        self.edit(agent={"image": self.image.replace("latest", "latets")})
+        self.edit(agent={"image": self.image.replace("latest", "lattest2")})
 
     def expect_in_set(self, name):
         self.case.await_running(name)
@@ -90,7 +90,7 @@ def try_each_edit(guest):
     expect_in("the command", "restore", guest.bring_back("a deleted pod"))
 
     right = {"image": guest.image, "mode": "run", "os": "linux", "backend": "cloud-hypervisor"}
-    for wrong in ({"image": guest.image.replace("latest", "latets")}, {"mode": "clone", "image": "absent:latest"}, {"os": "windows", "command": None},
+    for wrong in ({"image": guest.image.replace("latest", "lattest2")}, {"mode": "clone", "image": "absent:latest"}, {"os": "windows", "command": None},
                   {"backend": "firecracker"}):
         earlier = guest.loss()
         guest.edit(agent=wrong)

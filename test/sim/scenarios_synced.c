@@ -139,6 +139,18 @@ CC_YIELDS static void boot_hangs(struct sim_world *world) {
     expect_resumed(world);
 }
 
+/* The outage outlasts the guest's time to respond. */
+CC_YIELDS static void boot_unknown(struct sim_world *world) {
+    boot_silently(world);
+    const char *name = sim_ledger_of_pod(world, "a-0")->name;
+
+    fake_host_fail_always(world->hosts[0], "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
+    sim_sleep(world, 90000);
+    expect(world, fake_host_has_vm(world->hosts[0], name), "the VM stays while it cannot be inspected");
+    fake_host_clear_faults(world->hosts[0]);
+    expect_resumed(world);
+}
+
 SIM_SCENARIOS = {
     {"overlap-synced-slow-save", "a guest stays frozen during a slow save", 1, slow_save},
     {"overlap-synced-thawed", "a guest that has thawed before it stopped is saved again", 1, thawed},
@@ -147,4 +159,5 @@ SIM_SCENARIOS = {
     {"overlap-synced-shutdown", "a host shuts down after its rebooting guest has thawed", 1, shutdown_after_thaw},
     {"overlap-booted-vm-stops", "the VM of a reboot stops before its guest responds", 1, boot_stops},
     {"overlap-booted-guest-hangs", "a rebooted guest never responds, and the node agent restarts", 1, boot_hangs},
+    {"overlap-booted-vm-unknown", "the CLI fails while a rebooted guest does not respond", 1, boot_unknown},
 };

@@ -38,4 +38,10 @@ MUTANTS = [
         "why": "after a restart of the node agent, a guest that cannot boot replaces the one that ran",
         "edits": [(VK + "recovery/startup.c", "if (vm && vk_disk_boot_is_pending(pod))", "if (false)")],
     },
+    {
+        "name": "booting-vm-is-removed-in-doubt",
+        "scenario": "overlap-booted-vm-unknown",
+        "why": "a failing CLI passes for a guest that does not boot",
+        "edits": [(VK + "ops/disk_boot.c", "if (rc != 0 && rc != CC_NOT_FOUND)", "if (rc == CC_CANCELED)")],
+    },
 ]

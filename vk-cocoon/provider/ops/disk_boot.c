@@ -62,8 +62,13 @@ static bool is_unwanted(const struct vk_op *op) {
            cc_object_is_deleting(&vk_entry_newest(op->entry, op->pod)->base.meta);
 }
 
+/* While the CLI fails, no guest responds. The VM then stays, and the next attempt waits for it again. */
 CC_YIELDS static int abandon(struct vk_op *op, const struct vk_vm *vm, enum cc_pod_reason reason, const char *cause,
                              struct cc_err *err) {
+    int rc = vk_vm_runs(op->provider, vm->id, &(bool){false}, err);
+
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return cc_err_wrap(err, "inspect vm %s, which has not booted", vm->name);
     if (vk_remove_and_verify(op->provider, vm->id, err) != 0)
         return cc_err_wrap(err, "remove vm %s, which has not booted", vm->name);
     vk_leases_release(op->provider, vm);

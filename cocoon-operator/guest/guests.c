@@ -204,21 +204,29 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
 
 /* --- from the pods ------------------------------------------------------------------------------------------------ */
 
+/* A save that has no digest yet is committed after every loss that the pod reports. */
+static struct cc_epoch last_committed(const struct cc_memory_id *shown) {
+    bool is_under_way = !*shown->digest && shown->epoch.save > 0;
+
+    return (struct cc_epoch){shown->epoch.pod, shown->epoch.save - is_under_way};
+}
+
 /* Returns the entry's `snapshot` for a pod that has a VM. A pod keeps its report of a loss for ever, so the entry
- * records the epoch at which the loss was first seen, and only a later snapshot counts. A save that has no digest yet
- * changes nothing. */
+ * records the epoch at which the loss was first seen, and only a later snapshot counts. A VM that follows a cold-booted
+ * one without another report has resumed that one's save. */
 static const char *snapshot_of(const struct cc_guest_status *guest, const struct cc_pod *pod, struct cc_arena *arena) {
     struct cc_memory_id shown = cc_pod_memory(pod), known = cc_memory_id_parse(guest->snapshot);
     const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     struct cc_state_loss loss;
     bool has_loss = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), arena, &loss);
     bool was_rebooted = has_loss && cc_text_equal(loss.vm_id, vm_id);
+    bool follows_reboot = has_loss && !was_rebooted && cc_text_equal(loss.cause, CC_LOSS_VM_STOPPED);
 
     /* A VM starts from one snapshot, and a cold boot does not make it another guest. */
     if (cc_text_equal(guest->vm_id, vm_id) && *known.digest)
         return guest->snapshot;
-    if (has_loss && (cc_text_is_empty(guest->snapshot) || (was_rebooted && *known.digest)))
-        return cc_memory_id_encode(&(struct cc_memory_id){.epoch = shown.epoch}, arena);
+    if (has_loss && ((cc_text_is_empty(guest->snapshot) && !follows_reboot) || (was_rebooted && *known.digest)))
+        return cc_memory_id_encode(&(struct cc_memory_id){.epoch = last_committed(&shown)}, arena);
     if (*shown.digest && !was_rebooted && (!has_loss || cc_epoch_compare(shown.epoch, known.epoch) > 0))
         return cc_memory_id_encode(&shown, arena);
     return cc_text_equal(guest->vm_id, vm_id) || !*known.digest ? guest->snapshot : "";

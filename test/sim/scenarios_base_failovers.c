@@ -254,17 +254,15 @@ void story_base_after_reboot(struct sim_world *world) {
     story_delete_set(world);
 }
 
-CC_YIELDS static int refuse_copy_as_base(void *world, enum cc_registry_op op, const char *repository,
-                                         const char *reference, struct cc_err *err) {
-    if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_equal(reference, CC_TAG_BASE))
-        return 0;
-    char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(world, repository);
+/* Borrowed; "" = absent. */
+static const char *base_manifest(struct sim_world *world) {
+    const char *name = name_of(world, "a-0"), *digest = cc_memory_registry_tag(world->store, name, CC_TAG_BASE);
 
-    return cc_text_contains(manifest, CC_ANNOTATION_COPIED_FROM) ? cc_err_set(err, CC_UNAVAILABLE, "503") : 0;
+    return digest ? cc_memory_registry_manifest(world->store, name, digest, NULL) : "";
 }
 
-/* A guest fails over to the state of its rollback. If that could not become its base, the base still has the state
- * that the rollback has replaced, and the guest must not resume that. */
+/* A guest fails over to the state of its rollback. If a late write then gives its base the state that a rollback has
+ * replaced, the guest must not resume that. */
 void story_base_of_other_state(struct sim_world *world) {
     begin(world);
     uint64_t memory = capture(world, "s");
@@ -274,10 +272,12 @@ void story_base_of_other_state(struct sim_world *world) {
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
     capture(world, "t");
     capture(world, "u");
-    cc_memory_registry_set_hook(world->store, refuse_copy_as_base, world);
+    char *replaced cc_cleanup(cc_free_p) = cc_xstrdup(base_manifest(world));
+
     sim_user_restore(world, "a", "t");
     story_settle(world);
-    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    if (*replaced)
+        cc_memory_registry_put_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE, replaced);
     expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
     expect(world, cc_text_equal(sim_condition(sim_set(world, "a"), "Restored", "reason"), CC_RESTORE_REASON_STATE_LOST),
            "the rollback no longer shows as restored");
@@ -522,13 +522,6 @@ CC_YIELDS static void leave_base(struct sim_world *world) {
     story_settle(world);
 }
 
-/* Borrowed; "" = absent. */
-static const char *base_manifest(struct sim_world *world) {
-    const char *name = name_of(world, "a-0"), *digest = cc_memory_registry_tag(world->store, name, CC_TAG_BASE);
-
-    return digest ? cc_memory_registry_manifest(world->store, name, digest, NULL) : "";
-}
-
 /* The base has the pod's UID and epoch, but the host has returned without that VM, and another guest has booted. Later
  * the base of a deleted set is left behind for the next set of that name. */
 CC_YIELDS static void other_guest(struct sim_world *world) {
@@ -601,7 +594,68 @@ CC_YIELDS static void garbled_responses(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static int refuse_base(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                 const char *reference, struct cc_err *err) {
+    return op == CC_REGISTRY_PUT_MANIFEST && cc_text_equal(reference, CC_TAG_BASE)
+               ? cc_err_set(err, CC_UNAVAILABLE, "503")
+               : 0;
+}
+
+/* The guest resumes while the registry refuses its base, and is lost after the registry has recovered. */
+CC_YIELDS static void resume_without_base(struct sim_world *world) {
+    uint64_t memory = sim_ledger_tag_value(world, name_of(world, "a-0"));
+
+    story_suspend(world, false);
+    sim_sleep(world, AWAY_MS / 10);
+    expect(world, sim_ledger_tag_value(world, name_of(world, "a-0")) == memory, "the guest's last state stays");
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect(world, sim_ledger_tag_value(world, name_of(world, "a-0")) == 0, "the snapshot is deleted");
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+}
+
+CC_YIELDS static void unwritten_base(struct sim_world *world) {
+    begin(world);
+    cc_memory_registry_set_hook(world->store, refuse_base, NULL);
+    story_suspend(world, true);
+    story_settle(world);
+    resume_without_base(world);
+    capture(world, "s");
+    story_suspend(world, true);
+    story_settle(world);
+    cc_memory_registry_set_hook(world->store, refuse_base, NULL);
+    sim_user_restore(world, "a", "s");
+    story_settle(world);
+    resume_without_base(world);
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+/* The VM vanishes while :hibernate still has the snapshot that it had resumed, so its next pod resumes that again. */
+CC_YIELDS static void leftover_tag(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    char *left cc_cleanup(cc_free_p) = story_tagged_manifest(world, name_of(world, "a-0"));
+    uint64_t memory = sim_ledger_tag_value(world, name_of(world, "a-0"));
+
+    story_suspend(world, false);
+    story_settle(world);
+    if (!cc_text_is_empty(left))
+        cc_memory_registry_put_tag(world->store, name_of(world, "a-0"), CC_TAG_HIBERNATE, left);
+    sim_ledger_permit_awake(world, sim_ledger_of_pod(world, "a-0"), "its VM vanished");
+    if (fake_host_has_vm(story_host_of(world, "a-0"), name_of(world, "a-0")))
+        fake_host_lose_vm(story_host_of(world, "a-0"), name_of(world, "a-0"), true);
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-unwritten", "neither a hibernate nor a rollback can write the base", 2, unwritten_base},
+    {"v3-base-of-leftover-tag", "a guest is lost after it has resumed an outdated :hibernate", 2, leftover_tag},
     {"v3-base-of-local-fork", "a local fork that was never hibernated is lost in a drain", 2, local_fork},
     {"v3-base-of-other-guest", "the base is of a vanished VM, and then of a deleted set", 2, other_guest},
     {"v3-base-skipped", "a damaged base gives way to an older CocoonSnapshot", 2, damaged_base},

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/resumed_base.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/pod_writes.h"
@@ -144,8 +145,10 @@ CC_YIELDS static int release(struct op_pass *pass, const struct op_view *view, s
 CC_YIELDS static int collect(struct op_pass *pass, struct op_guest *guest, enum op_vm_change then, struct cc_err *err) {
     const struct cc_pod *pod = guest->owned->pod;
     bool is_gone = false;
-    int rc = op_collect_resumed(pass, pod, &is_gone, err);
+    int rc = op_resumed_keep_as_base(pass, pod, err);
 
+    if (rc == 0)
+        rc = op_collect_resumed(pass, pod, &is_gone, err);
     guest->tag = is_gone ? OP_ABSENT : OP_PRESENT;
     if (is_gone && op_pass_record(pass, guest->vm_name, then))
         op_record_put(&pass->memories, guest->pod_name,

@@ -195,7 +195,7 @@ static void mark(struct job *job) {
     }
     op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
-    op_memory_annotate_new(pass, pod_name, job->snapshot != NULL, json_object_get(job->pod, "metadata"));
+    op_memory_annotate_new(pass, pod_name, job->snapshot, json_object_get(job->pod, "metadata"));
     job->stage = op_record_get(&pass->memories, pod_name).stage;
     if (job->snapshot && job->stage < OP_MEMORY_CREATING)
         op_record_set_stage(&pass->memories, pod_name, OP_MEMORY_CREATING);

@@ -101,6 +101,37 @@ CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, struct
     return rc == 0 ? 0 : cc_err_wrap(err, "read %s:" CC_TAG_BASE, vm_name);
 }
 
+static struct op_saved_state state_of_base(struct op_pass *pass, const struct op_stored *base) {
+    return (struct op_saved_state){
+        .kind = OP_STATE_BASE,
+        .tag = cc_arena_strdup(&pass->arena, op_stored_annotation(base, CC_ANNOTATION_KEPT_AS)),
+        .digest = cc_arena_strdup(&pass->arena, base->digest),
+        .vm_id = cc_arena_strdup(&pass->arena, op_stored_annotation(base, CC_ANNOTATION_SAVED_FROM)),
+        .is_copy = *op_stored_annotation(base, CC_ANNOTATION_COPIED_FROM) != '\0',
+        .position = cc_position_of_manifest(&base->manifest->annotations)};
+}
+
+int op_base_serves_failover(struct op_pass *pass, const struct cc_pod *pod, bool *ret, struct cc_err *err) {
+    struct cc_base_tag tag cc_cleanup(cc_base_tag_done) = {0};
+    struct op_stored base cc_cleanup(op_stored_done) = {0};
+    const struct cc_memory_id origin = cc_pod_memory(pod);
+    const struct cc_guest_status lost = {.pod_uid = pod->base.meta.uid,
+                                         .vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID),
+                                         .snapshot = cc_memory_id_encode(&origin, &pass->arena),
+                                         .is_host_lost = true};
+    int rc = cc_base_tag_read(op_pass_registry(pass), cc_pod_annotation(pod, CC_KEY_VM_NAME), CC_TAG_BASE, &tag, err);
+
+    *ret = false;
+    if (rc == 0)
+        rc = cc_base_tag_take_snapshot(&tag, &base.manifest, base.digest, err);
+    if (rc != 0 || !base.manifest)
+        return rc;
+    struct op_saved_state state = state_of_base(pass, &base);
+
+    *ret = op_saved_states_sort(&lost, &state, 1) > 0;
+    return 0;
+}
+
 CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status *guest, struct op_saved_states *states,
                               struct cc_err *err) {
     struct op_stored base cc_cleanup(op_stored_done) = {0};
@@ -108,13 +139,7 @@ CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status
 
     if (!base.manifest)
         return rc;
-    struct op_saved_state state = {
-        .kind = OP_STATE_BASE,
-        .tag = cc_arena_strdup(&pass->arena, op_stored_annotation(&base, CC_ANNOTATION_KEPT_AS)),
-        .digest = cc_arena_strdup(&pass->arena, base.digest),
-        .vm_id = cc_arena_strdup(&pass->arena, op_stored_annotation(&base, CC_ANNOTATION_SAVED_FROM)),
-        .is_copy = *op_stored_annotation(&base, CC_ANNOTATION_COPIED_FROM) != '\0',
-        .position = cc_position_of_manifest(&base.manifest->annotations)};
+    struct op_saved_state state = state_of_base(pass, &base);
 
     /* This failover has replaced the base with its copy, and was interrupted before it had stored the loss. */
     if (cc_text_equal(op_stored_annotation(&base, CC_ANNOTATION_COPIED_FROM),

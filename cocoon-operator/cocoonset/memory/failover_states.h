@@ -28,5 +28,8 @@ const char *op_saved_state_mark(struct op_pass *pass, const struct cc_guest_stat
                                 const struct op_saved_state *state);
 /* The number of that checkpoint if it is the guest's, also from one of its earlier pods; else 0. */
 int64_t op_guest_checkpoint_number(const struct cc_guest_status *guest, const struct cc_object *snapshot);
+/* Whether a failover of the pod's running VM would find a state of its guest in :base. Reads no blob. */
+CC_YIELDS CC_MUST_USE int op_base_serves_failover(struct op_pass *pass, const struct cc_pod *pod, bool *ret,
+                                                  struct cc_err *err);
 
 #endif

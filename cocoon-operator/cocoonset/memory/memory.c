@@ -80,7 +80,8 @@ static void put_snapshot(struct op_pass *pass, const struct cc_memory_id *id, js
     cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_RESUME_FROM, cc_memory_id_encode(id, &pass->arena));
 }
 
-void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has_snapshot, json_t *metadata) {
+void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, const struct op_tag *snapshot,
+                            json_t *metadata) {
     if (!op_memory_is_on(pass))
         return;
     struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
@@ -92,7 +93,10 @@ void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has
     if (pass->generation > 1)
         cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_CREATED_FOR,
                             cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation));
-    if (has_snapshot && *id.digest)
+    /* The guest has run since that snapshot. A failover of the new VM must still know what it has started from. */
+    if (snapshot && !*id.digest && cc_tag_is_outdated(&snapshot->id, &id))
+        id = op_as_recorded(snapshot->id);
+    if (snapshot && *id.digest)
         put_snapshot(pass, &id, metadata);
 }
 

@@ -24,7 +24,8 @@ CC_YIELDS CC_MUST_USE int op_memory_has_tag(struct op_pass *pass, const char *po
                                             struct cc_err *err);
 
 /* Add the number and the snapshot to the metadata of a pod to be created, after op_memory_choose; or of a patch. */
-void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has_snapshot, json_t *metadata);
+void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, const struct op_tag *snapshot,
+                            json_t *metadata);
 void op_memory_annotate(struct op_pass *pass, const struct cc_pod *pod, json_t *metadata);
 
 #endif

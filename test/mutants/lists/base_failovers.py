@@ -104,4 +104,16 @@ MUTANTS = [
         "why": "a guest goes back behind its last hibernate",
         "edits": [(ORDER, "return left->age > right->age;", "return left->age < right->age;")],
     },
+    {
+        "name": "base-is-not-repaired",
+        "scenario": "v3-base-unwritten",
+        "why": "a guest whose base was not written has no state left once it has resumed",
+        "edits": [(OP + "memory/resumed_base.c", "if (rc != 0 || is_served)", "if (rc != 0 || !is_served)")],
+    },
+    {
+        "name": "base-of-leftover-tag-is-foreign",
+        "scenario": "v3-base-of-leftover-tag",
+        "why": "a guest that has resumed an outdated tag cannot fail over to that state",
+        "edits": [(OP + "memory/memory.c", "id = op_as_recorded(snapshot->id);", "(void)0;")],
+    },
 ]

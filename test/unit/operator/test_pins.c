@@ -901,12 +901,13 @@ static void expect_requests(const char *spec, int count) {
                   cc_memory_registry_trace(t.store));
 }
 
-static void a_resume_takes_four_requests(void) {
-    expect_requests(RETAIN, 4);
+/* These snapshots have no base, so one of the requests reads the format of the snapshot. */
+static void a_resume_takes_six_requests(void) {
+    expect_requests(RETAIN, 6);
 }
 
 static void a_new_pod_takes_one_more(void) {
-    expect_requests(RELEASE, 5);
+    expect_requests(RELEASE, 7);
 }
 
 static void (*const cases[])(void) = {
@@ -967,7 +968,7 @@ static void (*const cases[])(void) = {
     a_refused_delete_holds_up_no_sub_agent,
     many_refused_deletes_hold_up_no_sub_agent,
     tombstones_of_pins_do_not_pile_up,
-    a_resume_takes_four_requests,
+    a_resume_takes_six_requests,
     a_new_pod_takes_one_more,
 };
 

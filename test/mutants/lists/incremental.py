@@ -57,7 +57,9 @@ MUTANTS = [
         "name": "base-not-written",
         "scenario": "v3-delta",
         "why": "every hibernate uploads the whole guest",
-        "edits": [(VK + "ops/push_base.c", "writes_base ? &own : NULL", "NULL")],
+        # The clean-up after the resume also writes the base, so the mutant removes both.
+        "edits": [(VK + "ops/push_base.c", "writes_base ? &own : NULL", "NULL"),
+                  (OP + "memory/resumed_base.c", "if (rc != 0 || is_served)", "if (rc != 0 || is_served || pod)")],
     },
     {
         "name": "fork-baseline-not-shared",

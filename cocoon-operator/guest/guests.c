@@ -169,7 +169,7 @@ static void infer_suspended(const struct inference *from, const struct cc_reclai
     const struct cc_object_meta *meta = &set->base.meta;
     const char *node = cc_strmap_text(&meta->annotations, CC_KEY_HIBERNATED_ON_NODE);
     /* An operator that writes the selector lists guests too: a pod that it listed without one never had a VM. */
-    bool had_no_vm = !cc_text_is_empty(set->status.selector) && cc_text_is_empty(node);
+    bool had_no_vm = !cc_text_is_empty(set->status.selector);
     if (!cc_text_equal(set->status.phase, "Suspended") || had_no_vm ||
         (cc_text_is_empty(node) && cc_text_equal(set->hibernate_policy, "release")))
         return;

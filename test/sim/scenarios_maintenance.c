@@ -358,3 +358,28 @@ void story_local_eviction_forced(struct sim_world *world) {
     sim_user_cordon(world, node, false);
     finish(world);
 }
+
+/* The set notes the node of its main agent, although that has never had a VM. Invariant (a) reports a false loss. */
+CC_YIELDS static void deferred_boot_drained(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    sim_user_cordon(world, "node-0", true);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_sleep(world, 30000);
+    story_suspend(world, true);
+    story_await_phase(world, "Suspended", 120000);
+    sim_user_cordon(world, "node-0", false);
+    sim_sleep(world, 120000);
+    drain_node_of(world, "a-0", node);
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, "node-0", false);
+    story_suspend(world, false);
+    finish(world);
+}
+
+SIM_SCENARIOS = {
+    {"local-boot-deferred-drained", "without a registry, a main that has not booted is drained", 1,
+     deferred_boot_drained},
+};

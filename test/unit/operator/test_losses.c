@@ -142,13 +142,13 @@ static void a_failed_write_is_repeated(void *arg) {
     op_test_end(&t);
 }
 
-/* also_upgraded: the set was suspended by an operator that wrote no status.guests. */
+/* also_upgraded: the set was suspended by an operator that wrote neither status.guests nor the selector. */
 static void wake_without_its_tag(bool also_upgraded) {
     struct op_test t;
 
     begin_released(&t);
     if (also_upgraded)
-        ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'status':{'guests':null}}"));
+        ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'status':{'guests':null,'selector':null}}"));
     cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
     restart(&t);
     op_edit_spec(&t, 3, "{" AGENT ",'hibernatePolicy':'release'}");

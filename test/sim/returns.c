@@ -173,6 +173,14 @@ void sim_returns_check_tag_delete(struct sim_daemon *daemon, const char *reposit
     }
 }
 
+/* Its tag stays for an administrator, because a CocoonSnapshot would give it to the next tenant. */
+static bool has_lost_namespace(const struct sim_world *world, const struct cc_lost_vm *vm) {
+    const json_t *namespace = fake_kube_get(world->api, "namespaces", "", vm->namespace);
+
+    return vm->state == CC_LOST_SAVED && *vm->namespace_uid &&
+           !cc_text_equal(vm->namespace_uid, cc_json_text(cc_json_member(namespace, "metadata"), "uid"));
+}
+
 bool sim_returns_rest(struct sim_world *world, char *buffer, size_t bytes) {
     for (size_t i = 0; i < world->node_count; i++) {
         const char *id;
@@ -181,7 +189,7 @@ bool sim_returns_rest(struct sim_world *world, char *buffer, size_t bytes) {
         json_object_foreach (cc_json_member(world->nodes[i].owner_journal, "lost"), id, record) {
             struct cc_lost_vm vm = cc_lost_vm_decode(record);
 
-            if (vm.state == CC_LOST_ORPHANED)
+            if (vm.state == CC_LOST_ORPHANED || has_lost_namespace(world, &vm))
                 continue;
             snprintf(buffer, bytes, "vm %s on node-%zu is %s: %s", vm.vm_name, i, cc_json_text(record, "state"),
                      vm.error);

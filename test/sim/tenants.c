@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "lost_hosts.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
@@ -298,5 +299,26 @@ CC_YIELDS static void story_left_base(struct sim_world *world) {
     story_settle(world);
 }
 
+/* A host returns and saves its old VM while no operator runs, and the namespace is deleted before one does. */
+CC_YIELDS static void story_left_old_vm(struct sim_world *world) {
+    struct sim_daemon *node = &world->nodes[0];
+
+    sim_sleep(world, PATIENCE_MS);
+    sim_user_cordon(world, world->nodes[1].name, true);
+    move_in(world);
+    create_set(world, "t", "'snapshotPolicy':'never',");
+    sim_user_cordon(world, world->nodes[1].name, false);
+    node->is_cut_off = true;
+    sim_user_delete_node(world, node->name);
+    sim_sleep(world, 5 * PATIENCE_MS);
+    world->operators[0].restart_ms = 5 * PATIENCE_MS;
+    sim_daemon_kill(&world->operators[0], "for a while");
+    node->is_cut_off = false;
+    sim_sleep(world, 4 * PATIENCE_MS);
+    move_out(world, false);
+    story_settle(world);
+}
+
 SIM_SCENARIOS = {
+    {"tenant-left-old-vm", "a namespace is deleted before its old VM has a CocoonSnapshot", 2, story_left_old_vm},
     {"tenant-left-base", "a tenant forks a guest whose name has an earlier tenant's base", 1, story_left_base}};

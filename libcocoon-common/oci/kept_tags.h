@@ -17,5 +17,12 @@ bool cc_is_kept_tag(const char *tag);
 CC_YIELDS CC_MUST_USE int cc_snapshot_keep(const struct cc_registry *registry, const char *repository,
                                            const char *reference, struct cc_arena *arena, const char **ret_tag,
                                            struct cc_err *err);
+/* The same under that tag, whatever it named before. NULL = the tag of its digest. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_keep_as(const struct cc_registry *registry, const char *repository,
+                                              const char *reference, const char *tag, struct cc_arena *arena,
+                                              const char **ret_tag, struct cc_err *err);
+/* The kept tag for an earlier set's :latest that a node replaces with a guest of the set with this UID. It derives from
+ * the UID, so that set's deletion finds it, and no other set's write displaces it. In the arena. */
+const char *cc_earlier_latest_tag(const char *set_uid, struct cc_arena *arena);
 
 #endif

@@ -120,6 +120,26 @@ def later_deletion_keeps_latest(case):
     expect("kept manifests", {kept_digest(case, name) for name in snapshots(case)}, {digest, case.snapshot_digest(tag="latest")})
 
 
+def deleted_pod_keeps_latest(case):
+    case.add_node()
+    work_and_delete(case)
+    digest = case.snapshot_digest(tag="latest")
+    delete_snapshots(case)
+
+    def kept_tags():
+        return [tag for tag in case.cluster.tags()[case.vm_name()] if tag.startswith("previous")]
+    case.start(cocoonset(snapshotPolicy="always"))
+    case.kubectl("delete", "pod", "demo-0")
+    case.await_loss("demo-0", "PodReplaced")
+    case.await_running()
+    expect(":latest is the later set's", case.snapshot_digest(tag="latest") != digest, True)
+    expect("what the kept tags have", [case.snapshot_digest(tag=tag) for tag in kept_tags()], [digest])
+    await_event(case, "SnapshotSuperseded", kept_tags()[0])
+    delete(case)
+    expect("kept manifests", {kept_digest(case, name) for name in snapshots(case, "deleted")}, {digest, case.snapshot_digest(tag="latest")})
+    expect("kept tags after the deletion", kept_tags(), [])
+
+
 def full_quota(case):
     case.add_node()
     fill_quota(case)
@@ -207,7 +227,7 @@ def claims_upload_nothing(case):
 
 
 SUITE = Suite([latest_is_found, restore_creates_the_set_again, latest_outlasts_its_snapshot, later_deletion_keeps_latest,
-               full_quota, latest_of_strangers, deleted_sandbox_is_gone, evicted_copy_is_removed, claims_upload_nothing],
+               deleted_pod_keeps_latest, full_quota, latest_of_strangers, deleted_sandbox_is_gone, evicted_copy_is_removed, claims_upload_nothing],
               cluster_class=TenantCluster)
 
 if __name__ == "__main__":

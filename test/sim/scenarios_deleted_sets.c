@@ -105,6 +105,31 @@ CC_YIELDS static void deleted_twice(struct sim_world *world) {
     delete_snapshots(world);
 }
 
+static bool has_kept_tag(struct sim_world *world) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(world->store, sim_ledger_of_pod(world, "a-0")->name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if (cc_text_starts_with(tags.items[i], CC_TAG_PREVIOUS))
+            return true;
+    return false;
+}
+
+CC_YIELDS static void pod_deleted_over_latest(struct sim_world *world) {
+    uint64_t first = delete_first_set(world);
+
+    delete_snapshots(world); /* as after a day */
+    create(world, "always", false);
+    sim_user_delete_pod(world, "a-0");
+    story_settle(world);
+    expect(world, is_stored(world, first), "the first set's guest outlasts the :latest of a deleted pod");
+    story_delete_set(world);
+    expect(world, is_stored(world, first), "it outlasts the second set's deletion");
+    expect_without_faults(world, !has_kept_tag(world), "no tag without an expiry is left");
+    delete_snapshots(world);
+}
+
 CC_YIELDS static void deleted_with_full_quota(struct sim_world *world) {
     uint64_t first = delete_first_set(world);
 
@@ -240,6 +265,7 @@ CC_YIELDS static void many_reboots(struct sim_world *world) {
 
 SIM_SCENARIOS = {
     {"deleted-twice", "a later deletion under one name keeps the earlier :latest", 1, deleted_twice},
+    {"pod-deleted-over-latest", "a deleted pod of a later set keeps the earlier :latest", 1, pod_deleted_over_latest},
     {"deleted-full-quota", "a full quota neither holds a deletion nor costs the earlier :latest", 1,
      deleted_with_full_quota},
     {"latest-as-source", "a deleted set's :latest stays, and becomes a CocoonSnapshot", 1, latest_as_source},

@@ -7,6 +7,7 @@
 #include "meta/vm_spec.h"
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
+#include "store/collect.h"
 #include "store/copies.h"
 
 /* The set that saved a `:latest`. UNKNOWN is also for a tag that is absent, malformed or without an owner. */
@@ -18,10 +19,11 @@ struct latest {
 };
 
 /* A set's token is random, and comes back only with a backup of that set. */
-CC_YIELDS static int read_latest(struct op_pass *pass, const char *vm_name, struct latest *ret, struct cc_err *err) {
+CC_YIELDS static int read_latest(struct op_pass *pass, const char *vm_name, const char *tag, struct latest *ret,
+                                 struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = op_pass_owner(pass);
-    int rc = op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &stored, err);
+    int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
 
     *ret = (struct latest){SAVER_UNKNOWN, cc_arena_strdup(&pass->arena, stored.digest)};
     if (rc != 0 || !stored.manifest)
@@ -40,7 +42,7 @@ int op_may_drop_latest(struct op_pass *pass, const char *vm_name, bool *ret, str
     int rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, ret, err);
 
     if (rc == 0 && *ret)
-        rc = read_latest(pass, vm_name, &latest, err);
+        rc = read_latest(pass, vm_name, CC_TAG_LATEST, &latest, err);
     *ret = *ret && rc == 0 && latest.saver != SAVER_EARLIER_SET;
     return rc;
 }
@@ -63,20 +65,29 @@ struct tags {
     size_t count;
 };
 
+/* Where a node has put the earlier set's `:latest` that it replaced. */
+static const char *tag_of_node(struct op_pass *pass) {
+    return cc_earlier_latest_tag(pass->set->base.meta.uid, &pass->arena);
+}
+
 /* This set's spec says nothing about the guests of an earlier one. The snapshot reads their image from the manifest. */
 CC_YIELDS static int find_tags(struct op_pass *pass, enum saver saver, struct tags *ret, struct cc_err *err) {
     struct cc_strlist slots = {0};
     int rc = 0;
 
-    if (op_memory_is_on(pass) && pass->set->has_spec && pass->controller->options.discard_retention_s > 0)
+    if (op_memory_is_on(pass) && pass->set->has_spec)
         op_managed_slots(pass->set, &pass->arena, &slots);
     *ret = (struct tags){CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, slots.count + 1), 0};
     for (size_t i = 0; i < slots.count && ret->count < CC_SNAPSHOT_MEMBERS_MAX && rc == 0; i++) {
         const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
         struct latest latest = {0};
 
-        if (cc_should_keep_latest(pass->set, vm_name) && op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
-            rc = read_latest(pass, vm_name, &latest, err);
+        if (!cc_should_keep_latest(pass->set, vm_name) ||
+            !op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
+            continue;
+        rc = read_latest(pass, vm_name, CC_TAG_LATEST, &latest, err);
+        if (rc == 0 && saver == SAVER_EARLIER_SET && latest.saver == SAVER_THIS_SET)
+            rc = read_latest(pass, vm_name, tag_of_node(pass), &latest, err);
         if (latest.saver != saver)
             continue;
         struct cc_snapshot_member *member = &ret->members[ret->count++];
@@ -134,14 +145,12 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct cc_snapsh
     return rc;
 }
 
-int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
+CC_YIELDS static int copy_earlier(struct op_pass *pass, struct tags tags, bool *ret_is_done, struct cc_err *err) {
     struct cc_wall until = pass->set->base.meta.deletion;
-    struct tags tags;
+    struct tags uncopied = {CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, tags.count + 1), 0};
     bool is_refused = false;
-    int rc = find_tags(pass, SAVER_EARLIER_SET, &tags, err);
-    struct tags uncopied = {tags.members, 0};
+    int rc = 0;
 
-    *ret_is_done = true;
     until.ns += pass->controller->options.discard_retention_s * CC_NS_PER_S;
     for (size_t i = 0; i < tags.count && rc == 0; i++) {
         const struct cc_cocoonsnapshot *copy = find_copy(pass, tags.members[i].source_digest);
@@ -161,15 +170,40 @@ int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_er
         wait_for_copy(pass, ret_is_done);
     for (size_t i = 0; is_refused && i < uncopied.count && rc == 0; i++)
         rc = keep_under_tag(pass, &uncopied.members[i], err);
+    return rc;
+}
+
+/* Once that member has its copy. A tag that the registry refuses to delete costs only storage. */
+CC_YIELDS static int drop_tag_of_node(struct op_pass *pass, const struct cc_snapshot_member *member,
+                                      struct cc_err *err) {
+    struct op_collection of = {
+        .registry = op_pass_registry(pass), .user = op_pass_owner(pass), .vm_name = member->vm_name};
+    struct latest kept;
+    int rc = read_latest(pass, member->vm_name, tag_of_node(pass), &kept, err);
+
+    if (rc == 0 && cc_text_equal(kept.digest, member->source_digest))
+        rc = op_collect_own_tag(&of, tag_of_node(pass), err);
+    return rc == CC_CANCELED || cc_code_is_transient(rc) ? rc : 0;
+}
+
+int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
+    struct tags tags;
+    int rc = find_tags(pass, SAVER_EARLIER_SET, &tags, err);
+
+    *ret_is_done = true;
+    if (rc == 0 && pass->controller->options.discard_retention_s > 0)
+        rc = copy_earlier(pass, tags, ret_is_done, err);
+    for (size_t i = 0; *ret_is_done && i < tags.count && rc == 0; i++)
+        rc = drop_tag_of_node(pass, &tags.members[i], err);
     return rc == 0 ? 0
                    : cc_err_wrap(err, "keep the :latest of an earlier set (with spec.snapshotPolicy: never, this set "
                                       "does not replace it)");
 }
 
 int op_keep_own_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
-    struct tags tags;
+    struct tags tags = {0};
     bool is_refused = false;
-    int rc = find_tags(pass, SAVER_THIS_SET, &tags, err);
+    int rc = pass->controller->options.discard_retention_s > 0 ? find_tags(pass, SAVER_THIS_SET, &tags, err) : 0;
 
     *ret_is_done = true;
     if (rc != 0 || tags.count == 0)

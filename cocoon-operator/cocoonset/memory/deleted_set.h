@@ -8,7 +8,8 @@
 #include "cocoonset/pass/pass.h"
 
 /* Before the deletion overwrites any `:latest`: keeps those that an earlier set of this name has left, counted from
- * this deletion. If the CocoonSnapshot is refused or fails, each gets a kept tag. */
+ * this deletion. If the CocoonSnapshot is refused or fails, each gets a kept tag. One that a node has
+ * replaced already is taken from cc_earlier_latest_tag, and that tag is then deleted. */
 CC_YIELDS CC_MUST_USE int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err);
 /* When the set's own `:latest` tags are final. It is done once the snapshot has recorded the set's spec. A refusal
  * costs only the CocoonSnapshot, since the tags stay. */

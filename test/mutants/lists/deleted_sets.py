@@ -6,9 +6,9 @@ DELETION, DELETED, EXPIRY = OP + "requests/deletion.c", OP + "memory/deleted_set
 MUTANTS = [
     {
         "name": "node-overwrites-earlier-latest",
-        "scenario": "deleted-twice",
-        "why": "the pods are deleted before the :latest of an earlier set has a copy",
-        "edits": [(DELETION, "if (has_pod_to_delete(pass) && op_keep", "if (has_pod_to_delete(pass) && pass->generation < 0 && op_keep")],
+        "scenario": "pod-deleted-over-latest",
+        "why": "a deleted pod replaces the :latest of an earlier set, which has no copy",
+        "edits": [(VK + "ops/push_latest.c", "if (is_of_earlier_set(op, latest))", "if (is_of_earlier_set(op, latest) && !latest->is_present)")],
     },
     {
         "name": "operator-overwrites-earlier-latest",

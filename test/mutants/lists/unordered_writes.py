@@ -32,7 +32,7 @@ MUTANTS = [
         "name": "late-pod-replaces-latest",
         "scenario": "late-create-latest",
         "why": "the fresh guest of a late pod takes the place of what the policy has kept",
-        "edits": [("vk-cocoon/provider/ops/push_latest.c", "|| may_be_late_pod(", "|| !may_be_late_pod(")],
+        "edits": [("vk-cocoon/provider/ops/push_latest.c", "if (may_be_late_pod(", "if (!may_be_late_pod(")],
     },
     {
         "name": "superseded-guest-without-own-tag",

@@ -14,6 +14,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/tag.h"
+#include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/patch.h"
 #include "provider/state/busy.h"
@@ -86,20 +87,59 @@ CC_YIELDS static int keep_for_namesake(struct vk_op *op, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_set(err, rc, "keep the :latest of an earlier namespace: %s", cc_code_name(rc));
 }
 
+/* A set's token is random, and comes back only with a backup of that set. */
+static bool is_of_earlier_set(const struct vk_op *op, const struct vk_tag *latest) {
+    struct cc_snapshot_owner own, saver;
+
+    cc_snapshot_owner_of_pod(op->pod, &own);
+    cc_snapshot_owner_parse(&latest->annotations, &saver);
+    return cc_object_controller(&op->pod->base.meta) && *own.tokens && *saver.cluster &&
+           !(*saver.tokens && cc_has_item(own.tokens, saver.tokens));
+}
+
+/* The deletion of this pod's set turns that tag into a CocoonSnapshot which expires, so such tags do not pile up. If a
+ * late write has left a second earlier :latest, that one gets the tag of its digest. */
+CC_YIELDS static int keep_for_earlier_set(struct vk_op *op, const struct vk_tag *latest, struct cc_err *err) {
+    const char *tag = cc_earlier_latest_tag(cc_object_controller(&op->pod->base.meta)->uid, &op->arena);
+    struct vk_tag kept;
+    int rc = vk_tag_look_up(op, tag, &kept, err);
+    bool is_taken = kept.is_present && !cc_strmap_equal(&kept.annotations, &latest->annotations);
+
+    if (rc == 0)
+        rc = cc_snapshot_keep_as(vk_registry(op->provider), op->spec.vm_name, CC_TAG_LATEST, is_taken ? NULL : tag,
+                                 &op->arena, &tag, err);
+    if (rc == 0 && tag)
+        vk_event_normal(op->provider, op->pod, "SnapshotSuperseded",
+                        "the :latest of an earlier set is kept as %s:%s while this set exists; a set in mode clone can "
+                        "start from that tag",
+                        op->spec.vm_name, tag);
+    return rc;
+}
+
+/* *ret_has_kept: :latest needed a tag of its own. */
+CC_YIELDS static int keep_replaced(struct vk_op *op, const struct vk_tag *latest, bool *ret_has_kept,
+                                   struct cc_err *err) {
+    *ret_has_kept = true;
+    if (latest->is_of_namesake)
+        return keep_for_namesake(op, err);
+    if (may_be_late_pod(op, latest))
+        return keep(op, CC_TAG_LATEST, "this pod may have been created late, so the :latest that it replaces", err);
+    if (is_of_earlier_set(op, latest))
+        return keep_for_earlier_set(op, latest, err);
+    *ret_has_kept = false;
+    return 0;
+}
+
 CC_YIELDS static int refuse_if_superseded(void *ctx, struct cc_err *err) {
     struct push *push = ctx;
     int rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
+    bool has_kept = false;
 
-    if (rc == 0 && !push->is_superseded && push->latest.is_present &&
-        (push->latest.is_of_namesake || may_be_late_pod(push->op, &push->latest))) {
-        rc = push->latest.is_of_namesake
-                 ? keep_for_namesake(push->op, err)
-                 : keep(push->op, CC_TAG_LATEST, "this pod may have been created late, so the :latest that it replaces",
-                        err);
-        /* That took time, and the write has to follow the check at once. */
-        if (rc == 0 || rc == CC_NOT_FOUND)
-            rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
-    }
+    if (rc == 0 && !push->is_superseded && push->latest.is_present)
+        rc = keep_replaced(push->op, &push->latest, &has_kept, err);
+    /* That took time, and the write has to follow the check at once. */
+    if (has_kept && (rc == 0 || rc == CC_NOT_FOUND))
+        rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
     if (rc != 0)
         return rc;
     if (push->is_superseded)

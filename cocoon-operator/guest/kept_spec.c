@@ -18,11 +18,8 @@ static json_t *object_in(json_t *parent, const char *key) {
     return json_object_get(parent, key);
 }
 
-static void restore(json_t *options, const struct cc_vm_options *stated, const struct cc_guest_status *guest,
-                    struct cc_arena *arena) {
-    struct op_sizes present = op_sizes_parse(guest ? guest->size : NULL, arena);
-
-    if (!json_is_object(options) || !present.storage || !op_sizes_differ(op_sizes_of_options(stated), present))
+static void put_sizes(json_t *options, struct op_sizes present) {
+    if (!json_is_object(options) || !present.storage)
         return;
     json_t *resources = object_in(options, "resources");
 
@@ -31,6 +28,24 @@ static void restore(json_t *options, const struct cc_vm_options *stated, const s
     put_quantity(object_in(resources, "limits"), "memory", present.memory.limit);
     put_quantity(object_in(resources, "requests"), "cpu", present.cpu.request);
     put_quantity(object_in(resources, "requests"), "memory", present.memory.request);
+}
+
+static void restore(json_t *options, const struct cc_vm_options *stated, const struct cc_guest_status *guest,
+                    struct cc_arena *arena) {
+    struct op_sizes present = op_sizes_parse(guest ? guest->size : NULL, arena);
+
+    if (present.storage && op_sizes_differ(op_sizes_of_options(stated), present))
+        put_sizes(options, present);
+}
+
+void op_spec_put_size(json_t *spec, const struct cc_cocoonset *set, const char *pod_name, const char *size) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *options = json_object_get(spec, "agent");
+
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        if (cc_text_equal(cc_toolbox_pod_name(set->base.meta.name, set->toolboxes[i].name, &arena), pod_name))
+            options = json_array_get(json_object_get(spec, "toolboxes"), i);
+    put_sizes(options, op_sizes_parse(size, &arena));
 }
 
 void op_spec_drop_unapplied_sizes(json_t *spec, const struct cc_cocoonset *set) {

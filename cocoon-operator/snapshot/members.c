@@ -7,6 +7,7 @@
 #include "guest/kept_spec.h"
 #include "meta/claim.h"
 #include "meta/fork.h"
+#include "meta/kept_program.h"
 #include "meta/lost_vms.h"
 #include "meta/pod_metadata.h"
 #include "meta/reclaim_index.h"
@@ -215,14 +216,20 @@ CC_YIELDS static int resolve_lost(struct op_snapshot_reconcile *reconcile, struc
     return rc;
 }
 
-/* The set waits for this. The spec is recorded only if it is that of the set whose guests the snapshot has. */
-CC_YIELDS static int resolve_deleted(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+/* The snapshot of a deleted set or a discarded guest outlasts the set. The spec is recorded only if it is that of the
+ * set whose guests the snapshot has. */
+CC_YIELDS static int resolve_kept(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     const char *uid = cc_strmap_text(&reconcile->first->base.meta.annotations, CC_KEY_SET_UID);
     struct cc_object *set = NULL;
     resolve_planned(reconcile);
-    int rc = *uid ? read_set(reconcile, reconcile->first->source_name, &set, err) : 0;
+    const char *set_name = reconcile->status.set_name;
+    int rc = *uid && cc_name_is_dns1123_subdomain(set_name) ? read_set(reconcile, set_name, &set, err) : 0;
     if (set && !cc_text_equal(set->meta.uid, uid))
         cc_json_decref_p(&reconcile->set_spec);
+    cc_kept_program_apply(&reconcile->first->base.meta, reconcile->set_spec);
+    if (set && reconcile->status.member_count == 1)
+        op_spec_put_size(reconcile->set_spec, cc_cocoonset_of(set), reconcile->status.members[0].pod_name,
+                         cc_strmap_text(&reconcile->first->base.meta.annotations, OP_KEY_KEPT_SIZE));
     if (rc == 0)
         rc = derive_fork(reconcile, set, err);
     cc_object_unref(set);
@@ -295,8 +302,8 @@ int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     int rc = 0;
     if (op_snapshot_is_kind(snapshot, CC_KIND_LOST))
         rc = resolve_lost(reconcile, err);
-    else if (op_snapshot_is_kind(snapshot, CC_KIND_DELETED))
-        rc = resolve_deleted(reconcile, err);
+    else if (op_snapshot_is_kind(snapshot, CC_KIND_DELETED) || op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED))
+        rc = resolve_kept(reconcile, err);
     else if (snapshot->planned_count > 0)
         resolve_planned(reconcile);
     else if (snapshot->captured.is_present)

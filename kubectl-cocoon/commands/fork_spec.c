@@ -1,5 +1,7 @@
 #include "commands/fork_spec.h"
 
+#include <string.h>
+
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
@@ -31,11 +33,26 @@ static json_t *agent_of_toolbox(const json_t *toolbox) {
     return agent;
 }
 
+static bool is_agent_pod(const char *set, const char *pod_name) {
+    int64_t slot = 0;
+
+    return cc_text_starts_with(pod_name, set) && pod_name[strlen(set)] == '-' &&
+           cc_parse_int64(pod_name + strlen(set) + 1, 0, INT32_MAX, &slot);
+}
+
+/* New reference. For a toolbox that has left the spec, whose size the operator has recorded as the agent's. */
+static json_t *agent_of_removed_toolbox(const json_t *agent) {
+    return json_pack("{s:s, s:O*, s:O*}", "mode", "run", "resources", cc_json_member(agent, "resources"), "storage",
+                     cc_json_member(agent, "storage"));
+}
+
 static void make_main(json_t *spec, const char *source_set, const struct cc_snapshot_member *member) {
     const json_t *toolbox = find_toolbox(spec, source_set, member->pod_name);
 
     if (toolbox)
         cc_json_set_new(spec, "agent", agent_of_toolbox(toolbox));
+    else if (!is_agent_pod(source_set, member->pod_name))
+        cc_json_set_new(spec, "agent", agent_of_removed_toolbox(cc_json_member(spec, "agent")));
     json_object_del(spec, "toolboxes");
     json_t *agent = cc_json_member(spec, "agent");
     cc_json_set_int(agent, "replicas", 0);

@@ -1,12 +1,15 @@
+#!/usr/bin/env python3
 """The undo of a running guest on a real API server: what is kept, and for whom."""
 import pathlib
 import re
 import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, cocoonset, expect, run_suite
+from cases import PATIENCE, TOOLBOX_IMAGE, Suite, cocoonset, expect, run_suites
 from cluster import enter_namespace, wait
-from test_named_snapshots import await_restore, snapshots
+from tenants import TenantCluster, User
+from test_deleted_sets import delete, plugin
+from test_named_snapshots import await_event, await_restore, await_snapshot, fill_quota, snapshots
 
 
 def tags(case, pod="demo-0"):
@@ -31,6 +34,103 @@ def deleted_pod_comes_back(case):
     wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
 
 
+PROGRAM = {"command": ["sh", "-c"], "args": ["exec sleep 999"], "workingDir": "/tmp", "readinessProbe": {"exec": {"command": ["true"]}}}
+COMMAND = "vm.cocoonstack.io/command"
+
+
+def program_of(spec):
+    return {key: spec["agent"].get(key) for key in PROGRAM}
+
+
+def edit_image_and_command(case, **spec):
+    """Returns the first guest's boot id and program, and the words of the command that the loss's message has."""
+    case.add_node()
+    guest = case.start(cocoonset(snapshotPolicy="always", agent=PROGRAM, **spec))["demo-0"]
+    program = program_of(case.cocoonset()["spec"])
+    case.watch.ignore(case.vm_name())
+    if spec:
+        case.suspend()
+    case.edit(suspend=False, agent={**dict.fromkeys(PROGRAM), "image": TOOLBOX_IMAGE, "command": ["sleep", "998"]})
+    message = case.await_loss("demo-0", "ImageChanged" if spec else "PodReplaced")["message"]
+    words = re.search(rf"`kubectl cocoon (fork) -n {case.namespace} (\S+) (\S+)`", message).groups()
+    await_snapshot(case, words[1])
+    case.await_running()
+    return guest, program, words
+
+
+def expect_fork(case, user, words, guest, program):
+    plugin(user, *words)
+    expect("the fork's program", program_of(case.cocoonset(words[2])["spec"]), program)
+    expect("the fork's guest", case.boot_ids()[f"{words[2]}-0"], guest)
+
+
+def fork_has_the_earlier_program(case):
+    """The snapshot's command is that of the pod's last version, so the edit has not reached that pod."""
+    guest, program, (_, name, fork) = edit_image_and_command(case)
+    user = User(case.cluster, case.namespace)
+    patch = {"metadata": {"annotations": {COMMAND: "{}"}}}
+    expect("a user writes the command", user.api.call("PATCH", f"{case.snapshots}/{name}", patch, "application/merge-patch+json")[0], 403)
+    expect_fork(case, user, ("fork", name, fork), guest, program)
+
+    case.edit(denyIngress=True)
+    plugin(user, "fork", name, "narrowed", "--wait=false")
+    expect("the living set's rules", case.cocoonset("narrowed")["spec"].get("denyIngress"), True)
+    delete(case)
+    expect_fork(case, user, ("fork", name, "late"), guest, program)
+
+    # As 0.7.0 leaves it, beside a later set of that name.
+    case.apply(cocoonset())
+    case.api.merge(f"{case.snapshots}/{name}/status", {"status": {"setSpec": None, "forkTemplate": None}})
+    plugin(user, "fork", name, "closed", "--wait=false")
+    spec = case.cocoonset("closed")["spec"]
+    expect("a fork without a spec", (spec["egress"], spec["denyIngress"], program_of(spec)), ({"domains": []}, True, program))
+
+
+def fork_has_the_hibernated_program(case):
+    guest, program, words = edit_image_and_command(case, hibernatePolicy="retain")
+    await_event(case, "SnapshotKept", f"kubectl cocoon fork -n {case.namespace} {words[1]}")
+    expect_fork(case, User(case.cluster, case.namespace), words, guest, program)
+
+
+def fork_has_the_applied_size(case):
+    """A rollback would wait for a host with the memory of the edit."""
+    case.add_node()
+    guest = case.start(cocoonset(snapshotPolicy="until-deleted"))["demo-0"]
+    case.watch.ignore(case.vm_name())
+    case.edit(agent={"resources": {"limits": {"memory": "1000Gi"}}})
+    wait("the edit is declined", PATIENCE, lambda: "EditNotApplied" in str(case.cocoonset()["status"]), 0.2)
+    case.kubectl("delete", "pod", "demo-0")
+    await_event(case, "SnapshotKept", "kubectl cocoon fork")
+    [name] = snapshots(case)
+    await_snapshot(case, name)
+    expect_fork(case, User(case.cluster, case.namespace), ("fork", name, "copy"), guest, dict.fromkeys(PROGRAM))
+
+
+def fork_of_a_removed_toolbox(case):
+    case.add_node()
+    guest = case.start(cocoonset(snapshotPolicy="until-deleted", agent=PROGRAM, toolboxes=["box"]))["demo-box"]
+    case.watch.ignore(case.vm_name("demo-box"))
+    case.edit(toolboxes=None)
+    await_event(case, "SnapshotKept", "kubectl cocoon fork")
+    [name] = snapshots(case)
+    await_snapshot(case, name)
+    expect_fork(case, User(case.cluster, case.namespace), ("fork", name, "copy"), guest, dict.fromkeys(PROGRAM))
+
+
+def operators_tag_goes_with_the_sandbox(case):
+    case.add_node()
+    fill_quota(case)
+    case.start(cocoonset(snapshotPolicy="until-deleted"))
+    case.watch.ignore(case.vm_name())
+    case.suspend()
+    case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
+    case.await_loss("demo-0", "ImageChanged")
+    expect("discarded tags", sum(tag.startswith("discarded-") for tag in tags(case)), 1)
+    case.await_running()
+    case.delete()
+    wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
+
+
 def main_only_keeps_no_sub_agent(case):
     case.add_node()
     case.start(cocoonset(replicas=1, snapshotPolicy="main-only"))
@@ -49,4 +149,6 @@ def deleted_namespace_uploads_nothing(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([deleted_pod_comes_back, main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing]))
+    sys.exit(run_suites(Suite([deleted_pod_comes_back, fork_has_the_earlier_program, fork_has_the_hibernated_program,
+                               fork_has_the_applied_size, fork_of_a_removed_toolbox, operators_tag_goes_with_the_sandbox,
+                               main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing], cluster_class=TenantCluster)))

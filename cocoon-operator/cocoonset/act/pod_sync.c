@@ -14,6 +14,7 @@
 #include "meta/move.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_network.h"
+#include "meta/program.h"
 
 #define ANNOTATIONS "annotations"
 
@@ -47,6 +48,18 @@ static void add_record(struct op_pass *pass, const struct op_owned_pod *owned, c
                         cc_built_from_encode(&built, &pass->arena));
 }
 
+/* The program of an edit that rebuilds the pod is for the next guest. The present one is saved with its own running. */
+static void keep_program_until_rebuild(const struct op_pass *pass, const struct op_owned_pod *owned, json_t *metadata) {
+    json_t *annotations = json_object_get(metadata, ANNOTATIONS);
+    if ((!json_object_get(annotations, CC_KEY_COMMAND) && !json_object_get(annotations, CC_KEY_READINESS_PROBE)) ||
+        op_drift_of(pass->set, owned, NULL) != CC_DRIFT_VM)
+        return;
+    json_object_del(annotations, CC_KEY_COMMAND);
+    json_object_del(annotations, CC_KEY_READINESS_PROBE);
+    if (json_object_size(annotations) == 0)
+        json_object_del(metadata, ANNOTATIONS);
+}
+
 /* A pod that has left the spec is still deleted by the set's present snapshotPolicy. That of a deletion which has begun
  * must not change under its node, so the patch holds only for the version that was read. */
 static void add_settings(const struct op_pass *pass, const struct op_owned_pod *owned, json_t *metadata) {
@@ -57,6 +70,7 @@ static void add_settings(const struct op_pass *pass, const struct op_owned_pod *
     else if (pass->set->has_spec && !cc_text_is_empty(pass->set->snapshot_policy))
         cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_SNAPSHOT_POLICY,
                             cc_pod_snapshot_policy(pass->set->snapshot_policy));
+    keep_program_until_rebuild(pass, owned, metadata);
     if (json_object_get(json_object_get(metadata, ANNOTATIONS), CC_KEY_SNAPSHOT_POLICY))
         cc_json_set_text(metadata, "resourceVersion", meta->resource_version);
 }

@@ -1,9 +1,12 @@
 #include "cocoonset/memory/discards.h"
 
+#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
+#include "guest/kept_spec.h"
+#include "guest/sizes.h"
 #include "meta/discarded.h"
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
@@ -75,6 +78,23 @@ static void note(struct op_pass *pass, const struct saved *saved, const char *ad
                   cc_arena_printf(&pass->arena, ". The guest was saved: %s", advice));
 }
 
+/* A rollback gives the guest a pod of the spec's size. If that size was never applied, perhaps no host can take it, so
+ * the guest counts as one that no pod fits. */
+static struct cc_guest_size size_for_advice(struct op_pass *pass, const struct saved *saved) {
+    json_t *guest cc_cleanup(cc_json_decref_p) = op_snapshots_describe_guest(pass, &saved->member);
+    struct op_sizes present = op_sizes_parse(cc_json_text(guest, OP_KEY_KEPT_SIZE), &pass->arena);
+    const struct cc_cocoonset *set = pass->set;
+    const struct cc_vm_options *stated = &set->agent.vm;
+
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), set->toolboxes[i].name, &pass->arena),
+                          saved->member.pod_name))
+            stated = &set->toolboxes[i].vm;
+    return present.storage && op_sizes_differ(op_sizes_of_options(stated), present)
+               ? cc_guest_size_make(CC_GUEST_MEMORY_BYTES_MAX, 0)
+               : saved->size;
+}
+
 /* A quota or a policy that refuses the CocoonSnapshot may neither stop the new pod nor cost the guest. */
 CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *saved, struct cc_err *err) {
     const struct op_snapshot_plan plan = {.name = saved->snapshot_name,
@@ -83,7 +103,7 @@ CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *s
                                           .count = 1,
                                           .ttl_s = pass->controller->options.discard_retention_s};
     const struct cc_cocoonsnapshot *cached cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-    const char *advice = op_undo_advice(pass, plan.name, &saved->member, saved->size);
+    const char *advice = op_undo_advice(pass, plan.name, &saved->member, size_for_advice(pass, saved));
     struct cc_err refusal = {0};
     int rc = cached ? 0 : op_snapshots_create(pass, &plan, &refusal);
     bool exists = rc == 0;
@@ -179,8 +199,8 @@ const char *op_discards_note(const struct op_pass *pass, const char *pod_name) {
 
 /* --- its deletion ------------------------------------------------------------------------------------------------- */
 
-/* A tag of the same form that the operator has written for a hibernated guest stays. */
-CC_YIELDS static int drop_if_of_node(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
+/* The tag is a node's or the operator's. One that an operator of 0.7.0 has written names no set, and stays. */
+CC_YIELDS static int drop_if_of_set(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
     if (rc != 0 || !stored.manifest)
@@ -188,7 +208,8 @@ CC_YIELDS static int drop_if_of_node(struct op_pass *pass, const char *vm_name, 
     struct cc_position position = cc_position_of_manifest(&stored.manifest->annotations);
     const char *uid = pass->set->base.meta.uid;
     bool is_of_set = cc_text_equal(cc_text_or(op_stored_annotation(&stored, CC_ANNOTATION_SET_UID), uid), uid);
-    return is_of_set && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena))
+    return (is_of_set && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena))) ||
+                   cc_text_equal(op_stored_annotation(&stored, OP_ANNOTATION_DISCARDED_BY), uid)
                ? drop_tag(pass, vm_name, tag, err)
                : 0;
 }
@@ -202,7 +223,7 @@ CC_YIELDS static int drop_all(struct op_pass *pass, const char *vm_name, struct 
         return rc == CC_CANCELED || cc_code_is_transient(rc) ? rc : 0;
     for (size_t i = 0; i < tags.count && rc == 0; i++)
         if (cc_text_starts_with(tags.items[i], CC_KIND_DISCARDED "-"))
-            rc = drop_if_of_node(pass, vm_name, tags.items[i], err);
+            rc = drop_if_of_set(pass, vm_name, tags.items[i], err);
     return rc;
 }
 

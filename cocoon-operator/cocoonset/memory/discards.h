@@ -13,8 +13,8 @@
 CC_YIELDS void op_discards_observe(struct op_pass *pass, bool *ret_store);
 /* "; ..." with the command that brings that pod's last guest back, or "". Valid until the reconcile ends. */
 const char *op_discards_note(const struct op_pass *pass, const char *pod_name);
-/* For a set that is being deleted and has no pods. Deletes the nodes' tags of that VM if the policy keeps no :latest,
- * and otherwise creates the CocoonSnapshots that are still missing. */
+/* For a set that is being deleted and has no pods. Deletes its discarded tags of that VM if the policy keeps no
+ * :latest, and otherwise creates the CocoonSnapshots that are still missing. */
 CC_YIELDS CC_MUST_USE int op_discards_end(struct op_pass *pass, const char *vm_name, struct cc_err *err);
 
 #endif

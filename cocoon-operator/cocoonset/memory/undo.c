@@ -9,6 +9,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
 #include "meta/pod_metadata.h"
+#include "meta/program.h"
 #include "oci/encryption.h"
 #include "oci/kept_tags.h"
 #include "store/copies.h"
@@ -36,13 +37,28 @@ static bool can_roll_back(struct op_pass *pass, const struct cc_snapshot_member 
            !cc_memory_exceeds(size.memory_bytes, stated > 0 ? stated : cc_guest_size_default(vm->os).memory_bytes);
 }
 
+/* A rollback would replace the guest's program with the spec's. An unknown command counts as the spec's. */
+static bool has_other_command(struct op_pass *pass, const char *snapshot_name,
+                              const struct cc_snapshot_member *member) {
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, snapshot_name);
+    json_t *guest cc_cleanup(cc_json_decref_p) = op_snapshots_describe_guest(pass, member);
+    const char *command =
+        kept ? cc_strmap_get(&kept->base.meta.annotations, CC_KEY_COMMAND) : cc_json_text(guest, CC_KEY_COMMAND);
+    json_t *wanted cc_cleanup(cc_json_decref_p) = json_object();
+
+    if (!command || cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), member->vm_name) < 0)
+        return false;
+    cc_pod_metadata_guest_setup(pass->set, NULL, NULL, wanted);
+    return !cc_text_equal(command, cc_text_or(cc_json_text(cc_json_member(wanted, "annotations"), CC_KEY_COMMAND), ""));
+}
+
 const char *op_undo_advice(struct op_pass *pass, const char *snapshot_name, const struct cc_snapshot_member *member,
                            struct cc_guest_size size) {
     const char *namespace = op_pass_namespace(pass);
     /* A fork takes its image from the snapshot, unless that is encrypted and has only the hash. */
     bool needs_image = cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX);
 
-    if (can_roll_back(pass, member, size))
+    if (can_roll_back(pass, member, size) && !has_other_command(pass, snapshot_name, member))
         return cc_arena_printf(&pass->arena, "to get it back, run `kubectl cocoon restore -n %s %s %s`", namespace,
                                op_pass_set_name(pass), snapshot_name);
     return cc_arena_printf(&pass->arena, "to get it back, %srun `kubectl cocoon fork -n %s %s recovered%s`",
@@ -50,10 +66,11 @@ const char *op_undo_advice(struct op_pass *pass, const char *snapshot_name, cons
                            cc_text_or(strrchr(snapshot_name, '-'), ""));
 }
 
-static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
+/* advice NULL = none. */
+static void announce(struct op_pass *pass, const char *pod_name, const char *name, const char *advice) {
     op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
-                  "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s", pod_name,
-                  (int)pass->controller->options.discard_retention_s, name);
+                  "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s%s%s", pod_name,
+                  (int)pass->controller->options.discard_retention_s, name, advice ? "; " : "", advice ? advice : "");
 }
 
 static void report_loss(struct op_pass *pass, const char *pod_name, const char *cause) {
@@ -100,6 +117,9 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     if (rc == 0 && may_wait && op_stored_is_unread(&stored))
         rc = op_pass_read_back(pass, member->vm_name, &watch, &stored, err);
     if (rc == 0 && stored.manifest)
+        cc_strmap_set(&stored.manifest->annotations, &stored.manifest->arena, OP_ANNOTATION_DISCARDED_BY,
+                      pass->set->base.meta.uid);
+    if (rc == 0 && stored.manifest)
         rc = op_stored_copy(op_pass_registry(pass), member->vm_name, &stored, member->vm_name, tag,
                             (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
     if (cc_snapshot_is_unusable(rc, err)) {
@@ -141,7 +161,7 @@ CC_YIELDS static int keep(struct op_pass *pass, const char *pod_name, const char
                          pod_name, plan.name);
     } else if (op_snapshot_has_copy(kept, stored->id.digest)) {
         *ret_note = cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", plan.name);
-        announce(pass, pod_name, plan.name);
+        announce(pass, pod_name, plan.name, op_undo_advice(pass, plan.name, kept->status.members, stored->size));
     } else {
         report_loss(pass, pod_name, cc_cocoonsnapshot_message(kept));
     }
@@ -235,6 +255,6 @@ int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot
         return op_snapshots_delete(pass, checkpoint, err);
     int rc = keep_from_now(pass, checkpoint, err);
     if (rc == 0)
-        announce(pass, checkpoint->planned[0].pod_name, checkpoint->base.meta.name);
+        announce(pass, checkpoint->planned[0].pod_name, checkpoint->base.meta.name, NULL);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "guest/classify.h"
+#include "meta/kept_program.h"
 #include "meta/vm_spec.h"
 #include "plan/predicates.h"
 
@@ -43,6 +44,7 @@ static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
     json_decref(entry->notes.damages);
     json_decref(entry->notes.uncreated);
     json_decref(entry->notes.full_nodes);
+    json_decref(entry->notes.programs);
     free(entry->notes.departed);
     free(entry->uid);
     free(entry);
@@ -116,7 +118,17 @@ bool op_notes_take_witness(struct op_notes *notes, const struct cc_cocoonset *se
     return is_proof;
 }
 
+/* This outlasts `departed`, since a hibernated guest can be discarded long after its pod has gone. */
+static void note_program(struct op_set_notes *set_notes, const struct cc_pod *pod) {
+    if (cc_text_equal(cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE), CC_ROLE_TOOLBOX))
+        return;
+    if (!set_notes->programs)
+        set_notes->programs = json_object();
+    cc_json_set_new(set_notes->programs, pod->base.meta.name, cc_kept_program_record(pod));
+}
+
 static void add_departed(struct op_set_notes *set_notes, const struct cc_pod *pod) {
+    note_program(set_notes, pod);
     for (size_t i = set_notes->departed_count; i-- > 0;)
         if (cc_text_equal(set_notes->departed[i].pod->base.meta.name, pod->base.meta.name))
             op_notes_forget_departed(set_notes, i);

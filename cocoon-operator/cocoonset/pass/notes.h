@@ -26,6 +26,7 @@ struct op_set_notes {
     json_t *damages;    /* by manifest digest, the monotonic time in ns when it was first found damaged; NULL = none */
     json_t *uncreated;  /* its keys are the pods of op_notes_set_uncreated; NULL = none */
     json_t *full_nodes; /* of placement.c: by pod and node, when the pod left it for lack of memory; NULL = none */
+    json_t *programs;   /* by name, cc_kept_program_record of each agent's last pod that is gone; NULL = none */
     /* Managed pods that are gone, the latest of each name. */
     struct op_departed_pod *departed;
     size_t departed_count;

@@ -5,8 +5,10 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/kept_spec.h"
 #include "kube/cached_patch.h"
 #include "kube/work_queue.h"
+#include "meta/kept_program.h"
 #include "meta/keys.h"
 #include "pods/live.h"
 #include "store/copies.h"
@@ -96,6 +98,21 @@ void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot) {
     *snapshot = NULL;
 }
 
+json_t *op_snapshots_describe_guest(struct op_pass *pass, const struct cc_snapshot_member *member) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, member->pod_name);
+    const struct op_guests stored = {pass->set->status.guests, pass->set->status.guest_count, 0};
+    const struct cc_guest_status *guest = op_guests_find(&stored, member->pod_name);
+    json_t *of_last_pod = notes ? json_object_get(notes->programs, member->pod_name) : NULL;
+    json_t *annotations = owned && cc_text_equal(owned->pod->base.meta.uid, member->pod_uid)
+                              ? cc_kept_program_record(owned->pod)
+                          : of_last_pod ? json_copy(of_last_pod)
+                                        : json_object();
+    if (guest)
+        cc_json_set_text_nonempty(annotations, OP_KEY_KEPT_SIZE, guest->size);
+    return annotations;
+}
+
 int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan, struct cc_err *err) {
     const struct cc_kube_resource *resource = &cc_cocoonsnapshot_resource;
     json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(plan->members, plan->count);
@@ -112,6 +129,9 @@ int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *pla
     if (!plan->is_of_earlier_set)
         cc_json_set_text(cc_json_path(object, "metadata", "annotations", NULL), CC_KEY_SET_UID,
                          pass->set->base.meta.uid);
+    if (cc_text_equal(plan->kind, CC_KIND_DISCARDED))
+        json_object_update_new(cc_json_path(object, "metadata", "annotations", NULL),
+                               op_snapshots_describe_guest(pass, plan->members));
     if (plan->ttl_s > 0)
         cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);
     int rc = plan->is_dry_run ? cc_kube_create_dry_run(pass->controller->options.kube, &ref, object, err)

@@ -32,7 +32,9 @@ struct op_snapshot_plan {
     bool is_dry_run;
     bool is_of_earlier_set; /* so it does not get this set's CC_KEY_SET_UID */
 };
-/* One of that name that exists already is no error. */
+/* The annotations with the program and the size of this member's guest, as far as they are known. New reference. */
+json_t *op_snapshots_describe_guest(struct op_pass *pass, const struct cc_snapshot_member *member);
+/* One of that name that exists already is no error. That of a discarded guest gets op_snapshots_describe_guest. */
 CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan,
                                               struct cc_err *err);
 /* Raises the time to live of a finished snapshot that would expire before `until`. NOT_FOUND and CONFLICT if it has

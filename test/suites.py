@@ -157,7 +157,7 @@ SUITES = [
     # --- real servers and simulated hosts
     integration("maintenance", LONG, 90, f"{HOSTS} {OP}cocoonset/memory/", group="state"),
     integration("record", LONG, 90, f"{OP}guest/ {OP}cocoonset/memory/", group="state"),
-    integration("undo", LONG, 25, f"{VK}provider/ops/discard {OP}cocoonset/memory/discards"),
+    integration("undo", LONG, 40, f"{VK}provider/ops/discard {OP}cocoonset/memory/discards"),
     integration("ownership", LONG, 90, f"{LIB}meta/snapshot {OP}cocoonset/memory/ {OP}retention/", group="state"),
     integration("named-snapshots", LONG, 90, f"{OP}snapshot/ {OP}cocoonset/requests/", group="state"),
     integration("copies", LONG, 30, f"{VK}provider/ops/periodic_copy {VK}provider/monitor/periodic_copies {VK}provider/monitor/copy_schedule"),

@@ -46,6 +46,8 @@ static int by_size(const void *a, const void *b) {
 }
 
 uint32_t cc_repack_free_generations(struct cc_page_table *table, uint32_t needed) {
+    if (table->pack_count == 0)
+        return 0;
     struct generation *all = cc_xcalloc((size_t)table->pack_count + 1, sizeof *all);
     struct cc_pack *end = table->packs + table->pack_count;
     size_t count = 0;

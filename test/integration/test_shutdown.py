@@ -33,10 +33,14 @@ def stop_unit(node, is_shutting_down=True):
 def boot(case, node, guests):
     expect("guests that the shutdown would kill", node.guest_pids(), [])
     node.power_off()
+    starts = node.vk.log.read_text().count('"running"')
     node.vk.start()
+    wait("the agent runs", PATIENCE, lambda: node.vk.log.read_text().count('"running"') > starts)
     wait("the guests run", PATIENCE, lambda: len(node.guest_pids()) == len(guests))
+    # The pods are still Ready from before the shutdown, and each may be not Ready for a moment during its setup.
+    wait("each guest is Ready with its boot id", PATIENCE, lambda: case.boot_ids() == guests)
     case.await_running()
-    case.expect_kept(guests)
+    expect("losses", (case.losses(), case.warnings("GuestStateLost") + case.warnings("GuestMemoryLost")), ({}, []))
 
 
 def the_agent_saves_only_at_a_shutdown(case):

@@ -555,7 +555,7 @@ static void run_odd_names(void *ctx CC_UNUSED) {
     static const char *const names[] = {"-", "_", "0", "1.2.3.4", "a.pem", "a", "a.ocsp", "a.rsa", (LONG_NAME), "A"};
     static const char *const versions[] = {"1", "1", "2", NULL, "3"};
     struct vk_issuer issuer cc_cleanup(vk_issuer_done) = {0};
-    struct vk_proxy proxy = {.options = {cc_loop_current(), &(struct cc_strlist){0}, fail_on_exit, NULL},
+    struct vk_proxy proxy = {.options = {cc_loop_current(), &(struct cc_strlist){0}, fail_on_exit, NULL, NULL},
                              .issuer = &issuer};
     struct vk_ca_pem pem;
     struct cc_err err = {0};

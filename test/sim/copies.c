@@ -56,6 +56,7 @@ static const struct sim_vm *find_uncopied(struct sim_world *world, json_t *owed)
 
         if (memory == 0)
             continue;
+        world->result->tally.actions[SIM_PERIODIC_COPY][0]++;
         if (sim_ledger_value_at(world, vm->name, CC_TAG_BASE) < memory) {
             uncopied = vm;
             continue;

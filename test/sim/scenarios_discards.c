@@ -182,6 +182,28 @@ static void story_save_fails(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The operator's cache shows the pod as terminating long after its node has saved the guest and let it go. */
+static void story_rollback_behind_the_cache(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
+    sim_user_snapshot(world, "early", "CocoonSet", "a", 0);
+    story_settle(world);
+    world->nodes[0].is_unpushed = true;
+    sim_user_restore(world, "a", "early");
+    sim_sleep(world, HOLD_MS);
+    sim_user_evict_pod(world, "a-0");
+    sim_sleep(world, HOLD_MS);
+    world->operators[0].held = "/pods";
+    world->nodes[0].is_unpushed = false;
+    sim_sleep(world, 3 * HOLD_MS);
+    sim_daemon_kill(&world->operators[0], "by the story");
+    world->operators[0].held = NULL;
+    story_settle(world);
+    expect(world, !is_plain(world) || !cc_json_path(sim_set(world, "a"), "status", "stateLosses", NULL),
+           "no loss is reported");
+    sim_user_delete_snapshot(world, "early");
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
     {"keep-edited", "an edit of the image keeps the running guest for a day", 1, story_edit},
     {"keep-deleted-pod", "a deleted pod's guest is uploaded once, and a rollback returns it", 1, story_deleted_pod},
@@ -190,4 +212,6 @@ SIM_SCENARIOS = {
     {"keep-without-operator", "a guest is kept while no operator runs", 1, story_without_operator},
     {"keep-full-quota", "a guest that gets no CocoonSnapshot stays under a tag", 1, story_full_quota},
     {"keep-save-fails", "a guest stays until it is saved or given up", 1, story_save_fails},
+    {"rollback-behind-cache", "a rollback waits until it is known how an evicted pod has ended", 1,
+     story_rollback_behind_the_cache},
 };

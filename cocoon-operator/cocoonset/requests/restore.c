@@ -246,6 +246,13 @@ static bool is_at_rest(const struct op_pass *pass, const struct cc_pod *pod) {
            (cc_pod_defers_boot(pod) && op_vm_was_never_created(&view, pod));
 }
 
+/* For a pod that is gone while its guest is still listed as running, as when the cache lags. Only the present tag can
+ * tell whether that guest was saved. */
+static bool is_end_unjudged(const struct op_pass *pass, const char *pod_name) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+    return guest && !guest->hibernated;
+}
+
 /* A pod whose create arrives late would run the guest while its tag is replaced. That is ruled out before the pods are
  * read. */
 CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {
@@ -260,7 +267,8 @@ CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds 
     for (size_t i = 0; i < seeds->count && *ret; i++) {
         const struct cc_pod *live = NULL;
         rc = op_pass_find_pod(pass, seeds->items[i].pod_name, false, &live, err);
-        *ret = rc == 0 && (live ? is_at_rest(pass, live) : !is_in_takeover);
+        *ret = rc == 0 &&
+               (live ? is_at_rest(pass, live) : !is_in_takeover && !is_end_unjudged(pass, seeds->items[i].pod_name));
     }
     return rc;
 }

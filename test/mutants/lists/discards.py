@@ -3,6 +3,12 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "rollback-replaces-the-proof-of-a-save",
+        "scenario": "rollback-behind-cache",
+        "why": "a guest that was saved is reported as lost",
+        "edits": [(OP + "requests/restore.c", "return guest && !guest->hibernated;", "return guest && false;")],
+    },
+    {
         "name": "discard-is-not-saved",
         "scenario": "keep-edited",
         "why": "a typing error in the image destroys a running guest",

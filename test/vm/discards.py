@@ -5,21 +5,27 @@ import pathlib
 import re
 import secrets
 import shlex
+import signal
 import sys
 
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
 from client_cases import PATIENCE, Tenant, expect, expect_in, wait
 from cocoon_sandbox import create
-from qemu_client import Cluster
 from test_named_snapshots import fill_quota
 
 import plain_images
+import qemu_client
 from cases import cocoonset, run_suite
 from claims import cocoonpool, fill_pool
 from cluster import enter_namespace
+from encryption import ENCRYPT, ClusterWithKeys
 from old_releases import run_by
 from plain_guests import agent_of
+
+
+class Cluster(ClusterWithKeys, qemu_client.Cluster):
+    pass
 
 
 class Guest:
@@ -113,8 +119,8 @@ def try_each_edit(guest):
     expect("the pod and the loss after a size that cannot be applied", (guest.uid(), guest.loss()), (uid, earlier))
 
 
-def from_manifest(case, **spec):
-    case.add_node()
+def from_manifest(case, node_settings=None, **spec):
+    case.add_node(**node_settings or {})
     manifest = cocoonset(agent=agent_of(case.cluster.image_of(plain_images.busybox)))
     del manifest["spec"]["snapshotPolicy"]
     manifest["spec"].update(spec)
@@ -141,6 +147,30 @@ def edits_of_a_created_sandbox(case):
     user = Tenant(case)
     with create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
         try_each_edit(Guest(case, user, box.name))
+
+
+def encrypted_guest_is_kept(case):
+    guest = from_manifest(case, ENCRYPT, snapshotPolicy="until-deleted")
+    guest.mistype_image()
+    guest.bring_back("image, with encryption")
+
+
+def class_is_edited(case):
+    guest = from_manifest(case, {"VK_SNAPSHOT_CPU_CLASS": "first"}, snapshotPolicy="until-deleted", snapshotCompatibilityClass="first")
+    guest.edit(snapshotCompatibilityClass="frist")
+    guest.bring_back("snapshotCompatibilityClass")
+
+
+def stopped_vm_keeps_its_files(case):
+    guest = from_manifest(case, snapshotPolicy="until-deleted")
+    node = case.nodes[0]
+    node.vk.kill()
+    os.kill(node.records("vms")[0]["pid"], signal.SIGKILL)
+    guest.user.kubectl("delete", "pod", guest.pod, "--wait=false")
+    node.vk.start()
+    guest.user.kubectl(*guest.await_command()[1:])
+    case.await_running(guest.name)
+    expect("the file", guest.shell(guest.pod, "cat /work").strip(), guest.secret)
 
 
 def guest_of_0_7_is_kept(case):
@@ -201,6 +231,13 @@ def quota_is_full(case):
     expect_in("the command", "patch", guest.bring_back("image, with a full quota"))
 
 
+def reboot_with_a_full_quota(case):
+    guest = from_manifest(case, snapshotPolicy="until-deleted")
+    fill_quota(case)
+    guest.user.kubectl("cocoon", "reboot", guest.name)
+    expect_in("the command", "patch", guest.bring_back("a reboot, with a full quota"))
+
+
 def edit_through_kills(case, find_daemon):
     """The daemon is killed as soon as each step shows."""
     guest = from_manifest(case, snapshotPolicy="until-deleted")
@@ -237,7 +274,8 @@ def node_is_killed_at_each_step(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([], [edits_of_a_manifest, edits_of_a_claim, edits_of_a_created_sandbox, guest_of_0_7_is_kept,
-                            sub_agent_is_scaled_away, registry_is_down, failing_save_is_given_up, quota_is_full,
+    sys.exit(run_suite([], [edits_of_a_manifest, edits_of_a_claim, edits_of_a_created_sandbox, encrypted_guest_is_kept,
+                            class_is_edited, stopped_vm_keeps_its_files, guest_of_0_7_is_kept, sub_agent_is_scaled_away,
+                            registry_is_down, failing_save_is_given_up, quota_is_full, reboot_with_a_full_quota,
                             operator_is_killed_at_each_step, node_is_killed_at_each_step],
                        cluster_class=Cluster))

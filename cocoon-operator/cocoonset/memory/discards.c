@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/advice.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
@@ -55,32 +56,13 @@ static void describe(struct op_pass *pass, const struct op_stored *stored, struc
     saved->size = cc_guest_size_parse(op_stored_annotation(stored, CC_ANNOTATION_GUEST_SIZE));
 }
 
-/* Only the main agent can be made to start from a tag by one command. */
-static const char *advice_for_tag(struct op_pass *pass, const struct saved *saved) {
-    const struct cc_snapshot_member *member = &saved->member;
-    struct cc_snapshot_member wanted = op_member_of_slot(pass->set, member->pod_name, "");
-    bool is_same_kind = cc_text_equal(member->os, wanted.os) && cc_text_equal(member->backend, wanted.backend);
-
-    if (!cc_text_equal(member->pod_name, cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena)))
-        return cc_arena_printf(&pass->arena, "to get it back, create a set with mode: clone and image: %s:%s",
-                               member->vm_name, saved->tag);
-    return cc_arena_printf(
-        &pass->arena,
-        "to get it back, run `kubectl patch -n %s cocoonset %s --type=merge -p "
-        "'{\"spec\":{\"agent\":{\"mode\":\"clone\",\"image\":\"%s:%s\"%s}}}'`",
-        op_pass_namespace(pass), op_pass_set_name(pass), member->vm_name, saved->tag,
-        is_same_kind ? ""
-                     : cc_arena_printf(&pass->arena, ",\"os\":\"%s\",\"backend\":\"%s\"", member->os, member->backend));
-}
-
 static void note(struct op_pass *pass, const struct saved *saved, const char *advice) {
     cc_strmap_set(&pass->discard_notes, &pass->arena, saved->member.pod_name,
                   cc_arena_printf(&pass->arena, ". The guest was saved: %s", advice));
 }
 
-/* A rollback gives the guest a pod of the spec's size. If that size was never applied, perhaps no host can take it, so
- * the guest counts as one that no pod fits. */
-static struct cc_guest_size size_for_advice(struct op_pass *pass, const struct saved *saved) {
+/* A rollback gives the guest a pod of the spec's size. If that size was never applied, perhaps no host can take it. */
+static bool has_unapplied_size(struct op_pass *pass, const struct saved *saved) {
     json_t *guest cc_cleanup(cc_json_decref_p) = op_snapshots_describe_guest(pass, &saved->member);
     struct op_sizes present = op_sizes_parse(cc_json_text(guest, OP_KEY_KEPT_SIZE), &pass->arena);
     const struct cc_cocoonset *set = pass->set;
@@ -90,20 +72,20 @@ static struct cc_guest_size size_for_advice(struct op_pass *pass, const struct s
         if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), set->toolboxes[i].name, &pass->arena),
                           saved->member.pod_name))
             stated = &set->toolboxes[i].vm;
-    return present.storage && op_sizes_differ(op_sizes_of_options(stated), present)
-               ? cc_guest_size_make(CC_GUEST_MEMORY_BYTES_MAX, 0)
-               : saved->size;
+    return present.storage && op_sizes_differ(op_sizes_of_options(stated), present);
 }
 
 /* A quota or a policy that refuses the CocoonSnapshot may neither stop the new pod nor cost the guest. */
-CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *saved, struct cc_err *err) {
+CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *saved, const struct op_stored *stored,
+                                     struct cc_err *err) {
     const struct op_snapshot_plan plan = {.name = saved->snapshot_name,
                                           .kind = CC_KIND_DISCARDED,
                                           .members = &saved->member,
                                           .count = 1,
                                           .ttl_s = pass->controller->options.discard_retention_s};
     const struct cc_cocoonsnapshot *cached cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-    const char *advice = op_undo_advice(pass, plan.name, &saved->member, size_for_advice(pass, saved));
+    const char *advice =
+        op_advice_for_snapshot(pass, plan.name, &saved->member, has_unapplied_size(pass, saved) ? NULL : &saved->size);
     struct cc_err refusal = {0};
     int rc = cached ? 0 : op_snapshots_create(pass, &plan, &refusal);
     bool exists = rc == 0;
@@ -115,7 +97,7 @@ CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *s
     /* A full quota also refuses a second create of the snapshot that has filled it. */
     if (!exists && op_snapshots_exists(pass, plan.name, &exists, err) != 0)
         return err->code;
-    advice = exists ? advice : advice_for_tag(pass, saved);
+    advice = exists ? advice : op_advice_for_tag(pass, saved->member.pod_name, saved->tag, stored);
     note(pass, saved, advice);
     if (!exists)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
@@ -143,7 +125,7 @@ CC_YIELDS static int hand_over(struct op_pass *pass, const char *guest_pod, cons
     if (pass->controller->options.discard_retention_s == 0)
         return drop_tag(pass, vm_name, saved.tag, err);
     describe(pass, &stored, &saved);
-    return create_snapshot(pass, &saved, err);
+    return create_snapshot(pass, &saved, &stored, err);
 }
 
 /* --- the set ------------------------------------------------------------------------------------------------------ */
@@ -199,7 +181,7 @@ const char *op_discards_note(const struct op_pass *pass, const char *pod_name) {
 
 /* --- its deletion ------------------------------------------------------------------------------------------------- */
 
-/* The tag is a node's or the operator's. One that an operator of 0.7.0 has written names no set, and stays. */
+/* The tag is a node's or the operator's. One that names no set may be an earlier set's, and stays. */
 CC_YIELDS static int drop_if_of_set(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
@@ -207,7 +189,7 @@ CC_YIELDS static int drop_if_of_set(struct op_pass *pass, const char *vm_name, c
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     struct cc_position position = cc_position_of_manifest(&stored.manifest->annotations);
     const char *uid = pass->set->base.meta.uid;
-    bool is_of_set = cc_text_equal(cc_text_or(op_stored_annotation(&stored, CC_ANNOTATION_SET_UID), uid), uid);
+    bool is_of_set = cc_text_equal(op_stored_annotation(&stored, CC_ANNOTATION_SET_UID), uid);
     return (is_of_set && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena))) ||
                    cc_text_equal(op_stored_annotation(&stored, OP_ANNOTATION_DISCARDED_BY), uid)
                ? drop_tag(pass, vm_name, tag, err)

@@ -4,67 +4,12 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/advice.h"
 #include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
-#include "meta/pod_metadata.h"
-#include "meta/program.h"
-#include "oci/encryption.h"
-#include "oci/kept_tags.h"
 #include "store/copies.h"
-
-/* A rollback hibernates the whole set, and keeps the pod that the spec gives the slot. */
-static bool can_roll_back(struct op_pass *pass, const struct cc_snapshot_member *member, struct cc_guest_size size) {
-    const struct cc_cocoonset *set = pass->set;
-    const struct cc_vm_options *vm = &set->agent.vm;
-    bool can_hibernate = cc_os_can_hibernate(vm->os);
-
-    for (size_t i = 0; i < set->toolbox_count; i++) {
-        const struct cc_toolbox_spec *toolbox = &set->toolboxes[i];
-        can_hibernate &= cc_toolbox_is_static(toolbox) || cc_os_can_hibernate(toolbox->vm.os);
-        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), toolbox->name, &pass->arena), member->pod_name))
-            vm = &toolbox->vm;
-    }
-    struct cc_snapshot_member wanted = op_member_of_slot(set, member->pod_name, "");
-    bool is_same_kind = cc_image_matches(member->image, wanted.image) && cc_text_equal(member->os, wanted.os) &&
-                        cc_text_equal(member->backend, wanted.backend) &&
-                        (!*member->snapshot_class || cc_text_equal(member->snapshot_class, wanted.snapshot_class));
-    int64_t stated = cc_stated_memory(&vm->resources);
-
-    return can_hibernate && is_same_kind && !cc_object_is_deleting(&set->base.meta) &&
-           op_is_managed_slot(set, member->pod_name) &&
-           !cc_memory_exceeds(size.memory_bytes, stated > 0 ? stated : cc_guest_size_default(vm->os).memory_bytes);
-}
-
-/* A rollback would replace the guest's program with the spec's. An unknown command counts as the spec's. */
-static bool has_other_command(struct op_pass *pass, const char *snapshot_name,
-                              const struct cc_snapshot_member *member) {
-    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, snapshot_name);
-    json_t *guest cc_cleanup(cc_json_decref_p) = op_snapshots_describe_guest(pass, member);
-    const char *command =
-        kept ? cc_strmap_get(&kept->base.meta.annotations, CC_KEY_COMMAND) : cc_json_text(guest, CC_KEY_COMMAND);
-    json_t *wanted cc_cleanup(cc_json_decref_p) = json_object();
-
-    if (!command || cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), member->vm_name) < 0)
-        return false;
-    cc_pod_metadata_guest_setup(pass->set, NULL, NULL, wanted);
-    return !cc_text_equal(command, cc_text_or(cc_json_text(cc_json_member(wanted, "annotations"), CC_KEY_COMMAND), ""));
-}
-
-const char *op_undo_advice(struct op_pass *pass, const char *snapshot_name, const struct cc_snapshot_member *member,
-                           struct cc_guest_size size) {
-    const char *namespace = op_pass_namespace(pass);
-    /* A fork takes its image from the snapshot, unless that is encrypted and has only the hash. */
-    bool needs_image = cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX);
-
-    if (can_roll_back(pass, member, size) && !has_other_command(pass, snapshot_name, member))
-        return cc_arena_printf(&pass->arena, "to get it back, run `kubectl cocoon restore -n %s %s %s`", namespace,
-                               op_pass_set_name(pass), snapshot_name);
-    return cc_arena_printf(&pass->arena, "to get it back, %srun `kubectl cocoon fork -n %s %s recovered%s`",
-                           needs_image ? "set the earlier image and " : "", namespace, snapshot_name,
-                           cc_text_or(strrchr(snapshot_name, '-'), ""));
-}
 
 /* advice NULL = none. */
 static void announce(struct op_pass *pass, const char *pod_name, const char *name, const char *advice) {
@@ -95,12 +40,17 @@ CC_NO_YIELD static void warn_of_damage(void *ctx, const char *message) {
     op_pass_event(discard->pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT, "%s", message);
 }
 
+/* The tag that stands in for the CocoonSnapshot of that name. Borrowed from the name. */
+static const char *tag_instead_of(const char *snapshot_name, const char *pod_name) {
+    return snapshot_name + strlen(pod_name) + 1;
+}
+
 /* A quota or a policy has refused the CocoonSnapshot with *err. That may neither stop the new pod nor cost the guest.
  */
 CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapshot_plan *plan, bool may_wait,
                                     const char **ret_note, struct cc_err *err) {
     const struct cc_snapshot_member *member = plan->members;
-    const char *tag = plan->name + strlen(member->pod_name) + 1, *cause = cc_arena_strdup(&pass->arena, err->msg);
+    const char *tag = tag_instead_of(plan->name, member->pod_name), *cause = cc_arena_strdup(&pass->arena, err->msg);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     const struct op_repair_watch watch = {.kube = pass->controller->options.kube,
                                           .subject = "the discarded guest",
@@ -129,9 +79,11 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     }
     if (rc != 0 || !stored.manifest)
         return rc;
-    *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s (" CC_KEPT_TAG_ADVICE ")", member->vm_name, tag);
+    *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s; %s", member->vm_name, tag,
+                                op_advice_for_tag(pass, member->pod_name, tag, &stored));
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
-                  "the discarded guest of pod %s gets no CocoonSnapshot%s: %s", member->pod_name, *ret_note, cause);
+                  "the discarded guest of pod %s gets no CocoonSnapshot%s. Cause: %s", member->pod_name, *ret_note,
+                  cause);
     return 0;
 }
 
@@ -161,7 +113,8 @@ CC_YIELDS static int keep(struct op_pass *pass, const char *pod_name, const char
                          pod_name, plan.name);
     } else if (op_snapshot_has_copy(kept, stored->id.digest)) {
         *ret_note = cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", plan.name);
-        announce(pass, pod_name, plan.name, op_undo_advice(pass, plan.name, kept->status.members, stored->size));
+        announce(pass, pod_name, plan.name,
+                 op_advice_for_snapshot(pass, plan.name, kept->status.members, &stored->size));
     } else {
         report_loss(pass, pod_name, cc_cocoonsnapshot_message(kept));
     }
@@ -198,7 +151,7 @@ const char *op_undo_note_with_advice(struct op_pass *pass, const char *pod_name,
 
     return op_snapshot_has_copy(kept, stored->id.digest)
                ? cc_arena_printf(&pass->arena, "%s; %s", note,
-                                 op_undo_advice(pass, name, kept->status.members, stored->size))
+                                 op_advice_for_snapshot(pass, name, kept->status.members, &stored->size))
                : note;
 }
 
@@ -225,13 +178,27 @@ CC_YIELDS static int keep_from_now(struct op_pass *pass, const struct cc_cocoons
     return cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
 }
 
-/* A size that cannot be read counts as one that no pod fits. */
-CC_YIELDS static struct cc_guest_size size_of_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *copy) {
+/* A guest whose size cannot be read is forked. */
+CC_YIELDS static const char *note_of_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *copy) {
+    const char *name = copy->base.meta.name;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(op_pass_registry(pass), copy->status.members[0].vm_name, copy->status.tag, &stored,
                             &(struct cc_err){0});
-    return rc == 0 ? cc_guest_size_parse(op_stored_annotation(&stored, CC_ANNOTATION_GUEST_SIZE))
-                   : cc_guest_size_make(CC_GUEST_MEMORY_BYTES_MAX, 0);
+    struct cc_guest_size size = cc_guest_size_parse(op_stored_annotation(&stored, CC_ANNOTATION_GUEST_SIZE));
+
+    return cc_arena_printf(&pass->arena, "; its state from before is CocoonSnapshot %s; %s", name,
+                           op_advice_for_snapshot(pass, name, copy->status.members, rc == 0 ? &size : NULL));
+}
+
+/* "" if the tag cannot be read. The Warning of keep_under_tag has named it too. */
+CC_YIELDS static const char *note_of_tag(struct op_pass *pass, const char *pod_name, const char *tag) {
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+
+    if (op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, &(struct cc_err){0}) != 0 || !stored.manifest)
+        return "";
+    return cc_arena_printf(&pass->arena, "; its state from before is %s:%s; %s", vm_name, tag,
+                           op_advice_for_tag(pass, pod_name, tag, &stored));
 }
 
 int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest, const char **ret_note,
@@ -242,10 +209,13 @@ int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
 
     *ret_note = "";
-    if (!op_snapshot_has_copy(kept, digest) || pass->controller->options.discard_retention_s == 0)
+    if (pass->controller->options.discard_retention_s == 0)
         return 0;
-    *ret_note = cc_arena_printf(&pass->arena, "; its state from before is CocoonSnapshot %s; %s", name,
-                                op_undo_advice(pass, name, kept->status.members, size_of_copy(pass, kept)));
+    if (!op_snapshot_has_copy(kept, digest)) {
+        *ret_note = note_of_tag(pass, pod_name, tag_instead_of(name, pod_name));
+        return 0;
+    }
+    *ret_note = note_of_copy(pass, kept);
     int rc = keep_from_now(pass, kept, err);
     return rc == CC_NOT_FOUND || (rc != 0 && err->status == 403) ? 0 : rc;
 }

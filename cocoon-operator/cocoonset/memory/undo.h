@@ -5,7 +5,6 @@
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
 #include "guest/source.h"
-#include "meta/guest_size.h"
 
 #define OP_EVENT_SNAPSHOT_KEPT "SnapshotKept"
 #define OP_EVENT_SNAPSHOT_NOT_KEPT "SnapshotNotKept"
@@ -24,11 +23,7 @@ CC_YIELDS CC_MUST_USE int op_undo_keep_displaced(struct op_pass *pass, const cha
 /* Begins the retention of op_undo_keep's copy of that manifest again. *ret_note names it for a message, or is "". */
 CC_YIELDS CC_MUST_USE int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest,
                                         const char **ret_note, struct cc_err *err);
-/* "to get it back, run `...`", for the guest that is that member of the CocoonSnapshot. It is a rollback if the set's
- * spec still fits the guest, and else a fork. In the arena. */
-const char *op_undo_advice(struct op_pass *pass, const char *snapshot_name, const struct cc_snapshot_member *member,
-                           struct cc_guest_size size);
-/* The note of op_undo_keep, followed by that advice if a CocoonSnapshot has the guest. */
+/* The note of op_undo_keep, followed by op_advice_for_snapshot if a CocoonSnapshot has the guest. */
 const char *op_undo_note_with_advice(struct op_pass *pass, const char *pod_name, const struct op_tag *stored,
                                      const char *note);
 /* Such a copy is pending. */

@@ -134,7 +134,7 @@ def deleted_pod_keeps_latest(case):
     case.await_running()
     expect(":latest is the later set's", case.snapshot_digest(tag="latest") != digest, True)
     expect("what the kept tags have", [case.snapshot_digest(tag=tag) for tag in kept_tags()], [digest])
-    await_event(case, "SnapshotSuperseded", kept_tags()[0])
+    await_event(case, "SnapshotKept", kept_tags()[0])
     delete(case)
     expect("kept manifests", {kept_digest(case, name) for name in snapshots(case, "deleted")}, {digest, case.snapshot_digest(tag="latest")})
     expect("kept tags after the deletion", kept_tags(), [])

@@ -109,7 +109,7 @@ CC_YIELDS static int keep_for_earlier_set(struct vk_op *op, const struct vk_tag 
         rc = cc_snapshot_keep_as(vk_registry(op->provider), op->spec.vm_name, CC_TAG_LATEST, is_taken ? NULL : tag,
                                  &op->arena, &tag, err);
     if (rc == 0 && tag)
-        vk_event_normal(op->provider, op->pod, "SnapshotSuperseded",
+        vk_event_normal(op->provider, op->pod, "SnapshotKept",
                         "the :latest of an earlier set is kept as %s:%s while this set exists; a set in mode clone can "
                         "start from that tag",
                         op->spec.vm_name, tag);

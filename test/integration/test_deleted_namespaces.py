@@ -207,6 +207,9 @@ def erased(case):
         case.delete("--cascade=orphan", name="left")
         expect("the running guest has a repository", case.vm_name("running-0") in tags(case), False)
         catalog = f"curl -fsS '{case.cluster.registry_url}/v2/_catalog?n=1000' | jq -r '.repositories[]'"
+        dangling = next(case.cluster.dir.glob(f"registry/**/{case.vm_name('left-0')}/_manifests/tags")) / "deleted/current/link"
+        dangling.parent.mkdir(parents=True)
+        dangling.write_text("sha256:" + "0" * 64)  # as a deletion leaves it that meets a write of another tag
         case.stack.close()
         administrator(case, "Erase a tenant", CATALOG=catalog, CLUSTER_ID="another")
         expect("tags that another cluster's administrator has left", [bool(case.snapshot_digest(*tag)) for tag in

@@ -129,8 +129,8 @@ int op_local_capture_follow(struct op_snapshot_reconcile *reconcile, enum op_loc
     if (!local->is_upload_requested)
         conclude_kept(reconcile);
     else if (*report.error)
-        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "CaptureFailed", "node %s retries the upload: %s",
-                             local->node_name, report.error);
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, report.lacks_space ? CC_REASON_DISK_FULL : "CaptureFailed",
+                             "node %s retries the upload: %s", local->node_name, report.error);
     else
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "Uploading", "waiting for node %s to upload the capture",
                              local->node_name);

@@ -184,6 +184,13 @@ const char *cc_cocoonsnapshot_message(const struct cc_cocoonsnapshot *snapshot) 
     return ready ? ready->message : "";
 }
 
+const char *cc_cocoonsnapshot_reason(const struct cc_cocoonsnapshot *snapshot) {
+    const struct cc_condition *ready =
+        cc_condition_find(snapshot->status.conditions, snapshot->status.condition_count, "Ready");
+
+    return ready ? ready->reason : "";
+}
+
 /* --- to JSON ------------------------------------------------------------------------------------------------------ */
 
 static void put_time(json_t *object, const char *key, struct cc_wall time) {

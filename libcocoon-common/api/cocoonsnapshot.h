@@ -83,6 +83,7 @@ bool cc_cocoonsnapshot_is_finished(const struct cc_cocoonsnapshot *snapshot);   
 bool cc_snapshot_has_local_capture(const struct cc_cocoonsnapshot_status *status); /* it stays set in any phase */
 /* The message of its condition Ready. */
 const char *cc_cocoonsnapshot_message(const struct cc_cocoonsnapshot *snapshot);
+const char *cc_cocoonsnapshot_reason(const struct cc_cocoonsnapshot *snapshot); /* likewise */
 /* A member whose strings are all "". */
 struct cc_snapshot_member cc_snapshot_member_empty(void);
 

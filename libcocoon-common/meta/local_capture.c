@@ -46,6 +46,7 @@ json_t *cc_capture_report_encode(const struct cc_capture_report *report) {
     cc_json_set_bool(object, "encrypted", report->is_encrypted);
     cc_json_set_bool(object, "uploaded", report->is_uploaded);
     cc_json_set_bool(object, "lost", report->is_lost);
+    cc_json_set_bool(object, "lacksSpace", report->lacks_space);
     return object;
 }
 
@@ -62,5 +63,6 @@ struct cc_capture_report cc_capture_report_of(const struct cc_node *node, const 
                                       .error = cc_json_text_dup(item, "error", arena),
                                       .is_encrypted = cc_json_bool(item, "encrypted"),
                                       .is_uploaded = cc_json_bool(item, "uploaded"),
-                                      .is_lost = cc_json_bool(item, "lost")};
+                                      .is_lost = cc_json_bool(item, "lost"),
+                                      .lacks_space = cc_json_bool(item, "lacksSpace")};
 }

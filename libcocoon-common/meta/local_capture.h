@@ -38,6 +38,7 @@ struct cc_capture_report {
     const char *size;  /* of the guest: meta/guest_size.h */
     const char *error; /* of the last upload; with is_lost, why it is lost */
     bool is_encrypted, is_uploaded, is_lost;
+    bool lacks_space; /* the host has refused the last upload for that */
 };
 json_t *cc_capture_report_encode(const struct cc_capture_report *report); /* a new reference */
 /* node may be NULL. A malformed or oversized annotation lists nothing. */

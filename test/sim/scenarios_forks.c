@@ -3,11 +3,13 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "forks.h"
+#include "full_disk.h"
 #include "meta/local_capture.h"
 #include "meta/only_copy.h"
 #include "oci/reference.h"
 #include "quotas.h"
 #include "scenarios.h"
+#include "support/node/fake_host_internal.h"
 
 #define SNAPSHOT "s" SIM_LOCAL_FORK
 #define POLL_MS 200
@@ -245,3 +247,31 @@ void story_fork_host_lost(struct sim_world *world) {
     sim_host_replace(world, 0);
     expect_failure(world, !cc_json_bool(snapshot_status(world), "readyToUse"));
 }
+
+static const char *reason_of_wait(const struct sim_world *world, const char *set) {
+    const json_t *conditions = cc_json_path(sim_set(world, set), "status", "conditions", NULL);
+
+    return cc_json_text(sim_find_by(conditions, "type", "Reconciling"), "reason");
+}
+
+/* The clients give a fork up when they see that reason. */
+static void story_fork_on_a_full_disk(struct sim_world *world) {
+    struct fake_host *host = sim_watch_host(world, 0);
+    const int64_t ample = host->free_bytes;
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    capture(world, 0);
+    host->free_bytes = 1 << 28;
+    create_fork(world, "b");
+    sim_sleep(world, 60000);
+    expect(world, !is_plain(world) || cc_text_equal(reason_of_wait(world, "b"), "DiskFull"),
+           "a fork that can be neither cloned nor uploaded does not say that the disk is full");
+    host->free_bytes = ample;
+    expect_fork(world, "b", "Completed");
+    end(world);
+}
+
+SIM_SCENARIOS = {
+    {"fork-full-disk", "a fork says that its host has no space for the clone or the upload", 1,
+     story_fork_on_a_full_disk},
+};

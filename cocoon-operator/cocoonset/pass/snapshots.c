@@ -8,6 +8,7 @@
 #include "guest/kept_spec.h"
 #include "kube/cached_patch.h"
 #include "kube/work_queue.h"
+#include "meta/disk_pressure.h"
 #include "meta/kept_program.h"
 #include "meta/keys.h"
 #include "pods/live.h"
@@ -26,6 +27,10 @@ CC_NO_YIELD static const char *index_by_set(const struct cc_object *object, stru
     return *set ? cc_arena_printf(arena, "%s/%s", object->meta.namespace, set) : NULL;
 }
 
+bool op_snapshot_lacks_space(const struct cc_cocoonsnapshot *snapshot) {
+    return snapshot && cc_text_equal(cc_cocoonsnapshot_reason(snapshot), CC_REASON_DISK_FULL);
+}
+
 CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                     bool initial) {
     struct op_cocoonset *controller = ctx;
@@ -37,6 +42,8 @@ CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, c
          cc_strmap_equal(&before->meta.labels, &after->meta.labels) &&
          cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(before)->status) ==
              cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(after)->status) &&
+         op_snapshot_lacks_space(cc_cocoonsnapshot_of(before)) ==
+             op_snapshot_lacks_space(cc_cocoonsnapshot_of(after)) &&
          cc_text_equal(cc_cocoonsnapshot_of(before)->status.phase, cc_cocoonsnapshot_of(after)->status.phase)))
         return;
     const char *source = index_by_set(object, &arena);

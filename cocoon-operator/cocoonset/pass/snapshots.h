@@ -47,6 +47,8 @@ CC_YIELDS CC_MUST_USE int op_snapshots_delete(struct op_pass *pass, const struct
 
 /* A member that copies the :hibernate manifest with that digest. Strings are valid until the reconcile ends. */
 struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const char *pod_name, const char *digest);
+/* Its node retries it until the host has more space. False for NULL. */
+bool op_snapshot_lacks_space(const struct cc_cocoonsnapshot *snapshot);
 /* The snapshot is ready, and has a copy of that manifest. */
 bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *digest);
 /* "<prefix>-<kind>-<hash of the members' digests>", in the arena. */

@@ -13,6 +13,7 @@
 #include "cocoonset/pass/status_writes.h"
 #include "cocoonset/requests/fork_policies.h"
 #include "cocoonset/requests/local_fork.h"
+#include "meta/disk_pressure.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -215,6 +216,16 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     return rc != 0 ? rc : complete_start(pass, progress, err);
 }
 
+static void explain_start(struct op_pass *pass, const struct progress *progress) {
+    const struct cc_cocoonsnapshot *snapshot cc_cleanup(op_snapshot_unref_p) =
+        op_snapshots_get(pass, progress->status.request.snapshot_name);
+
+    if (has_reason(progress, OP_REASON_UPLOADING) && op_snapshot_lacks_space(snapshot))
+        op_pass_wait_for(pass, CC_REASON_DISK_FULL, "%s", cc_cocoonsnapshot_message(snapshot));
+    else if (!has_reason(progress, OP_REASON_CLONING) || !op_local_fork_shows_its_pod(pass))
+        op_pass_wait_for(pass, progress->status.reason, "%s", progress->status.message);
+}
+
 int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
     const struct cc_restore_status *stored = &pass->set->origin_status;
     struct cc_restore_request request = {cc_text_or(pass->set->from_snapshot, ""), ""};
@@ -229,8 +240,7 @@ int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *e
     *ret_ends = !is_in(&progress, CC_RESTORE_COMPLETED) && !is_in(&progress, CC_RESTORE_SKIPPED);
     if (rc != 0 || !*ret_ends)
         return rc;
-    if (!has_reason(&progress, OP_REASON_CLONING) || !op_local_fork_shows_its_pod(pass))
-        op_pass_wait_for(pass, progress.status.reason, "%s", progress.status.message);
+    explain_start(pass, &progress);
     return op_pass_write_status(pass, OP_PHASE_PENDING, err);
 }
 

@@ -3,6 +3,12 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "fork-hides-a-full-disk",
+        "scenario": "fork-full-disk",
+        "why": "fork() waits for an upload that the host refuses, and does not say why",
+        "edits": [(VK + "recovery/fork_capture_review.c", "has_failed && vk_space_is_refusal(&err);", "false;")],
+    },
+    {
         "name": "fork-boots-without-its-capture",
         "scenario": "fork-host-lost",
         "why": "a fork whose capture is lost boots a new guest",

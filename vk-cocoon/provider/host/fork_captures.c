@@ -206,7 +206,8 @@ static char *describe_all(const struct vk_provider *provider) {
                                                  .error = cc_text_or(capture->error, ""),
                                                  .is_encrypted = *capture->of.key_name != '\0',
                                                  .is_uploaded = capture->is_uploaded,
-                                                 .is_lost = capture->is_lost};
+                                                 .is_lost = capture->is_lost,
+                                                 .lacks_space = capture->lacks_space};
 
         if (*report.id)
             cc_json_set_new(reports, capture->of.tag, cc_capture_report_encode(&report));

@@ -28,7 +28,7 @@ struct vk_fork_capture {
     const char *name; /* of the local snapshot */
     struct vk_snapshot_lease lease;
     bool may_have_written; /* its manifest; in the journal too */
-    bool is_lost, is_uploaded;
+    bool is_lost, is_uploaded, lacks_space;
     char *error; /* of the last upload, or why it is lost; NULL = none */
     /* These belong to recovery/fork_capture_review.c. */
     struct cc_mono known_since, next_review, next_upload;

@@ -2,6 +2,7 @@
 
 #include "obs/log.h"
 #include "provider/host/fork_request.h"
+#include "provider/host/space.h"
 #include "provider/recovery/fork_capture_upload.h"
 #include "provider/state/backoff.h"
 #include "provider/state/tasks.h"
@@ -35,6 +36,7 @@ CC_YIELDS static void run_upload(void *argument) {
     if (has_failed)
         cc_log_warn("local capture not uploaded", CC_KV("tag", capture->of.tag), CC_KV("error", err.msg));
     capture->is_uploaded = rc == 0;
+    capture->lacks_space = has_failed && vk_space_is_refusal(&err);
     if (!capture->is_lost)
         vk_fork_capture_set_error(capture, has_failed ? err.msg : NULL);
     capture->retry_delay_ms = rc == 0 ? 0 : vk_backoff_ms(capture->retry_delay_ms, RETRY_FIRST_MS, RETRY_LONGEST_MS);

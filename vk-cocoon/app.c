@@ -545,6 +545,13 @@ static bool has_only_copy(void *ctx) {
     return app->provider && vk_provider_has_only_copy(app->provider);
 }
 
+CC_NO_YIELD static enum cc_uncopied uncopied(void *ctx) {
+    const struct app *app = ctx;
+    if (app->options.registry_less || app->options.copy_interval_s == 0)
+        return CC_UNCOPIED_COPIES_OFF;
+    return app->provider ? vk_provider_uncopied(app->provider) : CC_UNCOPIED_NONE;
+}
+
 static int64_t held_bytes(void *ctx) {
     struct app *app = ctx;
     return app->provider ? vk_provider_disk_bytes(app->provider) : 0;
@@ -577,6 +584,8 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .runtime = &app->cli_check.status,
                      .platform = vk_cli_platform,
                      .platform_ctx = app->cli,
+                     .uncopied = uncopied,
+                     .uncopied_ctx = app,
                      .has_disk_pressure = &app->has_disk_pressure,
                      .firewall = &app->guest_network.condition,
                      .adds_credentials = &app->guest_network.adds_credentials,

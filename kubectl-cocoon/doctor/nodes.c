@@ -13,6 +13,7 @@
 #include "meta/encryption_mode.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
+#include "meta/last_copy.h"
 #include "upgrade/decide.h"
 
 #define PROBES_AT_ONCE 32
@@ -24,7 +25,7 @@ struct node {
     int port;
     struct cc_strmap labels;
     bool is_cordoned, encrypts, is_supported;
-    struct cc_condition ready, hibernate, features, host, shutdown; /* all strings "" when absent */
+    struct cc_condition ready, hibernate, features, host, shutdown, uncopied; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
     struct cc_err why;
@@ -88,6 +89,7 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->hibernate = read_condition(status, "VMHibernateAvailable", arena);
     node->host = read_condition(status, CC_NODE_CONDITION_HOST_READY, arena);
     node->shutdown = read_condition(status, CC_NODE_CONDITION_SHUTDOWN_PROTECTED, arena);
+    node->uncopied = read_condition(status, CC_NODE_CONDITION_UNCOPIED, arena);
     node->features = read_condition(status, "CLIFeaturesAvailable", arena);
     *(survey->last ? &survey->last->next : &survey->first) = node;
     survey->last = node;
@@ -108,6 +110,13 @@ static bool has_old_cli(const struct node *node) {
     return cc_text_equal(node->ready.reason, "CocoonTooOld");
 }
 
+static const char *uncopied_remedy(const struct node *node) {
+    if (cc_text_equal(node->uncopied.reason, CC_UNCOPIED_REASON_MACOS))
+        return "they can have no checkpoints either, so keep their work outside them, and give their sets "
+               "spec.disruptionPolicy: discard";
+    return "give their sets spec.checkpoints, or run them on hosts with the runtime cocoon-qemu";
+}
+
 /* Each check_* of one node returns true when it found no problem. */
 static bool check_host(struct kc_doctor *doctor, const struct node *node) {
     bool is_unfit = cc_text_equal(node->host.status, "False");
@@ -123,6 +132,9 @@ static bool check_host(struct kc_doctor *doctor, const struct node *node) {
         kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING,
                       "until that is corrected, drain the host before you shut it down", "Node %s: %s", node->name,
                       node->shutdown.message);
+    if (cc_text_equal(node->uncopied.status, "True"))
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING, uncopied_remedy(node), "Node %s: %s", node->name,
+                      node->uncopied.message);
     if (!is_unfit && !cc_text_equal(node->host.reason, "Degraded"))
         return true;
     kc_doctor_add(doctor, KC_CHECK_NODES, is_unfit ? KC_FAILED : KC_WARNING,

@@ -14,6 +14,7 @@ from test_incremental import DATA, DELTA, moved, plugin, start_with_data  # noqa
 from test_lost_hosts import TAINT, add_host, powered_off, taint  # noqa: E402
 
 COPYING = {"COCOON_SIM_PROFILE": "cocoon-qemu", "VK_COPY_INTERVAL_SECONDS": "2"}
+UNCOPIED = "VMGuestsUncopied"
 
 
 def last_copy(case):
@@ -25,8 +26,8 @@ def await_next_copy(case):
     wait("the status shows the next copy", PATIENCE, lambda: last_copy(case) != before)
 
 
-def doctor(case):
-    done = subprocess.run([case.cluster.build / "kubectl-cocoon", "doctor", "--skip=crds,operator,cli,kubelet,registry,network"],
+def doctor(case, *flags):
+    done = subprocess.run([case.cluster.build / "kubectl-cocoon", "doctor", "--skip=crds,operator,cli,kubelet,registry,network", *flags],
                           text=True, check=False, capture_output=True, env=dict(case.cluster.env, OCI_REGISTRY=case.cluster.oci_registry))
     return done.stdout
 
@@ -79,6 +80,30 @@ def deleted_set(case):
     expect("what is left", (case.cluster.tags().get(case.vm_name()), node.snapshots()), (None, {}))
 
 
+def guests_without_copies(case):
+    """The simulated host is the cocoon CLI unless it has a profile."""
+    def reasons(*wanted):
+        for node, reason in zip(case.nodes, wanted, strict=True):
+            wait(f"{node.name} reports {reason}", PATIENCE, lambda node=node, reason=reason: (UNCOPIED, reason) in [
+                (found["type"], found["reason"]) for found in case.cluster.get("node", node.name)["status"]["conditions"]], 0.5)
+
+    def findings():
+        report = json.loads(doctor(case, "-ojson"))["checks"]
+        return [(found["status"], node.name, found["remedy"]) for found in report for node in case.nodes
+                if found["message"].startswith(f"Node {node.name}: ") and "periodic copies" in found["message"]]
+
+    cli, off, qemu = case.add_node(), case.add_node(VK_COPY_INTERVAL_SECONDS="0"), case.add_node(COCOON_SIM_PROFILE="cocoon-qemu")
+    case.start(cocoonset("off", nodeName=off.name), cocoonset("copied", nodeName=qemu.name), cocoonset(nodeName=cli.name),
+               cocoonset("discardable", nodeName=cli.name, disruptionPolicy="discard"))
+    reasons("RuntimeStopsGuests", "DisabledBySetting", "NoneSkipped")
+    expect("doctor", findings(), [("warning", cli.name, "give their sets spec.checkpoints, or run them on hosts with the runtime cocoon-qemu")])
+    expect("a user's condition", attempt(User(case.cluster, case.namespace), "PATCH", f"/api/v1/nodes/{cli.name}/status",
+                                         {"status": {"conditions": [{"type": UNCOPIED, "status": "False"}]}})[0], 403)
+    case.edit(checkpoints={"interval": "1h"})
+    reasons("NoneSkipped", "DisabledBySetting", "NoneSkipped")
+    expect("doctor after its remedy", findings(), [])
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([lost_host, deleted_set], cluster_class=TenantCluster))
+    sys.exit(run_suite([lost_host, deleted_set, guests_without_copies], cluster_class=TenantCluster))

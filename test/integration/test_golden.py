@@ -68,6 +68,7 @@ def main():
         cluster.start_daemons()
         scenario = Scenario(cluster, lambda text: None)
         scenario.create()
+        cluster.kubectl("wait", "node", cluster.nodes[0].name, "--for=condition=VMGuestsUncopied", "--timeout=2m")
         views = {"running-cocoonset": ["get", "cocoonset"], "running-category": ["get", "cocoon"],
                  "running-pods": ["get", "pods", "-o", "wide"], "running-nodes": ["get", "nodes"],
                  "running-describe": ["describe", "cocoonset", "demo"], "running-describe-pod": ["describe", "pod", "demo-0"],

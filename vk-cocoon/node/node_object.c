@@ -23,7 +23,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 11
+#define CONDITIONS_MAX 12
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -44,6 +44,17 @@ static const struct condition no_disk_pressure = {CC_NODE_CONDITION_DISK_PRESSUR
 static const struct condition memory_pressure = {
     CC_NODE_CONDITION_MEMORY_PRESSURE, "True", "KubeletHasInsufficientMemory",
     "the guests have overfilled the host, and its memory is or has just been below the reserve"};
+static const struct condition uncopied_conditions[] = {
+    [CC_UNCOPIED_COPIES_OFF] = {CC_NODE_CONDITION_UNCOPIED, "False", "DisabledBySetting",
+                                "periodic copies are off, or there is no registry"},
+    [CC_UNCOPIED_NONE] = {CC_NODE_CONDITION_UNCOPIED, "False", "NoneSkipped",
+                          "no guest lacks periodic copies because of its runtime"},
+    [CC_UNCOPIED_MACOS] = {CC_NODE_CONDITION_UNCOPIED, "True", CC_UNCOPIED_REASON_MACOS,
+                           "its macOS guests get no periodic copies, so they would lose all files with the host"},
+    [CC_UNCOPIED_RUNTIME] = {CC_NODE_CONDITION_UNCOPIED, "True", CC_UNCOPIED_REASON_RUNTIME,
+                             "its runtime makes no periodic copies, so its guests without checkpoints would lose "
+                             "their work with the host"},
+};
 static const struct condition usual_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
@@ -192,6 +203,8 @@ static struct conditions wanted_conditions(const struct vk_node_identity *identi
                                identity->shutdown->reason, identity->shutdown->message};
     if (identity->has_disk_pressure)
         wanted.items[wanted.count++] = *identity->has_disk_pressure ? disk_pressure : no_disk_pressure;
+    if (identity->uncopied)
+        wanted.items[wanted.count++] = uncopied_conditions[identity->uncopied(identity->uncopied_ctx)];
     return wanted;
 }
 

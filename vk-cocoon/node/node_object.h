@@ -11,6 +11,7 @@
 
 #include "base/time.h"
 #include "meta/encryption_mode.h"
+#include "meta/last_copy.h"
 #include "node/capacity.h"
 
 #define VK_NODE_PROBLEM_BYTES 1024
@@ -53,6 +54,8 @@ struct vk_node_identity {
     /* As in vk_runtime_ops, for the labels of traits. They are left alone while it is unknown. */
     const char *(*platform)(void *ctx);
     void *platform_ctx;
+    CC_NO_YIELD enum cc_uncopied (*uncopied)(void *ctx); /* condition VMGuestsUncopied; NULL = not written */
+    void *uncopied_ctx;
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

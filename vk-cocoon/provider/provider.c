@@ -208,6 +208,10 @@ bool vk_provider_has_only_copy(struct vk_provider *provider) {
     return vk_set_aside_has_only_copy(provider) || vk_fork_captures_have_only_copy(provider);
 }
 
+enum cc_uncopied vk_provider_uncopied(const struct vk_provider *provider) {
+    return vk_copies_find_uncopied(provider);
+}
+
 size_t vk_provider_busy(const struct vk_provider *provider) {
     size_t count = 0;
 

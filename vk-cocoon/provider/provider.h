@@ -8,6 +8,7 @@
 #include "aio/loop.h"
 #include "api/pod.h"
 #include "kube/watch_cache.h"
+#include "meta/last_copy.h"
 #include "provider/state/busy.h"
 #include "provider/state/options.h"
 
@@ -96,5 +97,7 @@ CC_YIELDS size_t vk_provider_hibernate_for_shutdown(struct vk_provider *provider
 size_t vk_provider_busy(const struct vk_provider *provider);
 /* A VM without a pod may have files that the registry lacks. Does not yield. */
 bool vk_provider_has_only_copy(struct vk_provider *provider);
+/* Why a running guest would get no periodic copies while they are on. Does not yield. */
+enum cc_uncopied vk_provider_uncopied(const struct vk_provider *provider);
 
 #endif

@@ -84,6 +84,19 @@ static void first_boot(struct provider_bench *bench) {
 }
 MACOS_TEST(macos__first_boot, first_boot)
 
+static void gets_no_copies(struct provider_bench *bench) {
+    fake_macos_add_image(bench->macos, "m:1");
+    provider_bench_make(bench, "demo-0", MAC_POD "," CC_KEY_CLUSTER "=here");
+    provider_bench_own(bench, "demo-0");
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_CHECKPOINTED "=true", NULL), 0);
+    connect_guest(bench);
+    provider_bench_sleep(3000);
+    ck_assert_int_eq(vk_provider_uncopied(bench->provider), CC_UNCOPIED_MACOS);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=discard", NULL), 0);
+    ck_assert_int_eq(vk_provider_uncopied(bench->provider), CC_UNCOPIED_NONE);
+}
+MACOS_TEST(macos__gets_no_copies, gets_no_copies)
+
 static void pulls_an_absent_image(struct provider_bench *bench) {
     struct cc_err err = {0};
 
@@ -624,6 +637,7 @@ int main(void) {
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, macos__first_boot);
     tcase_add_test(tcase, macos__deferred_boot_waits_for_the_resume);
+    tcase_add_test(tcase, macos__gets_no_copies);
     tcase_add_test(tcase, macos__pulls_an_absent_image);
     tcase_add_test(tcase, macos__takes_what_is_there);
     tcase_add_test(tcase, macos__unknown_is_not_run);

@@ -255,6 +255,37 @@ START_TEST(doctor__wait_repeats_the_checks_until_they_pass) {
 }
 END_TEST
 
+static const char *const uncopied[][3] = {
+    {"True", "RuntimeStopsGuests", "spec.checkpoints, or run them on hosts with the runtime cocoon-qemu"},
+    {"True", "MacOSGuests", "keep their work outside them"},
+    {"False", "DisabledBySetting", NULL},
+    {"False", "NoneSkipped", NULL},
+};
+
+/* `helm test` has the exit code of doctor. */
+START_TEST(doctor__guests_without_copies_are_only_a_warning) {
+    const char *remedy = uncopied[_i][2];
+    char *text cc_cleanup(cc_free_p) = NULL;
+    size_t bytes = 0;
+    int rc = -1;
+
+    put_node_and_check_only(KC_CHECK_NODES);
+    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1",
+                              cc_arena_printf(&the.app.arena,
+                                              "{'status':{'conditions':[{'type':'Ready','status':'True'},{'type':"
+                                              "'VMGuestsUncopied','status':'%s','reason':'%s','message':'why'}]}}",
+                                              uncopied[_i][0], uncopied[_i][1])));
+    the.app.out = open_memstream(&text, &bytes);
+    the.app.progress = stderr;
+    cc_test_run_on(the.app.loop, run_doctor, &rc);
+    fclose(the.app.out);
+    ck_assert_int_eq(rc, 0);
+    ck_assert_msg(remedy ? cc_text_contains(text, "warning   Node n1: why") && cc_text_contains(text, remedy)
+                         : !cc_text_contains(text, "warning"),
+                  "%s", text);
+}
+END_TEST
+
 /* --- network ------------------------------------------------------------------------------------------------------ */
 
 static void check_network(void *arg) {
@@ -479,6 +510,7 @@ int main(void) {
     tcase_add_loop_test(tests, doctor__each_failure_of_the_kubelet_port_has_its_remedy, 0,
                         CC_ARRAY_LENGTH(proxy_failures));
     tcase_add_loop_test(tests, doctor__wait_repeats_the_checks_until_they_pass, 0, 2);
+    tcase_add_loop_test(tests, doctor__guests_without_copies_are_only_a_warning, 0, CC_ARRAY_LENGTH(uncopied));
     tcase_add_loop_test(tests, doctor__names_what_enforcement_needs, 0, CC_ARRAY_LENGTH(firewalls));
     tcase_add_loop_test(tests, doctor__a_refusal_fails_unless_it_is_a_tenants, 0, CC_ARRAY_LENGTH(refusals));
     tcase_add_loop_test(tests, doctor__names_why_a_guest_could_not_move, 0, CC_ARRAY_LENGTH(drains));

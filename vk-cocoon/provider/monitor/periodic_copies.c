@@ -46,20 +46,43 @@ static bool is_unclaimed(const struct cc_pod *pod) {
     return cc_strmap_has(&pod->base.meta.labels, CC_KEY_POOL_NAME);
 }
 
-/* Only the runtime that has drafts saves a guest while it runs. A base needs a set, with which it is deleted. */
-static bool can_be_copied(const struct vk_entry *entry) {
-    return entry->state.vm == VK_VM_UP && cc_pod_is_managed(entry->pod) && !vk_vm_is_macos(entry->vm) &&
-           vk_vm_is_resumable(entry->vm) && vk_drafts_are_supported(entry->provider->options.snapshots) &&
+/* A base needs a set, with which it is deleted. */
+static bool runs_in_a_set(const struct vk_entry *entry) {
+    return entry->state.vm == VK_VM_UP && cc_pod_is_managed(entry->pod) &&
            *vk_entry_annotation(entry, CC_KEY_CLUSTER) && !cc_text_is_empty(cc_owner_set(&entry->pod->base.meta));
 }
 
-bool vk_copies_protect(const struct vk_entry *entry) {
-    if (!can_be_copied(entry) || entry->has_left)
-        return false;
+/* Only the runtime that has drafts saves a guest while it runs. */
+static bool can_be_copied(const struct vk_entry *entry) {
+    return runs_in_a_set(entry) && !vk_vm_is_macos(entry->vm) && vk_vm_is_resumable(entry->vm) &&
+           vk_drafts_are_supported(entry->provider->options.snapshots);
+}
+
+static bool is_worth_a_copy(const struct vk_entry *entry) {
     const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
 
-    return !is_unclaimed(pod) && !cc_object_is_deleting(&pod->base.meta) &&
+    return !entry->has_left && !is_unclaimed(pod) && !cc_object_is_deleting(&pod->base.meta) &&
            !cc_text_equal(cc_pod_annotation(pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_DISCARD);
+}
+
+bool vk_copies_protect(const struct vk_entry *entry) {
+    return can_be_copied(entry) && is_worth_a_copy(entry);
+}
+
+static enum cc_uncopied uncopied_of(const struct vk_entry *entry) {
+    if (!entry->pod || !runs_in_a_set(entry) || !is_worth_a_copy(entry) || can_be_copied(entry))
+        return CC_UNCOPIED_NONE;
+    if (vk_vm_is_macos(entry->vm))
+        return CC_UNCOPIED_MACOS;
+    return cc_pod_is_checkpointed(vk_entry_newest(entry, entry->pod)) ? CC_UNCOPIED_NONE : CC_UNCOPIED_RUNTIME;
+}
+
+enum cc_uncopied vk_copies_find_uncopied(const struct vk_provider *provider) {
+    enum cc_uncopied found = CC_UNCOPIED_NONE;
+
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        found = MAX(found, uncopied_of(entry));
+    return found;
 }
 
 /* Both times are of this host's clock. One in the future says nothing, since the clock has been set back. */

@@ -4,6 +4,7 @@
 #ifndef VK_PROVIDER_MONITOR_PERIODIC_COPIES_H
 #define VK_PROVIDER_MONITOR_PERIODIC_COPIES_H
 
+#include "meta/last_copy.h"
 #include "provider/state/entry.h"
 
 /* Needs a registry and options.copy_interval_ms. Until cancelled. */
@@ -11,6 +12,8 @@ CC_YIELDS void vk_periodic_copies_loop(void *provider);
 
 /* Whether the pod's guest is of a kind that gets copies, whatever its age. */
 bool vk_copies_protect(const struct vk_entry *entry);
+/* Why a running guest has neither copies nor checkpoints, although it would get copies on another runtime. */
+enum cc_uncopied vk_copies_find_uncopied(const struct vk_provider *provider);
 /* Whether the host is doing something that a user waits for, such as a start, a hibernate, a fork or a delete. */
 bool vk_copies_should_yield(const struct vk_provider *provider);
 /* The registry has the state that the pod's VM had at that time, from a copy or a checkpoint. */

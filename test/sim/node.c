@@ -111,6 +111,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .peers = sim_peer_port(daemon),
         .keys = {daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &daemon->kube, SIM_KEY_NAMESPACE},
         .base_check = daemon->world->defers_checks ? CC_BASE_CHECK_DEFERRED : CC_BASE_CHECK_CONTENT,
+        .pack_trust_ms = daemon->world->pack_trust_ms,
         .cache_mib = VK_PACK_CACHE_MIB, /* without a directory: a prefetch downloads, and every pull does so again */
     };
     return vk_snapshots_new(daemon->world->loop, &options, &core->snapshots, err);

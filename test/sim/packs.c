@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "copies.h"
 #include "encryption.h"
 #include "meta/encryption_mode.h"
 #include "meta/keys.h"
@@ -161,6 +162,7 @@ bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choi
         return false;
     sim_trace(world, "registry", "blob %s of %s:%s is damaged", layer->digest, vm_name, CC_TAG_BASE);
     cc_memory_registry_damage_blob(world->store, vm_name, layer->digest, (size_t)layer->size - 1);
+    sim_copies_note_damage(world, vm_name, layer->digest);
     sim_ledger_forget_tags(world);
     return true;
 }
@@ -194,9 +196,7 @@ void sim_packs_tick(struct sim_world *world) {
         return;
     sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
-    /* Periodic copies read reused packs back once a day, which is longer than a run. */
-    for (const struct sim_vm *vm = world->vms; vm && world->has_registry && world->copy_interval_ms == 0;
-         vm = vm->next) {
+    for (const struct sim_vm *vm = world->vms; vm && world->has_registry; vm = vm->next) {
         if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set) || may_be_failing_over(world, vm))
             continue;
         tally[SIM_DAMAGE_BASE][0]++;

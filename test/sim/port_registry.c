@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/strmap.h"
+#include "copies.h"
 #include "late_requests.h"
 #include "local_copies.h"
 #include "oci/reference.h"
@@ -183,6 +184,7 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
     sim_runtimes_check_manifest(daemon, repository, reference, bytes);
     sim_check_manifest(daemon, repository, reference, bytes);
     sim_local_copies_before_put(daemon, repository, reference, bytes);
+    sim_copies_before_put(daemon, repository, reference, bytes);
     /* A tombstone that replaces a snapshot is the deletion of its tag. */
     if (strstr(bytes, "vnd.cocoonstack.tombstone"))
         sim_check_tag_delete(daemon, repository, reference, held);

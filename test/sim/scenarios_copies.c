@@ -18,6 +18,7 @@
 #define STALL_MS 600000
 #define PATIENCE_MS 1500000
 #define AWAY_MS 300000
+#define FIRST_PACK 2 /* the layer after the map and its index */
 #define EXPORT "snapshot export"
 #define SAVE "snapshot save"
 
@@ -190,6 +191,37 @@ CC_YIELDS static void story_copy_skipped(struct sim_world *world) {
     end(world);
 }
 
+/* Returns after the next write of :base. */
+CC_YIELDS static void await_manifest(struct sim_world *world, const char *name) {
+    char *before cc_cleanup(cc_free_p) =
+        cc_xstrdup(cc_text_or(cc_memory_registry_tag(world->store, name, CC_TAG_BASE), ""));
+
+    for (int64_t ms = 0; ms < PATIENCE_MS && !world->is_failed &&
+                         cc_text_equal(before, cc_memory_registry_tag(world->store, name, CC_TAG_BASE));
+         ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+}
+
+/* The first pack has the pages that never change, so each copy reuses it. Its read-back falls due between the second
+ * and the third copy. */
+CC_YIELDS static void story_copy_damaged(struct sim_world *world) {
+    world->pack_trust_ms = INTERVAL_MS + INTERVAL_MS / 4;
+    begin(world, NULL);
+    const char *name = sim_ledger_of_pod(world, "a-0")->name;
+
+    await_copy(world, "a-0");
+    sim_sleep(world, SOON_MS);
+    expect(world, sim_damage_base(world, name, FIRST_PACK), "a pack is damaged");
+    await_manifest(world, name);
+    expect(world, base_of(world, "a-0") == 0, "a copy before the read-back shares the damage");
+    await_manifest(world, name);
+    expect(world, base_of(world, "a-0") > 0, "the copy that reads the pack back is whole");
+    await_copy(world, "a-0");
+    sim_sleep(world, SOON_MS);
+    lose_host(world);
+    end(world);
+}
+
 /* --- what users wait for ------------------------------------------------------------------------------------------ */
 
 CC_YIELDS static void story_copy_suspended(struct sim_world *world) {
@@ -293,6 +325,7 @@ SIM_SCENARIOS = {
     {"v3-copies-cut-off", "the host is lost during a copy, and the previous one resumes", 2, story_copy_cut_off},
     {"v3-copies-restart", "restarts of the agent neither repeat nor miss a copy", 1, story_copy_restart},
     {"v3-copies-overdue", "copies fail until they are overdue, and recover", 1, story_copy_overdue},
+    {"v3-copies-damaged", "the daily read-back finds damage, and that copy is whole", 2, story_copy_damaged},
     {"v3-copies-skipped", "some guests get no copy", 1, story_copy_skipped},
     {"v3-copies-suspended", "a suspend interrupts a copy", 1, story_copy_suspended},
     {"v3-copies-forked", "a fork and an edit interrupt a copy", 1, story_copy_forked},

@@ -6,7 +6,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/json.h"
+#include "copies.h"
 #include "domains.h"
 #include "fencing.h"
 #include "local_copies.h"
@@ -66,6 +68,20 @@ static void lost_vm_removed_unsaved(struct sim_world *world) {
 
 static void deferred_without_a_check(struct sim_world *world) {
     sim_local_copies_before_put(&world->nodes[0], "vm", CC_TAG_HIBERNATE, CC_ANNOTATION_DEFERRED_CHECK);
+}
+
+CC_YIELDS static void damaged_pack_is_reused(struct sim_world *world) {
+    char *pack cc_cleanup(cc_free_p) = cc_xstrdup(cc_memory_registry_put_blob(world->store, "vm", "pack", 4));
+
+    world->pack_trust_ms = 1000;
+    cc_memory_registry_damage_blob(world->store, "vm", pack, 0);
+    sim_copies_note_damage(world, "vm", pack);
+    for (int copy = 0; copy < 3; copy++) {
+        char *manifest cc_cleanup(cc_free_p) = cc_xasprintf("%d %s", copy, pack);
+
+        sim_copies_before_put(&world->nodes[0], "vm", CC_TAG_BASE, manifest);
+        sim_sleep(world, 2 * world->pack_trust_ms);
+    }
 }
 
 static void deleted_snapshot_is_cached(struct sim_world *world) {
@@ -589,6 +605,7 @@ static const struct {
     {"s", {"a stopped VM is removed unsaved", "before the registry has its disk", 2, disk_is_removed_unsaved}},
     {"f", {"a removed guest is kept for an hour", "will not stay for 24 hours", 2, save_expires_early}},
     {"p", {"an old VM keeps its network", "runs twice", 2, story_old_vm_stays_connected}},
+    {"u", {"copies keep a damaged pack", "after its read-back was due", 1, damaged_pack_is_reused}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

@@ -466,6 +466,8 @@ struct sim_world {
     struct sim_domains *domains; /* NULL = no user edits a domain list */
 
     int64_t copy_interval_ms; /* of the agents that start from now on; 0 = they make no periodic copies */
+    int64_t pack_trust_ms;    /* stands for the day between two read-backs; 0 = a real day */
+    json_t *damaged_copies;   /* of copies.c */
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */

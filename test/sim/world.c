@@ -208,6 +208,7 @@ static void tear_down(struct sim_world *world) {
     free(world->tenants);
     json_decref(world->named);
     json_decref(world->forks);
+    json_decref(world->damaged_copies);
     json_decref(world->cached_names);
 }
 

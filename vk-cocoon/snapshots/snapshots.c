@@ -47,7 +47,8 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
     snapshots->base_check = options->base_check;
-    snapshots->checked_packs = cc_checked_packs_new();
+    snapshots->checked_packs =
+        cc_checked_packs_new(options->pack_trust_ms > 0 ? options->pack_trust_ms : CC_PACK_TRUST_MS);
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
     snapshots->cache =
         (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20, options->cache_free_percent};

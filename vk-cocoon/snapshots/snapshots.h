@@ -29,6 +29,7 @@ struct vk_snapshots_options {
     const char *store_directory;   /* the runtime's snapshots, for pushes; NULL = they read the export */
     struct vk_peer_port peers;     /* zeroed = none */
     enum cc_base_check base_check;
+    int64_t pack_trust_ms;       /* between two read-backs of a reused pack; 0 = CC_PACK_TRUST_MS */
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
     int64_t cache_mib, cache_free_percent;
     struct cc_metrics *metrics; /* NULL = none */

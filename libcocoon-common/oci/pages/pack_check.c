@@ -9,11 +9,13 @@
 
 struct cc_checked_packs {
     json_t *trusted_until; /* monotonic nanoseconds by digest, oldest entry first; a damaged pack's has passed */
+    int64_t trust_ms;
 };
 
-struct cc_checked_packs *cc_checked_packs_new(void) {
+struct cc_checked_packs *cc_checked_packs_new(int64_t trust_ms) {
     struct cc_checked_packs *packs = CC_NEW(struct cc_checked_packs);
     packs->trusted_until = json_object();
+    packs->trust_ms = trust_ms;
     return packs;
 }
 
@@ -28,7 +30,7 @@ void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bo
         return;
     json_t *entries = packs->trusted_until;
     /* An entry outlasts its trust, because cc_checked_packs_add_uploaded takes a pack without one for new. */
-    int64_t useless_ns = cc_mono_add_ms(cc_now_mono(), -CC_PACK_TRUST_MS).ns;
+    int64_t useless_ns = cc_mono_add_ms(cc_now_mono(), -packs->trust_ms).ns;
     json_object_del(entries, digest);
     for (void *oldest = json_object_iter(entries); oldest; oldest = json_object_iter(entries)) {
         if (json_object_size(entries) < CC_CHECKED_PACKS_MAX &&
@@ -36,7 +38,7 @@ void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bo
             break;
         json_object_del(entries, json_object_iter_key(oldest));
     }
-    cc_json_set_int(entries, digest, cc_mono_add_ms(cc_now_mono(), is_intact ? CC_PACK_TRUST_MS : 0).ns);
+    cc_json_set_int(entries, digest, cc_mono_add_ms(cc_now_mono(), is_intact ? packs->trust_ms : 0).ns);
 }
 
 static bool is_pack(const struct cc_descriptor *blob) {

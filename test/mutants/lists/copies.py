@@ -96,6 +96,12 @@ MUTANTS = [
         "edits": [(SCHEDULE, "? has_place(load, guest) :", "? has_place(load, guest) && !host->is_busy :")],
     },
     {
+        "name": "copy-never-reads-back",
+        "scenario": "v3-copies-damaged",
+        "why": "one damaged pack spoils all later copies of its guest",
+        "edits": [("vk-cocoon/snapshots/incremental.c", "CC_BASE_CHECK_DEFERRED, &(bool){false});", "CC_BASE_CHECK_SIZE, NULL);")],
+    },
+    {
         "name": "copy-keeps-its-space",
         "scenario": "v3-copies-space",
         "why": "a new guest waits for a copy, or is refused",

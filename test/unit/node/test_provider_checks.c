@@ -453,7 +453,7 @@ START_TEST(checks__survive_a_crash_at_each_call) {
 END_TEST
 
 CC_YIELDS static void age_a_pack(void *argument CC_UNUSED) {
-    struct cc_checked_packs *packs = cc_checked_packs_new();
+    struct cc_checked_packs *packs = cc_checked_packs_new(CC_PACK_TRUST_MS);
 
     cc_checked_packs_put(packs, "a", true);
     provider_bench_sleep(CC_PACK_TRUST_MS - 1);

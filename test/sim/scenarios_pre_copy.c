@@ -12,6 +12,7 @@
 #include "scenarios.h"
 
 #define SOON_MS 10000
+#define NOISE_BYTES 20000
 /* Well beyond the limit of a pre-copy. It must end, since it hits the hibernate when a crash point skips the pre-copy.
  */
 #define STALL_MS 600000
@@ -194,3 +195,48 @@ void story_prefetch_refused(struct sim_world *world) {
     }
     end(world);
 }
+
+/* --- repacks ------------------------------------------------------------------------------------------------------ */
+
+/* The number of times that the base stores the noise, which changes whenever the guest works. */
+static int64_t stored_noises(struct sim_world *world) {
+    json_t *base cc_cleanup(cc_json_decref_p) = base_manifest(world), *layer;
+    int64_t bytes = 0;
+    size_t i;
+
+    json_array_foreach (cc_json_member(base, "layers"), i, layer)
+        bytes += cc_json_int(layer, "size", 0);
+    return bytes / NOISE_BYTES;
+}
+
+/* The guest outdates most of its pre-copy's pack before it stops, so any other hibernate would replace that pack. */
+CC_YIELDS static void defer_repack(struct sim_world *world, bool is_drain) {
+    for (size_t i = 0; i < world->node_count; i++)
+        fake_host_set_memory_noise(world->hosts[i], NOISE_BYTES);
+    struct fake_host *home = begin(world);
+
+    if (is_drain)
+        sim_user_drain(world, story_node_of(world, "a-0"));
+    else
+        move_away(world);
+    expect_moved_by_increment(world, home);
+    expect(world, fake_host_calls(home, "snapshot export") == 2, "the stopped guest is read only once");
+    expect(world, stored_noises(world) == 2, "the outdated pack stays");
+    story_suspend(world, true);
+    story_settle(world);
+    expect(world, stored_noises(world) == 1, "the next push repacks");
+    end(world);
+}
+
+CC_YIELDS static void move_defers_repack(struct sim_world *world) {
+    defer_repack(world, false);
+}
+
+CC_YIELDS static void drain_defers_repack(struct sim_world *world) {
+    defer_repack(world, true);
+}
+
+SIM_SCENARIOS = {
+    {"v3-move-defers-repack", "a move does not repack while its guest is stopped", 2, move_defers_repack},
+    {"v3-drain-defers-repack", "nor does a drain", 2, drain_defers_repack},
+};

@@ -46,4 +46,22 @@ MUTANTS = [
         "why": "a pod's annotation brings another namespace's memory to a host",
         "edits": [(PREFETCH, "manifest && vk_manifest_belongs_to(", "manifest || vk_manifest_belongs_to(")],
     },
+    {
+        "name": "drain-repacks",
+        "scenario": "v3-drain-defers-repack",
+        "why": "a drained guest stays stopped while unchanged pages are uploaded again",
+        "edits": [(VK + "ops/tag.c", "defers_repack = op->entry->is_evicted || ", "defers_repack = ")],
+    },
+    {
+        "name": "move-repacks",
+        "scenario": "v3-move-defers-repack",
+        "why": "the same for a guest that moves",
+        "edits": [(VK + "ops/tag.c", "is_evicted || cc_pod_move_target(vk_entry_newest(op->entry, op->pod));", "is_evicted;")],
+    },
+    {
+        "name": "push-forgets-to-defer-its-repack",
+        "scenario": "v3-drain-defers-repack",
+        "why": "the same for both",
+        "edits": [("vk-cocoon/snapshots/incremental.c", ".defers_repack = target->defers_repack,", "")],
+    },
 ]

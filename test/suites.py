@@ -252,6 +252,8 @@ SUITES = [
     Suite("month-all", 'ROWS=all test/integration/test_month.py "$@"', RELEASE, 900, "", CLUSTER, "namespaces"),
     Suite("claim-kills-large", 'CLAIMS=500 test/integration/test_claim_kills.py "$@"', RELEASE, 600, "", CLUSTER, "namespaces"),
     Suite("record-many-layers", "test/integration/test_record.py many_layers", RELEASE, 300, "", CLUSTER, "namespaces"),
+    Suite("memory-pressure-orphans", "test/integration/test_memory_pressure.py a_tenant_cannot_keep_an_orphan", RELEASE, 50, "", CLUSTER,
+          "namespaces"),
     Suite("kill-test-node", "NODE=1 python3 test/cluster/kill_test.py ${KILLS:-${CI_KILLS:-12}}", RELEASE, 180, f"{VK}provider/recovery/",
           CLUSTER, "namespaces"),
     Suite("upgrade", "python3 test/compat/upgrade_test.py", RELEASE, 900, f"{LIB}api/ {CHART}crds/", CLUSTER, "firewall"),

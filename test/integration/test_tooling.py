@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The scripts that meet a new machine first: hack/preflight on described systems, and the downloads of hack/kube from a
-server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap, and the times that `make up` reads. They need no cluster. Arguments are those of unittest.
+server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap, and the times and settings that `make up` reads. They need no cluster. Arguments are those of unittest.
 
 `make first-machine` tests hack/deps, with the real apt."""
 import functools
 import gzip
 import hashlib
 import http.server
+import json
 import os
 import pathlib
 import re
@@ -314,6 +315,53 @@ class TimeLimits(unittest.TestCase):
         script = "import sys; from local import deadlines; print([deadlines._seconds(text) for text in sys.argv[1:]])"
         found = subprocess.check_output([sys.executable, "-B", "-c", script, *times], cwd=REPO / "packaging", text=True)
         self.assertEqual(found, f"{list(times.values())}\n")
+
+
+class RefusedCpu(Scratch):
+    """Each `make up` is a new process, which has only its environment and the data directory."""
+    TOOLS = "setpriv"
+    MODEL, ACCELERATOR = "COCOON_QEMU_CPU_MODEL", "COCOON_QEMU_ACCELERATOR"
+    RUNTIME = """echo Platform: qemu-kvm,model.Westmere-v1
+        [ "$COCOON_QEMU_ACCELERATOR" != tcg ] || { echo Hypervisor: qemu-tcg; echo KVM: it is turned off; exit; }
+        echo Hypervisor: qemu-kvm
+        [ "$COCOON_QEMU_CPU_MODEL" = Westmere-v1 ] || echo CPU: a test machine did not run"""
+    UP = """if True:
+        import json, os, pathlib, sys
+        from local import data, runtime
+        pathlib.Path.lstat = lambda path: os.stat_result([0] * 10)  # a directory of root, whoever runs the test
+        here = data.Data(sys.argv[1])
+        here.state.subnet = "10.88.0.0/24"
+        runtime.choose(here, "", runtime.given_settings())
+        print(json.dumps(runtime.environment(here)))"""
+
+    def setUp(self):
+        super().setUp()
+        self.program("data/bin/cocoon-qemu", self.RUNTIME)
+        self.write("data/cocoon-local.json", json.dumps({"path": str(self.root.resolve() / "data"), "format": 1}))
+        self.env["PYTHONPATH"] = str(REPO / "packaging")
+
+    def up(self, settings, status=0, *parts):
+        """Returns the variables of cocoon-qemu that the node agent gets."""
+        words = ["/usr/bin/env", *(f"{name}={value}" for name, value in settings.items()), sys.executable, "-B", "-c", self.UP, "data"]
+        output = self.call(words, status, *parts).stdout
+        return status or {name: value for name, value in json.loads(output.splitlines()[-1]).items() if "QEMU" in name}
+
+    def test_a_model_is_remembered_only_if_it_works(self):
+        self.up({}, 1, "a test machine did not run", f"{self.ACCELERATOR}=tcg", "one of: host, Westmere-v1")
+        self.up({self.MODEL: "Westmere,vmx=on"}, 1, "this value is not valid")
+        wanted = {self.MODEL: "Westmere-v1", self.ACCELERATOR: "kvm"}
+        self.assertEqual(self.up({self.MODEL: "Westmere-v1"}), wanted)
+        for refused in ("Icelake-Server-v1", ""):
+            self.up({self.MODEL: refused}, 1, "a test machine did not run")
+            self.assertEqual(self.up({}), wanted)
+        self.up({self.ACCELERATOR: "tcg"}, 1, "need KVM")
+        self.assertEqual(self.up({}), wanted)
+
+    def test_emulation_is_remembered_until_an_empty_value(self):
+        for settings in ({self.ACCELERATOR: "tcg"}, {}):
+            self.assertEqual(self.up(settings, 0, "without KVM"), {self.ACCELERATOR: "tcg"})
+        for settings in ({self.ACCELERATOR: "", self.MODEL: "Westmere-v1"}, {}):
+            self.assertEqual(self.up(settings, 0, "with KVM"), {self.MODEL: "Westmere-v1", self.ACCELERATOR: "kvm"})
 
 
 if __name__ == "__main__":

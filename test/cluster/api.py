@@ -4,6 +4,7 @@ import json
 import select
 import ssl
 import threading
+import time
 
 from cluster import Cluster, Mismatch
 
@@ -12,6 +13,8 @@ POLLED = {"node": "/api/v1/nodes",
           **{kind: f"/api/v1/namespaces/{{}}/{kind}s" for kind in ("pod", "event")},
           **{kind: f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{{}}/{kind}s"
              for kind in ("cocoonset", "cocoonhibernation", "cocoonsnapshot")}}
+# The API server closes a connection that has been idle for 90 s, and a request that crosses that close is lost.
+IDLE_SECONDS_MAX = 30
 
 
 class Api:
@@ -32,8 +35,9 @@ class Api:
         if not hasattr(self.kept, "connection"):
             self.kept.connection = self.connect(60)
         connection = self.kept.connection
-        if connection.sock and select.select([connection.sock], [], [], 0)[0]:
-            connection.close()  # the server has hung up since; the request connects again
+        if connection.sock and (time.monotonic() - self.kept.used > IDLE_SECONDS_MAX or select.select([connection.sock], [], [], 0)[0]):
+            connection.close()  # the server has hung up since, or soon will; the request connects again
+        self.kept.used = time.monotonic()
         try:
             connection.request(method, path, None if body is None else json.dumps(body),
                                {"Authorization": "Bearer " + self.token, "Content-Type": content})

@@ -60,7 +60,7 @@ struct cc_guest_status {
     /* The hibernate from which that VM descends, as a cc_memory_id. Without a digest, the guest has lost its memory at
      * that epoch. "" or NULL = none. */
     const char *snapshot;
-    bool is_host_lost; /* that VM's pod has gone, or is about to go, because its host is lost */
+    bool is_host_lost; /* that VM's pod has gone, or is about to go, because the VM or its host is lost */
 };
 /* The latest loss of a guest's memory in one slot. */
 struct cc_loss_status {

@@ -98,10 +98,10 @@
 #define CC_KEY_REBOOT_NUMBER "cocoonset.cocoonstack.io/reboot-number"
 /* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
 #define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
-#define CC_KEY_CHECKPOINTED                                                                                            \
-    "cocoonset.cocoonstack.io/checkpointed" /* on a pod: if its VM is lost, a checkpoint takes over */
-#define CC_KEY_CHECKPOINT_GUEST "cocoonset.cocoonstack.io/guest" /* on a checkpoint: the guest's first pod, by UID */
-#define CC_KEY_NODE_EPOCH "cocoonset.cocoonstack.io/node-epoch"  /* on a checkpoint: the state of the guest's Node */
+#define CC_KEY_FAILS_OVER "cocoonset.cocoonstack.io/fails-over"     /* on a pod: cc_pod_fails_over */
+#define CC_KEY_CHECKPOINTED "cocoonset.cocoonstack.io/checkpointed" /* on a pod: its set takes checkpoints of it */
+#define CC_KEY_CHECKPOINT_GUEST "cocoonset.cocoonstack.io/guest"    /* on a checkpoint: the guest's first pod, by UID */
+#define CC_KEY_NODE_EPOCH "cocoonset.cocoonstack.io/node-epoch"     /* on a checkpoint: the state of the guest's Node */
 
 /* Written by users on a set: an RFC 3339 time until which it is not suspended for idleness. */
 #define CC_KEY_KEEP_AWAKE "cocoonset.cocoonstack.io/keep-awake-until"

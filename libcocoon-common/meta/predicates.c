@@ -3,6 +3,7 @@
 #include "api/enums.h"
 #include "base/text.h"
 #include "meta/pod_reason.h"
+#include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 
 static const struct cc_strmap *annotations_of(const struct cc_pod *pod) {
@@ -50,6 +51,11 @@ bool cc_pod_may_hold_guest(const struct cc_pod *pod) {
      * failed wake leaves on the pod. */
     return *cc_strmap_text(annotations, CC_KEY_VM_ID) || is_vm_unknown || cc_pod_is_hibernating(pod) ||
            cc_flag_is_set(annotations, CC_KEY_RESTORE) || cc_wall_is_set(pod->start_time);
+}
+
+bool cc_pod_fails_over(const struct cc_pod *pod) {
+    return cc_pod_is_checkpointed(pod) ||
+           (cc_flag_is_set(annotations_of(pod), CC_KEY_FAILS_OVER) && !cc_text_is_empty(cc_owner_set(&pod->base.meta)));
 }
 
 bool cc_pod_is_checkpointed(const struct cc_pod *pod) {

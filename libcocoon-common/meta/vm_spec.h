@@ -85,6 +85,9 @@ bool cc_pod_may_hold_guest(const struct cc_pod *pod);
 bool cc_pod_is_hibernating(const struct cc_pod *pod); /* asked */
 /* If its VM is lost, the operator resumes the guest from a checkpoint in a new pod. */
 bool cc_pod_is_checkpointed(const struct cc_pod *pod);
+/* If its VM vanishes, the operator replaces the pod with one that resumes a saved state, so its node must start no
+ * other guest in it. Operators up to 0.7.0 do that only for a pod that is checkpointed. */
+bool cc_pod_fails_over(const struct cc_pod *pod);
 /* Terminating with condition DisruptionTarget=True, managed, and annotated by the operator to be hibernated then. */
 bool cc_pod_is_hibernated_by_eviction(const struct cc_pod *pod);
 /* The same under the policy `discard`, which the pod's set may have changed since. */

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "cocoonset/memory/failover_states.h"
 #include "meta/keys.h"
+#include "meta/state_loss.h"
 #include "oci/reference.h"
 #include "support/node/fake_host_internal.h"
 
@@ -139,6 +140,27 @@ static void check_promise(struct sim_world *world, struct sim_vm *vm, uint64_t m
                       captured > base ? "a CocoonSnapshot of it" : "its base", (unsigned long long)owed);
 }
 
+/* The pod still has the id of its last VM, which has vanished. */
+static void check_same_pod(struct sim_world *world, const struct sim_vm *vm, const char *vm_id) {
+    const json_t *pod = sim_pod(world, vm->pod);
+    uint64_t owed = cc_text_equal(sim_annotation(pod, CC_KEY_VM_ID), vm_id) ? 0 : sim_base_owed(world, vm, pod);
+
+    if (owed > 0)
+        sim_violation(world, "j", "vm %s came up as a new guest in its pod, and the registry has its memory %llu",
+                      vm->name, (unsigned long long)owed);
+}
+
+void sim_base_note_release(struct sim_world *world, const char *pod_name) {
+    const json_t *pod = sim_pod(world, pod_name);
+    struct sim_vm *vm = sim_ledger_of_pod(world, pod_name);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_state_loss loss;
+
+    if (cc_state_loss_parse(sim_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+        cc_state_loss_is_vm_gone(loss.cause, loss.message, sim_annotation(pod, CC_KEY_VM_ID)))
+        sim_base_promise(world, vm, sim_base_owed(world, vm, pod), pod, NULL);
+}
+
 void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char *vm_id, uint64_t memory,
                          bool is_adopted) {
     const struct sim_base_promise *promise = &vm->lineage.base;
@@ -148,6 +170,8 @@ void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char 
         vm->births = json_object();
     if (!json_object_get(vm->births, vm_id))
         cc_json_set_new(vm->births, vm_id, json_pack("{s:I, s:[]}", "origin", (json_int_t)origin, "tips"));
+    if (!is_adopted && (origin == 0 || vm->lineage.is_forking))
+        check_same_pod(world, vm, vm_id);
     if (promise->memory > 0 && !is_adopted && !cc_text_equal(promise->pod_uid, uid_of(sim_pod(world, vm->pod))))
         check_promise(world, vm, origin);
 }

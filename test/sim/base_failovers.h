@@ -1,8 +1,8 @@
 /* Invariant (j), of a failover to a guest's base or to a user's CocoonSnapshot. It is judged by the memory that each VM
  * has had and by what the registry holds, and never by the set's status:
  *
- * - a guest that is lost with its host comes up with the newest complete state of its VM, or else with the snapshot
- *   that the VM started from, whichever save has written it;
+ * - a guest that is lost, alone or with its host, comes up with the newest complete state of its VM, or else with the
+ * snapshot that the VM started from, whichever save has written it;
  * - a failover copies only memory that the lost VM has had. */
 #ifndef SIM_BASE_FAILOVERS_H
 #define SIM_BASE_FAILOVERS_H
@@ -17,6 +17,8 @@ uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const j
  * it, and a fresh boot is excused once that Node is back. It is NULL if the pod goes for a taint. */
 void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod,
                       const char *deleted_node);
+/* Call it before the operator deletes a pod in order. If its VM has vanished, the guest must resume. */
+void sim_base_note_release(struct sim_world *world, const char *pod_name);
 /* Notes the memory that a VM has started with, which is 0 after a boot. Call it before sim_named_note_birth. */
 void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char *vm_id, uint64_t memory,
                          bool is_adopted);

@@ -211,7 +211,10 @@ void sim_lost_hosts_check_delete(struct sim_daemon *daemon, const char *path, co
 
     if (strstr(path, "/nodes/") && takes_effect(node_of(world, name), options))
         check_node(world, name);
-    if (strstr(path, "/pods/") && daemon->kind == SIM_OPERATOR && cc_json_int(options, "gracePeriodSeconds", -1) == 0 &&
-        takes_effect(sim_pod(world, name), options))
+    if (!strstr(path, "/pods/") || daemon->kind != SIM_OPERATOR || !takes_effect(sim_pod(world, name), options))
+        return;
+    if (cc_json_int(options, "gracePeriodSeconds", -1) == 0)
         check_pod(world, name);
+    else
+        sim_base_note_release(world, name);
 }

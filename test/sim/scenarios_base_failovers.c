@@ -522,13 +522,15 @@ CC_YIELDS static void leave_base(struct sim_world *world) {
     story_settle(world);
 }
 
-/* The base has the pod's UID and epoch, but the host has returned without that VM, and another guest has booted. Later
- * the base of a deleted set is left behind for the next set of that name. */
+/* The base is that of a guest whose pod a user has deleted. Later the base of a deleted set is left behind for the next
+ * set of that name. */
 CC_YIELDS static void other_guest(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     leave_base(world);
-    bring_back(world, lose_host_of(world, "a-0"));
-    expect(world, sim_ledger_of_pod(world, "a-0")->lineage.is_fresh, "the vanished VM was replaced");
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_delete_pod(world, "a-0");
+    expect_fresh(world, "a-0", fail_over(world, host));
     expect_fresh(world, "a-0", fail_over(world, lose_host_of(world, "a-0")));
     story_delete_set(world);
     story_create(world, &(struct sim_set_spec){.policy = "never"});
@@ -653,11 +655,89 @@ CC_YIELDS static void leftover_tag(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* Returns the index of its host. */
+static size_t lose_vm_of(struct sim_world *world, const char *pod) {
+    size_t host = story_index_of(world, pod);
+
+    sim_ledger_permit_awake(world, sim_ledger_of_pod(world, pod), "its VM vanished");
+    if (fake_host_has_vm(world->hosts[host], name_of(world, pod)))
+        fake_host_lose_vm(world->hosts[host], name_of(world, pod), true);
+    return host;
+}
+
+CC_YIELDS static size_t return_empty(struct sim_world *world, size_t host) {
+    sim_sleep(world, AWAY_MS);
+    return bring_back(world, host);
+}
+
+/* No Node is tainted. The guest has the snapshot that it has resumed, and then a later state. */
+CC_YIELDS static void empty_host(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+
+    expect_resumed(world, "a-0", return_empty(world, lose_host_of(world, "a-0")), memory);
+    leave_base(world);
+    memory = base_of(world, "a-0");
+    expect_resumed(world, "a-0", return_empty(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void empty_host_after_requests(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+    size_t host = lose_host_of(world, "a-0");
+
+    story_suspend(world, true);
+    return_empty(world, host);
+    story_suspend(world, false);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    leave_base(world);
+    memory = base_of(world, "a-0");
+    host = lose_host_of(world, "a-0");
+    sim_user_drain(world, world->nodes[host].name);
+    expect_resumed(world, "a-0", return_empty(world, host), memory);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void stop_operator(struct sim_world *world, int64_t ms) {
+    world->operators[0].restart_ms = ms;
+    sim_daemon_kill(&world->operators[0], "for a while");
+}
+
+/* The agent runs on. The second VM has no state, so its rollback no longer counts as restored. */
+CC_YIELDS static void vanished_vm(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    uint64_t memory = capture(world, "s");
+
+    sim_user_restore(world, "a", "s");
+    story_settle(world);
+    stop_operator(world, AWAY_MS / 2);
+    size_t host = lose_vm_of(world, "a-0");
+
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    expect(world, cc_text_equal(sim_condition(sim_set(world, "a"), "Restored", "status"), "True"), "it is restored");
+    cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE);
+    lose_vm_of(world, "a-0");
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect(world, sim_ledger_of_pod(world, "a-0")->lineage.is_fresh, "the guest has booted fresh");
+    expect(world, cc_text_equal(sim_condition(sim_set(world, "a"), "Restored", "reason"), CC_RESTORE_REASON_STATE_LOST),
+           "the rollback no longer shows as restored");
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},
+    {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},
+    {"v3-base-vanished-vm", "a VM vanishes while no operator runs, and then one without a state", 2, vanished_vm},
     {"v3-base-unwritten", "neither a hibernate nor a rollback can write the base", 2, unwritten_base},
     {"v3-base-of-leftover-tag", "a guest is lost after it has resumed an outdated :hibernate", 2, leftover_tag},
     {"v3-base-of-local-fork", "a local fork that was never hibernated is lost in a drain", 2, local_fork},
-    {"v3-base-of-other-guest", "the base is of a vanished VM, and then of a deleted set", 2, other_guest},
+    {"v3-base-of-other-guest", "the base is of a deleted pod, and then of a deleted set", 2, other_guest},
     {"v3-base-skipped", "a damaged base gives way to an older CocoonSnapshot", 2, damaged_base},
     {"v3-base-garbled", "the registry's responses are garbled during a failover", 2, garbled_responses},
     {"v3-base-of-first-drain", "a guest that was never hibernated is lost in a drain", 2, first_drain},

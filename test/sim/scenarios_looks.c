@@ -69,7 +69,8 @@ void story_down_beside_old_copy(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* A tag of an earlier sleep is left over, and the VM vanishes: that it sleeps now would be a lie. */
+/* A tag of an earlier sleep is left over, and the VM vanishes: that it sleeps now would be a lie. Only a
+ * failover, which reports the loss, may take that tag for a new pod. */
 void story_gone_beside_old_tag(struct sim_world *world) {
     alone(world);
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
@@ -86,10 +87,14 @@ void story_gone_beside_old_tag(struct sim_world *world) {
     sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, false);
+    char *uid cc_cleanup(cc_free_p) = uid_of_main(world);
     story_suspend(world, true);
     sim_sleep(world, 3 * AWAY_MS);
     const char *state = sim_annotation(sim_pod(world, "a-0"), CC_KEY_LIFECYCLE_STATE);
-    if (world->options->crash_call == 0 && !cc_text_equal(state, CC_STATE_FAILED))
+    char *next_uid cc_cleanup(cc_free_p) = uid_of_main(world);
+    bool has_failed_over =
+        !cc_text_equal(next_uid, uid) && cc_json_path(sim_set(world, "a"), "status", "stateLosses", NULL);
+    if (world->options->crash_call == 0 && !has_failed_over)
         sim_violation(world, "a", "pod a-0 is %s on what an earlier sleep left, and its VM was lost since", state);
     sim_user_delete_pod(world, "a-0");
     wake(world);

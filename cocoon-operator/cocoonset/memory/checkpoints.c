@@ -118,8 +118,7 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     return op_snapshots_create(pass, &plan, err);
 }
 
-/* A node that has lost the VM would boot a fresh one in the same pod, or resume it from an old local snapshot. A marked
- * pod fails instead, and its replacement resumes from a checkpoint. */
+/* A marked pod needs no periodic copies, and its read-backs are not deferred. It also fails over on a node of 0.7.0. */
 CC_YIELDS static int mark(struct op_pass *pass, struct op_owned_pod *owned, bool on, struct cc_err *err) {
     return cc_pod_is_checkpointed(owned->pod) == on
                ? 0

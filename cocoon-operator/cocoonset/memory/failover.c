@@ -17,11 +17,11 @@
 
 /* --- the node ----------------------------------------------------------------------------------------------------- */
 
-/* Its node has come back without the VM and refuses to boot a fresh one. Only a new pod resumes from a checkpoint.
+/* Its node no longer has the VM and refuses to boot a fresh one. Only a new pod resumes a saved state.
  * For a pod without the mark, the node may have started a VM that it could not report yet. The pod's
  * Ready condition may still be from before the loss. */
 CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    if (!cc_pod_is_checkpointed(pod) || cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) ||
+    if (!cc_pod_fails_over(pod) || cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) ||
         !cc_pod_has_id_of_lost_vm(pod) ||
         !op_loss_is_reported_gone(pass, op_guests_find(&pass->guests, pod->base.meta.name)))
         return 0;
@@ -147,7 +147,7 @@ int op_step_failover(struct op_pass *pass, struct cc_err *err) {
     if (!pass->set->has_spec)
         return 0;
     int rc = op_release_lost_pods(pass, err);
-    if (rc == 0 && op_pass_registry(pass) && pass->set->checkpoints.interval_s > 0)
+    if (rc == 0)
         rc = release_pods_without_vm(pass, err);
     for (size_t i = 0; !ends_reconcile(pass, rc, err); i++) {
         if (i >= pass->guests.count || !op_pass_registry(pass))

@@ -1,6 +1,6 @@
-/* Decides which guests fail over. One whose host is lost resumes from its newest saved state (failover_resume.h), and
- * one whose VM vanished from its newest checkpoint. Silence alone never starts this: the pod must be gone from the API
- * server, or its host be marked as lost (lost_pods.h). */
+/* Decides which guests fail over. One whose host is lost or whose VM has vanished resumes from its newest saved state
+ * (failover_resume.h). Silence alone never starts this: the pod must be gone from the API server, its node must have
+ * reported the VM as gone, or its host be marked as lost (lost_pods.h). */
 #ifndef OP_COCOONSET_MEMORY_FAILOVER_H
 #define OP_COCOONSET_MEMORY_FAILOVER_H
 

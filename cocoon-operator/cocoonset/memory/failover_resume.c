@@ -150,13 +150,13 @@ int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err
                                                            .state = &states.items[i]};
         rc = try_state(pass, &attempt, &is_skipped, err);
     }
-    if (rc != 0 || !is_skipped)
+    if (rc != 0 || (states.count > 0 && !is_skipped))
         return rc;
     struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
 
     if (!op_guest_may_resume_any_state(guest))
         return 0;
-    /* The new pod may have to wait, and each reconcile would download the damaged states again. */
+    /* The new pod may have to wait, and each reconcile would look for states and download the damaged ones again. */
     guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
     return op_losses_store(pass, err);
 }

@@ -25,8 +25,10 @@ static void add_loss(struct op_pass *pass, struct cc_loss_status loss) {
     struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, loss.pod_name) : NULL;
     char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss.message, CC_STATE_LOSS_MESSAGE_BYTES);
     size_t count = pass->new_loss_count;
-    if (guest && !cc_text_equal(loss.cause, CC_LOSS_VM_STOPPED))
-        guest->snapshot = ""; /* the next guest may not descend from that snapshot; a cold boot keeps its files */
+    /* The next guest may not descend from that snapshot. A cold boot keeps its files, and a vanished VM fails over. */
+    if (guest && !cc_text_equal(loss.cause, CC_LOSS_VM_STOPPED) &&
+        !cc_state_loss_is_vm_gone(loss.cause, loss.message, guest->vm_id))
+        guest->snapshot = "";
     /* The array is full whenever its length is zero or a power of two. */
     if ((count & (count - 1)) == 0) {
         struct cc_loss_status *grown = CC_ARENA_ARRAY(arena, struct cc_loss_status, count ? 2 * count : 1);

@@ -10,6 +10,7 @@
 #include "guest/saved_states.h"
 #include "kube/work_queue.h"
 #include "meta/host_loss.h"
+#include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "oci/snapshot.h"
 #include "plan/predicates.h"
@@ -92,13 +93,15 @@ CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_statu
 }
 
 /* A guest whose pod is deleted by a user or a rebuild must not fail over, even if its host dies before the pod has
- * gone. A guest whose pod still exists when its host returns no longer counts as lost. */
+ * gone. The pod of a vanished VM is deleted so that its guest can. A guest whose pod still exists when its host returns
+ * no longer counts as lost. */
 CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     struct cc_guest_status *guest = guest_in(pass, pod);
     const struct cc_pod *live = NULL;
 
     if (guest && cc_object_is_deleting(&pod->base.meta))
-        return pod->base.meta.deletion_grace_s == 0 || cc_pod_is_hibernated_by_eviction(pod)
+        return pod->base.meta.deletion_grace_s == 0 || cc_pod_is_hibernated_by_eviction(pod) ||
+                       cc_pod_has_id_of_lost_vm(pod)
                    ? 0
                    : forget_snapshot(pass, guest, err);
     if (!guest || !guest->is_host_lost || is_marked_in_cache(pass, pod->node_name))
@@ -119,7 +122,8 @@ int op_judge_missing_pod(struct op_pass *pass, struct cc_guest_status *guest, st
     int rc = op_node_read(pass, guest->node_name, &node, err);
     if (rc != 0)
         return rc;
-    guest->is_host_lost = !node.exists || (!node.is_ready && (node.is_out_of_service || node.is_marked_lost));
+    guest->is_host_lost = op_loss_is_reported_gone(pass, guest) || !node.exists ||
+                          (!node.is_ready && (node.is_out_of_service || node.is_marked_lost));
     return guest->is_host_lost ? op_losses_store(pass, err) : forget_snapshot(pass, guest, err);
 }
 

@@ -13,8 +13,9 @@ void op_lost_pods_watch(struct op_cocoonset *controller);
 /* After op_losses_observe, unless the set is being deleted. The status says why a pod stays. Makes no request unless a
  * pod is or was on such a host, or a guest that has a snapshot to fail over to is given up. */
 CC_YIELDS CC_MUST_USE int op_release_lost_pods(struct op_pass *pass, struct cc_err *err);
-/* Decides why the API server no longer has the pod of a listed guest. If the host is lost, that is stored, and holds
- * even if the host returns. Otherwise a user has deleted the pod, and the guest's entry forgets its snapshot. */
+/* Decides why the API server no longer has the pod of a listed guest. If the host is lost or the VM has vanished, that
+ * is stored, and holds even if the host returns. Otherwise a user has deleted the pod, and the guest's entry forgets
+ * its snapshot. */
 CC_YIELDS CC_MUST_USE int op_judge_missing_pod(struct op_pass *pass, struct cc_guest_status *guest, struct cc_err *err);
 
 #endif

@@ -90,6 +90,7 @@ void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, const st
     bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
                    op_loss_find(history->losses, history->loss_count, pod_name);
     put_number(pass, id.epoch.pod == 0 && had_pod ? 1 : id.epoch.pod, metadata);
+    cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_FAILS_OVER, "true");
     if (pass->generation > 1)
         cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_CREATED_FOR,
                             cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation));
@@ -106,6 +107,7 @@ void op_memory_annotate(struct op_pass *pass, const struct cc_pod *pod, json_t *
     struct cc_memory_id id = op_record_get(&pass->memories, pod->base.meta.name).id, shown = cc_pod_memory(pod);
     if (!*cc_pod_annotation(pod, CC_KEY_EPOCH))
         put_number(pass, id.epoch.pod, metadata);
+    cc_pod_metadata_put(metadata, &pod->base.meta, "annotations", CC_KEY_FAILS_OVER, "true");
     /* A rollback has replaced the snapshot of that epoch. */
     if (*id.digest && *shown.digest && !op_pod_has_vm(pod) && cc_epoch_compare(id.epoch, shown.epoch) == 0 &&
         !cc_text_equal(id.digest, shown.digest))

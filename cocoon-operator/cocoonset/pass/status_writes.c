@@ -5,6 +5,7 @@
 #include "cocoonset/pass/egress_confirmation.h"
 #include "cocoonset/pass/network_warning.h"
 #include "cocoonset/pass/set_writes.h"
+#include "guest/saved_states.h"
 #include "meta/program.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
@@ -35,22 +36,35 @@ CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, stru
     return rc == 0 ? 0 : cc_err_wrap(err, "write status");
 }
 
-/* With checkpoints, the pod of a vanished VM is replaced, and no guest boots in it. */
-static bool is_fresh_boot(const struct op_pass *pass, const char *cause) {
-    return cc_text_equal(cause, CC_LOSS_POD_REPLACED) || cc_text_equal(cause, CC_LOSS_SNAPSHOT_GONE) ||
-           (cc_text_equal(cause, CC_LOSS_VM_GONE) && pass->set->checkpoints.interval_s == 0);
+/* The pod whose guest boots fresh by what this write stores, or NULL. A vanished VM has no second loss for that, so it
+ * counts when its failover has given up. */
+static const char *find_fresh_boot(const struct op_pass *pass, const struct cc_cocoonset_status *wanted) {
+    const struct op_guests stored = {pass->set->status.guests, pass->set->status.guest_count, 0};
+
+    for (size_t i = pass->new_loss_count; i-- > 0;)
+        if (cc_text_equal(pass->new_losses[i].cause, CC_LOSS_POD_REPLACED) ||
+            cc_text_equal(pass->new_losses[i].cause, CC_LOSS_SNAPSHOT_GONE))
+            return pass->new_losses[i].pod_name;
+    for (size_t i = 0; i < wanted->loss_count && stored.count > 0; i++) {
+        const struct cc_loss_status *loss = &wanted->losses[i];
+        const struct cc_guest_status *before = op_guests_find(&stored, loss->pod_name);
+        const struct cc_guest_status *after = op_guests_find(&pass->guests, loss->pod_name);
+
+        if (before && after && cc_state_loss_is_vm_gone(loss->cause, loss->message, after->vm_id) &&
+            op_guest_may_resume_any_state(before) && cc_text_equal(after->snapshot, OP_SNAPSHOT_GIVEN_UP))
+            return loss->pod_name;
+    }
+    return NULL;
 }
 
 /* Changes the reason from Restored to StateLost in the patch that stores the loss. The phase stays Completed, so the
  * fork or rollback is not repeated. */
-static void note_fresh_boots(struct op_pass *pass, const char *field, const struct cc_restore_status *stored,
-                             json_t *patch) {
-    for (size_t i = 0; i < pass->new_loss_count && cc_text_equal(stored->phase, CC_RESTORE_COMPLETED); i++) {
-        if (!is_fresh_boot(pass, pass->new_losses[i].cause))
-            continue;
+static void note_fresh_boot(struct op_pass *pass, const char *pod_name, const char *field,
+                            const struct cc_restore_status *stored, json_t *patch) {
+    if (pod_name && cc_text_equal(stored->phase, CC_RESTORE_COMPLETED)) {
         const char *message = cc_arena_printf(
             &pass->arena, "pod %s has booted fresh since CocoonSnapshot %s was restored; see status.stateLosses",
-            pass->new_losses[i].pod_name, stored->request.snapshot_name);
+            pod_name, stored->request.snapshot_name);
         cc_json_set_new(json_object_get(patch, "status"), field,
                         json_pack("{s:s, s:s}", "reason", CC_RESTORE_REASON_STATE_LOST, "message", message));
     }
@@ -64,8 +78,9 @@ int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, s
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(&pass->set->status, &wanted);
     if (!patch)
         return 0;
-    note_fresh_boots(pass, "fromSnapshot", &pass->set->origin_status, patch);
-    note_fresh_boots(pass, "restore", &pass->set->restore_status, patch);
+    const char *fresh = find_fresh_boot(pass, &wanted);
+    note_fresh_boot(pass, fresh, "fromSnapshot", &pass->set->origin_status, patch);
+    note_fresh_boot(pass, fresh, "restore", &pass->set->restore_status, patch);
     cc_json_set_new(patch, "metadata", json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
     int rc = send_status(pass, patch, err);
     return pass->written.has_status_failed ? rc : 0;

@@ -118,4 +118,28 @@ MUTANTS = [
         "why": "a guest that has resumed an outdated tag cannot fail over to that state",
         "edits": [(OP + "memory/memory.c", "id = op_as_recorded(snapshot->id);", "(void)0;")],
     },
+    {
+        "name": "only-checkpointed-pods-fail-over",
+        "scenario": "v3-base-empty-host",
+        "why": "a host that returns without its VM boots the guest blank, although the registry has its copy",
+        "edits": [(VK + "ops/create.c", "return cc_pod_fails_over(op->pod)", "return cc_pod_is_checkpointed(op->pod)")],
+    },
+    {
+        "name": "vanished-vm-is-given-up",
+        "scenario": "v3-base-empty-host",
+        "why": "the operator takes its own deletion of the pod for a user's",
+        "edits": [(PODS, "guest->is_host_lost = op_loss_is_reported_gone(pass, guest) ||", "guest->is_host_lost =")],
+    },
+    {
+        "name": "vanished-vm-forgets-its-origin",
+        "scenario": "v3-base-empty-host",
+        "why": "a guest without a later state boots fresh, although the registry has the snapshot that it resumed",
+        "edits": [(OP + "memory/losses.c", "loss.message, guest->vm_id))", 'loss.message, ""))')],
+    },
+    {
+        "name": "node-deletes-the-pod-of-a-vanished-vm",
+        "scenario": "v3-base-vanished-vm",
+        "why": "an operator that was down takes the deletion for a user's, and the guest boots fresh",
+        "edits": [(VK + "ops/check_vm.c", "if (cc_pod_fails_over(op->pod))", "if (cc_pod_is_failed(op->pod))")],
+    },
 ]

@@ -151,7 +151,7 @@ MUTANTS = [
         "name": "replaced-host-boots-fresh",
         "scenario": "host-replaced",
         "why": "a node that comes back empty boots a new guest in the pod of one that has checkpoints",
-        "edits": [(VK + "ops/create.c", "return !cc_pod_is_checkpointed(op->pod)", "return !cc_pod_is_failed(op->pod)")],
+        "edits": [(VK + "ops/create.c", "return cc_pod_fails_over(op->pod)", "return cc_pod_is_failed(op->pod)")],
     },
     {
         "name": "old-copy-beats-checkpoint",

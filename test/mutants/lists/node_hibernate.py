@@ -235,7 +235,9 @@ MUTANTS = [
         "name": "lost-vm-sleeps-on-an-old-tag",
         "scenario": "old-tag",
         "why": "what an earlier sleep left is called the state of a VM that was lost since",
+        # A pod that fails over is refused by a second check, so the mutant removes both.
         "edits": [
+            (VK + "ops/hibernate_recovery.c", "cc_pod_fails_over(op->pod);", "cc_pod_is_checkpointed(op->pod);"),
             (VK + "ops/hibernate_recovery.c",
              "(durable != DURABLE_NO && !had_id)",
              "durable != DURABLE_NO"),

@@ -96,6 +96,12 @@ static void evict(struct vk_op *op) {
 
     vk_loss_report_gone(entry, op->vm_id);
     vk_leases_release(op->provider, entry->vm);
+    /* An operator that is down would miss the report of a deleted pod, and take the deletion for a user's. */
+    if (cc_pod_fails_over(op->pod)) {
+        vk_entry_unbind(entry);
+        vk_inbox_post(entry, VK_ON_UPDATE);
+        return;
+    }
     int rc = delete_pod(op, &err);
 
     if (rc == CC_CONFLICT) {

@@ -205,13 +205,12 @@ static int account_for_vanished(struct vk_op *op, struct cc_err *err) {
 
     if (cc_text_is_empty(id) || phase == VK_PHASE_HIBERNATED)
         return 0;
-    if (phase != VK_PHASE_READY && vk_save_inspect(op->provider, op->spec.vm_name, id, NULL, &save, err) != 0)
+    if (phase != VK_PHASE_READY && !vk_awaits_failover(op) &&
+        vk_save_inspect(op->provider, op->spec.vm_name, id, NULL, &save, err) != 0)
         return err->code;
     if (save != VK_SAVE_FINAL) {
         vk_loss_report_gone(op->entry, id);
-        return !cc_pod_is_checkpointed(op->pod)
-                   ? 0
-                   : cc_err_set(err, CC_NOT_FOUND, "vm %s is gone; a new pod resumes its guest from a checkpoint", id);
+        return cc_pod_fails_over(op->pod) ? vk_leave_to_failover(op, err) : 0;
     }
     vk_loss_report_older(op->entry, id);
     return vk_tag_push(op, err);

@@ -211,11 +211,11 @@ static int wait_for_record_of_node(struct vk_op *op, struct cc_err *err) {
 }
 
 /* Only its record of the eviction tells the operator later that the guest was lost with its host, and not deleted. */
-static bool may_resume_from_checkpoint(const struct vk_op *op) {
+static bool may_fail_over(const struct vk_op *op) {
     const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
 
     return vk_registry(op->provider) && op->entry->state.phase != VK_PHASE_HIBERNATED && has_set(op) &&
-           vk_pod_has_id(op->pod) && cc_pod_is_checkpointed(op->pod) &&
+           vk_pod_has_id(op->pod) && cc_pod_fails_over(op->pod) &&
            !cc_flag_is_set(annotations, CC_KEY_EVICTION_RECORDED);
 }
 
@@ -242,7 +242,7 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
         !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT) && !vk_set_is_replaced(op))
         return wait_for_record_of_node(op, err);
-    if (may_resume_from_checkpoint(op) && !vk_set_is_replaced(op))
+    if (may_fail_over(op) && !vk_set_is_replaced(op))
         return hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err);
     return wait_until_known(op, err);
 }

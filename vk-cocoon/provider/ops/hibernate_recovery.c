@@ -133,6 +133,15 @@ static int bind_leftover(struct vk_op *op, struct cc_err *err) {
     return rc;
 }
 
+bool vk_awaits_failover(const struct vk_op *op) {
+    return cc_pod_fails_over(op->pod) && cc_pod_has_id_of_lost_vm(op->pod);
+}
+
+int vk_leave_to_failover(const struct vk_op *op, struct cc_err *err) {
+    return cc_err_set(err, CC_NOT_FOUND, "vm %s is gone; a new pod resumes its guest's newest saved state",
+                      cc_pod_annotation(op->pod, CC_KEY_VM_ID));
+}
+
 /* A pod that still carries an id had a VM that no hibernate was seen to complete. */
 int vk_op_find_snapshot(struct vk_op *op, struct cc_err *err) {
     const char *id = cc_pod_annotation(op->pod, CC_KEY_VM_ID);
@@ -154,8 +163,8 @@ int vk_op_find_snapshot(struct vk_op *op, struct cc_err *err) {
                       (durable == DURABLE_LOCAL_ONLY || (durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE));
     bool is_usable =
         needs_push || durable == DURABLE_BOTH || save != VK_SAVE_NONE || (durable != DURABLE_NO && !had_id);
-    /* The snapshot that the VM was resumed from is older than its checkpoints. */
-    bool is_behind = had_id && save == VK_SAVE_NONE && cc_pod_is_checkpointed(op->pod);
+    /* The snapshot that the VM was resumed from may be older than the states that a failover has. */
+    bool is_behind = had_id && save == VK_SAVE_NONE && cc_pod_fails_over(op->pod);
 
     if (!is_usable || is_behind) {
         if (had_id)

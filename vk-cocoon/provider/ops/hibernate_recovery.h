@@ -20,4 +20,9 @@ CC_YIELDS CC_MUST_USE int vk_hibernate_needs_push(struct vk_op *op, bool *ret, s
 /* vk_op_finish_hibernate, after another push if one is needed. */
 CC_YIELDS CC_MUST_USE int vk_op_retry_remove(struct vk_op *op, struct cc_err *err);
 
+/* The pod reports that its VM is gone, so the operator replaces it. A save of that VM may be older than its copies. */
+bool vk_awaits_failover(const struct vk_op *op);
+/* Returns NOT_FOUND, with the message for a pod that must start no other guest (cc_pod_fails_over). */
+CC_MUST_USE int vk_leave_to_failover(const struct vk_op *op, struct cc_err *err);
+
 #endif

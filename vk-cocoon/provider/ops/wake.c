@@ -41,10 +41,14 @@ static int wake(struct vk_op *op, struct cc_err *err) {
 }
 
 /* The wake clears the pod's VM id. If no hibernate has done that, the VM vanished: its last save is pushed and the loss
- * reported first. Without one, the tag is older than the guest's checkpoints, which only a new pod resumes from. */
+ * reported first. Without one, the tag may be older than the saved states, which only a new pod resumes from. */
 int vk_op_wake(struct vk_op *op, struct cc_err *err) {
+    if (vk_awaits_failover(op)) {
+        op->is_final = true;
+        return vk_op_fail(op, "WakeCloneFailed", vk_leave_to_failover(op, err));
+    }
     if (vk_pod_has_id(op->pod) && op->entry->state.phase != VK_PHASE_HIBERNATED && vk_op_find_snapshot(op, err) != 0 &&
-        (!op->is_final || (err->code == CC_NOT_FOUND && cc_pod_is_checkpointed(op->pod))))
+        (!op->is_final || (err->code == CC_NOT_FOUND && cc_pod_fails_over(op->pod))))
         return err->code;
     op->is_final = false;
     if (op->entry->vm)

@@ -730,7 +730,60 @@ CC_YIELDS static void vanished_vm(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static int stall_base(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                const char *reference, struct cc_err *err) {
+    if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_equal(reference, CC_TAG_BASE))
+        return 0;
+    return cc_sleep_ms(AWAY_MS / 10, err) != 0 ? err->code : cc_err_set(err, CC_UNAVAILABLE, "503");
+}
+
+/* The host is lost after it has written :hibernate, and before the base and the commit. */
+CC_YIELDS static size_t lose_amid_hibernate(struct sim_world *world) {
+    cc_memory_registry_set_hook(world->store, stall_base, NULL);
+    story_suspend(world, true);
+    for (int64_t ms = 0; ms < AWAY_MS && sim_ledger_tag_value(world, name_of(world, "a-0")) == 0; ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    size_t host = lose_host_of(world, "a-0");
+
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    return host;
+}
+
+CC_YIELDS static size_t fail_over_and_resume(struct sim_world *world, size_t host) {
+    fail_over(world, host);
+    story_suspend(world, false);
+    story_settle(world);
+    return host;
+}
+
+/* The first save is intact, and the second is damaged. */
+CC_YIELDS static void damaged_tag(struct sim_world *world) {
+    struct cc_manifest *saved cc_cleanup(cc_manifest_free_p) = NULL;
+
+    begin(world);
+    size_t host = lose_amid_hibernate(world);
+    uint64_t memory = sim_ledger_tag_value(world, name_of(world, "a-0"));
+
+    expect(world, memory > base_of(world, "a-0"), "the save is the newest state");
+    expect_resumed(world, "a-0", fail_over_and_resume(world, host), memory);
+    hibernate_and_resume(world);
+    memory = base_of(world, "a-0");
+    host = lose_amid_hibernate(world);
+    char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, name_of(world, "a-0"));
+
+    if (text && *sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID) &&
+        cc_manifest_parse(text, strlen(text), &saved, NULL) == 0) {
+        sim_ledger_permit_awake(world, sim_ledger_of_pod(world, "a-0"), "its host was lost, and its save is damaged");
+        cc_memory_registry_damage_blob(world->store, name_of(world, "a-0"), saved->config.digest, 0);
+        sim_ledger_forget_tags(world);
+    }
+    expect_resumed(world, "a-0", fail_over_and_resume(world, host), memory);
+    expect(world, has_discarded_tag(world), "the damaged save is kept");
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-behind-tag", "a host is lost during a hibernate, whose save is intact and then damaged", 2, damaged_tag},
     {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},
     {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},
     {"v3-base-vanished-vm", "a VM vanishes while no operator runs, and then one without a state", 2, vanished_vm},

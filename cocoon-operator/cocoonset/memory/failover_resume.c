@@ -9,6 +9,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/node_state.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "obs/log.h"
@@ -64,7 +65,7 @@ CC_YIELDS static int write_tag(struct op_pass *pass, struct attempt *attempt, co
                         : op_seed_write_own(pass, &attempt->stored, seed, offer, err);
 }
 
-/* The next upload would replace the base. A registry refuses the tag if a blob is missing. */
+/* The next upload would replace the base or :hibernate. A registry refuses the tag if a blob is missing. */
 CC_YIELDS static int keep_base(struct op_pass *pass, struct attempt *attempt, const char **ret_note,
                                struct cc_err *err) {
     const char *vm_name = attempt->seed.vm_name;
@@ -111,9 +112,59 @@ CC_YIELDS static int report(struct op_pass *pass, const struct attempt *attempt,
     return op_losses_store(pass, err);
 }
 
+/* The new pod may have to wait, and each reconcile would look for states and download them again. */
+CC_YIELDS static int end_search(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+
+    if (!op_guest_may_resume_any_state(guest))
+        return 0;
+    guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
+    return op_losses_store(pass, err);
+}
+
+/* :hibernate is newer than the state, so the VM was lost during a save. If that save is damaged, it is kept, and
+ * *ret_damaged has its digest. A host that is back without saying that the VM is gone may still have a good copy. */
+CC_YIELDS static int check_tag(struct op_pass *pass, const struct op_seed *seed, const struct op_tag *tag,
+                               const char **ret_damaged, struct cc_err *err) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, seed->pod_name);
+    const struct op_saved_state state = {.kind = OP_STATE_BASE, .digest = tag->id.digest};
+    struct attempt attempt cc_cleanup(attempt_done) = {*seed, .state = &state};
+    struct op_node_state node = {0};
+
+    if (!op_guest_may_resume_any_state(guest) || *tag->copied_from)
+        return 0;
+    int rc = op_loss_is_reported_gone(pass, guest) ? 0 : op_node_read(pass, guest->node_name, &node, err);
+
+    if (rc == 0 && !node.is_ready)
+        rc = op_stored_read(op_pass_registry(pass), seed->vm_name, state.digest, &attempt.stored, err);
+    if (rc != 0 || !attempt.stored.manifest)
+        return rc;
+    rc = op_pass_read_back(pass, seed->vm_name, NULL, &attempt.stored, err);
+    if (!cc_snapshot_is_unusable(rc, err))
+        return rc != 0 ? rc : end_search(pass, seed->pod_name, err);
+    *ret_damaged = state.digest;
+    return keep_damaged(pass, &attempt, err);
+}
+
+/* *damaged_tag: the digest in :hibernate once that has proved damaged, else NULL. */
+CC_YIELDS static int choose(struct op_pass *pass, const struct op_seed *seed, struct op_offer *offer,
+                            const char **damaged_tag, struct op_choice *ret, struct cc_err *err) {
+    int rc = 0;
+
+    if (!*damaged_tag) {
+        rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, ret, err);
+        if (rc == 0 && ret->source == OP_SOURCE_TAG)
+            rc = check_tag(pass, seed, ret->stored, damaged_tag, err);
+    }
+    if (rc != 0 || !*damaged_tag)
+        return rc;
+    offer->supersedes = *damaged_tag;
+    return op_memory_choose(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, ret, err);
+}
+
 /* *ret_is_skipped: the registry has lost or damaged that state. */
-CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, bool *ret_is_skipped,
-                               struct cc_err *err) {
+CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, const char **damaged_tag,
+                               bool *ret_is_skipped, struct cc_err *err) {
     const struct op_seed *seed = &attempt->seed;
     int rc = op_saved_state_read_manifest(pass, seed->vm_name, attempt->state, &attempt->stored, err);
 
@@ -124,11 +175,11 @@ CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, bo
     if (rc != 0 || *ret_is_skipped)
         return rc;
     const struct cc_guest_status *guest = op_guests_find(&pass->guests, seed->pod_name);
-    const struct op_offer offer = offer_of(pass, guest, attempt);
+    struct op_offer offer = offer_of(pass, guest, attempt);
     bool is_reported = guest->hibernated;
     struct op_choice choice;
 
-    rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = offer}, &choice, err);
+    rc = choose(pass, seed, &offer, damaged_tag, &choice, err);
     if (rc != 0 || (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || is_reported)))
         return rc;
     rc = choice.source == OP_SOURCE_OFFER ? write_tag(pass, attempt, &offer, err)
@@ -142,21 +193,14 @@ CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, bo
 int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const char *vm_name = op_pass_vm_name(pass, pod_name);
     struct op_saved_states states = {0};
+    const char *damaged_tag = NULL;
     bool is_skipped = false;
     int rc = op_saved_states_read(pass, op_guests_find(&pass->guests, pod_name), &states, err);
 
     for (size_t i = 0; i < states.count && rc == 0 && (i == 0 || is_skipped); i++) {
         struct attempt attempt cc_cleanup(attempt_done) = {{states.items[i].member, pod_name, vm_name},
                                                            .state = &states.items[i]};
-        rc = try_state(pass, &attempt, &is_skipped, err);
+        rc = try_state(pass, &attempt, &damaged_tag, &is_skipped, err);
     }
-    if (rc != 0 || (states.count > 0 && !is_skipped))
-        return rc;
-    struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
-
-    if (!op_guest_may_resume_any_state(guest))
-        return 0;
-    /* The new pod may have to wait, and each reconcile would look for states and download the damaged ones again. */
-    guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
-    return op_losses_store(pass, err);
+    return rc != 0 || (states.count > 0 && !is_skipped) ? rc : end_search(pass, pod_name, err);
 }

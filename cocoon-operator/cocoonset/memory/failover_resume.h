@@ -6,8 +6,9 @@
 
 #define OP_EVENT_STATE_DAMAGED "SavedStateDamaged"
 
-/* Stores the loss too. Writes nothing if :hibernate is at least as new, or if the guest is discarded. A damaged state
- * is kept, and the next one is tried. The entries of pass->guests may move in memory. After an error, try again. */
+/* Stores the loss too. Writes nothing if :hibernate is intact and at least as new, or if the guest is discarded. A
+ * damaged state is kept, and the next one is tried. The entries of pass->guests may move in memory. After an error, try
+ * again. */
 CC_YIELDS CC_MUST_USE int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err);
 
 #endif

@@ -37,7 +37,7 @@ CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, stru
 }
 
 /* The pod whose guest boots fresh by what this write stores, or NULL. A vanished VM has no second loss for that, so it
- * counts when its failover has given up. */
+ * counts when its failover has given up, and has recorded no snapshot. */
 static const char *find_fresh_boot(const struct op_pass *pass, const struct cc_cocoonset_status *wanted) {
     const struct op_guests stored = {pass->set->status.guests, pass->set->status.guest_count, 0};
 
@@ -51,7 +51,8 @@ static const char *find_fresh_boot(const struct op_pass *pass, const struct cc_c
         const struct cc_guest_status *after = op_guests_find(&pass->guests, loss->pod_name);
 
         if (before && after && cc_state_loss_is_vm_gone(loss->cause, loss->message, after->vm_id) &&
-            op_guest_may_resume_any_state(before) && cc_text_equal(after->snapshot, OP_SNAPSHOT_GIVEN_UP))
+            op_guest_may_resume_any_state(before) && cc_text_equal(after->snapshot, OP_SNAPSHOT_GIVEN_UP) &&
+            !*op_record_get(&pass->memories, loss->pod_name).id.digest)
             return loss->pod_name;
     }
     return NULL;

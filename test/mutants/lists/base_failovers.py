@@ -142,4 +142,16 @@ MUTANTS = [
         "why": "an operator that was down takes the deletion for a user's, and the guest boots fresh",
         "edits": [(VK + "ops/check_vm.c", "if (cc_pod_fails_over(op->pod))", "if (cc_pod_is_failed(op->pod))")],
     },
+    {
+        "name": "damaged-tag-blocks-the-failover",
+        "scenario": "v3-base-behind-tag",
+        "why": "a guest waits for ever for a damaged save, although an older state is intact",
+        "edits": [(RESUME, "    offer->supersedes = *damaged_tag;\n", "")],
+    },
+    {
+        "name": "intact-tag-is-skipped",
+        "scenario": "v3-base-behind-tag",
+        "why": "a guest goes back behind the save that its host has completed",
+        "edits": [(RESUME, "    if (!cc_snapshot_is_unusable(rc, err))\n", "    if (rc != 0 && !cc_snapshot_is_unusable(rc, err))\n")],
+    },
 ]

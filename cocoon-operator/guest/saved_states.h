@@ -30,6 +30,7 @@ struct op_saved_state {
     struct cc_wall saved;        /* by the clock of that VM's host; may be unset */
     int64_t number;              /* of a checkpoint */
     struct cc_position position; /* of a base */
+    const char *base_tag;        /* under which a base was read */
     const struct cc_cocoonsnapshot *snapshot; /* these two are NULL for a base */
     const struct cc_snapshot_member *member;
 

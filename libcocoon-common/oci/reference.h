@@ -16,6 +16,8 @@
 #define CC_TAG_BASE "base"
 #define CC_TAG_FORK_BASE "base-for-forks"
 #define CC_TAG_BASE_OF "base-of-"
+/* The snapshot that the VM has resumed, if CC_TAG_BASE lacks it. Only the operator writes it, and no push uses it. */
+#define CC_TAG_RESUMED_BASE "base-resumed"
 /* Followed by the UID of a CocoonSnapshot. */
 #define CC_TAG_SNAPSHOT_PREFIX "snapshot-"
 #define CC_TAG_CHECKPOINT_PREFIX "checkpoint-"

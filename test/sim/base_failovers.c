@@ -69,6 +69,8 @@ static uint64_t origin_of(const struct sim_world *world, const char *vm_id, uint
 static uint64_t in_base(struct sim_world *world, const struct sim_vm *vm, const char *vm_id) {
     uint64_t memory = sim_ledger_value_at(world, vm->name, CC_TAG_BASE);
 
+    if (!has_had(world, vm, vm_id, memory))
+        memory = sim_ledger_value_at(world, vm->name, CC_TAG_RESUMED_BASE);
     return has_had(world, vm, vm_id, memory) ? memory : 0;
 }
 
@@ -127,7 +129,8 @@ void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memor
 static void check_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
     const struct sim_base_promise *promise = &vm->lineage.base;
     bool is_new = memory == 0 || vm->lineage.is_forking;
-    bool has_base = promise->is_of_base && sim_ledger_value_at(world, vm->name, CC_TAG_BASE) > 0;
+    bool has_base = promise->is_of_base &&
+                    (sim_ledger_value_at(world, vm->name, CC_TAG_BASE) > 0 || in_base(world, vm, promise->vm_id) > 0);
     uint64_t base = has_base ? promise->memory : 0, captured = in_captures(world, vm, promise->vm_id);
     uint64_t owed = captured > base ? captured : base;
 

@@ -122,7 +122,8 @@ bool sim_is_base_tag(const struct sim_world *world, const char *vm_name, const c
 }
 
 bool sim_has_base(const struct sim_world *world, const char *vm_name) {
-    return sim_is_base_tag(world, vm_name, CC_TAG_BASE) || sim_is_base_tag(world, vm_name, CC_TAG_FORK_BASE);
+    return sim_is_base_tag(world, vm_name, CC_TAG_BASE) || sim_is_base_tag(world, vm_name, CC_TAG_FORK_BASE) ||
+           sim_is_base_tag(world, vm_name, CC_TAG_RESUMED_BASE);
 }
 
 /* --- what befalls them -------------------------------------------------------------------------------------------- */

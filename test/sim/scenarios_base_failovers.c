@@ -21,6 +21,7 @@
 
 #define AWAY_MS 300000 /* for the Node to become Unknown, and for a request of the operator that hangs */
 #define POLL_MS 200
+#define SLOW_WRITE_MS 15000 /* within the request's timeout */
 #define QUIET_INTERVAL_S (720 * 3600)
 
 /* An injected failure may hit the write of the base, so in such a run only the invariant judges the guest. */
@@ -598,7 +599,7 @@ CC_YIELDS static void garbled_responses(struct sim_world *world) {
 
 CC_YIELDS static int refuse_base(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
                                  const char *reference, struct cc_err *err) {
-    return op == CC_REGISTRY_PUT_MANIFEST && cc_text_equal(reference, CC_TAG_BASE)
+    return op == CC_REGISTRY_PUT_MANIFEST && cc_text_starts_with(reference, CC_TAG_BASE)
                ? cc_err_set(err, CC_UNAVAILABLE, "503")
                : 0;
 }
@@ -782,7 +783,55 @@ CC_YIELDS static void damaged_tag(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static void suspend_without_base(struct sim_world *world) {
+    begin(world);
+    cc_memory_registry_set_hook(world->store, refuse_base, NULL);
+    story_suspend(world, true);
+    story_settle(world);
+}
+
+/* Holds up the first write of a base, and counts all of them in *ctx. */
+CC_YIELDS static int hold_base(void *ctx, enum cc_registry_op op, const char *repository CC_UNUSED,
+                               const char *reference, struct cc_err *err) {
+    unsigned *writes = ctx;
+
+    if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_starts_with(reference, CC_TAG_BASE) || ++*writes > 1)
+        return 0;
+    return cc_sleep_ms(SLOW_WRITE_MS, err);
+}
+
+/* The operator's write of the resumed snapshot is slow, and a capture replaces the base meanwhile. */
+CC_YIELDS static void overtaken_base(struct sim_world *world) {
+    unsigned writes = 0;
+
+    suspend_without_base(world);
+    cc_memory_registry_set_hook(world->store, hold_base, &writes);
+    story_suspend(world, false);
+    for (int64_t ms = 0; ms < AWAY_MS && writes == 0; ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    uint64_t memory = capture(world, "s");
+
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    expect(world, writes > 1 && base_of(world, "a-0") == memory, "the base has the newer state");
+    sim_user_delete_snapshot(world, "s");
+    story_settle(world);
+    expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void refused_base(struct sim_world *world) {
+    suspend_without_base(world);
+    story_suspend(world, false);
+    sim_sleep(world, 4 * AWAY_MS);
+    expect(world, sim_ledger_tag_value(world, name_of(world, "a-0")) == 0, "the resume has been completed");
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    story_settle(world);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-overtaken", "a node uploads a newer state while the operator keeps the resumed one", 2, overtaken_base},
+    {"v3-base-refused", "the registry refuses every base", 2, refused_base},
     {"v3-base-behind-tag", "a host is lost during a hibernate, whose save is intact and then damaged", 2, damaged_tag},
     {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},
     {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},

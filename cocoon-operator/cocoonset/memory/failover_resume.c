@@ -182,8 +182,9 @@ CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, co
     rc = choose(pass, seed, &offer, damaged_tag, &choice, err);
     if (rc != 0 || (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || is_reported)))
         return rc;
-    rc = choice.source == OP_SOURCE_OFFER ? write_tag(pass, attempt, &offer, err)
-                                          : op_seed_renew_base(pass, seed->vm_name, choice.stored->id.digest, err);
+    rc = choice.source == OP_SOURCE_OFFER
+             ? write_tag(pass, attempt, &offer, err)
+             : op_seed_renew_base(pass, seed->vm_name, CC_TAG_BASE, choice.stored->id.digest, err);
     *ret_is_skipped = cc_snapshot_is_unusable(rc, err);
     if (*ret_is_skipped)
         return keep_damaged(pass, attempt, err);

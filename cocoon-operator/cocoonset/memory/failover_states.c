@@ -83,14 +83,15 @@ const char *op_saved_state_mark(struct op_pass *pass, const struct cc_guest_stat
 
 /* Reads the base as a snapshot, and leaves *ret empty unless the set owns one. A response that is no manifest, such as
  * the error page of a proxy, must not pass for an absent tag. */
-CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, struct op_stored *ret, struct cc_err *err) {
+CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, const char *tag, struct op_stored *ret,
+                               struct cc_err *err) {
     struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
     struct cc_snapshot_owner user = op_pass_owner(pass);
     bool is_unreadable = false;
-    int rc = cc_base_tag_read(op_pass_registry(pass), vm_name, CC_TAG_BASE, &base, err);
+    int rc = cc_base_tag_read(op_pass_registry(pass), vm_name, tag, &base, err);
 
     if (rc == 0 && base.kind == CC_BASE_TAG_ABSENT)
-        rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_BASE, &is_unreadable, err);
+        rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, tag, &is_unreadable, err);
     if (rc == 0 && is_unreadable)
         rc =
             cc_err_set(err, CC_UNAVAILABLE, "the registry's response is no manifest; if that persists, delete the tag");
@@ -98,7 +99,7 @@ CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, struct
         rc = cc_base_tag_take_snapshot(&base, &ret->manifest, ret->digest, err);
     if (rc != 0 || op_stored_refusal(ret, &user, &pass->arena))
         op_stored_done(ret);
-    return rc == 0 ? 0 : cc_err_wrap(err, "read %s:" CC_TAG_BASE, vm_name);
+    return rc == 0 ? 0 : cc_err_wrap(err, "read %s:%s", vm_name, tag);
 }
 
 static struct op_saved_state state_of_base(struct op_pass *pass, const struct op_stored *base) {
@@ -132,10 +133,10 @@ int op_base_serves_failover(struct op_pass *pass, const struct cc_pod *pod, bool
     return 0;
 }
 
-CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status *guest, struct op_saved_states *states,
-                              struct cc_err *err) {
+CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status *guest, const char *tag,
+                              struct op_saved_states *states, struct cc_err *err) {
     struct op_stored base cc_cleanup(op_stored_done) = {0};
-    int rc = read_base(pass, op_pass_vm_name(pass, guest->pod_name), &base, err);
+    int rc = read_base(pass, op_pass_vm_name(pass, guest->pod_name), tag, &base, err);
 
     if (!base.manifest)
         return rc;
@@ -148,8 +149,22 @@ CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status
         state.is_copy = false;
     }
     cc_ignore(cc_rfc3339_parse(op_stored_annotation(&base, CC_ANNOTATION_SAVED), &state.saved), "it stays unset");
+    state.base_tag = tag;
     states->items[states->count++] = state;
     return 0;
+}
+
+/* The second tag matters only for the snapshot that the VM started from (resumed_base.h). */
+CC_YIELDS static int add_bases(struct op_pass *pass, const struct cc_guest_status *guest,
+                               struct op_saved_states *states, struct cc_err *err) {
+    const struct cc_memory_id origin = cc_memory_id_parse(guest->snapshot);
+    size_t base = states->count;
+    int rc = add_base(pass, guest, CC_TAG_BASE, states, err);
+
+    if (rc != 0 || !*origin.digest ||
+        (states->count > base && cc_text_equal(states->items[base].digest, origin.digest)))
+        return rc;
+    return add_base(pass, guest, CC_TAG_RESUMED_BASE, states, err);
 }
 
 /* The API server is asked for the users' snapshots, because a cache that lags would make the guest lose work. */
@@ -164,11 +179,11 @@ int op_saved_states_read(struct op_pass *pass, const struct cc_guest_status *gue
     if (reads_all && op_list_live(pass->controller->options.kube, &selection, &snapshots, err) != 0)
         return cc_err_wrap(err, "look for CocoonSnapshots of pod %s", guest->pod_name);
     struct op_saved_states states = {
-        .items = CC_ARENA_ARRAY(&pass->arena, struct op_saved_state, pass->snapshots.count + snapshots.count + 1)};
+        .items = CC_ARENA_ARRAY(&pass->arena, struct op_saved_state, pass->snapshots.count + snapshots.count + 2)};
 
     add_checkpoints(pass, guest, &states);
     add_user_snapshots(pass, guest, &snapshots, &states);
-    if (reads_all && op_memory_is_on(pass) && add_base(pass, guest, &states, err) != 0)
+    if (reads_all && op_memory_is_on(pass) && add_bases(pass, guest, &states, err) != 0)
         return err->code;
     *ret = (struct op_saved_states){states.items, op_saved_states_sort(guest, states.items, states.count)};
     return 0;
@@ -177,12 +192,12 @@ int op_saved_states_read(struct op_pass *pass, const struct cc_guest_status *gue
 int op_saved_state_read_manifest(struct op_pass *pass, const char *vm_name, const struct op_saved_state *state,
                                  struct op_stored *ret, struct cc_err *err) {
     if (state->kind == OP_STATE_BASE) {
-        int rc = read_base(pass, vm_name, ret, err);
+        int rc = read_base(pass, vm_name, state->base_tag, ret, err);
         if (ret->manifest && !state->is_copy) /* the mark of an interrupted failover would hide the position */
             cc_strmap_remove(&ret->manifest->annotations, CC_ANNOTATION_COPIED_FROM);
         return rc != 0 || cc_text_equal(ret->digest, state->digest)
                    ? rc
-                   : cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:" CC_TAG_BASE, vm_name);
+                   : cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:%s", vm_name, state->base_tag);
     }
     op_seed_allow_source(pass, &(struct op_seed){.member = state->member});
     int rc = op_stored_read(op_pass_registry(pass), state->member->vm_name, state->tag, ret, err);

@@ -4,11 +4,29 @@
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
+#include "cocoonset/memory/undo.h"
 #include "kube/work_queue.h"
 #include "meta/keys.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
 #include "pods/live.h"
+
+#define PATIENCE_MS 600000
+
+/* The set waits for the snapshot's deletion, so a failure is not retried for ever. The time begins again when the
+ * operator restarts. */
+CC_YIELDS static int write_base(struct op_pass *pass, const struct cc_pod *pod, const char *digest,
+                                struct cc_err *err) {
+    int rc = op_seed_renew_base(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), CC_TAG_RESUMED_BASE, digest, err);
+    struct op_set_notes *notes =
+        rc == 0 || rc == CC_CANCELED ? NULL : op_notes_put(&pass->controller->notes, pass->set);
+
+    if (!notes || op_notes_damage_age_ms(notes, digest) < PATIENCE_MS)
+        return rc;
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
+                  "the snapshot that pod %s has resumed is not kept for a failover: %s", pod->base.meta.name, err->msg);
+    return 0;
+}
 
 /* The pod is read live, since an outdated one would make the base of a later VM look foreign. */
 int op_resumed_keep_as_base(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
@@ -30,6 +48,6 @@ int op_resumed_keep_as_base(struct op_pass *pass, const struct cc_pod *pod, stru
         !op_stored_refusal(&stored, &of.user, &pass->arena))
         rc = op_confirm_awake(of.kube, pod, &is_awake, err);
     if (rc == 0 && is_awake)
-        rc = op_seed_renew_base(pass, of.vm_name, origin.digest, err);
+        rc = write_base(pass, pod, origin.digest, err);
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }

@@ -5,8 +5,10 @@
 
 #include "cocoonset/pass/pass.h"
 
-/* Writes :base from the snapshot that the pod has resumed, unless it has that state or a later one. The snapshot may be
- * deleted only after this has returned 0. One that is gone, damaged or not in format v3 is skipped. */
+/* Writes the snapshot that the pod has resumed to :base-resumed, unless :base has that state or a later one. A write of
+ * :base could replace a newer state that the node uploads meanwhile. The snapshot may be deleted only after this has
+ * returned 0. One that is gone, damaged or not in format v3 is skipped, and so is one whose write has failed for ten
+ * minutes. */
 CC_YIELDS CC_MUST_USE int op_resumed_keep_as_base(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err);
 
 #endif

@@ -149,28 +149,30 @@ static void note_source(struct cc_manifest *manifest, const char *repository, co
         cc_strmap_set(annotations, &manifest->arena, CC_ANNOTATION_CAPTURED_ON, node);
 }
 
-int op_seed_renew_base(struct op_pass *pass, const char *vm_name, const char *digest, struct cc_err *err) {
+int op_seed_renew_base(struct op_pass *pass, const char *vm_name, const char *tag, const char *digest,
+                       struct cc_err *err) {
     struct op_collection of = op_garbage_of(pass, vm_name);
     struct cc_base_tag old cc_cleanup(cc_base_tag_done) = {0};
     struct cc_err failure = {0};
-    int rc = cc_base_tag_read(of.registry, vm_name, CC_TAG_BASE, &old, err);
+    int rc = cc_base_tag_read(of.registry, vm_name, tag, &old, err);
     if (rc == 0 && (old.kind == CC_BASE_TAG_OTHER ||
                     op_stored_refusal(&(struct op_stored){.manifest = old.manifest}, &of.user, &pass->arena)))
         return 0;
     if (rc == 0)
-        rc = cc_base_tag_write(of.registry, vm_name, CC_TAG_BASE, digest, err);
+        rc = cc_base_tag_write(of.registry, vm_name, tag, digest, err);
     if (rc == 0 && op_collect_replaced_base(&of, &old, &failure) != 0)
         cc_log_warn("the manifest of a replaced base stays until untagged manifests are collected",
                     CC_KV("vm", vm_name), CC_KV("error", failure.msg));
-    return rc == 0 || rc == CC_UNSUPPORTED ? 0 : cc_err_wrap(err, "write %s:" CC_TAG_BASE, vm_name);
+    return rc == 0 || rc == CC_UNSUPPORTED ? 0 : cc_err_wrap(err, "write %s:%s", vm_name, tag);
 }
 
 /* The copy becomes the base, from which the guest would fail over, and to which its next upload refers. A fork or a
  * rollback does not wait for that, since its CocoonSnapshot still has the state. */
 CC_YIELDS static int give_base(struct op_pass *pass, const char *vm_name, const struct op_stored *copy,
                                const struct op_offer *offer, struct cc_err *err) {
-    int rc =
-        cc_annotations_are_v3(&copy->manifest->annotations) ? op_seed_renew_base(pass, vm_name, copy->digest, err) : 0;
+    int rc = cc_annotations_are_v3(&copy->manifest->annotations)
+                 ? op_seed_renew_base(pass, vm_name, CC_TAG_BASE, copy->digest, err)
+                 : 0;
     if (rc == 0 || offer->kind == OP_OFFER_CHECKPOINT)
         return rc;
     cc_log_warn("base not written, the next hibernate uploads more", CC_KV("vm", vm_name), CC_KV("error", err->msg));

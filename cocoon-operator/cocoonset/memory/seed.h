@@ -48,10 +48,10 @@ CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_co
  * *stored then describes the copy. */
 CC_YIELDS CC_MUST_USE int op_seed_write_own(struct op_pass *pass, struct op_stored *stored, const struct op_seed *seed,
                                             const struct op_offer *offer, struct cc_err *err);
-/* Points the VM's :base at that copy, as the two writes above do. Leaves a tag of another owner or kind alone, and does
- * nothing for a format other than v3. */
-CC_YIELDS CC_MUST_USE int op_seed_renew_base(struct op_pass *pass, const char *vm_name, const char *digest,
-                                             struct cc_err *err);
+/* Points a base tag of the VM at that snapshot, as the two writes above do with :base. Leaves a tag of another owner or
+ * kind alone, and does nothing for a format other than v3. */
+CC_YIELDS CC_MUST_USE int op_seed_renew_base(struct op_pass *pass, const char *vm_name, const char *tag,
+                                             const char *digest, struct cc_err *err);
 /* op_seed_write, unless the tag has the copy already. One from another repository is checked, and written again if the
  * registry has collected a blob before the manifest named it. A fork has only that check, so its tag may be written
  * although the snapshot turns out to be damaged. */

@@ -155,6 +155,8 @@ CC_YIELDS static int drop_snapshot(struct op_pass *pass, struct op_collection *o
 CC_YIELDS static int drop_bases(struct op_pass *pass, const char *vm_name, bool keeps_latest, struct cc_err *err) {
     struct op_collection of = op_garbage_of(pass, vm_name);
     int rc = op_collect_base(&of, CC_TAG_BASE, err);
+    if (rc == 0)
+        rc = op_collect_base(&of, CC_TAG_RESUMED_BASE, err);
     if (rc == 0 && cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), vm_name) == 0)
         rc = op_collect_base(&of, CC_TAG_FORK_BASE, err);
     if (rc == 0 && !keeps_latest)

@@ -154,4 +154,22 @@ MUTANTS = [
         "why": "a guest goes back behind the save that its host has completed",
         "edits": [(RESUME, "    if (!cc_snapshot_is_unusable(rc, err))\n", "    if (rc != 0 && !cc_snapshot_is_unusable(rc, err))\n")],
     },
+    {
+        "name": "resumed-snapshot-replaces-the-base",
+        "scenario": "v3-base-overtaken",
+        "why": "the operator's write replaces a newer state that the node has uploaded meanwhile",
+        "edits": [(OP + "memory/resumed_base.c", "CC_TAG_RESUMED_BASE, digest", "CC_TAG_BASE, digest")],
+    },
+    {
+        "name": "resumed-base-is-ignored",
+        "scenario": "v3-base-unwritten",
+        "why": "a guest whose base was not written boots fresh, although the operator has kept its snapshot",
+        "edits": [(READ, "if (rc != 0 || !*origin.digest ||", "if (rc != 0 || *origin.digest ||")],
+    },
+    {
+        "name": "refused-base-holds-the-set",
+        "scenario": "v3-base-refused",
+        "why": "the clean-up after a resume never ends",
+        "edits": [(OP + "memory/resumed_base.c", "< PATIENCE_MS)", ">= 0)")],
+    },
 ]

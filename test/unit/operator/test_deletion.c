@@ -89,7 +89,7 @@ static void drops_the_right_tags(void *arg) {
     if (cc_text_equal(row->vector, "03-5")) {
         ck_assert_str_eq(cc_memory_registry_trace(t.store),
                          "HEAD " VM_M ":hibernate\nTAGS " VM_M "\nHEAD " VM_M ":latest\nGET " VM_M ":base\nGET " VM_M
-                         ":base-for-forks\nGET " VM_M ":base-of-latest\n");
+                         ":base-resumed\nGET " VM_M ":base-for-forks\nGET " VM_M ":base-of-latest\n");
     }
     CC_VECTOR(row->vector);
     free(got);

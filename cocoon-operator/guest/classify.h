@@ -12,6 +12,7 @@ struct op_owned_pod {
     int32_t slot;           /* sub-agents: >= 1 */
     const char *toolbox;    /* toolboxes: the name, borrowed from the first version of the pod */
     bool is_on_silent_node; /* and no failover has begun; op_classify leaves it false. Only for messages */
+    const char *node_uid;   /* of its Node in the cache, or NULL, as op_classify leaves it */
 };
 
 /* Arrays live in the arena given to op_classify; `items` is in ascending pod name, the others point into it. */

@@ -233,7 +233,8 @@ static const char *snapshot_of(const struct cc_guest_status *guest, const struct
 }
 
 /* The node clears the VM id once the snapshot is durable, and reports `hibernated` after that. */
-static void update(struct cc_guest_status *guest, const struct cc_pod *pod, struct cc_arena *arena) {
+static void update(struct cc_guest_status *guest, const struct op_owned_pod *owned, struct cc_arena *arena) {
+    const struct cc_pod *pod = owned->pod;
     const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     guest->pod_uid = pod->base.meta.uid;
     /* A pod that has not run the guest may have been built from a later spec. */
@@ -245,6 +246,9 @@ static void update(struct cc_guest_status *guest, const struct cc_pod *pod, stru
         return;
     }
     guest->snapshot = snapshot_of(guest, pod, arena);
+    /* A cache may still show a pod that has gone with an earlier Node, so only a live read replaces a VM's Node. */
+    if (cc_text_is_empty(guest->node_uid) || !cc_text_equal(guest->vm_id, vm_id))
+        guest->node_uid = owned->node_uid;
     guest->vm_id = vm_id;
     guest->node_name = pod->node_name;
     if (op_pod_reports_hibernated(pod))
@@ -279,7 +283,7 @@ void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set,
                                               .node_name = pod->node_name};
         }
         if (guest && op_guest_is_in(guest, pod))
-            update(guest, pod, arena);
+            update(guest, &pods->items[i], arena);
     }
     sort(&next);
     *guests = next;

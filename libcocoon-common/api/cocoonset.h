@@ -53,6 +53,7 @@ struct cc_toolbox_status {
 struct cc_guest_status {
     const char *pod_name, *pod_uid;
     const char *vm_id, *node_name; /* of the VM that ran it last; "" = unknown */
+    const char *node_uid;          /* of the Node that had its pod; "" or NULL = unknown */
     bool hibernated;
     const char *hibernated_reason; /* "" or NULL = that VM was saved; see guest/guests.h in the operator */
     const char *size, *network;    /* of the spec from which the guest has them; a size of "" or NULL is unknown */

@@ -70,6 +70,7 @@ static void decode_guests(const json_t *array, struct cc_arena *arena, struct cc
         guest->first_pod_uid = cc_api_text(item, "firstPodUID", arena);
         guest->vm_id = cc_api_text(item, "vmID", arena);
         guest->node_name = cc_api_text(item, "nodeName", arena);
+        guest->node_uid = cc_api_text(item, "nodeUID", arena);
         guest->hibernated = json_is_true(cc_json_member(item, "hibernated"));
         guest->hibernated_reason = cc_api_text(item, "hibernatedReason", arena);
         guest->size = cc_api_text(item, "size", arena);
@@ -169,6 +170,7 @@ static json_t *encode_guests(const struct cc_cocoonset_status *status) {
         cc_json_set_text_nonempty(object, "firstPodUID", guest->first_pod_uid);
         cc_json_set_text_nonempty(object, "vmID", guest->vm_id);
         cc_json_set_text_nonempty(object, "nodeName", guest->node_name);
+        cc_json_set_text_nonempty(object, "nodeUID", guest->node_uid);
         if (guest->hibernated)
             cc_json_set_bool(object, "hibernated", true);
         cc_json_set_text_nonempty(object, "hibernatedReason", guest->hibernated_reason);
@@ -293,7 +295,8 @@ static bool guests_are_equal(const struct cc_cocoonset_status *a, const struct c
             !cc_text_equal(x->hibernated_reason, y->hibernated_reason) || !cc_text_equal(x->size, y->size) ||
             !cc_text_equal(x->network, y->network) || !cc_text_equal(x->pod_uid, y->pod_uid) ||
             !cc_text_equal(x->vm_id, y->vm_id) || !cc_text_equal(x->node_name, y->node_name) ||
-            !cc_text_equal(x->snapshot, y->snapshot) || x->is_host_lost != y->is_host_lost)
+            !cc_text_equal(x->node_uid, y->node_uid) || !cc_text_equal(x->snapshot, y->snapshot) ||
+            x->is_host_lost != y->is_host_lost)
             return false;
     }
     return true;

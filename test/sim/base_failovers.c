@@ -111,8 +111,7 @@ uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const j
     return captured > base ? captured : base;
 }
 
-void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod,
-                      const char *deleted_node) {
+void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod) {
     const char *vm_id = sim_annotation(pod, CC_KEY_VM_ID);
 
     world->result->tally.actions[SIM_FAIL_OVER_TO_BASE][0] += memory == 0;
@@ -123,7 +122,6 @@ void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memor
     vm->lineage.base.is_of_base = in_base(world, vm, vm_id) > 0;
     snprintf(vm->lineage.base.pod_uid, sizeof vm->lineage.base.pod_uid, "%s", uid_of(pod));
     snprintf(vm->lineage.base.vm_id, sizeof vm->lineage.base.vm_id, "%s", vm_id);
-    snprintf(vm->lineage.base.deleted_node, sizeof vm->lineage.base.deleted_node, "%s", cc_text_or(deleted_node, ""));
 }
 
 static void check_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
@@ -134,9 +132,6 @@ static void check_promise(struct sim_world *world, struct sim_vm *vm, uint64_t m
     uint64_t base = has_base ? promise->memory : 0, captured = in_captures(world, vm, promise->vm_id);
     uint64_t owed = captured > base ? captured : base;
 
-    /* A pod that has gone while its Node exists looks like one that a user has deleted. */
-    if (is_new && *promise->deleted_node && fake_kube_get(world->api, "nodes", "", promise->deleted_node))
-        return;
     if (owed > 0 && (is_new || memory < owed))
         sim_violation(world, "j", "vm %s came up %s memory %llu after a failover, and %s has %llu", vm->name,
                       is_new ? "as a new guest with" : "with", (unsigned long long)memory,
@@ -161,7 +156,7 @@ void sim_base_note_release(struct sim_world *world, const char *pod_name) {
 
     if (cc_state_loss_parse(sim_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
         cc_state_loss_is_vm_gone(loss.cause, loss.message, sim_annotation(pod, CC_KEY_VM_ID)))
-        sim_base_promise(world, vm, sim_base_owed(world, vm, pod), pod, NULL);
+        sim_base_promise(world, vm, sim_base_owed(world, vm, pod), pod);
 }
 
 void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char *vm_id, uint64_t memory,

@@ -13,10 +13,8 @@
 void sim_base_observe(struct sim_world *world);
 /* Returns the memory that the guest must resume with if its pod is removed now because its host is lost; 0 = none. */
 uint64_t sim_base_owed(struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
-/* Records that the guest must resume with that memory. If the pod goes because its Node was deleted, deleted_node names
- * it, and a fresh boot is excused once that Node is back. It is NULL if the pod goes for a taint. */
-void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod,
-                      const char *deleted_node);
+/* Records that the guest must resume with that memory. */
+void sim_base_promise(struct sim_world *world, struct sim_vm *vm, uint64_t memory, const json_t *pod);
 /* Call it before the operator deletes a pod in order. If its VM has vanished, the guest must resume. */
 void sim_base_note_release(struct sim_world *world, const char *pod_name);
 /* Notes the memory that a VM has started with, which is 0 after a boot. Call it before sim_named_note_birth. */

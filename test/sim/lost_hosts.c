@@ -191,7 +191,7 @@ static void check_pod(struct sim_world *world, const char *name) {
         else if (guest && vk_vm_is_running(guest->record))
             sim_violation(world, "j", "pod %s is deleted by force, and its guest runs", name);
     }
-    sim_base_promise(world, vm, owed, sim_pod(world, name), NULL);
+    sim_base_promise(world, vm, owed, sim_pod(world, name));
 }
 
 void sim_lost_hosts_note_late_delete(struct sim_world *world, const char *path, const json_t *options) {

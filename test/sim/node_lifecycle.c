@@ -83,7 +83,7 @@ static void judge_pod(struct sim_world *world, const json_t *pod) {
         uint64_t base = sim_base_owed(world, vm, pod);
 
         sim_user_force_pod(world, name);
-        sim_base_promise(world, vm, base, pod, node_name);
+        sim_base_promise(world, vm, base, pod);
         if (is_protected)
             sim_named_note_node_loss(vm, pod);
     } else if (!is_ready(node) && is_ready(pod)) {

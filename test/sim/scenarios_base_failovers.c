@@ -829,7 +829,24 @@ CC_YIELDS static void refused_base(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static void node_registered_again(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+
+    stop_operator(world, 2 * AWAY_MS);
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_delete_node(world, world->nodes[host].name);
+    return_empty(world, host);
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-node-replaced", "a Node is deleted and registered again while no operator runs", 2,
+     node_registered_again},
     {"v3-base-overtaken", "a node uploads a newer state while the operator keeps the resumed one", 2, overtaken_base},
     {"v3-base-refused", "the registry refuses every base", 2, refused_base},
     {"v3-base-behind-tag", "a host is lost during a hibernate, whose save is intact and then damaged", 2, damaged_tag},

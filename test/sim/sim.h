@@ -216,7 +216,7 @@ struct sim_loss {      /* losses.c */
 struct sim_base_promise { /* base_failovers.c */
     uint64_t memory;      /* 0 = none */
     bool is_of_base;      /* :base is the snapshot that the VM resumed from */
-    char pod_uid[40], vm_id[64], deleted_node[24];
+    char pod_uid[40], vm_id[64];
 };
 
 struct sim_lineage {     /* named.c */

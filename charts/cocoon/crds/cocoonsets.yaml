@@ -1396,6 +1396,10 @@ spec:
                       description: >-
                         Node that ran the guest last.
                       type: string
+                    nodeUID:
+                      description: >-
+                        UID of that Node. Another UID shows that the Node was deleted, and the pod with it.
+                      type: string
                     hibernated:
                       description: >-
                         True while the guest is in its snapshot.

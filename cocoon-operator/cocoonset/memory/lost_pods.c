@@ -92,9 +92,14 @@ CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_statu
     return op_losses_store(pass, err);
 }
 
+static bool is_other_node(const struct cc_guest_status *guest, const char *node_uid) {
+    return !cc_text_is_empty(guest->node_uid) && !cc_text_is_empty(node_uid) &&
+           !cc_text_equal(guest->node_uid, node_uid);
+}
+
 /* A guest whose pod is deleted by a user or a rebuild must not fail over, even if its host dies before the pod has
- * gone. The pod of a vanished VM is deleted so that its guest can. A guest whose pod still exists when its host returns
- * no longer counts as lost. */
+ * gone. The pod of a vanished VM is deleted so that its guest can. A guest whose pod still exists when its host or Node
+ * returns no longer counts as lost. */
 CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     struct cc_guest_status *guest = guest_in(pass, pod);
     const struct cc_pod *live = NULL;
@@ -104,12 +109,18 @@ CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, 
                        cc_pod_has_id_of_lost_vm(pod)
                    ? 0
                    : forget_snapshot(pass, guest, err);
-    if (!guest || !guest->is_host_lost || is_marked_in_cache(pass, pod->node_name))
+    const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
+    bool has_new_node = guest && listed && op_pod_has_vm(pod) && cc_text_equal(guest->node_name, pod->node_name) &&
+                        is_other_node(guest, listed->node_uid);
+
+    if (!guest || !(guest->is_host_lost || has_new_node) || is_marked_in_cache(pass, pod->node_name))
         return 0;
     int rc = op_pass_find_pod(pass, guest->pod_name, false, &live, err);
     if (!live || !op_guest_is_in(guest, live))
         return rc;
     guest->is_host_lost = false;
+    if (has_new_node)
+        guest->node_uid = listed->node_uid;
     return op_losses_store(pass, err);
 }
 
@@ -122,7 +133,7 @@ int op_judge_missing_pod(struct op_pass *pass, struct cc_guest_status *guest, st
     int rc = op_node_read(pass, guest->node_name, &node, err);
     if (rc != 0)
         return rc;
-    guest->is_host_lost = op_loss_is_reported_gone(pass, guest) || !node.exists ||
+    guest->is_host_lost = op_loss_is_reported_gone(pass, guest) || !node.exists || is_other_node(guest, node.uid) ||
                           (!node.is_ready && (node.is_out_of_service || node.is_marked_lost));
     return guest->is_host_lost ? op_losses_store(pass, err) : forget_snapshot(pass, guest, err);
 }

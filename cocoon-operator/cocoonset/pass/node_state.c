@@ -11,7 +11,7 @@
 
 int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret, struct cc_err *err) {
     const struct cc_object *object;
-    *ret = (struct op_node_state){.host = "", .saved_pods = "", .epoch = ""};
+    *ret = (struct op_node_state){.uid = "", .host = "", .saved_pods = "", .epoch = ""};
     int rc = op_read_live(pass->controller->options.kube,
                           &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &object, err);
     if (!object)
@@ -27,6 +27,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
                                   .is_marked_lost = cc_node_is_marked_lost(node),
                                   .has_firewall = cc_strmap_has(&object->meta.labels, CC_KEY_GUEST_FIREWALL),
                                   .encrypts = *agent && cc_text_equal(agent, node->kubelet_version),
+                                  .uid = cc_arena_strdup(&pass->arena, object->meta.uid),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
                                   .saved_pods = cc_arena_strdup(&pass->arena, saved_pods),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};

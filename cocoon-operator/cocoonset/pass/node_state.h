@@ -8,7 +8,7 @@
 struct op_node_state {
     bool exists, is_ready, is_out_of_service, has_firewall, encrypts;
     bool is_marked_lost; /* meta/host_loss.h */
-    const char *host;
+    const char *uid, *host;
     const char *saved_pods; /* meta/saved_pods.h */
     /* Changes when the Node is registered again or its readiness changes. It is compared for equality only, so a clock
      * that is set back hides neither. */

@@ -100,6 +100,7 @@ void op_pass_list_pods(struct op_pass *pass, bool with_terminating) {
         const struct cc_object *node = cc_cache_get(nodes, "", pass->pods.items[i].pod->node_name);
         pass->pods.items[i].is_on_silent_node =
             cc_node_is_silent(cc_node_of(node)) && !cc_node_is_marked_lost(cc_node_of(node));
+        pass->pods.items[i].node_uid = node ? cc_arena_strdup(&pass->arena, node->meta.uid) : NULL;
         cc_object_unref(node);
     }
 }

@@ -172,4 +172,10 @@ MUTANTS = [
         "why": "the clean-up after a resume never ends",
         "edits": [(OP + "memory/resumed_base.c", "< PATIENCE_MS)", ">= 0)")],
     },
+    {
+        "name": "replaced-node-is-the-same",
+        "scenario": "v3-base-node-replaced",
+        "why": "a pod that has gone with its Node is taken for one that a user has deleted",
+        "edits": [(PODS, "is_other_node(guest, node.uid)", "false")],
+    },
 ]

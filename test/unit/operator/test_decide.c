@@ -144,7 +144,7 @@ static struct op_decision decide(const struct request *request, const struct cc_
     const struct cc_cocoonset *stored = api_set("ns", "demo", 1, request->spec);
     struct cc_cocoonset set = *stored;
     struct cc_reclaim_record record = {0};
-    struct op_owned_pod owned = {pod, request->slot ? OP_POD_SUB_AGENT : OP_POD_MAIN, request->slot, NULL, false};
+    struct op_owned_pod owned = {pod, request->slot ? OP_POD_SUB_AGENT : OP_POD_MAIN, request->slot, NULL, false, NULL};
     struct op_view view = {&set,
                            &record,
                            &(struct op_guests){0},

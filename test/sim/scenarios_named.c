@@ -122,6 +122,22 @@ void story_rollback_loses_blobs(struct sim_world *world) {
     end(world);
 }
 
+/* A registry whose cache still lists a collected blob fails its download, instead of saying that it is gone. */
+CC_YIELDS static int fail_collected_blobs(void *ctx, enum cc_registry_op op, const char *repository,
+                                          const char *reference, struct cc_err *err) {
+    const struct sim_world *world = ctx;
+
+    return op == CC_REGISTRY_GET_BLOB && !cc_memory_registry_blob(world->store, repository, reference, NULL)
+               ? cc_err_set(err, CC_UNAVAILABLE, "500")
+               : 0;
+}
+
+/* The node cannot tell that from an outage, so its pod stays failed until the copy is repaired. */
+CC_YIELDS static void rollback_fails_on_blobs(struct sim_world *world) {
+    cc_memory_registry_set_hook(world->store, fail_collected_blobs, world);
+    story_rollback_loses_blobs(world);
+}
+
 static const char *tag_of(const json_t *snapshot) {
     return cc_text_or(cc_json_text(cc_json_member(snapshot, "status"), "tag"), "");
 }
@@ -573,3 +589,7 @@ void story_rollback_before_first_boot(struct sim_world *world) {
     sim_user_delete_set(world, "b");
     end(world);
 }
+
+SIM_SCENARIOS = {
+    {"rollback-fails-on-blobs", "a pod fails on the lost blobs of a rollback's copy", 1, rollback_fails_on_blobs},
+};

@@ -410,7 +410,8 @@ static void remember(struct op_pass *pass, struct cc_restore_status *status) {
     status->done = done;
 }
 
-/* A pod fails on a copy that has lost a blob, and is not hibernated until that is repaired. */
+/* If the registry fails the download of a blob that the copy has lost, the node cannot tell that from an outage. Its
+ * pod is then not hibernated until the copy is repaired. */
 CC_YIELDS static int repair_copies(struct op_pass *pass, const struct op_seeds *seeds, const struct op_offer *offer,
                                    struct cc_err *err) {
     int rc = 0;

@@ -47,7 +47,7 @@ MUTANTS = [
     },
     {
         "name": "rollback-leaves-a-damaged-copy",
-        "scenario": "rollback-loses-blobs",
+        "scenario": "rollback-fails-on-blobs",
         "why": "a rollback waits for ever for a pod that has failed on its incomplete copy",
         "edits": [("cocoon-operator/cocoonset/requests/restore.c", "== OP_LAST_VM_PRESENT", "!= OP_LAST_VM_PRESENT")],
     },

@@ -721,6 +721,7 @@ CC_YIELDS static void vanished_vm(struct sim_world *world) {
     expect_resumed(world, "a-0", host, memory);
     expect(world, cc_text_equal(sim_condition(sim_set(world, "a"), "Restored", "status"), "True"), "it is restored");
     cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE);
+    cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_RESUMED_BASE);
     lose_vm_of(world, "a-0");
     sim_sleep(world, AWAY_MS);
     story_settle(world);
@@ -757,10 +758,19 @@ CC_YIELDS static size_t fail_over_and_resume(struct sim_world *world, size_t hos
     return host;
 }
 
-/* The first save is intact, and the second is damaged. */
-CC_YIELDS static void damaged_tag(struct sim_world *world) {
+/* Damages the config blob of that manifest, which may be NULL. A second call repairs it. */
+static void flip_config(struct sim_world *world, const char *text) {
     struct cc_manifest *saved cc_cleanup(cc_manifest_free_p) = NULL;
 
+    if (!text || cc_manifest_parse(text, strlen(text), &saved, NULL) != 0 ||
+        !cc_memory_registry_blob(world->store, name_of(world, "a-0"), saved->config.digest, NULL))
+        return;
+    cc_memory_registry_damage_blob(world->store, name_of(world, "a-0"), saved->config.digest, 0);
+    sim_ledger_forget_tags(world);
+}
+
+/* The first save is intact, and the second is damaged. */
+CC_YIELDS static void damaged_tag(struct sim_world *world) {
     begin(world);
     size_t host = lose_amid_hibernate(world);
     uint64_t memory = sim_ledger_tag_value(world, name_of(world, "a-0"));
@@ -772,11 +782,9 @@ CC_YIELDS static void damaged_tag(struct sim_world *world) {
     host = lose_amid_hibernate(world);
     char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, name_of(world, "a-0"));
 
-    if (text && *sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID) &&
-        cc_manifest_parse(text, strlen(text), &saved, NULL) == 0) {
+    if (*sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID)) {
         sim_ledger_permit_awake(world, sim_ledger_of_pod(world, "a-0"), "its host was lost, and its save is damaged");
-        cc_memory_registry_damage_blob(world->store, name_of(world, "a-0"), saved->config.digest, 0);
-        sim_ledger_forget_tags(world);
+        flip_config(world, text);
     }
     expect_resumed(world, "a-0", fail_over_and_resume(world, host), memory);
     expect(world, has_discarded_tag(world), "the damaged save is kept");
@@ -844,7 +852,34 @@ CC_YIELDS static void node_registered_again(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The status has the guest as running, although its host has completed the hibernate and has a good copy. */
+CC_YIELDS static void damaged_tag_of_live_host(struct sim_world *world) {
+    begin(world);
+    size_t host = story_index_of(world, "a-0");
+
+    cc_memory_registry_set_hook(world->store, stall_base, NULL);
+    story_suspend(world, true);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATING);
+    stop_operator(world, 3 * AWAY_MS);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, name_of(world, "a-0"));
+
+    world->nodes[host].is_cut_off = true;
+    sim_user_delete_node(world, world->nodes[host].name);
+    sim_sleep(world, AWAY_MS);
+    world->nodes[host].is_cut_off = false;
+    flip_config(world, text);
+    sim_sleep(world, 3 * AWAY_MS);
+    expect(world, !has_discarded_tag(world), "the save is not given up");
+    flip_config(world, text);
+    story_suspend(world, false);
+    story_settle(world);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-behind-live-tag", "a damaged save stays while its host may have a copy", 2, damaged_tag_of_live_host},
     {"v3-base-node-replaced", "a Node is deleted and registered again while no operator runs", 2,
      node_registered_again},
     {"v3-base-overtaken", "a node uploads a newer state while the operator keeps the resumed one", 2, overtaken_base},

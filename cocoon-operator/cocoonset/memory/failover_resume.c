@@ -123,7 +123,8 @@ CC_YIELDS static int end_search(struct op_pass *pass, const char *pod_name, stru
 }
 
 /* :hibernate is newer than the state, so the VM was lost during a save. If that save is damaged, it is kept, and
- * *ret_damaged has its digest. A host that is back without saying that the VM is gone may still have a good copy. */
+ * *ret_damaged has its digest. If the Node was deleted and is back, the save may have been completed unseen, and its
+ * host may have a good copy. */
 CC_YIELDS static int check_tag(struct op_pass *pass, const struct op_seed *seed, const struct op_tag *tag,
                                const char **ret_damaged, struct cc_err *err) {
     const struct cc_guest_status *guest = op_guests_find(&pass->guests, seed->pod_name);
@@ -135,7 +136,7 @@ CC_YIELDS static int check_tag(struct op_pass *pass, const struct op_seed *seed,
         return 0;
     int rc = op_loss_is_reported_gone(pass, guest) ? 0 : op_node_read(pass, guest->node_name, &node, err);
 
-    if (rc == 0 && !node.is_ready)
+    if (rc == 0 && (!node.exists || cc_text_equal(node.uid, guest->node_uid)))
         rc = op_stored_read(op_pass_registry(pass), seed->vm_name, state.digest, &attempt.stored, err);
     if (rc != 0 || !attempt.stored.manifest)
         return rc;

@@ -178,4 +178,10 @@ MUTANTS = [
         "why": "a pod that has gone with its Node is taken for one that a user has deleted",
         "edits": [(PODS, "is_other_node(guest, node.uid)", "false")],
     },
+    {
+        "name": "damaged-tag-of-a-live-host-is-skipped",
+        "scenario": "v3-base-behind-live-tag",
+        "why": "a hibernated guest is given up, although its host has a good copy",
+        "edits": [(RESUME, "cc_text_equal(node.uid, guest->node_uid)", "node.is_ready")],
+    },
 ]

@@ -813,14 +813,17 @@ CC_YIELDS static void overtaken_base(struct sim_world *world) {
     unsigned writes = 0;
 
     suspend_without_base(world);
+    uint64_t resumed = sim_ledger_tag_value(world, name_of(world, "a-0"));
+
     cc_memory_registry_set_hook(world->store, hold_base, &writes);
     story_suspend(world, false);
     for (int64_t ms = 0; ms < AWAY_MS && writes == 0; ms += POLL_MS)
         sim_sleep(world, POLL_MS);
+    sim_sleep(world, SLOW_WRITE_MS * 4 / 5); /* the guest works */
     uint64_t memory = capture(world, "s");
 
     cc_memory_registry_set_hook(world->store, NULL, NULL);
-    expect(world, writes > 1 && base_of(world, "a-0") == memory, "the base has the newer state");
+    expect(world, writes > 1 && memory > resumed && base_of(world, "a-0") == memory, "the base has the newer state");
     sim_user_delete_snapshot(world, "s");
     story_settle(world);
     expect_resumed(world, "a-0", fail_over(world, lose_host_of(world, "a-0")), memory);

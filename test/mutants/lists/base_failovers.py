@@ -54,8 +54,8 @@ MUTANTS = [
         "why": "a guest that was rolled back has no state to fail over to",
         # The clean-up after the resume also writes the base, so the mutant removes both.
         "edits": [(OP + "memory/resumed_base.c", "if (rc != 0 || is_served)", "if (rc != 0 || is_served || pod)"),
-                  (OP + "memory/seed.c", "cc_annotations_are_v3(&copy->manifest->annotations) ?",
-                   "offer->kind != OP_OFFER_ROLLBACK && cc_annotations_are_v3(&copy->manifest->annotations) ?")],
+                  (OP + "memory/seed.c", "cc_annotations_are_v3(&copy->manifest->annotations)",
+                   "offer->kind != OP_OFFER_ROLLBACK && cc_annotations_are_v3(&copy->manifest->annotations)")],
     },
     {
         "name": "base-survives-a-deletion",

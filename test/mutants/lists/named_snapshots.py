@@ -163,7 +163,7 @@ MUTANTS = [
         "name": "lost-guest-is-evicted-unrecorded",
         "scenario": "lost-evicted",
         "why": "the eviction of a lost guest passes for the deletion of its pod, and it boots fresh",
-        "edits": [(VK + "ops/eviction.c", "if (may_resume_from_checkpoint(op) &&", "if (may_resume_from_checkpoint(op) && vm &&")],
+        "edits": [(VK + "ops/eviction.c", "if (may_fail_over(op) &&", "if (may_fail_over(op) && vm &&")],
     },
     {
         "name": "failed-pod-is-copied-from-its-tag",

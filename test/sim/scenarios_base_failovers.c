@@ -635,7 +635,7 @@ CC_YIELDS static void unwritten_base(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The VM vanishes while :hibernate still has the snapshot that it had resumed, so its next pod resumes that again. */
+/* The VM vanishes while only :hibernate has the snapshot that it had resumed, so its next pod resumes that again. */
 CC_YIELDS static void leftover_tag(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     story_suspend(world, true);
@@ -647,6 +647,8 @@ CC_YIELDS static void leftover_tag(struct sim_world *world) {
     story_settle(world);
     if (!cc_text_is_empty(left))
         cc_memory_registry_put_tag(world->store, name_of(world, "a-0"), CC_TAG_HIBERNATE, left);
+    cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_BASE);
+    cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_RESUMED_BASE);
     sim_ledger_permit_awake(world, sim_ledger_of_pod(world, "a-0"), "its VM vanished");
     if (fake_host_has_vm(story_host_of(world, "a-0"), name_of(world, "a-0")))
         fake_host_lose_vm(story_host_of(world, "a-0"), name_of(world, "a-0"), true);

@@ -314,7 +314,7 @@ void story_baseline_stuck(struct sim_world *world) {
     lose_main_beside_baseline(world, false);
 }
 
-/* The pod stays, so no deletion removes the baseline before the next guest boots. */
+/* Without a registry the pod stays, so no deletion removes the baseline before the next guest boots. */
 void story_baseline_stuck_unseen(struct sim_world *world) {
     lose_main_beside_baseline(world, true);
 }
@@ -447,3 +447,33 @@ void story_own_copy(struct sim_world *world) {
     }
     story_delete_set(world);
 }
+
+/* Without a registry no guest fails over, so a node replaces a vanished VM or deletes its pod. */
+CC_YIELDS static void local_exits(struct sim_world *world) {
+    story_lose_registry(world);
+    story_exits(world);
+}
+
+CC_YIELDS static void local_exit_unanswered(struct sim_world *world) {
+    story_lose_registry(world);
+    story_exit_unanswered(world);
+}
+
+CC_YIELDS static void local_held_vm_gone(struct sim_world *world) {
+    story_lose_registry(world);
+    story_held_vm_gone(world);
+}
+
+CC_YIELDS static void local_baseline_stuck_unseen(struct sim_world *world) {
+    story_lose_registry(world);
+    story_baseline_stuck_unseen(world);
+}
+
+SIM_SCENARIOS = {
+    {"local-exits", "without a registry, VMs stop and vanish", 1, local_exits},
+    {"local-exit-unanswered", "without a registry, a VM vanishes while the API server is away", 1,
+     local_exit_unanswered},
+    {"local-held-vm-gone", "without a registry, a set is edited while a held pod has no VM", 1, local_held_vm_gone},
+    {"local-baseline-stuck", "without a registry, a lost main's baseline cannot be removed", 1,
+     local_baseline_stuck_unseen},
+};

@@ -387,7 +387,7 @@ void story_checkpoint_kept(struct sim_world *world) {
 }
 
 /* The guest has resumed in a new pod, and its node drops the tag, as for a cancelled hibernate, before a checkpoint has
- * it. Then that host is lost too. */
+ * it. Its base is gone as well. Then that host is lost too. */
 void story_earlier_checkpoint(struct sim_world *world) {
     begin_checkpoints(world);
     sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
@@ -402,8 +402,10 @@ void story_earlier_checkpoint(struct sim_world *world) {
     world->operators[0].slow_registry_ms = 20000;
     story_await_state(world, "a-0", CC_STATE_READY);
     sim_sleep(world, 1000);
-    if (sim_ledger_is_live(world, vm->name))
+    if (sim_ledger_is_live(world, vm->name)) {
         cc_memory_registry_drop_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+        cc_memory_registry_drop_tag(world->store, vm->name, CC_TAG_BASE);
+    }
     world->operators[0].slow_registry_ms = 0;
     sim_user_cordon(world, world->nodes[first].name, false);
     lose_host(world, true);

@@ -37,7 +37,7 @@ MUTANTS = [
     },
     {
         "name": "failed-eviction-forgotten",
-        "scenario": "exit-unanswered",
+        "scenario": "local-exit-unanswered",
         "why": "a pod whose VM vanished while the API server was away stays for ever",
         "edits": [NO_LOOK_AT_THE_SILENT,
                   (VK + "ops/check_vm.c",

@@ -192,7 +192,7 @@ MUTANTS = [
     },
     {
         "name": "baseline-left",
-        "scenario": "baseline-stuck-unseen",
+        "scenario": "local-baseline-stuck",
         "why": "new sub-agents get the memory of a dead main when its baseline cannot be removed",
         # It is removed with its pod, and again before the next VM boots.
         "edits": [(VK + "host/local_snapshots.c",
@@ -245,7 +245,7 @@ MUTANTS = [
     },
     {
         "name": "eviction-without-a-uid",
-        "scenario": "exits",
+        "scenario": "local-exits",
         "why": "what is late hits the next pod of that name",
         "edits": [(VK + "ops/check_vm.c", "{meta->uid, -1, live->base.meta.resource_version}", "{.grace_s = -1}")],
     },

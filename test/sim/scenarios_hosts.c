@@ -61,13 +61,20 @@ void story_exit_amid_sleep(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The VM is gone when its node first sees the request to hibernate. */
+/* The VM is gone when its node first sees the request to hibernate. The pod then loses the VM's id, as in a failed wake
+ * on a node of 0.7.0, so it does not fail over. */
 void story_held_vm_gone(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
     world->nodes[0].restart_ms = 5000;
     sim_daemon_kill(&world->nodes[0], "by the story");
     stop_vm(world, "a-1", true);
     sim_user_hibernate(world, "a-1", "Hibernate");
+    sim_sleep(world, 2000);
+    world->operators[0].restart_ms = 30000;
+    sim_daemon_kill(&world->operators[0], "by the story");
+    sim_sleep(world, 20000);
+    if (cc_text_equal(sim_annotation(sim_pod(world, "a-1"), CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED))
+        fake_kube_touch(world->api, "pods", "ns", "a-1", "{'metadata':{'annotations':{'" CC_KEY_VM_ID "':null}}}");
     sim_sleep(world, 60000);
     sim_user_patch_set(world, "a", "{'spec':{'agent':{'serviceAccountName':'agent'}}}");
     sim_sleep(world, 60000);

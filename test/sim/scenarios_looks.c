@@ -459,11 +459,6 @@ CC_YIELDS static void local_exit_unanswered(struct sim_world *world) {
     story_exit_unanswered(world);
 }
 
-CC_YIELDS static void local_held_vm_gone(struct sim_world *world) {
-    story_lose_registry(world);
-    story_held_vm_gone(world);
-}
-
 CC_YIELDS static void local_baseline_stuck_unseen(struct sim_world *world) {
     story_lose_registry(world);
     story_baseline_stuck_unseen(world);
@@ -473,7 +468,6 @@ SIM_SCENARIOS = {
     {"local-exits", "without a registry, VMs stop and vanish", 1, local_exits},
     {"local-exit-unanswered", "without a registry, a VM vanishes while the API server is away", 1,
      local_exit_unanswered},
-    {"local-held-vm-gone", "without a registry, a set is edited while a held pod has no VM", 1, local_held_vm_gone},
     {"local-baseline-stuck", "without a registry, a lost main's baseline cannot be removed", 1,
      local_baseline_stuck_unseen},
 };

@@ -116,7 +116,7 @@ MUTANTS = [
     },
     {
         "name": "edit-fights-a-hibernation",
-        "scenario": "local-held-vm-gone",
+        "scenario": "held-vm-gone",
         "why": "two controllers remove and restore the request to hibernate without end",
         "edits": [(PLAN + "decide.c", "has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates",
                    "has_vanished && cc_pod_is_hibernating(pod)")],

@@ -47,7 +47,7 @@ def fork_rewriting(name):
     box = attach(name)
 
     def mark():
-        return sum(map(int, shell(box, "cat /dev/shm/rounds/*").split())), time.monotonic()
+        return sum(map(int, shell(box, "grep -h '' /dev/shm/rounds/*").split())), time.monotonic()
     first = mark()
     time.sleep(10)
     second = mark()

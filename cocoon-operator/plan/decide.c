@@ -292,8 +292,8 @@ static struct op_decision evict(const struct op_view *view, const struct op_gues
     bool is_discarded = cc_pod_is_discarded_by_eviction(pod),
          is_saved = !is_discarded && (op_pod_reports_hibernated(pod) || has_left_its_vm(view, pod));
     /* The snapshot of a hibernate that has begun may not name the eviction, so only the status can say that it is the
-     * guest's last state. The record lets the pod go, and therefore waits for that hibernate. */
-    bool is_saving = cc_pod_is_hibernating(pod) &&
+     * guest's last state. The record lets the pod go, and therefore waits for that hibernate, unless its VM is gone. */
+    bool is_saving = cc_pod_is_hibernating(pod) && !cc_pod_has_id_of_lost_vm(pod) &&
                      cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATING);
     bool is_to_record = !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED) && *guest->vm_name &&
                         cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&

@@ -703,6 +703,27 @@ CC_YIELDS static void empty_host_after_requests(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The pod still shows that hibernate when its node finds the VM gone. */
+CC_YIELDS static void empty_host_amid_hibernate(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+    struct fake_host *home = story_host_of(world, "a-0");
+    size_t hibernates = fake_host_calls(home, "vm hibernate");
+
+    fake_host_set_latency(home, "vm hibernate", AWAY_MS);
+    story_suspend(world, true);
+    story_await_call(world, home, "vm hibernate", hibernates);
+    fake_host_set_latency(home, "vm hibernate", 0);
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_drain(world, world->nodes[host].name);
+    return_empty(world, host);
+    story_suspend(world, false);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    story_delete_set(world);
+}
+
 CC_YIELDS static void stop_operator(struct sim_world *world, int64_t ms) {
     world->operators[0].restart_ms = ms;
     sim_daemon_kill(&world->operators[0], "for a while");
@@ -892,6 +913,7 @@ SIM_SCENARIOS = {
     {"v3-base-behind-tag", "a host is lost during a hibernate, whose save is intact and then damaged", 2, damaged_tag},
     {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},
     {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},
+    {"v3-base-empty-host-saving", "the same after a drain amid a hibernate", 2, empty_host_amid_hibernate},
     {"v3-base-vanished-vm", "a VM vanishes while no operator runs, and then one without a state", 2, vanished_vm},
     {"v3-base-unwritten", "neither a hibernate nor a rollback can write the base", 2, unwritten_base},
     {"v3-base-of-leftover-tag", "a guest is lost after it has resumed an outdated :hibernate", 2, leftover_tag},

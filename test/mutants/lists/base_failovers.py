@@ -184,4 +184,11 @@ MUTANTS = [
         "why": "a hibernated guest is given up, although its host has a good copy",
         "edits": [(RESUME, "cc_text_equal(node.uid, guest->node_uid)", "node.is_ready")],
     },
+    {
+        "name": "eviction-waits-for-a-lost-vm",
+        "scenario": "v3-base-empty-host-saving",
+        "why": "the operator waits for a hibernate that cannot end, and the node for the operator",
+        "edits": [("cocoon-operator/plan/decide.c", "cc_pod_is_hibernating(pod) && !cc_pod_has_id_of_lost_vm(pod) &&",
+                   "cc_pod_is_hibernating(pod) &&")],
+    },
 ]

@@ -165,6 +165,12 @@ static void decide_reboot(const struct subject *it, struct op_sizes present, str
         keep(edit, "size", obstacle, remedy);
 }
 
+/* Its node may run a guest that it has not been able to report. */
+static bool is_booting(const struct cc_pod *pod) {
+    return !op_pod_has_no_guest(pod) &&
+           cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
+}
+
 static void decide_size(const struct subject *it, struct op_edit *edit) {
     const struct op_owned_pod *owned = it->guest->owned;
     const char *pod_name = it->guest->pod_name;
@@ -177,7 +183,9 @@ static void decide_size(const struct subject *it, struct op_edit *edit) {
     }
     /* A new sub-agent has the size of its main agent, whatever the spec says. */
     if (!present.storage || (it->pod && (!cc_pod_is_managed(it->pod) || cc_pod_is_failed(it->pod)))) {
-        if (pod_differs && owned->kind != OP_POD_SUB_AGENT)
+        if (pod_differs && is_booting(it->pod))
+            edit->size = OP_SIZE_WAITS;
+        else if (pod_differs && owned->kind != OP_POD_SUB_AGENT)
             *edit = (struct op_edit){.pod = OP_EDIT_REBUILD, .field = "size"};
         return;
     }

@@ -241,6 +241,7 @@ enum {
     P_STATE_HIBERNATED = 16,
     P_STATE_FAILED = 32,
     P_FAILED = 64, /* phase Failed */
+    P_STATE_CREATING = 128,
     P_RUNS = P_READY | P_LIVE | P_STATE_READY,
     P_SLEEPS = P_HIBERNATE | P_STATE_HIBERNATED,
 };
@@ -267,6 +268,8 @@ CC_UNUSED static void op_put_built_pod(struct op_test *t, json_t *take_pod, cons
         cc_json_set_text(annotations, CC_KEY_LIFECYCLE_STATE, lifecycle);
         cc_json_set_text(annotations, CC_KEY_LIFECYCLE_GENERATION, text);
     }
+    if (state & P_STATE_CREATING)
+        cc_json_set_text(annotations, CC_KEY_LIFECYCLE_STATE, CC_STATE_CREATING);
     json_t *status = json_pack("{s:s, s:[{s:s, s:s}]}", "phase", state & P_FAILED ? "Failed" : "Running", "conditions",
                                "type", "Ready", "status", state & P_READY ? "True" : "False");
     if (state & P_LIVE)

@@ -17,7 +17,7 @@
 #define MOVES OP_EDIT_NEW_POD
 #define REBUILDS OP_EDIT_REBUILD
 
-enum state { RUNS, STARTS, HIBERNATED, FAILED, ABSENT };
+enum state { RUNS, STARTS, BOOTS, HIBERNATED, FAILED, ABSENT };
 
 static const struct row {
     const char *name, *to;
@@ -102,6 +102,7 @@ static const struct row {
      .listed = SMALL_SIZES},
 
     {"memory before the first boot", RUN(LARGE, ""), REBUILDS, .state = STARTS},
+    {"memory during the first boot", RUN(LARGE, ""), STAYS, OP_SIZE_WAITS, .state = BOOTS},
     {"memory of a pod in the phase Failed", RUN(LARGE, ""), REBUILDS, .state = FAILED, .listed = SMALL_SIZES},
     {"memory before a sub-agent's fork", RUN(LARGE ",'replicas':1", ""), STAYS, .kind = OP_POD_SUB_AGENT,
      .state = STARTS},
@@ -109,7 +110,8 @@ static const struct row {
 };
 
 static const struct cc_pod *pod_of(const struct row *row, const char *name) {
-    static const int shown[] = {[RUNS] = P_RUNS, [HIBERNATED] = P_SLEEPS, [FAILED] = P_FAILED};
+    static const int shown[] = {
+        [RUNS] = P_RUNS, [BOOTS] = P_STATE_CREATING, [HIBERNATED] = P_SLEEPS, [FAILED] = P_FAILED};
     struct op_test t;
 
     if (row->state == ABSENT)

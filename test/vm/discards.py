@@ -155,10 +155,14 @@ def encrypted_guest_is_kept(case):
     guest.bring_back("image, with encryption")
 
 
-def class_is_edited(case):
-    guest = from_manifest(case, {"VK_SNAPSHOT_CPU_CLASS": "first"}, snapshotPolicy="until-deleted", snapshotCompatibilityClass="first")
-    guest.edit(snapshotCompatibilityClass="frist")
-    guest.bring_back("snapshotCompatibilityClass")
+def class_cannot_be_edited(case):
+    guest = from_manifest(case, {"VK_SNAPSHOT_CPU_CLASS": "first"}, snapshotPolicy="until-deleted")
+    uid = guest.uid()
+    guest.edit(snapshotCompatibilityClass="first")
+    patch = json.dumps({"spec": {"snapshotCompatibilityClass": "frist"}})
+    expect_in("the refusal", "immutable", guest.user.run("kubectl", "patch", "cocoonset", guest.name, "--type=merge", "-p", patch)[2])
+    guest.expect_in_set(guest.name)
+    expect("the pod", guest.uid(), uid)
 
 
 def stopped_vm_keeps_its_files(case):
@@ -168,7 +172,7 @@ def stopped_vm_keeps_its_files(case):
     os.kill(node.records("vms")[0]["pid"], signal.SIGKILL)
     guest.user.kubectl("delete", "pod", guest.pod, "--wait=false")
     node.vk.start()
-    guest.user.kubectl(*guest.await_command()[1:])
+    expect("the exit status of the command", guest.user.run(*guest.await_command())[0], 0)
     case.await_running(guest.name)
     expect("the file", guest.shell(guest.pod, "cat /work").strip(), guest.secret)
 
@@ -234,7 +238,7 @@ def quota_is_full(case):
 def reboot_with_a_full_quota(case):
     guest = from_manifest(case, snapshotPolicy="until-deleted")
     fill_quota(case)
-    guest.user.kubectl("cocoon", "reboot", guest.name)
+    expect("the exit status of the reboot", guest.user.run("kubectl", "cocoon", "reboot", guest.name)[0], 0)
     expect_in("the command", "patch", guest.bring_back("a reboot, with a full quota"))
 
 
@@ -275,7 +279,7 @@ def node_is_killed_at_each_step(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [edits_of_a_manifest, edits_of_a_claim, edits_of_a_created_sandbox, encrypted_guest_is_kept,
-                            class_is_edited, stopped_vm_keeps_its_files, guest_of_0_7_is_kept, sub_agent_is_scaled_away,
+                            class_cannot_be_edited, stopped_vm_keeps_its_files, guest_of_0_7_is_kept, sub_agent_is_scaled_away,
                             registry_is_down, failing_save_is_given_up, quota_is_full, reboot_with_a_full_quota,
                             operator_is_killed_at_each_step, node_is_killed_at_each_step],
                        cluster_class=Cluster))

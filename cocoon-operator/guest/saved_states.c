@@ -1,10 +1,28 @@
 #include "guest/saved_states.h"
 
+#include <string.h>
+
 #include "base/text.h"
 
 bool op_guest_may_resume_any_state(const struct cc_guest_status *guest) {
-    return guest->is_host_lost && !guest->hibernated && !cc_text_is_empty(guest->vm_id) &&
-           !cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP);
+    return guest->is_host_lost && !guest->hibernated && !cc_text_is_empty(guest->vm_id) && !op_guest_is_given_up(guest);
+}
+
+bool op_guest_is_given_up(const struct cc_guest_status *guest) {
+    return cc_text_starts_with(cc_text_or(guest->snapshot, ""), OP_SNAPSHOT_GIVEN_UP);
+}
+
+bool op_guest_is_deleted(const struct cc_guest_status *guest) {
+    return cc_text_starts_with(cc_text_or(guest->snapshot, ""), OP_SNAPSHOT_DELETED);
+}
+
+struct cc_guest_status op_guest_as_lost(const struct cc_guest_status *guest) {
+    struct cc_guest_status lost = *guest;
+
+    lost.is_host_lost = true;
+    if (op_guest_is_deleted(guest))
+        lost.snapshot += strlen(OP_SNAPSHOT_DELETED);
+    return lost;
 }
 
 /* Releases up to 0.7.0 name no VM in a manifest. While the entry has a digest, the pod has had no other guest since

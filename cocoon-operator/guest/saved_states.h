@@ -9,6 +9,8 @@
 
 /* The value of status.guests[].snapshot once only the guest's checkpoints count. */
 #define OP_SNAPSHOT_GIVEN_UP "given-up"
+/* The same after a deletion of its pod. The earlier value follows, so that the guest's base can be found and kept. */
+#define OP_SNAPSHOT_DELETED OP_SNAPSHOT_GIVEN_UP " "
 
 /* Of two states that are equally new, the later kind comes first. */
 enum op_state_kind { OP_STATE_BASE, OP_STATE_USER_SNAPSHOT, OP_STATE_CHECKPOINT };
@@ -44,5 +46,11 @@ bool op_guest_may_resume_any_state(const struct cc_guest_status *guest);
 /* Moves the states that the guest may resume to the front, the newest first, and returns their number. The checkpoints
  * must be the guest's own, and must precede the other states. A base that a listed capture has written is left out. */
 size_t op_saved_states_sort(const struct cc_guest_status *guest, struct op_saved_state *states, size_t count);
+
+/* Its `snapshot` is one of the two values above. */
+bool op_guest_is_given_up(const struct cc_guest_status *guest);
+bool op_guest_is_deleted(const struct cc_guest_status *guest);
+/* The entry of a running guest as it would be had its host been lost instead of its pod being deleted. */
+struct cc_guest_status op_guest_as_lost(const struct cc_guest_status *guest);
 
 #endif

@@ -904,7 +904,75 @@ CC_YIELDS static void damaged_tag_of_live_host(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* --- guests that are removed while their host is dead --------------------------------------------------------------
+ */
+
+/* Whether a tag with that prefix has the memory. */
+static bool is_kept_under(struct sim_world *world, const char *vm_name, const char *prefix, uint64_t memory) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+    bool is_kept = false;
+
+    cc_memory_registry_tags(world->store, vm_name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        is_kept |=
+            cc_text_starts_with(tags.items[i], prefix) && sim_ledger_value_at(world, vm_name, tags.items[i]) == memory;
+    return memory > 0 && is_kept;
+}
+
+static void story_deleted_on_a_dead_host(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "until-deleted"});
+    hibernate_and_resume(world);
+    uint64_t memory = base_of(world, "a-0");
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_delete_pod(world, "a-0");
+    expect_fresh(world, "a-0", fail_over(world, host));
+    expect_loss(world, "a-0", host, CC_LOSS_POD_REPLACED, "kubectl cocoon restore");
+    expect(world, is_kept_under(world, name_of(world, "a-0"), CC_TAG_SNAPSHOT_PREFIX, memory),
+           "a CocoonSnapshot has the base of the deleted pod");
+    hibernate_and_resume(world);
+    memory = base_of(world, "a-0");
+    host = lose_host_of(world, "a-0");
+    sim_user_force_pod(world, "a-0");
+    sim_sleep(world, AWAY_MS);
+    bring_back(world, host);
+    expect(world, is_kept_under(world, name_of(world, "a-0"), CC_TAG_SNAPSHOT_PREFIX, memory),
+           "a CocoonSnapshot has the base of the pod that was deleted by force");
+    story_delete_set(world);
+}
+
+static void story_scaled_down_on_a_dead_host(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "until-deleted"});
+    hibernate_and_resume(world);
+    uint64_t memory = base_of(world, "a-1");
+    size_t host = lose_host_of(world, "a-1");
+
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':0}}}");
+    sim_forfeit_unwanted(world, "a", "it was scaled away");
+    fail_over(world, host);
+    expect(world, is_kept_under(world, name_of(world, "a-1"), CC_TAG_SNAPSHOT_PREFIX, memory),
+           "a CocoonSnapshot has the base of the sub-agent");
+    story_delete_set(world);
+}
+
+static void story_set_deleted_on_a_dead_host(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    hibernate_and_resume(world);
+    uint64_t memory = base_of(world, "a-0");
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_delete_set(world, "a");
+    fail_over(world, host);
+    expect(world, is_kept_under(world, name_of(world, "a-0"), CC_TAG_PREVIOUS, memory), "a kept tag has the base");
+}
+
 SIM_SCENARIOS = {
+    {"base-of-deleted-pod", "the base of a pod that is deleted on a dead host is kept", 2,
+     story_deleted_on_a_dead_host},
+    {"base-of-scaled-down", "so is that of a sub-agent that is scaled away", 2, story_scaled_down_on_a_dead_host},
+    {"base-of-deleted-set", "so is that of a deleted set whose policy keeps its guests", 2,
+     story_set_deleted_on_a_dead_host},
     {"v3-base-behind-live-tag", "a damaged save stays while its host may have a copy", 2, damaged_tag_of_live_host},
     {"v3-base-node-replaced", "a Node is deleted and registered again while no operator runs", 2,
      node_registered_again},

@@ -1420,8 +1420,8 @@ spec:
                       type: string
                     snapshot:
                       description: >-
-                        Epoch and digest of the snapshot from which that VM resumed. A failover can return to it. It is
-                        given-up once a user or an edit has deleted the pod. See
+                        Epoch and digest of the snapshot from which that VM resumed. A failover can return to it. It begins
+                        with given-up once a user or an edit has deleted the pod. See
                         docs/reference/lost-hosts.md#the-state-that-a-guest-resumes.
                       type: string
                     hostLost:

@@ -3,10 +3,12 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/advice.h"
+#include "cocoonset/memory/last_copies.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
 #include "guest/kept_spec.h"
+#include "guest/saved_states.h"
 #include "guest/sizes.h"
 #include "meta/discarded.h"
 #include "meta/pending_save.h"
@@ -56,9 +58,17 @@ static void describe(struct op_pass *pass, const struct op_stored *stored, struc
     saved->size = cc_guest_size_parse(op_stored_annotation(stored, CC_ANNOTATION_GUEST_SIZE));
 }
 
+/* Only a copy that the operator has made names the set that discarded it. */
+static const char *describe_age(struct op_pass *pass, const struct op_stored *stored) {
+    return !*op_stored_annotation(stored, OP_ANNOTATION_DISCARDED_BY)
+               ? ""
+               : cc_arena_printf(&pass->arena, "its node has not saved it, so that is its last copy, of %s; ",
+                                 cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_SAVED), "an unknown time"));
+}
+
 static void note(struct op_pass *pass, const struct saved *saved, const char *advice) {
     cc_strmap_set(&pass->discard_notes, &pass->arena, saved->member.pod_name,
-                  cc_arena_printf(&pass->arena, ". The guest was saved: %s", advice));
+                  cc_arena_printf(&pass->arena, ". The guest was kept: %s", advice));
 }
 
 /* A rollback gives the guest a pod of the spec's size. If that size was never applied, perhaps no host can take it. */
@@ -98,6 +108,7 @@ CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *s
     if (!exists && op_snapshots_exists(pass, plan.name, &exists, err) != 0)
         return err->code;
     advice = exists ? advice : op_advice_for_tag(pass, saved->member.pod_name, saved->tag, stored);
+    advice = cc_arena_printf(&pass->arena, "%s%s", describe_age(pass, stored), advice);
     note(pass, saved, advice);
     if (!exists)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
@@ -110,8 +121,16 @@ CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *s
     return 0;
 }
 
-CC_YIELDS static int hand_over(struct op_pass *pass, const char *guest_pod, const char *pod_uid, struct cc_err *err) {
-    const char *pod_name = cc_arena_strdup(&pass->arena, guest_pod), *vm_name = op_pass_vm_name(pass, pod_name);
+/* Any other guest whose pod has gone may fail over. */
+static bool needs_last_copy(struct op_pass *pass, const struct cc_guest_status *guest) {
+    return pass->controller->options.discard_retention_s > 0 &&
+           !cc_text_equal(pass->set->disruption_policy, CC_DISRUPTION_DISCARD) &&
+           (op_guest_is_deleted(guest) || !op_is_managed_slot(pass->set, guest->pod_name));
+}
+
+CC_YIELDS static int hand_over(struct op_pass *pass, const struct cc_guest_status *guest, struct cc_err *err) {
+    const char *pod_uid = guest->pod_uid;
+    const char *pod_name = cc_arena_strdup(&pass->arena, guest->pod_name), *vm_name = op_pass_vm_name(pass, pod_name);
     struct saved saved = {.tag = cc_discarded_tag(pod_uid, &pass->arena),
                           .member = op_member_of_slot(pass->set, pod_name, vm_name)};
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
@@ -120,6 +139,8 @@ CC_YIELDS static int hand_over(struct op_pass *pass, const char *guest_pod, cons
     saved.snapshot_name = cc_arena_printf(&pass->arena, "%s-%s", pod_name, saved.tag);
     saved.member.pod_uid = cc_arena_strdup(&pass->arena, pod_uid);
     int rc = op_stored_read(op_pass_registry(pass), vm_name, saved.tag, &stored, err);
+    if (rc == 0 && !stored.manifest && needs_last_copy(pass, guest))
+        rc = op_last_copy_keep_discarded(pass, guest, saved.tag, &stored, err);
     if (rc != 0 || !stored.manifest || op_stored_refusal(&stored, &user, &pass->arena))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     if (pass->controller->options.discard_retention_s == 0)
@@ -149,7 +170,7 @@ CC_YIELDS static bool observe(struct op_pass *pass, const struct cc_guest_status
     struct cc_err failure = {0};
     if (is_in_cache(pass, guest))
         return !op_pass_is_pod_terminating(pass, guest->pod_name);
-    if (hand_over(pass, guest->pod_name, guest->pod_uid, &failure) == 0)
+    if (hand_over(pass, guest, &failure) == 0)
         return true;
     cc_ignore(cc_err_wrap(&failure, "keep the last guest of pod %s", guest->pod_name), "op_conclude returns it");
     pass->discard_failure = failure;
@@ -173,6 +194,14 @@ void op_discards_observe(struct op_pass *pass, bool *ret_store) {
     if (has_removed)
         op_pass_drop_former_guests(pass);
     *ret_store |= has_removed;
+}
+
+int op_discards_keep_deleted(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+
+    if (!may_be_saved(pass, guest) || !op_guest_is_deleted(guest) || *op_discards_note(pass, pod_name))
+        return 0;
+    return hand_over(pass, guest, err) == 0 ? 0 : cc_err_wrap(err, "keep the last guest of pod %s", pod_name);
 }
 
 const char *op_discards_note(const struct op_pass *pass, const char *pod_name) {
@@ -216,8 +245,11 @@ int op_discards_end(struct op_pass *pass, const char *vm_name, struct cc_err *er
         return drop_all(pass, vm_name, err);
     for (size_t i = 0; i < status->guest_count && rc == 0; i++) {
         const struct cc_guest_status *guest = &status->guests[i];
-        if (may_be_saved(pass, guest) && cc_text_equal(op_pass_vm_name(pass, guest->pod_name), vm_name))
-            rc = hand_over(pass, guest->pod_name, guest->pod_uid, err);
+        if (!may_be_saved(pass, guest) || !cc_text_equal(op_pass_vm_name(pass, guest->pod_name), vm_name))
+            continue;
+        rc = hand_over(pass, guest, err);
+        if (rc == 0 && !*op_discards_note(pass, guest->pod_name))
+            rc = op_last_copy_keep_for_policy(pass, guest, err);
     }
     return rc;
 }

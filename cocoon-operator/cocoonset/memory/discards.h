@@ -1,6 +1,6 @@
 /* The guests that nodes have saved before they removed them (meta/discarded.h). Each gets a CocoonSnapshot with a time
  * to live, whose deletion also deletes the node's tag. That tag keeps the guest meanwhile, so no new pod waits for the
- * copy. */
+ * copy. If the node has not saved a guest whose pod was deleted, its base is copied to that tag (last_copies.h). */
 #ifndef OP_COCOONSET_MEMORY_DISCARDS_H
 #define OP_COCOONSET_MEMORY_DISCARDS_H
 
@@ -11,6 +11,8 @@
  * error is left in pass->discard_failure. Entries of slots that have left the spec are removed, and *ret_store is then
  * set. */
 CC_YIELDS void op_discards_observe(struct op_pass *pass, bool *ret_store);
+/* For such a guest that has been marked as deleted since op_discards_observe. Does nothing for any other. */
+CC_YIELDS CC_MUST_USE int op_discards_keep_deleted(struct op_pass *pass, const char *pod_name, struct cc_err *err);
 /* "; ..." with the command that brings that pod's last guest back, or "". Valid until the reconcile ends. */
 const char *op_discards_note(const struct op_pass *pass, const char *pod_name);
 /* For a set that is being deleted and has no pods. Deletes its discarded tags of that VM if the policy keeps no

@@ -1,6 +1,7 @@
 #include "cocoonset/memory/failover.h"
 
 #include "base/text.h"
+#include "cocoonset/memory/discards.h"
 #include "cocoonset/memory/failover_resume.h"
 #include "cocoonset/memory/failover_states.h"
 #include "cocoonset/memory/losses.h"
@@ -106,6 +107,8 @@ CC_YIELDS static int decide(struct op_pass *pass, struct cc_guest_status *guest,
     *ret_is_decided = pod && !op_guest_is_in(guest, pod) && !(has_checkpoints && op_pod_is_owned(pass->set, pod));
     if (rc == 0 && !has_pod)
         rc = op_judge_missing_pod(pass, guest, err);
+    if (rc == 0 && !has_pod)
+        rc = op_discards_keep_deleted(pass, guest->pod_name, err);
     if (rc == 0 && !has_pod && has_checkpoints)
         rc = op_snapshots_list_checkpoints(pass, err);
     if (rc != 0 || has_pod)

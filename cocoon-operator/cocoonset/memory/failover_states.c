@@ -204,3 +204,15 @@ int op_saved_state_read_manifest(struct op_pass *pass, const char *vm_name, cons
 
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
+
+int op_newest_base_read(struct op_pass *pass, const struct cc_guest_status *guest, struct op_stored *ret,
+                        struct cc_err *err) {
+    const struct cc_guest_status lost = op_guest_as_lost(guest);
+    struct op_saved_state bases[2];
+    struct op_saved_states states = {.items = bases};
+    int rc = op_guest_may_resume_any_state(&lost) && op_memory_is_on(pass) ? add_bases(pass, &lost, &states, err) : 0;
+
+    if (rc != 0 || op_saved_states_sort(&lost, bases, states.count) == 0)
+        return rc;
+    return op_saved_state_read_manifest(pass, op_pass_vm_name(pass, lost.pod_name), bases, ret, err);
+}

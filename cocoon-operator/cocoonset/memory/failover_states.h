@@ -23,6 +23,9 @@ CC_YIELDS CC_MUST_USE int op_saved_states_read(struct op_pass *pass, const struc
 CC_YIELDS CC_MUST_USE int op_saved_state_read_manifest(struct op_pass *pass, const char *vm_name,
                                                        const struct op_saved_state *state, struct op_stored *ret,
                                                        struct cc_err *err);
+/* Reads the base that a failover of that guest would resume, as a snapshot. Leaves *ret empty if there is none. */
+CC_YIELDS CC_MUST_USE int op_newest_base_read(struct op_pass *pass, const struct cc_guest_status *guest,
+                                              struct op_stored *ret, struct cc_err *err);
 /* The value of CC_ANNOTATION_COPIED_FROM for a failover's copy of that state, in the arena. */
 const char *op_saved_state_mark(struct op_pass *pass, const struct cc_guest_status *guest,
                                 const struct op_saved_state *state);

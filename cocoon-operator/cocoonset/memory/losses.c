@@ -10,6 +10,7 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
+#include "guest/saved_states.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -294,7 +295,11 @@ void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const c
 
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
     const char *node = last_node_of(pass, guest), *note = op_discards_note(pass, guest->pod_name);
-    if (!guest->hibernated && guest->is_host_lost)
+    if (!guest->hibernated && guest->is_host_lost && op_guest_is_deleted(guest))
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
+                       "its VM on %s was lost, and its pod was deleted or rebuilt; the new pod boots fresh%s", node,
+                       note);
+    else if (!guest->hibernated && guest->is_host_lost)
         op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
                        "its VM on %s was lost, and it has no checkpoint, hibernate or CocoonSnapshot to resume; the "
                        "new pod boots fresh",

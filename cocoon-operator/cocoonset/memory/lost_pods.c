@@ -86,9 +86,9 @@ static struct cc_guest_status *guest_in(struct op_pass *pass, const struct cc_po
 
 /* Records that neither the base nor a user's CocoonSnapshot may bring the guest back. */
 CC_YIELDS static int forget_snapshot(struct op_pass *pass, struct cc_guest_status *guest, struct cc_err *err) {
-    if (guest->hibernated || cc_text_equal(guest->snapshot, OP_SNAPSHOT_GIVEN_UP) || !op_pass_registry(pass))
+    if (guest->hibernated || op_guest_is_given_up(guest) || !op_pass_registry(pass))
         return 0;
-    guest->snapshot = OP_SNAPSHOT_GIVEN_UP;
+    guest->snapshot = cc_arena_printf(&pass->arena, OP_SNAPSHOT_DELETED "%s", cc_text_or(guest->snapshot, "0.0"));
     return op_losses_store(pass, err);
 }
 

@@ -3,6 +3,24 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "last-copy-of-a-deleted-pod-is-not-kept",
+        "scenario": "base-of-deleted-pod",
+        "why": "deleting the pod of a dead host's guest destroys its only state",
+        "edits": [(OP + "memory/discards.c", "!stored.manifest && needs_last_copy(pass, guest)", "stored.manifest && needs_last_copy(pass, guest)")],
+    },
+    {
+        "name": "last-copy-of-a-forced-pod-is-not-kept",
+        "scenario": "base-of-deleted-pod",
+        "why": "the new pod is created in the reconcile that finds the old one deleted by force",
+        "edits": [(OP + "memory/failover.c", "rc = op_discards_keep_deleted(pass, guest->pod_name, err);", "rc = 0;")],
+    },
+    {
+        "name": "last-copy-goes-with-its-set",
+        "scenario": "base-of-deleted-set",
+        "why": "a guest that its policy keeps is gone if its host was dead at the deletion",
+        "edits": [(OP + "memory/discards.c", "rc = op_last_copy_keep_for_policy(pass, guest, err);", "rc = 0;")],
+    },
+    {
         "name": "rollback-replaces-the-proof-of-a-save",
         "scenario": "rollback-behind-cache",
         "why": "a guest that was saved is reported as lost",

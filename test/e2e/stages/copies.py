@@ -65,7 +65,7 @@ def await_copies(guest, count):
         until(f"the next copy of {guest.pod}", lambda before=before: last_copy() != before)
 
 
-def lose(reports, host, guests, lag_seconds, afterwards=lambda: None):
+def lose(reports, host, guests, lag_seconds, afterwards=lambda: None, drain=None):
     """Cuts the power, checks each guest on the other host, and brings the host back."""
     host.cut_power()
     cut = time.monotonic()
@@ -82,7 +82,7 @@ def lose(reports, host, guests, lag_seconds, afterwards=lambda: None):
         expect("its files", new.sh(f"cd /files; cat $(seq {resumed})").split(), [str(number + 1) for number in range(resumed)])
     host.power_on()
     kept = [await_old_vm(guest)["metadata"]["name"] for guest in guests]
-    end_taint(host)
+    end_taint(host, drain)
     run("kubectl", "delete", "cocoonsnapshot", *kept)
 
 
@@ -138,6 +138,4 @@ def lost_during_a_first_drain():
         has_stalled = stall_registry(target, "input", "saddr")
         drain = Command("kubectl", "drain", host.name, "--ignore-daemonsets", "--timeout=15m")
         until("the target's download stalls", has_stalled)
-        lose(reports, host, [guest], UPLOAD_SECONDS, lambda: target.in_network("nft delete table ip stall"))
-        drain.result()
-        run("kubectl", "uncordon", host.name)
+        lose(reports, host, [guest], UPLOAD_SECONDS, lambda: target.in_network("nft delete table ip stall"), drain)

@@ -133,12 +133,15 @@ def await_old_vm(guest):
     return kept
 
 
-def end_taint(host):
-    """Removes the taint. Until then, the agent must run, and the host must take no guests."""
+def end_taint(host, drain=None):
+    """Removes the taint. Until then, the agent must run, and the host must take no guests. drain: one that has cordoned the host."""
     await_return(host)
     expect_in("the reminder", f"{host.name} {TAINT}-", await_event(host.virtual_node, "StaleOutOfServiceTaint"))
     expect("the virtual Node is cordoned", get("node", host.virtual_node)["spec"].get("unschedulable"), True)
     run("kubectl", "taint", "node", host.name, f"{TAINT}-")
+    if drain:
+        drain.result()
+        run("kubectl", "uncordon", host.name)
     until("the virtual Node takes guests", lambda: not get("node", host.virtual_node)["spec"].get("unschedulable"))
 
 

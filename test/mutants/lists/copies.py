@@ -57,7 +57,7 @@ MUTANTS = [
         "name": "any-runtime-copies",
         "scenario": "v3-copies-skipped",
         "why": "the cocoon CLI stops each guest for a whole save, every hour",
-        "edits": [(LOOP, " && vk_drafts_are_supported(entry->provider->options.snapshots)", "")],
+        "edits": [(LOOP, "vk_drafts_are_supported(entry->provider->options.snapshots);", "true;")],
     },
     {
         "name": "checkpoint-is-no-state",

@@ -121,7 +121,7 @@ static bool is_any_uncopied(struct sim_world *world, json_t *owed, int64_t waite
         const json_t *debt = live ? cc_json_member(owed, live->record->id) : NULL;
         uint64_t memory = (uint64_t)cc_json_int(debt, "memory", 0);
 
-        if (memory == 0)
+        if (!live || memory == 0)
             continue;
         world->result->tally.actions[SIM_PERIODIC_COPY][0]++;
         if (sim_ledger_value_at(world, vm->name, CC_TAG_BASE) < memory) {

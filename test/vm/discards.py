@@ -159,7 +159,7 @@ def class_cannot_be_edited(case):
     guest = from_manifest(case, {"VK_SNAPSHOT_CPU_CLASS": "first"}, snapshotPolicy="until-deleted")
     uid = guest.uid()
     guest.edit(snapshotCompatibilityClass="first")
-    patch = json.dumps({"spec": {"snapshotCompatibilityClass": "frist"}})
+    patch = json.dumps({"spec": {"snapshotCompatibilityClass": "second"}})
     expect_in("the refusal", "immutable", guest.user.run("kubectl", "patch", "cocoonset", guest.name, "--type=merge", "-p", patch)[2])
     guest.expect_in_set(guest.name)
     expect("the pod", guest.uid(), uid)

@@ -15,6 +15,7 @@
 #define INTERVAL_MS 120000 /* longer than the 45 s of rest that story_settle waits for */
 #define SOON_MS 10000
 #define POLL_MS 500
+#define EDIT_MS 1000
 #define STALL_MS 600000
 #define PATIENCE_MS 1500000
 #define AWAY_MS 300000
@@ -319,6 +320,27 @@ CC_YIELDS static void story_copy_space(struct sim_world *world) {
     end(world);
 }
 
+CC_YIELDS static void edit_for(struct sim_world *world, int64_t duration_ms) {
+    for (int64_t ms = 0; ms < duration_ms && !world->is_failed; ms += EDIT_MS) {
+        char *patch cc_cleanup(cc_free_p) =
+            cc_xasprintf("{'spec':{'podMetadata':{'annotations':{'example.com/n':'%lld'}}}}", (long long)ms);
+
+        sim_user_patch_set(world, "a", patch);
+        sim_sleep(world, EDIT_MS);
+    }
+}
+
+CC_YIELDS static void story_copy_edited(struct sim_world *world) {
+    struct fake_host *home = begin(world, NULL);
+
+    stall_next(world, home, EXPORT);
+    fake_host_set_latency(home, EXPORT, SOON_MS);
+    edit_for(world, INTERVAL_MS / 8);
+    expect(world, fake_host_calls(home, SAVE) <= 3, "interrupted attempts back off");
+    fake_host_set_latency(home, EXPORT, 0);
+    end(world);
+}
+
 SIM_SCENARIOS = {
     {"v3-copies-failover", "a guest that was never paused resumes its periodic copy", 2, story_copy_failover},
     {"v3-encrypted-copies-failover", "the same with encryption", 2, story_copy_failover},
@@ -333,4 +355,5 @@ SIM_SCENARIOS = {
     {"v3-copies-deleted", "a deletion interrupts a copy, and takes the last one along", 1, story_copy_deleted},
     {"v3-copies-busy-host", "a copy gives way to the hibernate of another guest", 1, story_copy_busy_host},
     {"v3-copies-space", "a copy follows the rule for space, and gives its space up", 1, story_copy_space},
+    {"v3-copies-edited", "a set is edited more often than its copy takes", 1, story_copy_edited},
 };

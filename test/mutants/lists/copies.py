@@ -107,4 +107,10 @@ MUTANTS = [
         "why": "a new guest waits for a copy, or is refused",
         "edits": [(VK + "host/space.c", "        vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);\n", "")],
     },
+    {
+        "name": "interrupted-copy-does-not-back-off",
+        "scenario": "v3-copies-edited",
+        "why": "guests whose copies never complete use up their host's turns",
+        "edits": [(LOOP, "    *delay_ms = vk_backoff_ms(*delay_ms,", "    *delay_ms = vk_backoff_ms(is_interrupted ? 0 : *delay_ms,")],
+    },
 ]

@@ -33,11 +33,13 @@ START_TEST(need__follows_the_ages) {
 END_TEST
 
 #define WAITS(namespace, minutes)                                                                                      \
-    { namespace, 10 * HOUR, (minutes)*MINUTE, false, true, false }
+    { namespace, 10 * HOUR, (minutes)*MINUTE, false, true, false, 0 }
+#define SERVED(namespace, minutes, turn_minutes)                                                                       \
+    { namespace, 10 * HOUR, (minutes)*MINUTE, false, true, false, (turn_minutes)*MINUTE }
 #define BLOCKED(namespace, minutes)                                                                                    \
-    { namespace, 10 * HOUR, (minutes)*MINUTE, false, false, false }
+    { namespace, 10 * HOUR, (minutes)*MINUTE, false, false, false, 0 }
 #define COPYING(namespace)                                                                                             \
-    { namespace, 10 * HOUR, 2 * HOUR, false, false, true }
+    { namespace, 10 * HOUR, 2 * HOUR, false, false, true, 0 }
 
 static const struct {
     const char *what;
@@ -47,6 +49,8 @@ static const struct {
     struct vk_copy_guest guests[4];
 } choices[] = {
     {"the oldest state first", HOUR, false, 1, {WAITS("a", 61), WAITS("a", 62), WAITS("a", 40)}},
+    {"due namespaces take turns", HOUR, false, 2, {SERVED("a", 200, 1), SERVED("b", 61, 2), SERVED("b", 62, 2)}},
+    {"an early copy takes no turn from a due one", HOUR, false, 1, {SERVED("b", 59, 59), SERVED("a", 61, 1)}},
     {"a blocked guest holds up no other", HOUR, false, 1, {BLOCKED("a", 200), WAITS("a", 61)}},
     {"an early copy in its turn", 30 * MINUTE, false, 0, {WAITS("a", 40), WAITS("a", 30)}},
     {"and not before", 29 * MINUTE, false, -1, {WAITS("a", 40), WAITS("a", 30)}},
@@ -132,6 +136,49 @@ START_TEST(choose__leaves_none_overdue_on_a_busy_host_or_with_restarts) {
 }
 END_TEST
 
+/* The first guests are of one tenant. Their copies never complete, and they can start again at once. */
+static const struct {
+    size_t restless, neighbours;
+    int64_t attempt_ms;
+} tenants[] = {{7, 1, SECOND}, {7, 1, 10 * MINUTE}, {199, 1, 30 * SECOND}, {100, 100, 30 * SECOND}, {3, 197, SECOND}};
+
+START_TEST(choose__one_tenant_makes_no_neighbour_overdue) {
+    size_t restless = tenants[_i].restless, count = restless + tenants[_i].neighbours;
+    struct vk_copy_guest guests[GUESTS];
+    struct vk_copy_host host = {HOUR, 0, false};
+    int64_t ends_ms[GUESTS] = {0}, oldest_ms = 0;
+
+    for (size_t i = 0; i < count; i++)
+        guests[i] = (struct vk_copy_guest){.namespace = i < restless ? "a" : "b",
+                                           .age_ms = 10 * HOUR,
+                                           .state_age_ms = HOUR - HOUR * (int64_t)i / (int64_t)count,
+                                           .can_start = true};
+    for (int64_t now = 0; now < 6 * HOUR; now += SECOND) {
+        for (size_t i = 0; i < count; i++) {
+            guests[i].state_age_ms += SECOND;
+            guests[i].since_turn_ms += SECOND;
+            guests[i].is_copying = now < ends_ms[i];
+            oldest_ms = MAX(oldest_ms, i < restless ? 0 : guests[i].state_age_ms);
+        }
+        host.since_last_start_ms += SECOND;
+        const struct vk_copy_guest *chosen = vk_copy_choose(&host, guests, count);
+
+        if (!chosen)
+            continue;
+        size_t index = (size_t)(chosen - guests);
+
+        for (size_t i = 0; i < count; i++)
+            if ((i < restless) == (index < restless))
+                guests[i].since_turn_ms = 0;
+        ends_ms[index] = now + (index < restless ? tenants[_i].attempt_ms : 10 * SECOND);
+        if (index >= restless)
+            guests[index].state_age_ms = 0;
+        host.since_last_start_ms = 0;
+    }
+    ck_assert_int_le(oldest_ms, 70 * MINUTE);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("copy_schedule");
     TCase *tests = tcase_create("all");
@@ -142,6 +189,7 @@ int main(void) {
     tcase_add_loop_test(tests, choose__spreads_the_copies_over_the_interval, 0, CC_ARRAY_LENGTH(host_sizes));
     tcase_add_loop_test(tests, choose__leaves_none_overdue_on_a_busy_host_or_with_restarts, 0,
                         CC_ARRAY_LENGTH(host_sizes));
+    tcase_add_loop_test(tests, choose__one_tenant_makes_no_neighbour_overdue, 0, CC_ARRAY_LENGTH(tenants));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

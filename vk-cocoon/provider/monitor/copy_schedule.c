@@ -51,13 +51,21 @@ static bool may_start(const struct vk_copy_host *host, const struct load *load, 
     return need >= VK_COPY_LATE ? has_place(load, guest) : load->copying == 0 && !host->is_busy;
 }
 
+static bool goes_before(const struct vk_copy_guest *guest, const struct vk_copy_guest *other, int64_t interval_ms) {
+    bool are_due = MIN(guest->state_age_ms, other->state_age_ms) >= interval_ms;
+
+    if (are_due && guest->since_turn_ms != other->since_turn_ms)
+        return guest->since_turn_ms > other->since_turn_ms;
+    return guest->state_age_ms > other->state_age_ms;
+}
+
 const struct vk_copy_guest *vk_copy_choose(const struct vk_copy_host *host, const struct vk_copy_guest *guests,
                                            size_t count) {
     const struct load load = load_of(guests, count, host->interval_ms);
-    const struct vk_copy_guest *oldest = NULL;
+    const struct vk_copy_guest *first = NULL;
 
     for (const struct vk_copy_guest *guest = guests; guest < guests + count; guest++)
-        if (may_start(host, &load, guest) && (!oldest || guest->state_age_ms > oldest->state_age_ms))
-            oldest = guest;
-    return oldest;
+        if (may_start(host, &load, guest) && (!first || goes_before(guest, first, host->interval_ms)))
+            first = guest;
+    return first;
 }

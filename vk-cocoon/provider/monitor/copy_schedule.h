@@ -2,7 +2,8 @@
  *
  * A host starts one copy in each Nth of the interval, for N guests, and takes the guest with the oldest state. So the
  * copies spread out evenly, and each guest has one in every interval. While a state is older than the interval, as
- * after a restart or when many guests have started together, copies start four times as often. */
+ * after a restart or when many guests have started together, copies start four times as often. The namespaces
+ * that have such a guest then take turns, so that a tenant whose copies never complete cannot use up the starts. */
 #ifndef VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
 #define VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
 
@@ -28,6 +29,7 @@ struct vk_copy_guest {
     bool is_checkpointed; /* it is copied only if its checkpoints are late */
     bool can_start;       /* its worker is free, and no retry delay is pending */
     bool is_copying;
+    int64_t since_turn_ms; /* since the host last started a copy in its namespace */
 };
 enum vk_copy_need vk_copy_need_of(const struct vk_copy_guest *guest, int64_t interval_ms);
 

@@ -122,18 +122,21 @@ void vk_copies_note_state(struct vk_entry *entry, struct cc_wall saved) {
     state->saved = saved;
     state->covered = is_past(saved) ? mono_of(saved) : cc_now_mono();
     state->delay_ms = 0;
+    state->interrupted_ms = 0;
     state->cause[0] = '\0';
 }
 
 void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure) {
     struct vk_copy_state *state = state_of(entry);
     char *cause cc_cleanup(cc_free_p) = cc_utf8_publishable(failure->msg, sizeof state->cause - 1);
+    bool is_interrupted = failure->code == CC_CANCELED;
     int64_t interval_ms = interval_of(entry);
+    int64_t first_ms = interval_ms / (is_interrupted ? INTERRUPTED_RETRY : FIRST_RETRY);
+    int64_t *delay_ms = is_interrupted ? &state->interrupted_ms : &state->delay_ms;
 
     snprintf(state->cause, sizeof state->cause, "%s", cause);
-    if (failure->code != CC_CANCELED)
-        state->delay_ms = vk_backoff_ms(state->delay_ms, interval_ms / FIRST_RETRY, interval_ms / LONGEST_RETRY);
-    state->not_before = after_ms(failure->code == CC_CANCELED ? interval_ms / INTERRUPTED_RETRY : state->delay_ms);
+    *delay_ms = vk_backoff_ms(*delay_ms, first_ms, interval_ms / LONGEST_RETRY);
+    state->not_before = after_ms(*delay_ms);
 }
 
 /* The snapshot that a VM has resumed is its state until the first copy. A short-lived guest costs no write for that. */
@@ -149,7 +152,9 @@ static bool is_free(const struct vk_entry *entry) {
            entry->inbox.events == 0;
 }
 
-static struct vk_copy_guest describe(const struct vk_entry *entry, const struct vk_copy_state *state) {
+/* now: the same for all guests of a pass, so that those of one namespace have equal turns. */
+static struct vk_copy_guest describe(const struct vk_entry *entry, const struct vk_copy_state *state,
+                                     struct cc_mono now) {
     return (struct vk_copy_guest){
         .namespace = entry->namespace,
         .age_ms = ms_since(state->begun),
@@ -157,6 +162,7 @@ static struct vk_copy_guest describe(const struct vk_entry *entry, const struct 
         .is_checkpointed = cc_pod_is_checkpointed(entry->pod),
         .can_start = is_free(entry) && !cc_mono_is_before(cc_now_mono(), state->not_before),
         .is_copying = entry->inbox.action == VK_ACTION_COPY || vk_inbox_expects(entry, VK_ON_COPY),
+        .since_turn_ms = cc_mono_diff_ms(now, entry->capture.copy_turn),
     };
 }
 
@@ -240,6 +246,7 @@ static struct vk_entry *survey(struct vk_provider *provider, struct cc_mono last
     const struct vk_copy_host host = {provider->options.copy_interval_ms, ms_since(last_start),
                                       vk_copies_should_yield(provider)};
     struct vk_entry **entries = CC_ARENA_ARRAY(&arena, struct vk_entry *, HASH_COUNT(provider->entries) + 1);
+    const struct cc_mono now = cc_now_mono();
     size_t count = 0, overdue = 0;
 
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
@@ -253,7 +260,7 @@ static struct vk_entry *survey(struct vk_provider *provider, struct cc_mono last
         if (!vk_copies_protect(entry))
             continue;
         note_resume(entry, state);
-        guests[count] = describe(entry, state);
+        guests[count] = describe(entry, state, now);
         state->is_overdue = vk_copy_need_of(&guests[count], host.interval_ms) == VK_COPY_OVERDUE;
         overdue += state->is_overdue;
         entries[count++] = entry;
@@ -295,6 +302,14 @@ CC_YIELDS static void recover_next(struct vk_provider *provider) {
     vk_entry_unpin(entry);
 }
 
+/* Each pod of the namespace records the turn, so that a tenant cannot erase it by deleting one. */
+static void start_copy(struct vk_entry *chosen, struct cc_mono now) {
+    for (struct vk_entry *entry = chosen->provider->entries; entry; entry = entry->hh.next)
+        if (cc_text_equal(entry->namespace, chosen->namespace))
+            entry->capture.copy_turn = now;
+    vk_inbox_post(chosen, VK_ON_COPY);
+}
+
 void vk_periodic_copies_loop(void *argument) {
     struct vk_provider *provider = argument;
     int64_t pass_ms = MAX(PASS_MS_MIN, MIN(provider->options.copy_interval_ms / 1000, PASS_MS_MAX));
@@ -306,7 +321,7 @@ void vk_periodic_copies_loop(void *argument) {
 
         if (chosen) {
             last_start = cc_now_mono();
-            vk_inbox_post(chosen, VK_ON_COPY);
+            start_copy(chosen, last_start);
         }
         report_next(provider);
     }

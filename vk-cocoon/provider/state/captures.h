@@ -24,6 +24,7 @@ struct vk_copy_state {
     struct cc_wall saved, reported;         /* that time, and what the pod shows; unset = there is no state yet */
     struct cc_mono not_before, next_report; /* of the next attempt, and of the next write */
     int64_t delay_ms;                       /* after the last failure; 0 = none */
+    int64_t interrupted_ms;                 /* the delay after the last interruption; 0 = none since the last state */
     bool is_overdue, is_overdue_reported;
     bool must_yield; /* another operation needs the space of the copy that runs */
     char cause[256]; /* of the last attempt, if it did not complete */
@@ -41,6 +42,7 @@ struct vk_capture {
     bool is_pre_copying;
     bool is_drafted; /* on the target of its drain */
     struct vk_copy_state copy;
+    struct cc_mono copy_turn; /* when the host last started a periodic copy in the pod's namespace */
 };
 
 #endif

@@ -337,8 +337,52 @@ CC_YIELDS static void story_copy_edited(struct sim_world *world) {
     fake_host_set_latency(home, EXPORT, SOON_MS);
     edit_for(world, INTERVAL_MS / 8);
     expect(world, fake_host_calls(home, SAVE) <= 3, "interrupted attempts back off");
+    edit_for(world, INTERVAL_MS / 4);
+    expect(world, base_of(world, "a-0") > 0, "the edits wait for a late copy");
     fake_host_set_latency(home, EXPORT, 0);
     end(world);
+}
+
+/* Leaves a late copy that hangs, and for which a fork and an edit wait. */
+CC_YIELDS static struct fake_host *stall_late_copy(struct sim_world *world) {
+    struct fake_host *home = begin(world, NULL);
+
+    stall_next(world, home, EXPORT);
+    fake_host_set_latency(home, EXPORT, STALL_MS);
+    edit_for(world, INTERVAL_MS / 3);
+    fake_host_set_latency(home, EXPORT, 0);
+    size_t saves = fake_host_calls(home, SAVE);
+
+    sim_user_snapshot(world, "s" SIM_LOCAL_FORK, "Pod", "a-0", 0);
+    sim_sleep(world, SOON_MS);
+    expect(world, fake_host_calls(home, SAVE) == saves, "a fork waits for a late copy");
+    return home;
+}
+
+CC_YIELDS static void story_late_copy_suspended(struct sim_world *world) {
+    stall_late_copy(world);
+    story_suspend(world, true);
+    expect(world, story_await_phase(world, "Suspended", SOON_MS), "a suspend does not wait for a late copy");
+    end(world);
+}
+
+CC_YIELDS static void story_late_copy_drained(struct sim_world *world) {
+    const struct fake_host *home = stall_late_copy(world);
+
+    sim_user_drain(world, world->nodes[story_index_of(world, "a-0")].name);
+    sim_sleep(world, 2 * SOON_MS);
+    expect(world, fake_host_vm_count(home) == 0, "a drain does not wait for a late copy");
+    end(world);
+}
+
+CC_YIELDS static void story_late_copy_deleted(struct sim_world *world) {
+    const struct fake_host *home = stall_late_copy(world);
+
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, SOON_MS);
+    expect(world, fake_host_vm_count(home) == 0, "a deletion does not wait for a late copy");
+    sim_user_delete_snapshot(world, "s" SIM_LOCAL_FORK);
+    story_settle(world);
 }
 
 SIM_SCENARIOS = {
@@ -356,4 +400,7 @@ SIM_SCENARIOS = {
     {"v3-copies-busy-host", "a copy gives way to the hibernate of another guest", 1, story_copy_busy_host},
     {"v3-copies-space", "a copy follows the rule for space, and gives its space up", 1, story_copy_space},
     {"v3-copies-edited", "a set is edited more often than its copy takes", 1, story_copy_edited},
+    {"v3-copies-late-suspended", "a fork waits for a late copy, and a suspend does not", 1, story_late_copy_suspended},
+    {"v3-copies-late-drained", "nor does a drain", 2, story_late_copy_drained},
+    {"v3-copies-late-deleted", "nor does a deletion", 1, story_late_copy_deleted},
 };

@@ -75,7 +75,7 @@ MUTANTS = [
         "name": "fork-waits-for-a-copy",
         "scenario": "v3-copies-forked",
         "why": "a fork takes as long as the upload of its source",
-        "edits": [(COPY, " && !vk_capture_is_pending(entry)", "")],
+        "edits": [(COPY, "vk_capture_is_pending(entry) || ", "")],
     },
     {
         "name": "interrupted-copy-holds-the-deletion",
@@ -112,5 +112,18 @@ MUTANTS = [
         "scenario": "v3-copies-edited",
         "why": "guests whose copies never complete use up their host's turns",
         "edits": [(LOOP, "    *delay_ms = vk_backoff_ms(*delay_ms,", "    *delay_ms = vk_backoff_ms(is_interrupted ? 0 : *delay_ms,")],
+    },
+    {
+        "name": "late-copy-is-interrupted-for-ever",
+        "scenario": "v3-copies-edited",
+        "why": "a guest that is often forked or edited is never copied",
+        "edits": [(COPY, "state->insists || ", "")],
+    },
+    {
+        "name": "late-copy-holds-a-suspend",
+        "scenario": "v3-copies-late-suspended",
+        "why": "a suspend waits for the upload of a copy",
+        "edits": [(COPY, "    if (entry->inbox.action == VK_ACTION_COPY && ", "    if (!entry->capture.copy.insists && entry->inbox.action == VK_ACTION_COPY && "),
+                  (VK + "state/inbox.c", "    if (entry->inbox.interrupt == cause)", "    if (entry->inbox.interrupt == cause && !entry->capture.copy.insists)")],
     },
 ]

@@ -304,9 +304,13 @@ CC_YIELDS static void recover_next(struct vk_provider *provider) {
 
 /* Each pod of the namespace records the turn, so that a tenant cannot erase it by deleting one. */
 static void start_copy(struct vk_entry *chosen, struct cc_mono now) {
+    struct vk_copy_state *state = state_of(chosen);
+    const struct vk_copy_guest guest = describe(chosen, state, now);
+
     for (struct vk_entry *entry = chosen->provider->entries; entry; entry = entry->hh.next)
         if (cc_text_equal(entry->namespace, chosen->namespace))
             entry->capture.copy_turn = now;
+    state->insists = state->interrupted_ms > 0 && vk_copy_need_of(&guest, interval_of(chosen)) >= VK_COPY_LATE;
     vk_inbox_post(chosen, VK_ON_COPY);
 }
 

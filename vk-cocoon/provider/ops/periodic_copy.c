@@ -20,12 +20,17 @@ struct copy {
 /* --- whether ------------------------------------------------------------------------------------------------------ */
 
 /* The operator waits until the worker has confirmed a new generation. */
-static bool is_wanted(const struct vk_entry *entry) {
-    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+static bool keeps_user_waiting(const struct vk_entry *entry) {
+    const char *generation = cc_pod_annotation(vk_entry_newest(entry, entry->pod), CC_KEY_GENERATION);
 
-    return vk_copies_protect(entry) && !entry->provider->is_quiet && !entry->capture.copy.must_yield &&
-           !cc_pod_is_hibernating(pod) && !vk_capture_is_pending(entry) &&
-           cc_text_equal(cc_pod_annotation(pod, CC_KEY_GENERATION), vk_entry_annotation(entry, CC_KEY_GENERATION));
+    return vk_capture_is_pending(entry) || !cc_text_equal(generation, vk_entry_annotation(entry, CC_KEY_GENERATION));
+}
+
+static bool is_wanted(const struct vk_entry *entry) {
+    const struct vk_copy_state *state = &entry->capture.copy;
+
+    return vk_copies_protect(entry) && !entry->provider->is_quiet && !state->must_yield &&
+           !cc_pod_is_hibernating(vk_entry_newest(entry, entry->pod)) && (state->insists || !keeps_user_waiting(entry));
 }
 
 void vk_periodic_copy_end_if_unwanted(struct vk_entry *entry) {
@@ -59,7 +64,8 @@ CC_YIELDS static int pace(void *ctx, struct cc_err *err) {
     struct copy *copy = ctx;
     int rc = allow_interrupts(copy->op, err);
 
-    for (; rc == 0 && copy->pause_ms_left > 0 && vk_copies_should_yield(copy->op->provider);
+    for (; rc == 0 && copy->pause_ms_left > 0 && vk_copies_should_yield(copy->op->provider) &&
+           !keeps_user_waiting(copy->op->entry);
          copy->pause_ms_left -= PAUSE_POLL_MS)
         rc = cc_sleep_ms(PAUSE_POLL_MS, err);
     return rc;

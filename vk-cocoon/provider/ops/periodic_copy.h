@@ -2,7 +2,10 @@
  *
  * It holds no push slot. A request for its pod interrupts it, and so does another operation that needs its space. Its
  * upload pauses while users wait for other guests of the host. The manifest is its last write, so the previous state
- * stays usable whenever it ends. */
+ * stays usable whenever it ends.
+ *
+ * Captures and edits of the guest interrupt it too. But they wait for a late copy that has been interrupted before, or
+ * a guest that has many of them would never be copied. */
 #ifndef VK_PROVIDER_OPS_PERIODIC_COPY_H
 #define VK_PROVIDER_OPS_PERIODIC_COPY_H
 

@@ -8,6 +8,7 @@
 #include "lost_hosts.h"
 #include "meta/keys.h"
 #include "meta/last_copy.h"
+#include "meta/snapshot_owner.h"
 #include "oci/reference.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
@@ -385,6 +386,43 @@ CC_YIELDS static void story_late_copy_deleted(struct sim_world *world) {
     story_settle(world);
 }
 
+/* --- a base of another cluster ------------------------------------------------------------------------------------ */
+
+static void give_base_away(struct sim_world *world, const char *vm_name) {
+    const char *digest = cc_memory_registry_tag(world->store, vm_name, CC_TAG_BASE);
+    json_t *manifest cc_cleanup(cc_json_decref_p) =
+        json_loads(cc_memory_registry_manifest(world->store, vm_name, digest, NULL), 0, NULL);
+
+    cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_OWNER_CLUSTER, "earlier");
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(manifest);
+
+    cc_memory_registry_put_tag(world->store, vm_name, CC_TAG_BASE, text);
+}
+
+CC_YIELDS static void story_copy_foreign_base(struct sim_world *world) {
+    const struct fake_host *home = begin(world, NULL);
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name, *remedy = CC_KEY_ADOPT_SNAPSHOTS "=earlier";
+
+    await_copy(world, "a-0");
+    sim_sleep(world, SOON_MS);
+    if (world->is_failed)
+        return;
+    give_base_away(world, vm_name);
+    sim_sleep(world, 2 * INTERVAL_MS);
+    expect(world, fake_host_calls(home, SAVE) == 1, "the guest is not saved for a copy that cannot be written");
+    expect(world, cc_text_contains(annotation(world, CC_KEY_COPY_OVERDUE), remedy), "the pod names the remedy");
+    story_suspend(world, true);
+    story_settle(world);
+    story_suspend(world, false);
+    story_settle(world);
+    expect(world, !cc_text_contains(annotation(world, CC_KEY_LAST_COPY), annotation(world, CC_KEY_VM_ID)),
+           "a snapshot that has not become the base is no state");
+    expect(world, cc_text_contains(annotation(world, CC_KEY_COPY_OVERDUE), remedy), "the resumed guest is overdue");
+    sim_user_patch_set(world, "a", "{'metadata':{'annotations':{'" CC_KEY_ADOPT_SNAPSHOTS "':'earlier'}}}");
+    expect(world, await_copy(world, "a-0") < INTERVAL_MS / 2, "the remedy soon leads to a copy");
+    end(world);
+}
+
 SIM_SCENARIOS = {
     {"v3-copies-failover", "a guest that was never paused resumes its periodic copy", 2, story_copy_failover},
     {"v3-encrypted-copies-failover", "the same with encryption", 2, story_copy_failover},
@@ -403,4 +441,5 @@ SIM_SCENARIOS = {
     {"v3-copies-late-suspended", "a fork waits for a late copy, and a suspend does not", 1, story_late_copy_suspended},
     {"v3-copies-late-drained", "nor does a drain", 2, story_late_copy_drained},
     {"v3-copies-late-deleted", "nor does a deletion", 1, story_late_copy_deleted},
+    {"v3-copies-foreign-base", "an earlier cluster has left a base under the name", 1, story_copy_foreign_base},
 };

@@ -126,4 +126,16 @@ MUTANTS = [
         "edits": [(COPY, "    if (entry->inbox.action == VK_ACTION_COPY && ", "    if (!entry->capture.copy.insists && entry->inbox.action == VK_ACTION_COPY && "),
                   (VK + "state/inbox.c", "    if (entry->inbox.interrupt == cause)", "    if (entry->inbox.interrupt == cause && !entry->capture.copy.insists)")],
     },
+    {
+        "name": "copy-saves-before-it-checks-the-owner",
+        "scenario": "v3-copies-foreign-base",
+        "why": "the guest is stopped for each copy that cannot be written",
+        "edits": [(COPY, "    if (rc == 0)\n        rc = vk_own_base_check(op->provider, op->pod, NULL, err);\n", "")],
+    },
+    {
+        "name": "resumed-snapshot-always-counts",
+        "scenario": "v3-copies-foreign-base",
+        "why": "the status shows a state that a failover would not find",
+        "edits": [(LOOP, "    if (rc == 0 && is_present)\n", "")],
+    },
 ]

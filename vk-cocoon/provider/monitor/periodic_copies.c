@@ -11,6 +11,7 @@
 #include "kube/patch.h"
 #include "meta/epoch.h"
 #include "meta/last_copy.h"
+#include "provider/host/own_base.h"
 #include "provider/monitor/copy_schedule.h"
 #include "provider/publish/patch.h"
 #include "provider/state/backoff.h"
@@ -27,6 +28,7 @@
 #define PASS_MS_MIN 100
 #define PASS_MS_MAX 1000
 #define RECOVERY_WAIT_MS 5000
+#define BASE_READ_MS 5000
 
 static int64_t interval_of(const struct vk_entry *entry) {
     return entry->provider->options.copy_interval_ms;
@@ -139,13 +141,6 @@ void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure
     state->not_before = after_ms(*delay_ms);
 }
 
-/* The snapshot that a VM has resumed is its state until the first copy. A short-lived guest costs no write for that. */
-static void note_resume(const struct vk_entry *entry, struct vk_copy_state *state) {
-    if (!cc_wall_is_set(state->saved) && ms_since(state->begun) >= interval_of(entry) / REPORT_DELAY &&
-        *cc_pod_memory(entry->pod).digest && !*vk_entry_annotation(entry, CC_KEY_STATE_LOSS))
-        state->saved = entry->vm->created;
-}
-
 static bool is_free(const struct vk_entry *entry) {
     return entry->state.phase == VK_PHASE_READY && vk_entry_goal(entry) == VK_GOAL_RUN &&
            entry->inbox.action == VK_ACTION_NONE && !entry->inbox.requests && !entry->inbox.update &&
@@ -164,6 +159,55 @@ static struct vk_copy_guest describe(const struct vk_entry *entry, const struct 
         .is_copying = entry->inbox.action == VK_ACTION_COPY || vk_inbox_expects(entry, VK_ON_COPY),
         .since_turn_ms = cc_mono_diff_ms(now, entry->capture.copy_turn),
     };
+}
+
+/* --- resumed guests ----------------------------------------------------------------------------------------------- */
+
+/* The delay leaves the operator time to write the base, and a short-lived guest costs no request. */
+static bool needs_base_check(struct vk_entry *entry) {
+    if (!entry->pod || !vk_copies_protect(entry))
+        return false;
+    const struct vk_copy_state *state = state_of(entry);
+
+    return !cc_wall_is_set(state->saved) && ms_since(state->begun) >= interval_of(entry) / REPORT_DELAY &&
+           !cc_mono_is_before(cc_now_mono(), state->next_base_check) && *cc_pod_memory(entry->pod).digest &&
+           !*vk_entry_annotation(entry, CC_KEY_STATE_LOSS);
+}
+
+/* The snapshot that a VM has resumed is its state until the first copy, if it has become the base. Behind another
+ * owner's base the guest has no state at all, however young its VM is, and so is overdue at once. */
+CC_YIELDS static void check_base(struct vk_entry *entry) {
+    const struct cc_pod *pod = cc_pod_ref(entry->pod);
+    const struct vk_copy_state before = *state_of(entry);
+    struct cc_err failure = {0};
+    bool is_present = false;
+    CC_DEADLINE_MS(BASE_READ_MS);
+    int rc = vk_own_base_check(entry->provider, pod, &is_present, &failure);
+
+    cc_pod_unref(pod);
+    if (!needs_base_check(entry) || !cc_text_equal(entry->capture.copy.vm_id, before.vm_id))
+        return;
+    struct vk_copy_state *state = state_of(entry);
+
+    state->next_base_check = rc == CC_DENIED ? CC_MONO_NEVER : after_ms(interval_of(entry) / REPORT_DELAY);
+    if (rc == 0 && is_present)
+        state->saved = entry->vm->created;
+    if (rc != CC_DENIED)
+        return;
+    state->begun = state->covered = after_ms(-2 * interval_of(entry));
+    vk_copies_note_failure(entry, &failure);
+}
+
+CC_YIELDS static void check_next_base(struct vk_provider *provider) {
+    struct vk_entry *entry = provider->entries;
+
+    while (entry && !needs_base_check(entry))
+        entry = entry->hh.next;
+    if (!entry)
+        return;
+    vk_entry_pin(entry);
+    check_base(entry);
+    vk_entry_unpin(entry);
 }
 
 /* --- reports ------------------------------------------------------------------------------------------------------ */
@@ -259,7 +303,6 @@ static struct vk_entry *survey(struct vk_provider *provider, struct cc_mono last
             state->begun = cc_now_mono();
         if (!vk_copies_protect(entry))
             continue;
-        note_resume(entry, state);
         guests[count] = describe(entry, state, now);
         state->is_overdue = vk_copy_need_of(&guests[count], host.interval_ms) == VK_COPY_OVERDUE;
         overdue += state->is_overdue;
@@ -321,6 +364,7 @@ void vk_periodic_copies_loop(void *argument) {
 
     while (cc_sleep_ms(pass_ms, NULL) == 0 && !provider->is_quiet) {
         recover_next(provider);
+        check_next_base(provider);
         struct vk_entry *chosen = survey(provider, last_start);
 
         if (chosen) {

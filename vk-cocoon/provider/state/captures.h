@@ -23,6 +23,7 @@ struct vk_copy_state {
     struct cc_mono covered;                 /* what the guest has done since then exists only on this host */
     struct cc_wall saved, reported;         /* that time, and what the pod shows; unset = there is no state yet */
     struct cc_mono not_before, next_report; /* of the next attempt, and of the next write */
+    struct cc_mono next_base_check;         /* whether the snapshot that the VM has resumed is its base */
     int64_t delay_ms;                       /* after the last failure; 0 = none */
     int64_t interrupted_ms;                 /* the delay after the last interruption; 0 = none since the last state */
     bool is_overdue, is_overdue_reported;

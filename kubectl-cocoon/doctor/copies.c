@@ -9,6 +9,7 @@ struct kc_overdue_node {
     struct kc_overdue_node *next;
     const char *name, *example;
     int guests;
+    bool has_failure; /* the example is then one */
 };
 
 void kc_overdue_copies_add(struct kc_doctor *doctor, struct kc_overdue_copies *copies, const json_t *pod) {
@@ -24,19 +25,29 @@ void kc_overdue_copies_add(struct kc_doctor *doctor, struct kc_overdue_copies *c
         link = &(*link)->next;
     if (!*link) {
         *link = CC_ARENA_NEW(arena, struct kc_overdue_node);
-        **link = (struct kc_overdue_node){
-            .name = cc_arena_strdup(arena, name),
-            .example = cc_arena_printf(arena, "%s/%s: %s", cc_text_or(cc_json_text(metadata, "namespace"), ""),
-                                       cc_text_or(cc_json_text(metadata, "name"), ""), cause)};
+        **link = (struct kc_overdue_node){.name = cc_arena_strdup(arena, name)};
     }
-    (*link)->guests++;
+    struct kc_overdue_node *node = *link;
+    bool is_failure = !cc_text_equal(cause, CC_COPY_CAUSE_BACKLOG);
+
+    if (!node->example || (is_failure && !node->has_failure))
+        node->example = cc_arena_printf(arena, "%s/%s: %s", cc_text_or(cc_json_text(metadata, "namespace"), ""),
+                                        cc_text_or(cc_json_text(metadata, "name"), ""), cause);
+    node->has_failure |= is_failure;
+    node->guests++;
+}
+
+static const char *remedy_of(const struct kc_overdue_node *node) {
+    if (node->has_failure)
+        return "losing that host would lose all work since their last copy; check the registry and the host's "
+               "free space, and see `kubectl cocoon status -A`";
+    return "losing that host would lose all work since their last copy; none of these copies has failed, so wait, and "
+           "run doctor again";
 }
 
 void kc_overdue_copies_report(struct kc_doctor *doctor, const struct kc_overdue_copies *copies) {
     for (const struct kc_overdue_node *node = copies->nodes; node; node = node->next)
-        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING,
-                      "losing that host would lose all work since their last copy; check the registry and the host's "
-                      "free space, and see `kubectl cocoon status -A`",
+        kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING, remedy_of(node),
                       "%s has %d guest%s whose copy is overdue, such as %s", node->name, node->guests,
                       node->guests == 1 ? "" : "s", node->example);
 }

@@ -75,6 +75,7 @@ def deleted_set(case):
     await_next_copy(case)
     node.faults("snapshot.export * hang 600000\n")
     wait("an upload hangs", PATIENCE, lambda: "cocoon_vk_copies_overdue 1\n" in case.cluster.metrics(node))
+    wait("doctor names no failure", PATIENCE, lambda: "none of these copies has failed" in doctor(case))
     expect("the discardable guest's tags", case.cluster.tags().get(case.vm_name("discardable-0")), None)
     case.delete()
     expect("what is left", (case.cluster.tags().get(case.vm_name()), node.snapshots()), (None, {}))

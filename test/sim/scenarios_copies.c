@@ -10,6 +10,7 @@
 #include "meta/last_copy.h"
 #include "meta/snapshot_owner.h"
 #include "oci/reference.h"
+#include "pools.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -423,6 +424,49 @@ CC_YIELDS static void story_copy_foreign_base(struct sim_world *world) {
     end(world);
 }
 
+/* --- guests that are older than their copies ---------------------------------------------------------------------- */
+
+CC_YIELDS static void story_copy_upgraded(struct sim_world *world) {
+    struct fake_host *home = begin(world, NULL);
+
+    home->has_drafts = false;
+    sim_sleep(world, 2 * INTERVAL_MS);
+    home->has_drafts = true;
+    fake_host_set_latency(home, EXPORT, 2 * SOON_MS);
+    sim_sleep(world, SOON_MS);
+    expect(world, cc_text_equal(annotation(world, CC_KEY_COPY_OVERDUE), CC_COPY_CAUSE_BACKLOG), "no failure is named");
+    world->nodes[story_index_of(world, "a-0")].is_unpushed = true;
+    fake_host_set_latency(home, EXPORT, 0);
+    sim_sleep(world, INTERVAL_MS / 2);
+    const char *cause = annotation(world, CC_KEY_COPY_OVERDUE);
+
+    expect(world, *cause && !cc_text_equal(cause, CC_COPY_CAUSE_BACKLOG), "a failure replaces that cause");
+    world->nodes[story_index_of(world, "a-0")].is_unpushed = false;
+    await_copy(world, "a-0");
+    end(world);
+}
+
+/* The first restart comes before the claim is written to the pod, and the second one after that. */
+CC_YIELDS static void story_copy_claimed(struct sim_world *world) {
+    turn_on(world);
+    sim_user_apply_pool(world, "'replicas':1");
+    story_settle(world);
+    sim_sleep(world, 2 * INTERVAL_MS);
+    sim_user_claim(world, 0, SIM_BRINGS_NOTHING);
+    sim_sleep(world, SOON_MS / 2);
+    sim_daemon_kill(&world->nodes[0], "after a claim");
+    sim_sleep(world, INTERVAL_MS / 2);
+    sim_daemon_kill(&world->nodes[0], "before the first copy");
+    sim_sleep(world, INTERVAL_MS / 3);
+    expect(world, fake_host_calls(world->hosts[0], SAVE) == 0, "a guest that was claimed lately is not copied");
+    sim_sleep(world, INTERVAL_MS / 3);
+    expect(world, fake_host_calls(world->hosts[0], SAVE) == 1, "restarts do not put off its first copy");
+    sim_copies_end(world);
+    sim_user_delete_pool(world);
+    sim_user_delete_claim(world, 0);
+    story_settle(world);
+}
+
 SIM_SCENARIOS = {
     {"v3-copies-failover", "a guest that was never paused resumes its periodic copy", 2, story_copy_failover},
     {"v3-encrypted-copies-failover", "the same with encryption", 2, story_copy_failover},
@@ -442,4 +486,6 @@ SIM_SCENARIOS = {
     {"v3-copies-late-drained", "nor does a drain", 2, story_late_copy_drained},
     {"v3-copies-late-deleted", "nor does a deletion", 1, story_late_copy_deleted},
     {"v3-copies-foreign-base", "an earlier cluster has left a base under the name", 1, story_copy_foreign_base},
+    {"v3-copies-upgraded", "an old guest is overdue before its first copy", 1, story_copy_upgraded},
+    {"pool-copies-claimed", "the agent restarts after the claim of an old guest", 1, story_copy_claimed},
 };

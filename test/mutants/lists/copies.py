@@ -138,4 +138,22 @@ MUTANTS = [
         "why": "the status shows a state that a failover would not find",
         "edits": [(LOOP, "    if (rc == 0 && is_present)\n", "")],
     },
+    {
+        "name": "restart-forgets-the-claim",
+        "scenario": "pool-copies-claimed",
+        "why": "a guest that was just claimed from an old pool is overdue",
+        "edits": [(LOOP, "entry->vm && cc_is_pooled(&pod->base.meta)", "entry->vm && !pod")],
+    },
+    {
+        "name": "claim-is-never-written",
+        "scenario": "pool-copies-claimed",
+        "why": "an agent that restarts often never copies a claimed guest",
+        "edits": [(LOOP, "cc_wall_is_set(state->claimed) && ", "!entry && ")],
+    },
+    {
+        "name": "overdue-cause-stays",
+        "scenario": "v3-copies-upgraded",
+        "why": "doctor advises to wait although the copies fail",
+        "edits": [(LOOP, "    state->is_cause_new |= !cc_text_equal(state->cause, cause);\n", "")],
+    },
 ]

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/patch.h"
+#include "meta/claim.h"
 #include "meta/epoch.h"
 #include "meta/last_copy.h"
 #include "provider/host/own_base.h"
@@ -23,7 +24,7 @@
 #define INTERRUPTED_RETRY 60 /* 1 minute */
 #define FIRST_RETRY 30       /* 2 minutes */
 #define LONGEST_RETRY 4      /* 15 minutes */
-#define REPORT_DELAY 12      /* 5 minutes, after a resume or a failed write */
+#define REPORT_DELAY 12      /* 5 minutes, after a resume, a claim or a failed write */
 
 #define PASS_MS_MIN 100
 #define PASS_MS_MAX 1000
@@ -96,6 +97,26 @@ static struct cc_mono mono_of(struct cc_wall past) {
     return (struct cc_mono){cc_now_mono().ns - (cc_now_wall().ns - past.ns)};
 }
 
+/* The guest may be claimed from now on. A short-lived one costs no write for that. */
+static void note_unclaimed(const struct vk_entry *entry, struct vk_copy_state *state) {
+    state->begun = cc_now_mono();
+    state->claimed = cc_now_wall();
+    state->claim_due = after_ms(interval_of(entry) / REPORT_DELAY);
+}
+
+/* A claim that the pod does not show was made shortly before a restart, or under an agent without copies. It counts
+ * from now, and is written at once, so that further restarts do not put the first copy off. */
+static void restore_claim(const struct vk_entry *entry, const struct cc_pod *pod, struct vk_copy_state *state) {
+    struct cc_wall claimed = cc_pod_claim_time(pod);
+
+    if (is_past(claimed) && cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_ID), entry->vm->id)) {
+        state->begun = mono_of(claimed);
+        return;
+    }
+    note_unclaimed(entry, state);
+    state->claim_due = cc_mono_add_ms(state->created, interval_of(entry) / REPORT_DELAY);
+}
+
 /* The state of the pod's present VM. At the first call for a VM, it is taken from the VM's record and from the pod. */
 static struct vk_copy_state *state_of(struct vk_entry *entry) {
     struct vk_copy_state *state = &entry->capture.copy;
@@ -109,11 +130,13 @@ static struct vk_copy_state *state_of(struct vk_entry *entry) {
 
     *state = (struct vk_copy_state){.is_overdue_reported = *cc_pod_annotation(pod, CC_KEY_COPY_OVERDUE) != '\0'};
     memcpy(state->vm_id, vm_id, sizeof vm_id);
-    state->begun = entry->vm && is_past(entry->vm->created) ? mono_of(entry->vm->created) : cc_now_mono();
-    state->covered = state->begun;
+    state->created = entry->vm && is_past(entry->vm->created) ? mono_of(entry->vm->created) : cc_now_mono();
+    state->begun = state->covered = state->created;
     if (entry->vm && cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_ID), entry->vm->id) && is_past(saved)) {
         state->saved = state->reported = saved;
         state->covered = mono_of(saved);
+    } else if (entry->vm && cc_is_pooled(&pod->base.meta)) {
+        restore_claim(entry, pod, state);
     }
     return state;
 }
@@ -136,6 +159,7 @@ void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure
     int64_t first_ms = interval_ms / (is_interrupted ? INTERRUPTED_RETRY : FIRST_RETRY);
     int64_t *delay_ms = is_interrupted ? &state->interrupted_ms : &state->delay_ms;
 
+    state->is_cause_new |= !cc_text_equal(state->cause, cause);
     snprintf(state->cause, sizeof state->cause, "%s", cause);
     *delay_ms = vk_backoff_ms(*delay_ms, first_ms, interval_ms / LONGEST_RETRY);
     state->not_before = after_ms(*delay_ms);
@@ -163,13 +187,16 @@ static struct vk_copy_guest describe(const struct vk_entry *entry, const struct 
 
 /* --- resumed guests ----------------------------------------------------------------------------------------------- */
 
-/* The delay leaves the operator time to write the base, and a short-lived guest costs no request. */
+/* The delay leaves the operator time to write the base, and a short-lived guest costs no request. What a guest has
+ * resumed long before its claim has none of its user's work. */
 static bool needs_base_check(struct vk_entry *entry) {
     if (!entry->pod || !vk_copies_protect(entry))
         return false;
     const struct vk_copy_state *state = state_of(entry);
+    int64_t delay_ms = interval_of(entry) / REPORT_DELAY;
 
-    return !cc_wall_is_set(state->saved) && ms_since(state->begun) >= interval_of(entry) / REPORT_DELAY &&
+    return !cc_wall_is_set(state->saved) && ms_since(state->begun) >= delay_ms &&
+           cc_mono_diff_ms(state->begun, state->created) < delay_ms &&
            !cc_mono_is_before(cc_now_mono(), state->next_base_check) && *cc_pod_memory(entry->pod).digest &&
            !*vk_entry_annotation(entry, CC_KEY_STATE_LOSS);
 }
@@ -212,11 +239,17 @@ CC_YIELDS static void check_next_base(struct vk_provider *provider) {
 
 /* --- reports ------------------------------------------------------------------------------------------------------ */
 
+static bool needs_claim_report(const struct vk_entry *entry, const struct vk_copy_state *state) {
+    return cc_wall_is_set(state->claimed) && !cc_wall_is_set(state->saved) && vk_copies_protect(entry) &&
+           !cc_mono_is_before(cc_now_mono(), state->claim_due);
+}
+
 static bool needs_report(const struct vk_entry *entry) {
     const struct vk_copy_state *state = &entry->capture.copy;
 
     return entry->pod && !entry->has_left && !cc_mono_is_before(cc_now_mono(), state->next_report) &&
-           (state->saved.ns != state->reported.ns || state->is_overdue != state->is_overdue_reported);
+           (state->saved.ns != state->reported.ns || state->is_overdue != state->is_overdue_reported ||
+            (state->is_overdue && state->is_cause_new) || needs_claim_report(entry, state));
 }
 
 CC_YIELDS static int write_report(struct vk_entry *entry, const void *unused CC_UNUSED, struct cc_err *err) {
@@ -226,11 +259,13 @@ CC_YIELDS static int write_report(struct vk_entry *entry, const void *unused CC_
         return 0;
     struct vk_copy_state *state = state_of(entry);
     const struct vk_copy_state sent = *state;
-    const char *cause = *sent.cause ? sent.cause : "the host has not yet completed the copy";
+    const char *cause = *sent.cause ? sent.cause : CC_COPY_CAUSE_BACKLOG;
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);
 
     if (cc_wall_is_set(sent.saved))
         cc_patch_annotation(patch, CC_KEY_LAST_COPY, cc_last_copy_encode(sent.saved, sent.vm_id, &arena));
+    else if (cc_wall_is_set(sent.claimed))
+        cc_patch_annotation(patch, CC_KEY_LAST_COPY, cc_claim_time_encode(sent.claimed, sent.vm_id, &arena));
     cc_patch_annotation(patch, CC_KEY_COPY_OVERDUE, sent.is_overdue ? cause : NULL);
     int rc = vk_patch_pod(entry, NULL, patch, NULL, err);
 
@@ -239,6 +274,9 @@ CC_YIELDS static int write_report(struct vk_entry *entry, const void *unused CC_
     } else if (cc_text_equal(state->vm_id, sent.vm_id)) {
         state->reported = sent.saved;
         state->is_overdue_reported = sent.is_overdue;
+        state->is_cause_new = !cc_text_equal(state->cause, sent.cause);
+        if (state->claimed.ns == sent.claimed.ns)
+            state->claimed = (struct cc_wall){0};
     }
     return rc;
 }
@@ -300,7 +338,7 @@ static struct vk_entry *survey(struct vk_provider *provider, struct cc_mono last
 
         state->is_overdue = false;
         if (is_unclaimed(vk_entry_newest(entry, entry->pod)))
-            state->begun = cc_now_mono();
+            note_unclaimed(entry, state);
         if (!vk_copies_protect(entry))
             continue;
         guests[count] = describe(entry, state, now);
@@ -322,9 +360,9 @@ static struct vk_entry *next_to_recover(struct vk_provider *provider) {
         if (entry->capture.pause != VK_PAUSE_UNKNOWN || !can_be_copied(entry) || !is_free(entry))
             continue;
         const struct vk_copy_state *state = state_of(entry);
+        bool is_old_enough = ms_since(state->created) >= interval_of(entry) && !is_unclaimed(entry->pod);
 
-        if ((cc_wall_is_set(state->saved) || ms_since(state->begun) >= interval_of(entry)) &&
-            !cc_mono_is_before(cc_now_mono(), state->not_before) &&
+        if ((cc_wall_is_set(state->saved) || is_old_enough) && !cc_mono_is_before(cc_now_mono(), state->not_before) &&
             (!oldest || cc_mono_is_before(state->covered, oldest->capture.copy.covered)))
             oldest = entry;
     }

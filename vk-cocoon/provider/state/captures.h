@@ -19,17 +19,21 @@ enum vk_capture_line {
 /* The periodic copies of one VM (monitor/periodic_copies.h). */
 struct vk_copy_state {
     char vm_id[64];                         /* "" = the pod has no VM */
+    struct cc_mono created;                 /* the VM */
     struct cc_mono begun;                   /* when the VM was created, or the guest was last seen unclaimed */
     struct cc_mono covered;                 /* what the guest has done since then exists only on this host */
     struct cc_wall saved, reported;         /* that time, and what the pod shows; unset = there is no state yet */
+    struct cc_wall claimed;                 /* a guest from a pool was claimed no later; unset = the pod shows that */
+    struct cc_mono claim_due;               /* when that time is written to the pod */
     struct cc_mono not_before, next_report; /* of the next attempt, and of the next write */
     struct cc_mono next_base_check;         /* whether the snapshot that the VM has resumed is its base */
     int64_t delay_ms;                       /* after the last failure; 0 = none */
     int64_t interrupted_ms;                 /* the delay after the last interruption; 0 = none since the last state */
     bool is_overdue, is_overdue_reported;
-    bool insists;    /* the copy that runs lets captures and edits wait */
-    bool must_yield; /* another operation needs the space of the copy that runs */
-    char cause[256]; /* of the last attempt, if it did not complete */
+    bool is_cause_new; /* since the last write */
+    bool insists;      /* the copy that runs lets captures and edits wait */
+    bool must_yield;   /* another operation needs the space of the copy that runs */
+    char cause[256];   /* of the last attempt, if it did not complete */
 };
 /* Snapshots of the running guest (ops/capture.h). */
 struct vk_capture {

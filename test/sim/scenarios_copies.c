@@ -389,15 +389,27 @@ CC_YIELDS static void story_late_copy_deleted(struct sim_world *world) {
 
 /* --- a base of another cluster ------------------------------------------------------------------------------------ */
 
-static void give_base_away(struct sim_world *world, const char *vm_name) {
-    const char *digest = cc_memory_registry_tag(world->store, vm_name, CC_TAG_BASE);
+static void give_base_away(struct sim_world *world, const char *vm_name, const char *tag) {
+    const char *digest = cc_memory_registry_tag(world->store, vm_name, tag);
+
+    if (!digest)
+        return;
     json_t *manifest cc_cleanup(cc_json_decref_p) =
         json_loads(cc_memory_registry_manifest(world->store, vm_name, digest, NULL), 0, NULL);
 
     cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_OWNER_CLUSTER, "earlier");
     char *text cc_cleanup(cc_free_p) = cc_json_dump(manifest);
 
-    cc_memory_registry_put_tag(world->store, vm_name, CC_TAG_BASE, text);
+    cc_memory_registry_put_tag(world->store, vm_name, tag, text);
+}
+
+/* Returns whether the pod then shows a state of its new VM. */
+CC_YIELDS static bool resume_with_state(struct sim_world *world) {
+    story_suspend(world, true);
+    story_settle(world);
+    story_suspend(world, false);
+    story_settle(world);
+    return cc_text_contains(annotation(world, CC_KEY_LAST_COPY), annotation(world, CC_KEY_VM_ID));
 }
 
 CC_YIELDS static void story_copy_foreign_base(struct sim_world *world) {
@@ -406,18 +418,13 @@ CC_YIELDS static void story_copy_foreign_base(struct sim_world *world) {
 
     await_copy(world, "a-0");
     sim_sleep(world, SOON_MS);
-    if (world->is_failed)
-        return;
-    give_base_away(world, vm_name);
+    give_base_away(world, vm_name, CC_TAG_BASE);
     sim_sleep(world, 2 * INTERVAL_MS);
     expect(world, fake_host_calls(home, SAVE) == 1, "the guest is not saved for a copy that cannot be written");
     expect(world, cc_text_contains(annotation(world, CC_KEY_COPY_OVERDUE), remedy), "the pod names the remedy");
-    story_suspend(world, true);
-    story_settle(world);
-    story_suspend(world, false);
-    story_settle(world);
-    expect(world, !cc_text_contains(annotation(world, CC_KEY_LAST_COPY), annotation(world, CC_KEY_VM_ID)),
-           "a snapshot that has not become the base is no state");
+    expect(world, resume_with_state(world), "the snapshot is a state under the operator's tag");
+    give_base_away(world, vm_name, CC_TAG_RESUMED_BASE);
+    expect(world, !resume_with_state(world), "a snapshot that has become no base is no state");
     expect(world, cc_text_contains(annotation(world, CC_KEY_COPY_OVERDUE), remedy), "the resumed guest is overdue");
     sim_user_patch_set(world, "a", "{'metadata':{'annotations':{'" CC_KEY_ADOPT_SNAPSHOTS "':'earlier'}}}");
     expect(world, await_copy(world, "a-0") < INTERVAL_MS / 2, "the remedy soon leads to a copy");

@@ -130,13 +130,13 @@ MUTANTS = [
         "name": "copy-saves-before-it-checks-the-owner",
         "scenario": "v3-copies-foreign-base",
         "why": "the guest is stopped for each copy that cannot be written",
-        "edits": [(COPY, "    if (rc == 0)\n        rc = vk_own_base_check(op->provider, op->pod, NULL, err);\n", "")],
+        "edits": [(COPY, "    if (rc == 0)\n        rc = vk_own_base_check(op->provider, op->pod, CC_TAG_BASE, NULL, err);\n", "")],
     },
     {
         "name": "resumed-snapshot-always-counts",
         "scenario": "v3-copies-foreign-base",
         "why": "the status shows a state that a failover would not find",
-        "edits": [(LOOP, "    if (rc == 0 && is_present)\n", "")],
+        "edits": [(LOOP, "    if (is_found) {", "    if (entry) {")],
     },
     {
         "name": "restart-forgets-the-claim",
@@ -155,5 +155,11 @@ MUTANTS = [
         "scenario": "v3-copies-upgraded",
         "why": "doctor advises to wait although the copies fail",
         "edits": [(LOOP, "    state->is_cause_new |= !cc_text_equal(state->cause, cause);\n", "")],
+    },
+    {
+        "name": "resumed-base-is-no-state",
+        "scenario": "v3-copies-foreign-base",
+        "why": "the status denies a state that a failover would resume",
+        "edits": [(LOOP, "    if (!*ret_is_found)\n", "    if (!pod)\n")],
     },
 ]

@@ -12,6 +12,7 @@
 #include "meta/claim.h"
 #include "meta/epoch.h"
 #include "meta/last_copy.h"
+#include "oci/reference.h"
 #include "provider/host/own_base.h"
 #include "provider/monitor/copy_schedule.h"
 #include "provider/publish/patch.h"
@@ -201,28 +202,41 @@ static bool needs_base_check(struct vk_entry *entry) {
            !*vk_entry_annotation(entry, CC_KEY_STATE_LOSS);
 }
 
-/* The snapshot that a VM has resumed is its state until the first copy, if it has become the base. Behind another
- * owner's base the guest has no state at all, however young its VM is, and so is overdue at once. */
-CC_YIELDS static void check_base(struct vk_entry *entry) {
+/* Returns 0 or the error of :base. One that had another owner holds no state of this guest, even once it is adopted. */
+CC_YIELDS static int find_base(struct vk_entry *entry, bool *ret_is_found, struct cc_err *err) {
     const struct cc_pod *pod = cc_pod_ref(entry->pod);
+    bool was_foreign = entry->capture.copy.had_foreign_base;
+    CC_DEADLINE_MS(BASE_READ_MS);
+    int rc = was_foreign ? 0 : vk_own_base_check(entry->provider, pod, CC_TAG_BASE, ret_is_found, err);
+
+    if (!*ret_is_found)
+        cc_ignore(vk_own_base_check(entry->provider, pod, CC_TAG_RESUMED_BASE, ret_is_found, &(struct cc_err){0}),
+                  "a later pass looks again");
+    cc_pod_unref(pod);
+    return rc;
+}
+
+/* The snapshot that a VM has resumed is its state until the first copy, if it has become a base. A guest that has no
+ * state, and whose copies another owner's base prevents, is overdue however young its VM is. */
+CC_YIELDS static void check_base(struct vk_entry *entry) {
     const struct vk_copy_state before = *state_of(entry);
     struct cc_err failure = {0};
-    bool is_present = false;
-    CC_DEADLINE_MS(BASE_READ_MS);
-    int rc = vk_own_base_check(entry->provider, pod, &is_present, &failure);
+    bool is_found = false;
+    int rc = find_base(entry, &is_found, &failure);
 
-    cc_pod_unref(pod);
     if (!needs_base_check(entry) || !cc_text_equal(entry->capture.copy.vm_id, before.vm_id))
         return;
     struct vk_copy_state *state = state_of(entry);
 
-    state->next_base_check = rc == CC_DENIED ? CC_MONO_NEVER : after_ms(interval_of(entry) / REPORT_DELAY);
-    if (rc == 0 && is_present)
+    state->next_base_check = after_ms(interval_of(entry) / REPORT_DELAY);
+    if (is_found) {
         state->saved = entry->vm->created;
-    if (rc != CC_DENIED)
-        return;
-    state->begun = state->covered = after_ms(-2 * interval_of(entry));
-    vk_copies_note_failure(entry, &failure);
+        state->begun = state->covered = state->created;
+    } else if (rc == CC_DENIED) {
+        state->had_foreign_base = true;
+        state->begun = state->covered = after_ms(-2 * interval_of(entry));
+        vk_copies_note_failure(entry, &failure);
+    }
 }
 
 CC_YIELDS static void check_next_base(struct vk_provider *provider) {

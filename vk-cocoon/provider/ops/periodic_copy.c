@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/reference.h"
 #include "provider/host/own_base.h"
 #include "provider/monitor/periodic_copies.h"
 #include "provider/ops/capture.h"
@@ -105,7 +106,7 @@ CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
     if (rc == 0)
         rc = check_host(op->entry, err);
     if (rc == 0)
-        rc = vk_own_base_check(op->provider, op->pod, NULL, err);
+        rc = vk_own_base_check(op->provider, op->pod, CC_TAG_BASE, NULL, err);
     if (rc == 0)
         rc = vk_pre_copy_prepare(op, err);
     if (rc == 0)

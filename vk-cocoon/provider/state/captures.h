@@ -30,6 +30,7 @@ struct vk_copy_state {
     int64_t delay_ms;                       /* after the last failure; 0 = none */
     int64_t interrupted_ms;                 /* the delay after the last interruption; 0 = none since the last state */
     bool is_overdue, is_overdue_reported;
+    bool had_foreign_base;
     bool is_cause_new; /* since the last write */
     bool insists;      /* the copy that runs lets captures and edits wait */
     bool must_yield;   /* another operation needs the space of the copy that runs */

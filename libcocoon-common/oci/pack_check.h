@@ -5,19 +5,21 @@
 #include "oci/snapshot.h"
 
 #define CC_PACK_TRUST_MS (INT64_C(24) * 3600 * 1000)
-#define CC_CHECKED_PACKS_MAX 131072 /* 2 TiB of packs, in up to 24 MiB of memory; the oldest entry makes way */
+#define CC_CHECKED_PACKS_MAX 262144 /* two for each of 2 TiB of packs, in up to 60 MiB; the oldest entry makes way */
 
 /* Held in memory only: a pack without an entry is simply read again. All functions take NULL, which records nothing. */
 struct cc_checked_packs;
 struct cc_checked_packs *cc_checked_packs_new(int64_t trust_ms); /* the caller frees it */
 void cc_checked_packs_free(struct cc_checked_packs *packs);
 /* Records the result of a read-back that has just ended. */
-void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bool is_intact);
+void cc_checked_packs_put(struct cc_checked_packs *packs, const char *repository, const char *digest, bool is_intact);
 /* For a manifest that was just pushed. The check of its base has recorded the packs that it reuses, so those without an
  * entry are the uploaded ones. */
-void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const struct cc_manifest *manifest);
-/* True if the pack was uploaded or read within trust_ms, and has not been found damaged since. */
-bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *digest);
+void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const char *repository,
+                                   const struct cc_manifest *manifest);
+/* True if the pack was uploaded or read within trust_ms, and has not been found damaged since. A registry may store a
+ * blob once for each repository. NULL accepts any of them. */
+bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *repository, const char *digest);
 
 /* Downloads each blob, one at a time, and compares its digest. That needs no key. PROTOCOL names a blob that is missing
  * or damaged, and any other error means unknown. counts may be NULL. */

@@ -38,6 +38,7 @@ enum cc_base_check {
     CC_BASE_CHECK_CONTENT,  /* every pack is read back and hashed */
     CC_BASE_CHECK_SIZE,     /* for a base that was just pushed: packs must be there, with their size */
     CC_BASE_CHECK_DEFERRED, /* as CONTENT, but as SIZE for trusted packs, which the caller reads back later */
+    CC_BASE_CHECK_DAILY,    /* as CONTENT, but as SIZE for packs that are trusted in the target repository */
 };
 struct cc_base_options {
     const char *repository; /* of the manifest */

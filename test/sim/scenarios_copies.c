@@ -225,6 +225,24 @@ CC_YIELDS static void story_copy_damaged(struct sim_world *world) {
     end(world);
 }
 
+/* Sub-agents share their main agent's packs, of which this registry has a copy in each repository. */
+CC_YIELDS static void story_shared_pack_damaged(struct sim_world *world) {
+    static const char *const pods[] = {"a-1", "a-2"};
+
+    world->pack_trust_ms = 2 * INTERVAL_MS - INTERVAL_MS / 8; /* so that it always ends before the same guest's copy */
+    begin(world, NULL);
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':2}}}");
+    sim_sleep(world, 3 * INTERVAL_MS);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++) {
+        await_copy(world, pods[i]);
+        sim_sleep(world, SOON_MS);
+        expect(world, sim_damage_base(world, sim_ledger_of_pod(world, pods[i])->name, FIRST_PACK), "a pack is damaged");
+        sim_sleep(world, 3 * INTERVAL_MS);
+        expect(world, base_of(world, pods[i]) > 0, "the sub-agent has a whole copy again");
+    }
+    end(world);
+}
+
 /* --- what users wait for ------------------------------------------------------------------------------------------ */
 
 CC_YIELDS static void story_copy_suspended(struct sim_world *world) {
@@ -481,6 +499,7 @@ SIM_SCENARIOS = {
     {"v3-copies-restart", "restarts of the agent neither repeat nor miss a copy", 1, story_copy_restart},
     {"v3-copies-overdue", "copies fail until they are overdue, and recover", 1, story_copy_overdue},
     {"v3-copies-damaged", "the daily read-back finds damage, and that copy is whole", 2, story_copy_damaged},
+    {"v3-copies-shared-damage", "a pack is read back in each repository that has it", 1, story_shared_pack_damaged},
     {"v3-copies-skipped", "some guests get no copy", 1, story_copy_skipped},
     {"v3-copies-suspended", "a suspend interrupts a copy", 1, story_copy_suspended},
     {"v3-copies-forked", "a fork and an edit interrupt a copy", 1, story_copy_forked},

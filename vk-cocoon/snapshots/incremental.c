@@ -101,7 +101,7 @@ struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct 
 
 struct cc_page_table *vk_base_open_daily(struct vk_snapshots *snapshots, const struct vk_base *base, const char *target,
                                          const char *vm_name) {
-    return open_base(snapshots, base, target, vm_name, CC_BASE_CHECK_DEFERRED, &(bool){false});
+    return open_base(snapshots, base, target, vm_name, CC_BASE_CHECK_DAILY, NULL);
 }
 
 /* Without this, a registry that keeps untagged manifests would keep every pack for ever. */
@@ -185,7 +185,7 @@ static void trust_uploaded(struct vk_snapshots *snapshots, const char *repositor
 
     if (cc_base_tag_read(&snapshots->registry, repository, digest, &pushed, &(struct cc_err){0}) == 0 &&
         pushed.manifest)
-        cc_checked_packs_add_uploaded(snapshots->checked_packs, pushed.manifest);
+        cc_checked_packs_add_uploaded(snapshots->checked_packs, repository, pushed.manifest);
 }
 
 static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, struct push *push,

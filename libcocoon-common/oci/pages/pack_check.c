@@ -8,7 +8,7 @@
 #include "oci/page_fetch.h"
 
 struct cc_checked_packs {
-    json_t *trusted_until; /* monotonic nanoseconds by digest, oldest entry first; a damaged pack's has passed */
+    json_t *trusted_until; /* monotonic nanoseconds by key_of, oldest entry first; a damaged pack's has passed */
     int64_t trust_ms;
 };
 
@@ -25,36 +25,50 @@ void cc_checked_packs_free(struct cc_checked_packs *packs) {
     free(packs);
 }
 
-void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bool is_intact) {
-    if (!packs)
-        return;
+/* The caller frees it. */
+static char *key_of(const char *repository, const char *digest) {
+    return cc_xasprintf("%s@%s", cc_text_or(repository, ""), digest);
+}
+
+static void put(struct cc_checked_packs *packs, const char *repository, const char *digest, bool is_intact) {
+    char *key cc_cleanup(cc_free_p) = key_of(repository, digest);
     json_t *entries = packs->trusted_until;
     /* An entry outlasts its trust, because cc_checked_packs_add_uploaded takes a pack without one for new. */
     int64_t useless_ns = cc_mono_add_ms(cc_now_mono(), -packs->trust_ms).ns;
-    json_object_del(entries, digest);
+    json_object_del(entries, key);
     for (void *oldest = json_object_iter(entries); oldest; oldest = json_object_iter(entries)) {
         if (json_object_size(entries) < CC_CHECKED_PACKS_MAX &&
             json_integer_value(json_object_iter_value(oldest)) > useless_ns)
             break;
         json_object_del(entries, json_object_iter_key(oldest));
     }
-    cc_json_set_int(entries, digest, cc_mono_add_ms(cc_now_mono(), is_intact ? packs->trust_ms : 0).ns);
+    cc_json_set_int(entries, key, cc_mono_add_ms(cc_now_mono(), is_intact ? packs->trust_ms : 0).ns);
+}
+
+void cc_checked_packs_put(struct cc_checked_packs *packs, const char *repository, const char *digest, bool is_intact) {
+    if (!packs)
+        return;
+    put(packs, repository, digest, is_intact);
+    put(packs, NULL, digest, is_intact);
 }
 
 static bool is_pack(const struct cc_descriptor *blob) {
     return cc_text_starts_with(blob->media_type, CC_TYPE_PACK);
 }
 
-void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const struct cc_manifest *manifest) {
+void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const char *repository,
+                                   const struct cc_manifest *manifest) {
     for (size_t i = 0; packs && i < manifest->layer_count; i++) {
         const struct cc_descriptor *layer = &manifest->layers[i];
-        if (is_pack(layer) && !json_object_get(packs->trusted_until, layer->digest))
-            cc_checked_packs_put(packs, layer->digest, true);
+        char *key cc_cleanup(cc_free_p) = key_of(NULL, layer->digest);
+        if (is_pack(layer) && !json_object_get(packs->trusted_until, key))
+            cc_checked_packs_put(packs, repository, layer->digest, true);
     }
 }
 
-bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *digest) {
-    return packs && cc_now_mono().ns < cc_json_int(packs->trusted_until, digest, 0);
+bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *repository, const char *digest) {
+    char *key cc_cleanup(cc_free_p) = key_of(repository, digest);
+    return packs && cc_now_mono().ns < cc_json_int(packs->trusted_until, key, 0);
 }
 
 static CC_NO_YIELD int count_bytes(void *total, const void *bytes CC_UNUSED, size_t count,
@@ -93,7 +107,7 @@ int cc_manifest_read_blobs(const struct cc_registry *registry, const char *repos
         const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
         rc = read_blob(&source, blob, err);
         if (is_pack(blob) && (rc == 0 || rc == CC_PROTOCOL))
-            cc_checked_packs_put(packs, blob->digest, rc == 0);
+            cc_checked_packs_put(packs, repository, blob->digest, rc == 0);
     }
     return rc;
 }

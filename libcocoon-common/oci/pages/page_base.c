@@ -130,13 +130,16 @@ static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *p
     if (rc)
         return rc;
     const struct cc_base_options *options = opening->options;
-    if (options->check == CC_BASE_CHECK_DEFERRED && cc_checked_packs_trust(options->checked, pack->digest)) {
-        *options->has_skipped = true;
+    bool is_deferred = options->check == CC_BASE_CHECK_DEFERRED;
+    if ((is_deferred || options->check == CC_BASE_CHECK_DAILY) &&
+        cc_checked_packs_trust(options->checked, is_deferred ? NULL : options->target, pack->digest)) {
+        if (is_deferred)
+            *options->has_skipped = true;
         rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
     } else if (options->check != CC_BASE_CHECK_SIZE) {
         rc = cc_page_fetch_blob(target, pack->digest, pack->bytes, &(struct cc_writer){discard, NULL}, err);
         if (rc == 0 || rc == CC_PROTOCOL)
-            cc_checked_packs_put(options->checked, pack->digest, rc == 0);
+            cc_checked_packs_put(options->checked, options->target, pack->digest, rc == 0);
     } else {
         rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
         if (rc == 0)

@@ -5,6 +5,12 @@ COPY, LOOP, SCHEDULE = VK + "ops/periodic_copy.c", VK + "monitor/periodic_copies
 
 MUTANTS = [
     {
+        "name": "copy-trusts-another-repository",
+        "scenario": "v3-copies-shared-damage",
+        "why": "a guest never reads back a pack that a sibling has just read in its own repository",
+        "edits": [("libcocoon-common/oci/pages/page_base.c", "is_deferred ? NULL : options->target", "NULL")],
+    },
+    {
         "name": "copy-is-made-only-once",
         "scenario": "v3-copies-failover",
         "why": "a lost host takes all that its guests have done since their first hour",
@@ -99,7 +105,7 @@ MUTANTS = [
         "name": "copy-never-reads-back",
         "scenario": "v3-copies-damaged",
         "why": "one damaged pack spoils all later copies of its guest",
-        "edits": [("vk-cocoon/snapshots/incremental.c", "CC_BASE_CHECK_DEFERRED, &(bool){false});", "CC_BASE_CHECK_SIZE, NULL);")],
+        "edits": [("vk-cocoon/snapshots/incremental.c", "CC_BASE_CHECK_DAILY, NULL);", "CC_BASE_CHECK_SIZE, NULL);")],
     },
     {
         "name": "copy-keeps-its-space",

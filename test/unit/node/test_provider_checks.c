@@ -455,11 +455,12 @@ END_TEST
 CC_YIELDS static void age_a_pack(void *argument CC_UNUSED) {
     struct cc_checked_packs *packs = cc_checked_packs_new(CC_PACK_TRUST_MS);
 
-    cc_checked_packs_put(packs, "a", true);
+    cc_checked_packs_put(packs, "one", "a", true);
     provider_bench_sleep(CC_PACK_TRUST_MS - 1);
-    ck_assert(cc_checked_packs_trust(packs, "a") && !cc_checked_packs_trust(packs, "b"));
+    ck_assert(cc_checked_packs_trust(packs, NULL, "a") && !cc_checked_packs_trust(packs, NULL, "b"));
+    ck_assert(cc_checked_packs_trust(packs, "one", "a") && !cc_checked_packs_trust(packs, "two", "a"));
     provider_bench_sleep(2);
-    ck_assert(!cc_checked_packs_trust(packs, "a"));
+    ck_assert(!cc_checked_packs_trust(packs, NULL, "a") && !cc_checked_packs_trust(packs, "one", "a"));
     cc_checked_packs_free(packs);
 }
 

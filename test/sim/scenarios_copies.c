@@ -227,7 +227,7 @@ CC_YIELDS static void story_copy_damaged(struct sim_world *world) {
 
 /* Sub-agents share their main agent's packs, of which this registry has a copy in each repository. */
 CC_YIELDS static void story_shared_pack_damaged(struct sim_world *world) {
-    static const char *const pods[] = {"a-1", "a-2"};
+    static const char *const pods[] = {"a-2", "a-1"}; /* the later one of each round first */
 
     world->pack_trust_ms = 2 * INTERVAL_MS - INTERVAL_MS / 8; /* so that it always ends before the same guest's copy */
     begin(world, NULL);

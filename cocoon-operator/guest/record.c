@@ -6,9 +6,10 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "guest/state.h"
+#include "meta/keys.h"
 #include "meta/records.h"
 
-static const char *const STAGES[] = {"", "pinned ", "creating ", "resuming "};
+static const char *const STAGES[] = {"", "pinned ", "creating ", CC_RECORD_RESUMING};
 
 void op_record_parse(const char *text, const char *set_name, struct cc_arena *arena, struct op_record *ret) {
     json_t *json cc_cleanup(cc_json_decref_p) = NULL;

@@ -133,6 +133,7 @@
 #define CC_KEY_REBUILD_HISTORY "cocoonset.cocoonstack.io/rebuild-history"
 #define CC_KEY_DELETE_VM_NAMES "cocoonset.cocoonstack.io/delete-vm-names"
 #define CC_KEY_SNAPSHOTS "cocoonset.cocoonstack.io/snapshots"
+#define CC_RECORD_RESUMING "resuming " /* begins its entry of a guest that may have left its snapshot */
 #define CC_KEY_HIBERNATE_RECLAIM "cocoonset.cocoonstack.io/hibernate-reclaim"
 #define CC_KEY_SUSPENDING_SINCE "cocoonset.cocoonstack.io/suspending-since"
 #define CC_KEY_HIBERNATED_ON_NODE "cocoonset.cocoonstack.io/hibernated-on-node"

@@ -1,5 +1,8 @@
 /* Reboots and edits of the size that meet a fault or another request. The invariants judge them, so these stories
  * expect little themselves. Their guests have plain images, and so freeze their file systems. */
+#include <string.h>
+
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "lost_hosts.h"
@@ -106,7 +109,31 @@ CC_YIELDS static void unwatched_rollback(struct sim_world *world) {
     end(world);
 }
 
+/* No time passes here between the operator's record of a resume and its request to the pod, so the story writes that
+ * record for an operator that has died in between. */
+CC_YIELDS static void evicted_before_its_resume(struct sim_world *world) {
+    begin(world);
+    story_suspend(world, true);
+    story_settle(world);
+    world->operators[0].restart_ms = 90000;
+    sim_daemon_kill(&world->operators[0], "amid a resume");
+    const char *record = sim_annotation(sim_set(world, "a"), CC_KEY_SNAPSHOTS), *stage = strstr(record, "pinned ");
+    char *resuming cc_cleanup(cc_free_p) =
+        stage ? cc_xasprintf("%.*s" CC_RECORD_RESUMING "%s", (int)(stage - record), record, stage + strlen("pinned "))
+              : cc_xstrdup(record);
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:{s:s}}, s:{s:b}}", "metadata", "annotations",
+                                                           CC_KEY_SNAPSHOTS, resuming, "spec", "suspend", false);
+
+    sim_user_send(world, "PATCH", "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets/a",
+                  "application/merge-patch+json", patch);
+    sim_user_evict_pod(world, "a-0");
+    sim_sleep(world, 120000);
+    end(world);
+}
+
 SIM_SCENARIOS = {
+    {"overlap-evicted-resume", "a hibernated pod is evicted after the record of its resume", 1,
+     evicted_before_its_resume},
     {"overlap-failed-probe", "a size is edited while the runtime reports no platform", 1, failed_probe},
     {"overlap-refused-scaled", "a set is scaled after a refused edit and a refused reboot", 1, refused_then_scaled},
     {"overlap-lost-host", "a host is lost between the sync and the save of a reboot", 2, lost_host},

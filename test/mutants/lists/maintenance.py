@@ -3,6 +3,12 @@ from edits import NO_EARLY_LISTING, OP, PLAN, VK
 
 MUTANTS = [
     {
+        "name": "evicted-pod-goes-before-its-resume-is-undone",
+        "scenario": "overlap-evicted-resume",
+        "why": "the next operator reports a loss for a guest that never left its snapshot",
+        "edits": [(VK + "ops/pod_set.c", "bool is_resuming = records_resume(op, set);", "bool is_resuming = records_resume(op, set) && false;")],
+    },
+    {
         "name": "outdated-discard-is-obeyed",
         "scenario": "policy-unseen",
         "why": "an eviction costs a guest whose set has just asked to keep it",

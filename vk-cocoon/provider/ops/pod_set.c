@@ -1,9 +1,12 @@
 #include "provider/ops/pod_set.h"
 
+#include <string.h>
+
 #include "api/cocoonpool.h"
 #include "api/cocoonset.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/records.h"
 #include "meta/vm_name.h"
 #include "obs/log.h"
 
@@ -128,6 +131,19 @@ bool vk_set_has_wanted_pod(struct vk_op *op) {
     return !deletion || (cc_rfc3339_parse(deletion, &deleted) && op->pod->base.meta.creation.ns < deleted.ns);
 }
 
+/* The record's key is what follows the set's name in the pod's. */
+static bool records_resume(const struct vk_op *op, const json_t *set) {
+    const char *text = cc_json_text(cc_json_path(set, "metadata", "annotations", NULL), CC_KEY_SNAPSHOTS);
+    const char *prefix = cc_owner_set(&op->pod->base.meta), *name = op->entry->name;
+    json_t *record cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (!text || strlen(name) <= strlen(prefix) ||
+        cc_json_parse(text, strlen(text), CC_RECORD_BYTES_MAX, &record, NULL) != 0)
+        return false;
+    return cc_text_starts_with(
+        cc_text_or(cc_json_text(cc_json_member(record, "guests"), name + strlen(prefix) + 1), ""), CC_RECORD_RESUMING);
+}
+
 int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
     json_t *guest;
@@ -135,10 +151,13 @@ int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     int rc = read_set(op, &set, err);
 
     *ret = rc == CC_NOT_FOUND || (rc == 0 && is_another_set(op, set));
+    bool is_resuming = records_resume(op, set);
+
     json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
         /* The snapshot of a requested hibernate does not name the eviction. If the status still showed the guest as
-         * running, the operator would report a loss once the pod has gone. */
-        bool is_current = !cc_pod_is_hibernating(op->pod) || cc_json_bool(guest, "hibernated");
+         * running, the operator would report a loss once the pod has gone. So it would after recording a resume
+         * that it has not yet asked this pod for. */
+        bool is_current = !cc_pod_is_hibernating(op->pod) || (cc_json_bool(guest, "hibernated") && !is_resuming);
 
         *ret = *ret || (is_current && cc_text_equal(cc_json_text(guest, "podName"), op->entry->name));
     }

@@ -17,8 +17,8 @@ CC_YIELDS CC_MUST_USE int vk_set_keeps_evicted_guests(struct vk_op *op, bool *re
 /* Asks the API server. *ret: the pod's own set stays, is no pool's, and its spec.snapshotPolicy protects this guest. An
  * error means unknown. */
 CC_YIELDS CC_MUST_USE int vk_set_keeps_discarded_guest(struct vk_op *op, bool *ret, struct cc_err *err);
-/* Asks the API server; the pod must have a set. *ret: its status lists the pod's guest, as hibernated if
- * that was requested, or the set is gone. */
+/* Asks the API server; the pod must have a set. *ret: its status lists the pod's guest, as hibernated and not
+ * resuming if a hibernate was requested, or the set is gone. */
 CC_YIELDS CC_MUST_USE int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err);
 /* Asks the API server; the pod must have a set. True: that exists, and was not being deleted when the pod was created.
  * False also when that is unknown. */

@@ -28,12 +28,20 @@ def small_disk(directory: pathlib.Path, size_mib: int, *mount_options: str, file
         subprocess.run(["umount", "--lazy", directory], check=True)
 
 
+def settle(directory: pathlib.Path) -> None:
+    """btrfs reports the free space of its last commit. Going by that, the filler would take the same space twice."""
+    if subprocess.check_output(["stat", "--file-system", "--format=%T", directory], text=True).strip() == "btrfs":
+        subprocess.run(["sync", "--file-system", directory], check=True)
+
+
 def leave_free(directory: pathlib.Path, free_mib: int) -> None:
     """Resizes the file `filler`."""
+    settle(directory)
     with open(directory / "filler", "ab") as filler:
         size, surplus = filler.tell(), shutil.disk_usage(directory).free - free_mib * MIB
         if surplus <= 0:
             filler.truncate(size + surplus)
-            return
-        with contextlib.suppress(OSError):  # the file's own metadata may take the last block
-            os.posix_fallocate(filler.fileno(), size, surplus)
+        else:
+            with contextlib.suppress(OSError):  # the file's own metadata may take the last block
+                os.posix_fallocate(filler.fileno(), size, surplus)
+    settle(directory)

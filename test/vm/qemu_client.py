@@ -175,8 +175,8 @@ def image_without_tar_or_shell(case):
 
 
 @contextlib.contextmanager
-def node_on_small_disk(case, size_mib, **node_environment):
-    with small_disk(case.cluster.dir / f"small-{len(list(case.cluster.dir.glob('small-*')))}", size_mib) as disk:
+def node_on_small_disk(case, size_mib, file_system="ext4", **node_environment):
+    with small_disk(case.cluster.dir / f"small-{len(list(case.cluster.dir.glob('small-*')))}", size_mib, file_system=file_system) as disk:
         node = case.add_node(COCOON_ROOT_DIR=str(disk), VK_COCOON_SNAPSHOT_DIR=f"{disk}/snapshot/localfile", **node_environment)
         node.env["COCOON_ROOT_DIR"] = str(disk)
         try:

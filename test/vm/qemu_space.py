@@ -121,8 +121,20 @@ def resume_copies_no_large_overlay(case):
         is_intact()
 
 
+def unwritten_data_counts_on_btrfs(case):
+    """Unlike ext4 and XFS, btrfs reports data that is still in the page cache as free space."""
+    with node_on_small_disk(case, 4096, "btrfs") as (node, disk):
+        def has_pressure():
+            found = case.api.must("GET", f"/api/v1/nodes/{node.name}")["status"]["conditions"]
+            return any(each["type"] == "VMDiskPressure" and each["status"] == "True" for each in found)
+        leave_free(disk, 1024 + 128)
+        expect("pressure above the reserve", has_pressure(), False)
+        (disk / "unwritten").write_bytes(bytes(256 * MIB))
+        wait("the Node reports pressure before the data is written back", 25, has_pressure, 0.2)
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [restore_leaves_the_reserve, shutdown_takes_the_space_of_a_rewritten_base,
                             deleted_files_are_freed_and_block_no_pause, capture_is_kept_while_its_upload_does_not_fit,
-                            resume_copies_no_large_overlay], cluster_class=Cluster))
+                            resume_copies_no_large_overlay, unwritten_data_counts_on_btrfs], cluster_class=Cluster))

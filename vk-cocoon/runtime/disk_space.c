@@ -13,6 +13,7 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "base/free_space.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/qemu_layout.h"
@@ -30,7 +31,7 @@ static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
     if (statvfs(disk->root_directory, &status) != 0 || status.f_blocks == 0)
         return false;
     *ret_size = (int64_t)(status.f_blocks * status.f_frsize);
-    *ret_free = (int64_t)(status.f_bavail * status.f_frsize);
+    *ret_free = MAX(0, (int64_t)(status.f_bavail * status.f_frsize) - cc_unaccounted_bytes(disk->root_directory));
     return true;
 }
 

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
+#include "base/free_space.h"
 #include "base/json.h"
 #include "host/util.h"
 #include "meta/space_reserve.h"
@@ -16,7 +17,7 @@ int64_t space_missing(const char *directory, int64_t bytes, int64_t floor_bytes)
         return 0;
     /* Without a floor, the blocks that are reserved for root count too. */
     uint64_t free_bytes = (floor_bytes ? status.f_bavail : status.f_bfree) * status.f_frsize;
-    return MAX(bytes + floor_bytes - (int64_t)free_bytes, 0);
+    return MAX(bytes + floor_bytes + cc_unaccounted_bytes(directory) - (int64_t)free_bytes, 0);
 }
 
 void space_require(const char *directory, int64_t bytes, int64_t floor_bytes, const char *operation) {

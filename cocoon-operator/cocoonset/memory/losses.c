@@ -185,8 +185,11 @@ static bool has_saved_guest(const struct cc_pod *pod) {
 /* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
 static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *report) {
     const struct cc_loss_status *known = latest_loss(pass, report->pod_name);
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, report->pod_name);
+    bool resumes_older = guest && guest->hibernated && !op_guest_is_saved(guest) &&
+                         cc_text_equal(guest->vm_id, report->vm_id) && cc_text_equal(report->cause, CC_LOSS_VM_GONE);
     return known && !cc_text_is_empty(report->vm_id) && cc_text_equal(known->vm_id, report->vm_id) &&
-           cc_text_equal(known->cause, CC_LOSS_POD_REPLACED);
+           (resumes_older || cc_text_equal(known->cause, CC_LOSS_POD_REPLACED));
 }
 
 /* Whether a failover has already written a checkpoint or base to the guest's tag. The pod was deleted during that
@@ -347,8 +350,8 @@ void op_loss_record_failover(struct op_pass *pass, const struct cc_guest_status 
                           ? ", whose age is unknown"
                           : cc_arena_printf(&pass->arena, " of %s, which was %lld seconds old",
                                             cc_rfc3339_seconds(saved, time), (long long)(age_s > 0 ? age_s : 0));
-    op_loss_record(pass, guest->pod_name, vm_name, cause, "its VM on %s was lost; it resumes from %s%s",
-                   last_node_of(pass, guest), source, age);
+    op_loss_record(pass, guest->pod_name, vm_name, cause, "its VM on %s was lost; it resumes from %s%s%s",
+                   last_node_of(pass, guest), source, age, op_discards_note(pass, guest->pod_name));
 }
 
 static void report_older_snapshot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name,

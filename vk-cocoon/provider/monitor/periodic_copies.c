@@ -160,6 +160,8 @@ void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure
     int64_t first_ms = interval_ms / (is_interrupted ? INTERRUPTED_RETRY : FIRST_RETRY);
     int64_t *delay_ms = is_interrupted ? &state->interrupted_ms : &state->delay_ms;
 
+    if (!is_interrupted)
+        state->interrupted_ms = 0; /* no user waits for a copy that is likely to fail again */
     state->is_cause_new |= !cc_text_equal(state->cause, cause);
     snprintf(state->cause, sizeof state->cause, "%s", cause);
     *delay_ms = vk_backoff_ms(*delay_ms, first_ms, interval_ms / LONGEST_RETRY);

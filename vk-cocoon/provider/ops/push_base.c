@@ -316,13 +316,19 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, const struct cc_s
     vk_base_write_end(op->provider, write, &own, op->entry->has_left);
     if (own.failure.code != 0)
         return cc_err_set(err, CC_UNAVAILABLE, "%s", own.failure.msg);
-    if (background)
+    if (background) {
+        drop(op, CC_TAG_RESUMED_BASE, false);
         return 0;
+    }
     op->base = own.is_fresh ? open_for(op, &own, vm_name) : NULL;
     return op->base ? 0 : cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " was not pushed", vm_name);
 }
 
 void vk_push_base_drop(struct vk_op *op) {
-    if (vk_push_is_incremental(op) && !op->entry->has_left)
-        drop(op, CC_TAG_BASE, false);
+    if (!vk_push_is_incremental(op) || op->entry->has_left)
+        return;
+    drop(op, CC_TAG_BASE, false);
+    /* Only a VM that has resumed a snapshot can have that tag. */
+    if (*cc_pod_memory(op->pod).digest)
+        drop(op, CC_TAG_RESUMED_BASE, false);
 }

@@ -133,6 +133,18 @@ static void story_stopped_vm(struct sim_world *world) {
     story_delete_set(world);
 }
 
+static void story_stopped_vm_of_deleted_set(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    struct guest guest = note(world, "a-0");
+    struct fake_host *host = story_host_of(world, "a-0");
+
+    /* Without an event, so that the node meets the deletion before it would start the VM again. */
+    sim_ledger_permit_awake(world, sim_ledger_of_pod(world, "a-0"), "its vm stopped");
+    fake_vm_set_state(host, host->vms, "stopped", false);
+    story_delete_set(world);
+    expect(world, is_under(world, &guest, "latest"), ":latest has the guest");
+}
+
 static void story_without_operator(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
     struct guest guest = note(world, "a-0");
@@ -209,6 +221,7 @@ SIM_SCENARIOS = {
     {"keep-deleted-pod", "a deleted pod's guest is uploaded once, and a rollback returns it", 1, story_deleted_pod},
     {"keep-scaled-down", "a sub-agent and a toolbox that leave the spec are kept", 1, story_scale_down},
     {"keep-stopped", "the disk of a stopped VM is kept", 1, story_stopped_vm},
+    {"keep-stopped-latest", "so it is as :latest, if its set is deleted", 1, story_stopped_vm_of_deleted_set},
     {"keep-without-operator", "a guest is kept while no operator runs", 1, story_without_operator},
     {"keep-full-quota", "a guest that gets no CocoonSnapshot stays under a tag", 1, story_full_quota},
     {"keep-save-fails", "a guest stays until it is saved or given up", 1, story_save_fails},

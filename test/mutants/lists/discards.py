@@ -3,6 +3,12 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "latest-skips-a-stopped-vm",
+        "scenario": "keep-stopped-latest",
+        "why": "a set that keeps its guests loses them if it is deleted while their host is down",
+        "edits": [(VK + "ops/delete.c", "!is_hibernating && may_boot_for_latest(op, &guest)", "false && may_boot_for_latest(op, &guest)")],
+    },
+    {
         "name": "last-copy-of-a-deleted-pod-is-not-kept",
         "scenario": "base-of-deleted-pod",
         "why": "deleting the pod of a dead host's guest destroys its only state",

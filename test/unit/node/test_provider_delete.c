@@ -67,16 +67,17 @@ static void saves_first(struct provider_bench *bench) {
     ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
 }
 
-static void down_is_not_saved(struct provider_bench *bench) {
+static void down_is_booted_and_saved(struct provider_bench *bench) {
     make(bench, RUN_POD);
     fake_host_set_vm_state(bench->host, N, "stopped", false);
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
-    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm start"), 1);
+    ck_assert_ptr_nonnull(cc_memory_registry_tag(bench->store, N, "latest"));
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 1);
 }
 START_TEST(delete__saves_first) {
     provider_bench_run(NULL, saves_first);
-    provider_bench_run(NULL, down_is_not_saved);
+    provider_bench_run(NULL, down_is_booted_and_saved);
     CC_VECTOR("07-D2");
 }
 END_TEST

@@ -175,6 +175,12 @@ static bool has_started(const struct vk_op *op) {
     return op->entry->pod || !vk_pod_is_untouched(op->pod);
 }
 
+/* After a live save, an interrupted remove may have stopped the VM, and :latest then has its memory. */
+static bool may_boot_for_latest(const struct vk_op *op, const struct vk_guest *guest) {
+    return has_started(op) && op->entry->state.deletion != VK_DELETION_VM && guest->save != VK_SAVE_LIVE &&
+           vk_vm_is_resumable(guest->vm) && !vk_discard_is_exempt(op);
+}
+
 static int save_guest(struct vk_op *op, struct targets *targets, bool is_hibernating, struct cc_err *err) {
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     int rc = 0;
@@ -188,8 +194,10 @@ static int save_guest(struct vk_op *op, struct targets *targets, bool is_hiberna
 
     /* A hibernated guest stays in its tag, from which the operator keeps it if no pod is to resume it. */
     targets->discarded = targets->discarded && vk_vm_is_resumable(guest.vm) && !(is_saved && is_hibernating);
-    if (targets->discarded && guest.vm && !guest.is_running && !is_saved && vk_discard_boot(op, &guest, err) != 0)
-        return err->code;
+    bool saves_disk = targets->discarded || (targets->latest && !is_hibernating && may_boot_for_latest(op, &guest));
+
+    if (saves_disk && guest.vm && !guest.is_running && !is_saved && vk_discard_boot(op, &guest, err) != 0)
+        return targets->discarded ? err->code : vk_discard_judge_failure(op, err);
     if (targets->latest && (is_saved ? !is_hibernating : guest.is_running) &&
         vk_latest_await_earlier_save(op, err) != 0)
         return err->code;

@@ -38,6 +38,10 @@ static bool is_exempt(const struct cc_pod *pod) {
            is_failed_reboot(pod);
 }
 
+bool vk_discard_is_exempt(const struct vk_op *op) {
+    return op->entry->has_left || is_exempt(op->pod);
+}
+
 /* Kubernetes may delete the pods of a namespace before its sets. */
 CC_YIELDS static int does_namespace_stay(struct vk_op *op, bool *ret, struct cc_err *err) {
     struct cc_object_meta namespace;
@@ -53,7 +57,7 @@ int vk_discard_is_kept(struct vk_op *op, bool *ret, struct cc_err *err) {
     const struct cc_pod *live = NULL;
 
     *ret = false;
-    if (op->entry->has_left || is_exempt(op->pod))
+    if (vk_discard_is_exempt(op))
         return 0;
     int rc = vk_set_keeps_discarded_guest(op, ret, err);
 

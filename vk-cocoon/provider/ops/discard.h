@@ -17,5 +17,7 @@ CC_YIELDS CC_MUST_USE int vk_discard_boot(struct vk_op *op, struct vk_guest *gue
 CC_YIELDS CC_MUST_USE int vk_discard_push(struct vk_op *op, struct cc_err *err);
 /* For the failure in *err. 0 if a user has given the guest up; else its code, and the message says how to do that. */
 CC_MUST_USE int vk_discard_judge_failure(const struct vk_op *op, struct cc_err *err);
+/* The pod alone shows that its guest is given up, as after a forced deletion. */
+bool vk_discard_is_exempt(const struct vk_op *op);
 
 #endif

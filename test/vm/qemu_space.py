@@ -130,7 +130,8 @@ def unwritten_data_counts_on_btrfs(case):
         leave_free(disk, 1024 + 128)
         expect("pressure above the reserve", has_pressure(), False)
         (disk / "unwritten").write_bytes(bytes(256 * MIB))
-        wait("the Node reports pressure before the data is written back", 25, has_pressure, 0.2)
+        wait("the Node reports pressure", PATIENCE, has_pressure, 0.2)
+        expect("it does so before the data is written back", free_mib(disk) > 1024, True)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ from cluster import Node, enter_namespace, http_get, wait
 from contenders import THIS_BUILD, builds_of, finish
 from guest_pulse import Pulse, longest_gap
 from large_guests import FULL_MIB, MIB, PATIENCE, LargeGuests
+from small_disk import small_disk
 
 GUESTS = int(os.environ.get("BENCH_COPIED_GUESTS", "200"))
 ROUNDS, SAMPLES, LATER_COPIES = int(os.environ.get("BENCH_ROUNDS", "3")), 5, 3
@@ -124,14 +125,17 @@ def measure_full_host(case: Case) -> None:
 
 
 def full() -> None:
-    cluster = SharedCluster(tempfile.mkdtemp(prefix="cocoon-bench-", dir=os.environ.get("BENCH_DIRECTORY", "/var/tmp")))
-    try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        with Case(cluster, "copies", interval=60) as case:
-            measure_full_host(case)
-    finally:
-        cluster.stop()
+    """A host keeps disk space free for the save of each guest, which here states 1 GiB. A sparse file provides that."""
+    with (tempfile.TemporaryDirectory(prefix="cocoon-bench-", dir=os.environ.get("BENCH_DIRECTORY", "/var/tmp")) as folder,
+          small_disk(pathlib.Path(folder, "disk"), (GUESTS + 20) * 2048) as disk):
+        cluster = SharedCluster(tempfile.mkdtemp(dir=disk))
+        try:
+            cluster.start_servers()
+            cluster.start_daemons()
+            with Case(cluster, "copies", interval=60) as case:
+                measure_full_host(case)
+        finally:
+            cluster.stop()
 
 
 def main() -> None:

@@ -12,6 +12,7 @@ MUTANTS = [
         "name": "paused-pod-leaves-unrecorded",
         "scenario": "overlap-rollback",
         "why": "a guest that was paused and evicted while no operator ran is reported as lost",
-        "edits": [(VK + "ops/pod_set.c", '!cc_pod_is_hibernating(op->pod) || cc_json_bool(guest, "hibernated")', "true")],
+        "edits": [(VK + "ops/pod_set.c", '!cc_pod_is_hibernating(op->pod) || (cc_json_bool(guest, "hibernated") && !is_resuming)',
+                   "is_resuming || true")],
     },
 ]

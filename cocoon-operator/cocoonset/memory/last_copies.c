@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "cocoonset/memory/failover_states.h"
+#include "cocoonset/memory/saved_bases.h"
 #include "cocoonset/memory/undo.h"
 #include "oci/kept_tags.h"
 #include "oci/reference.h"

@@ -1,8 +1,8 @@
 #include "cocoonset/memory/resumed_base.h"
 
-#include "cocoonset/memory/failover_states.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/saved_bases.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/memory/undo.h"
 #include "kube/work_queue.h"

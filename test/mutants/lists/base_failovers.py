@@ -3,6 +3,7 @@ from edits import OP, VK
 
 ORDER, GUESTS = "cocoon-operator/guest/saved_states.c", "cocoon-operator/guest/guests.c"
 READ, RESUME, PODS = OP + "memory/failover_states.c", OP + "memory/failover_resume.c", OP + "memory/lost_pods.c"
+BASES = OP + "memory/saved_bases.c"
 
 MUTANTS = [
     {
@@ -92,7 +93,7 @@ MUTANTS = [
         "scenario": "v3-base-failover",
         "fault": ("registry GET .*:base", "refused"),
         "why": "a guest boots fresh because the registry did not respond",
-        "edits": [(READ, "    if (!base.manifest)\n        return rc;", "    if (!base.manifest || rc != 0)\n        return 0;")],
+        "edits": [(BASES, "    if (!base.manifest)\n        return rc;", "    if (!base.manifest || rc != 0)\n        return 0;")],
     },
     {
         "name": "user-snapshot-is-ignored",
@@ -164,7 +165,7 @@ MUTANTS = [
         "name": "resumed-base-is-ignored",
         "scenario": "v3-base-unwritten",
         "why": "a guest whose base was not written boots fresh, although the operator has kept its snapshot",
-        "edits": [(READ, "if (rc != 0 || !*origin.digest ||", "if (rc != 0 || *origin.digest ||")],
+        "edits": [(BASES, "if (rc != 0 || !*origin.digest ||", "if (rc != 0 || *origin.digest ||")],
     },
     {
         "name": "refused-base-holds-the-set",

@@ -139,6 +139,21 @@ CC_YIELDS static void boot_hangs(struct sim_world *world) {
     expect_resumed(world);
 }
 
+/* The next process finds a stopped VM, whose disk may lack whatever the host had not yet written. */
+CC_YIELDS static void boot_is_cut(struct sim_world *world) {
+    boot_silently(world);
+    const char *name = sim_ledger_of_pod(world, "a-0")->name;
+
+    sim_daemon_kill(&world->nodes[0], "while it waits for a boot");
+    if (fake_host_has_vm(world->hosts[0], name))
+        fake_host_set_vm_state(world->hosts[0], name, "stopped", true);
+    world->guests.agents_down_until_ms = 0;
+    story_settle(world);
+    expect(world, shows(world, "phase", "Completed"), "the reboot completes");
+    expect(world, fake_host_calls(world->hosts[0], "vm start") == 0, "the disk is copied from the snapshot again");
+    story_delete_set(world);
+}
+
 /* The outage outlasts the guest's time to respond. */
 CC_YIELDS static void boot_unknown(struct sim_world *world) {
     boot_silently(world);
@@ -159,5 +174,6 @@ SIM_SCENARIOS = {
     {"overlap-synced-shutdown", "a host shuts down after its rebooting guest has thawed", 1, shutdown_after_thaw},
     {"overlap-booted-vm-stops", "the VM of a reboot stops before its guest responds", 1, boot_stops},
     {"overlap-booted-guest-hangs", "a rebooted guest never responds, and the node agent restarts", 1, boot_hangs},
+    {"overlap-booted-host-restarts", "the host restarts before a rebooted guest responds", 1, boot_is_cut},
     {"overlap-booted-vm-unknown", "the CLI fails while a rebooted guest does not respond", 1, boot_unknown},
 };

@@ -39,6 +39,12 @@ MUTANTS = [
         "edits": [(VK + "recovery/startup.c", "if (vm && vk_disk_boot_is_pending(pod))", "if (false)")],
     },
     {
+        "name": "stopped-boot-is-started",
+        "scenario": "overlap-booted-host-restarts",
+        "why": "after a power cut, a reboot goes on with a copy of the disk that was never durable",
+        "edits": [(VK + "ops/create.c", "    if (vk_disk_boot_is_pending(op->pod)) {\n", "    if (false) {\n")],
+    },
+    {
         "name": "booting-vm-is-removed-in-doubt",
         "scenario": "overlap-booted-vm-unknown",
         "why": "a failing CLI passes for a guest that does not boot",

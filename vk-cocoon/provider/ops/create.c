@@ -297,6 +297,13 @@ static int current_record(struct vk_op *op, const struct vk_vm *known, const str
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created", name);
     }
     vk_vm_unref(cc_take(*ret));
+    /* The host may have lost power before the copy of the disk was durable. The snapshot has all of it. */
+    if (vk_disk_boot_is_pending(op->pod)) {
+        rc = vk_disk_boot_remove(op, known, err);
+        if (rc == 0)
+            vk_named_drop(op->provider, name, known->id);
+        return rc;
+    }
     rc = vk_guest_start(op->entry, name, known->id, err);
     if (rc == 0)
         rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);

@@ -62,6 +62,13 @@ static bool is_unwanted(const struct vk_op *op) {
            cc_object_is_deleting(&vk_entry_newest(op->entry, op->pod)->base.meta);
 }
 
+int vk_disk_boot_remove(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
+    if (vk_remove_and_verify(op->provider, vm->id, err) != 0)
+        return cc_err_wrap(err, "remove vm %s, which has not booted", vm->name);
+    vk_leases_release(op->provider, vm);
+    return 0;
+}
+
 /* While the CLI fails, no guest responds. The VM then stays, and the next attempt waits for it again. */
 CC_YIELDS static int abandon(struct vk_op *op, const struct vk_vm *vm, enum cc_pod_reason reason, const char *cause,
                              struct cc_err *err) {
@@ -69,9 +76,8 @@ CC_YIELDS static int abandon(struct vk_op *op, const struct vk_vm *vm, enum cc_p
 
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "inspect vm %s, which has not booted", vm->name);
-    if (vk_remove_and_verify(op->provider, vm->id, err) != 0)
-        return cc_err_wrap(err, "remove vm %s, which has not booted", vm->name);
-    vk_leases_release(op->provider, vm);
+    if (vk_disk_boot_remove(op, vm, err) != 0)
+        return err->code;
     return vk_op_fail_for(op, reason, cc_err_set(err, CC_UNAVAILABLE, "boot the disk of vm %s: %s", vm->name, cause));
 }
 

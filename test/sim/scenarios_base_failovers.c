@@ -197,6 +197,16 @@ void story_base_of_outdated_pre_copy(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* By the host's clock, the pre-copy is an hour older than the snapshot that it follows. */
+CC_YIELDS static void clock_set_back(struct sim_world *world) {
+    begin(world);
+    capture(world, "s");
+    world->clock.wall_offset_ns -= 3600 * CC_NS_PER_S;
+    lose_after_pre_copy(world, false);
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
 void story_base_of_each_guest(struct sim_world *world) {
     static const char *const pods[] = {"a-0", "a-1", "a-tb"};
     uint64_t memory[CC_ARRAY_LENGTH(pods)];
@@ -977,6 +987,7 @@ SIM_SCENARIOS = {
     {"v3-base-node-replaced", "a Node is deleted and registered again while no operator runs", 2,
      node_registered_again},
     {"v3-base-overtaken", "a node uploads a newer state while the operator keeps the resumed one", 2, overtaken_base},
+    {"v3-base-clock-set-back", "the host's clock is set back between a snapshot and a pre-copy", 2, clock_set_back},
     {"v3-base-refused", "the registry refuses every base", 2, refused_base},
     {"v3-base-behind-tag", "a host is lost during a hibernate, whose save is intact and then damaged", 2, damaged_tag},
     {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},

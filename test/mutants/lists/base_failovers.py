@@ -192,4 +192,16 @@ MUTANTS = [
         "edits": [("cocoon-operator/plan/decide.c", "cc_pod_is_hibernating(pod) && !cc_pod_has_id_of_lost_vm(pod) &&",
                    "cc_pod_is_hibernating(pod) &&")],
     },
+    {
+        "name": "save-time-goes-back",
+        "scenario": "v3-base-clock-set-back",
+        "why": "after the host's clock was set back, a failover prefers an older snapshot",
+        "edits": [(VK + "ops/save_time.c", "saved.ns = latest->ns + CC_NS_PER_S;", "*latest = saved;")],
+    },
+    {
+        "name": "save-time-is-forgotten",
+        "scenario": "v3-base-clock-set-back",
+        "why": "so it does if the node agent has restarted between the two saves",
+        "edits": [(VK + "ops/save_time.c", "saved.ns > entry->capture.latest_save.ns)", "saved.ns == 0)")],
+    },
 ]

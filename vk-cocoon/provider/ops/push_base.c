@@ -12,6 +12,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_deferral.h"
 #include "provider/ops/push_key.h"
+#include "provider/ops/save_time.h"
 #include "snapshots/incremental.h"
 #include "provider/state/access.h"
 #include "provider/host/name_owner.h"
@@ -72,6 +73,8 @@ static struct cc_page_table *open_own(struct vk_op *op, const char *repository, 
     struct vk_base base cc_cleanup(vk_base_done);
 
     vk_base_read(snapshots_of(op), repository, CC_TAG_BASE, &base);
+    if (base.found.manifest)
+        vk_save_time_note_base(op->entry, &base.found.manifest->annotations);
     return is_own(op, &base) ? open_for(op, &base, target) : NULL;
 }
 

@@ -47,7 +47,8 @@ struct vk_capture {
     enum vk_pause pause;
     struct cc_mono pre_copy_ends; /* for the present hibernate (ops/pre_copy.h); 0 = none was considered */
     bool is_pre_copying;
-    bool is_drafted; /* on the target of its drain */
+    bool is_drafted;            /* on the target of its drain */
+    struct cc_wall latest_save; /* the latest time in a manifest of this guest (ops/save_time.h) */
     struct vk_copy_state copy;
     struct cc_mono copy_turn; /* when the host last started a periodic copy in the pod's namespace */
 };

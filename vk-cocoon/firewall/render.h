@@ -64,4 +64,13 @@ void vk_render_hooks(struct vk_render *render);
 void vk_render_guests(struct vk_render *render);
 void vk_render_proxy(struct vk_render *render);
 
+/* Domain lists. The first returns the chain that takes the place of the guest's egress policy. */
+const char *vk_render_domains(struct vk_render *render, const struct vk_firewall_guest *guest);
+void vk_render_dns(struct vk_render *render);
+void vk_render_listed_sets(struct vk_render *render);
+void vk_render_listed_address(struct vk_render *render, const struct vk_firewall_guest *guest, const char *address);
+/* These add rules to the base chain that is being written: before replies pass, and after they have. */
+void vk_render_listed_egress(struct vk_render *render);
+void vk_render_listed_ingress(struct vk_render *render);
+
 #endif

@@ -1,13 +1,9 @@
-/* Each guest's policies, baseline and domain list in the inet table. Chains of policies are named after their rules,
+/* Each guest's policies and baseline in the inet table. Chains of policies are named after their rules,
  * so guests with equal rules share them. */
-#include <inttypes.h>
-
 #include "base/text.h"
 #include "firewall/render.h"
 #include "meta/guest_network.h"
 #include "policy/holding_ports.h"
-
-#define ELEMENT_BYTES 64
 
 static const char *const request_maps[CC_DIRECTIONS] = {"ingress", "egress"};
 static const char *const reply_maps[CC_DIRECTIONS] = {"ingress_replies", "egress_replies"};
@@ -61,58 +57,6 @@ static void render_policies(struct vk_render *render, struct vk_firewall_guest *
     if (guest->domains.list)
         render_requests(render, &guest->rules, CC_EGRESS, true, chains->private);
     vk_script_end_group(render->script);
-}
-
-static void render_resolved(struct vk_render *render, const struct vk_domains *domains) {
-    struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
-
-    if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ip daddr . tcp dport; flags timeout",
-                       domains->version))
-        return;
-    cc_buf_init(&elements, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
-    for (size_t i = 0; i < domains->count; i++) {
-        struct vk_resolved target = domains->addresses[i].target;
-        int64_t seconds = cc_mono_diff_ms(domains->addresses[i].expires, render->now) / 1000;
-
-        if (seconds > 0)
-            cc_buf_printf(&elements, "%s . %u timeout %" PRId64 "s,",
-                          vk_render_range(render, target.address, target.address), target.port, seconds);
-    }
-    vk_script_fill(render->script, VK_TABLE_INET, domains->set, elements.data);
-}
-
-/* The proxy takes any SYN for a new connection, even one that matches an old tracked connection. The rate bounds a
- * guest's share of its handshakes and source ports. */
-static void guard_proxy(struct vk_render *render, const struct vk_firewall_guest *guest, const char *deny) {
-    const char *name = cc_arena_printf(&render->arena, "proxy_syn_%" PRIu64, guest->id);
-
-    VK_RULE(render, "limit rate over 100/second burst 300 packets drop");
-    VK_RULE(render, "ip daddr . tcp dport @%s return", guest->domains.set);
-    VK_RULE(render, "%s", deny);
-    vk_render_chain(render, VK_TABLE_INET, name, NULL);
-    VK_RULE(render, "meta priority %x:%x tcp flags syn jump %s", VK_HALVES(VK_STAMP_TO_PROXY), name);
-}
-
-/* A public address needs the list and, if the guest is isolated, a policy. Any other needs a policy. */
-static const char *render_domains(struct vk_render *render, const struct vk_firewall_guest *guest) {
-    const char *name = cc_arena_printf(&render->arena, "domains_%" PRIu64, guest->id);
-    const char *policy = guest->chains.requests[CC_EGRESS];
-    const char *allow = *policy ? cc_arena_printf(&render->arena, "goto %s", policy) : "accept";
-    const char *deny = vk_render_denial(render, CC_EGRESS, true);
-
-    render_resolved(render, &guest->domains);
-    if (guest->ticket.pod)
-        guard_proxy(render, guest, deny);
-    VK_RULE(render, "tcp dport 53 %s", deny);
-    VK_RULE(render, "udp dport 53 %s", deny);
-    VK_RULE(render, "ip daddr %s goto %s", render->private, guest->chains.private);
-    VK_RULE(render, "ct state established %s", allow);
-    VK_RULE(render, "fib daddr type local goto %s", guest->chains.private);
-    VK_RULE(render, "ip daddr . tcp dport @%s %s", guest->domains.set, allow);
-    VK_RULE(render, "ip daddr . udp dport @%s %s", guest->domains.set, allow);
-    VK_RULE(render, "%s", deny);
-    vk_render_chain(render, VK_TABLE_INET, name, NULL);
-    return name;
 }
 
 struct baseline {
@@ -170,10 +114,7 @@ static void render_address(struct vk_render *render, const struct vk_firewall_gu
     int counters = vk_model_enforces(render->model) ? VK_AUDITED_INGRESS : VK_FORGED;
 
     vk_script_element(render->script, VK_TABLE_INET, "guests", address, NULL, 0);
-    if (guest->domains.list)
-        vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
-    if (guest->domains.list && guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_EGRESS_GENERATION))
-        vk_script_element(render->script, VK_TABLE_INET, "confirmed", address, NULL, 0);
+    vk_render_listed_address(render, guest, address);
     for (int i = 0; i < counters; i++)
         vk_script_element(render->script, VK_TABLE_INET, vk_counter_sets[i], address, NULL, guest->id);
     for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
@@ -188,8 +129,7 @@ void vk_render_guests(struct vk_render *render) {
     struct baseline *baselines = NULL;
 
     vk_script_set(render->script, VK_TABLE_INET, "guests", "ip daddr", 0);
-    vk_script_set(render->script, VK_TABLE_INET, "listed", "ip daddr", 0);
-    vk_script_set(render->script, VK_TABLE_INET, "confirmed", "ip daddr", 0);
+    vk_render_listed_sets(render);
     for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
         vk_script_map(render->script, VK_TABLE_INET, request_maps[direction], "ip daddr");
         vk_script_map(render->script, VK_TABLE_INET, reply_maps[direction], "ip daddr");
@@ -201,7 +141,7 @@ void vk_render_guests(struct vk_render *render) {
         const struct baseline *baseline = has_baseline ? render_baseline(render, &baselines, guest) : NULL;
 
         render_policies(render, guest);
-        const char *egress = guest->domains.list ? render_domains(render, guest) : guest->chains.requests[CC_EGRESS];
+        const char *egress = guest->domains.list ? vk_render_domains(render, guest) : guest->chains.requests[CC_EGRESS];
 
         VK_EACH_BINDING (binding, guest) {
             if (binding->address != 0)

@@ -49,17 +49,6 @@ static void render_metadata(struct vk_render *render) {
     chain(render, "before_dnat", "type filter hook prerouting priority -120");
 }
 
-static void render_dns(struct vk_render *render) {
-    uint16_t port = render->model->dns_port;
-
-    if (port != 0)
-        VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 redirect to :%u", port);
-    if (port != 0 && render->model->settings->cluster_dns.count > 0)
-        VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 redirect to :%u",
-                render->private, port);
-    chain(render, "dns", "type nat hook prerouting priority -110");
-}
-
 static void render_input(struct vk_render *render, const char *hosts) {
     const struct vk_model *model = render->model;
 
@@ -100,9 +89,7 @@ static void render_to_others(struct vk_render *render, const char *hosts) {
 
 static void write_egress(struct vk_render *render) {
     VK_RULE(render, ICMP_ERRORS);
-    /* Only TCP has a handshake. With other protocols, one late datagram from the server of a removed name would make
-     * conntrack treat the guest's packets as replies. */
-    VK_RULE(render, "ct direction reply ip saddr @confirmed ip daddr != %s meta l4proto != tcp drop", render->private);
+    vk_render_listed_egress(render);
     VK_RULE(render, "ct direction reply ip daddr vmap @egress_replies");
     VK_RULE(render, "ct direction reply accept");
     VK_RULE(render, "ip saddr @guests goto to_others");
@@ -114,11 +101,7 @@ static void write_ingress(struct vk_render *render) {
     VK_RULE(render, ICMP_ERRORS);
     VK_RULE(render, "ct direction reply ip saddr vmap @ingress_replies");
     VK_RULE(render, "ct direction reply accept");
-    /* A server whose name has left the list must not revive the deleted connection from its side. */
-    VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
-    /* Conntrack must pick up the flow of a name that stays in the list from a packet of the guest. Otherwise the
-     * guest's packets would count as replies, and write_egress() would drop them. */
-    VK_RULE(render, "ct state new ip daddr @confirmed ip saddr != %s meta l4proto != tcp drop", render->private);
+    vk_render_listed_ingress(render);
     VK_RULE(render, "ip daddr vmap @ingress_baseline");
     VK_RULE(render, "ip daddr vmap @ingress");
 }
@@ -157,7 +140,7 @@ void vk_render_hooks(struct vk_render *render) {
     chain(render, VK_CHAIN_PREROUTING, "type filter hook prerouting priority -450");
     render_counters(render);
     render_metadata(render);
-    render_dns(render);
+    vk_render_dns(render);
     render_exceptions(render, "closed_host", vk_model_enforces(render->model));
     render_input(render, hosts);
     render_to_others(render, hosts);

@@ -1,0 +1,96 @@
+/* The rules of domain lists in the inet table. */
+#include <inttypes.h>
+
+#include "firewall/render.h"
+#include "meta/guest_network.h"
+
+#define ELEMENT_BYTES 64
+
+static void render_resolved(struct vk_render *render, const struct vk_domains *domains) {
+    struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
+
+    if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ip daddr . tcp dport; flags timeout",
+                       domains->version))
+        return;
+    cc_buf_init(&elements, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
+    for (size_t i = 0; i < domains->count; i++) {
+        struct vk_resolved target = domains->addresses[i].target;
+        int64_t seconds = cc_mono_diff_ms(domains->addresses[i].expires, render->now) / 1000;
+
+        if (seconds > 0)
+            cc_buf_printf(&elements, "%s . %u timeout %" PRId64 "s,",
+                          vk_render_range(render, target.address, target.address), target.port, seconds);
+    }
+    vk_script_fill(render->script, VK_TABLE_INET, domains->set, elements.data);
+}
+
+/* The proxy takes any SYN for a new connection, even one that matches an old tracked connection. The rate bounds a
+ * guest's share of its handshakes and source ports. */
+static void guard_proxy(struct vk_render *render, const struct vk_firewall_guest *guest, const char *deny) {
+    const char *name = cc_arena_printf(&render->arena, "proxy_syn_%" PRIu64, guest->id);
+
+    VK_RULE(render, "limit rate over 100/second burst 300 packets drop");
+    VK_RULE(render, "ip daddr . tcp dport @%s return", guest->domains.set);
+    VK_RULE(render, "%s", deny);
+    vk_render_chain(render, VK_TABLE_INET, name, NULL);
+    VK_RULE(render, "meta priority %x:%x tcp flags syn jump %s", VK_HALVES(VK_STAMP_TO_PROXY), name);
+}
+
+/* A public address needs the list and, if the guest is isolated, a policy. Any other needs a policy. */
+const char *vk_render_domains(struct vk_render *render, const struct vk_firewall_guest *guest) {
+    const char *name = cc_arena_printf(&render->arena, "domains_%" PRIu64, guest->id);
+    const char *policy = guest->chains.requests[CC_EGRESS];
+    const char *allow = *policy ? cc_arena_printf(&render->arena, "goto %s", policy) : "accept";
+    const char *deny = vk_render_denial(render, CC_EGRESS, true);
+
+    render_resolved(render, &guest->domains);
+    if (guest->ticket.pod)
+        guard_proxy(render, guest, deny);
+    VK_RULE(render, "tcp dport 53 %s", deny);
+    VK_RULE(render, "udp dport 53 %s", deny);
+    VK_RULE(render, "ip daddr %s goto %s", render->private, guest->chains.private);
+    VK_RULE(render, "ct state established %s", allow);
+    VK_RULE(render, "fib daddr type local goto %s", guest->chains.private);
+    VK_RULE(render, "ip daddr . tcp dport @%s %s", guest->domains.set, allow);
+    VK_RULE(render, "ip daddr . udp dport @%s %s", guest->domains.set, allow);
+    VK_RULE(render, "%s", deny);
+    vk_render_chain(render, VK_TABLE_INET, name, NULL);
+    return name;
+}
+
+void vk_render_listed_sets(struct vk_render *render) {
+    vk_script_set(render->script, VK_TABLE_INET, "listed", "ip daddr", 0);
+    vk_script_set(render->script, VK_TABLE_INET, "confirmed", "ip daddr", 0);
+}
+
+void vk_render_listed_address(struct vk_render *render, const struct vk_firewall_guest *guest, const char *address) {
+    if (guest->domains.list)
+        vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
+    if (guest->domains.list && guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_EGRESS_GENERATION))
+        vk_script_element(render->script, VK_TABLE_INET, "confirmed", address, NULL, 0);
+}
+
+void vk_render_dns(struct vk_render *render) {
+    uint16_t port = render->model->dns_port;
+
+    if (port != 0)
+        VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 redirect to :%u", port);
+    if (port != 0 && render->model->settings->cluster_dns.count > 0)
+        VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 redirect to :%u",
+                render->private, port);
+    vk_render_chain(render, VK_TABLE_INET, "dns", "type nat hook prerouting priority -110");
+}
+
+void vk_render_listed_egress(struct vk_render *render) {
+    /* Only TCP has a handshake. With other protocols, one late datagram from the server of a removed name would make
+     * conntrack treat the guest's packets as replies. */
+    VK_RULE(render, "ct direction reply ip saddr @confirmed ip daddr != %s meta l4proto != tcp drop", render->private);
+}
+
+void vk_render_listed_ingress(struct vk_render *render) {
+    /* A server whose name has left the list must not revive the deleted connection from its side. */
+    VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
+    /* Conntrack must pick up the flow of a name that stays in the list from a packet of the guest. Otherwise the
+     * guest's packets would count as replies, and vk_render_listed_egress() would drop them. */
+    VK_RULE(render, "ct state new ip daddr @confirmed ip saddr != %s meta l4proto != tcp drop", render->private);
+}

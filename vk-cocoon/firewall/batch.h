@@ -37,6 +37,7 @@ struct vk_key_type {
     enum vk_value_type type;
     uint32_t bytes;
 };
+#define VK_KEY_PARTS_MAX 4 /* of a concatenation */
 #define VK_ANONYMOUS_SET "__set%d"
 
 /* Starts a message of the present command in one of the two buffers. It is sent only if it is appended. */
@@ -48,6 +49,8 @@ void vk_batch_put_number(struct nlmsghdr *message, uint16_t attribute, uint32_t 
 void vk_batch_put_value(struct nlmsghdr *message, uint16_t attribute, struct vk_value value);
 /* For a jump or goto, it reads the chain's name. */
 void vk_batch_put_verdict(struct nlmsghdr *message, uint16_t attribute, int code, struct vk_syntax *syntax);
+/* Reads what follows `limit rate`, and puts the attributes of that expression. */
+void vk_batch_put_limit(struct nlmsghdr *limit, struct vk_syntax *syntax);
 
 /* type: the NFT_MSG_ that adds or deletes the object. */
 CC_NO_YIELD void vk_batch_rule(struct vk_batch *batch, uint16_t type);

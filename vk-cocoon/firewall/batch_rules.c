@@ -235,6 +235,19 @@ static void read_comparison(struct rule *rule, struct vk_key_type key) {
     }
 }
 
+/* Loads `first`, which has been read, and the fields that follow it after dots, into consecutive registers. */
+static void load_concatenation(struct rule *rule, struct field first) {
+    struct field parts[VK_KEY_PARTS_MAX] = {first};
+    size_t count = 1;
+
+    while (count < VK_KEY_PARTS_MAX && vk_syntax_take(rule->syntax, "."))
+        parts[count++] = read_field(rule->syntax);
+    for (size_t i = 0; i < count; i++)
+        require_header(rule, parts[i]);
+    for (uint32_t i = 0, words = 0; i < count; words += NLMSG_ALIGN(parts[i++].key.bytes) / NFT_REG32_SIZE)
+        load(rule, parts[i], i == 0 ? NFT_REG_1 : NFT_REG32_00 + words);
+}
+
 static void read_match(struct rule *rule) {
     struct vk_syntax *syntax = rule->syntax;
 
@@ -244,14 +257,12 @@ static void read_match(struct rule *rule) {
     struct vk_key_type key = field.key;
 
     require_header(rule, field);
-    if (vk_syntax_take(syntax, ".")) {
-        struct field second = read_field(syntax);
+    if (vk_syntax_take(&(struct vk_syntax){.rest = syntax->rest}, ".")) {
+        load_concatenation(rule, field);
+        bool is_negated = vk_syntax_take(syntax, "!=");
 
-        require_header(rule, second);
-        load(rule, field, NFT_REG_1);
-        load(rule, second, NFT_REG32_00 + NLMSG_ALIGN(key.bytes) / NFT_REG32_SIZE);
         vk_syntax_expect(syntax, "@");
-        look_up(rule, vk_syntax_name(syntax).text, false);
+        look_up(rule, vk_syntax_name(syntax).text, is_negated);
         return;
     }
     load(rule, field, NFT_REG_1);
@@ -286,16 +297,24 @@ static bool take_verdict(struct rule *rule) {
     return false;
 }
 
-static void read_limit(struct rule *rule) {
-    struct vk_syntax *syntax = rule->syntax;
-    struct nlmsghdr *limit = ADD(rule, "limit", {NFTA_LIMIT_TYPE, NFT_LIMIT_PKTS},
-                                 {NFTA_LIMIT_FLAGS, vk_syntax_take(syntax, "over") ? NFT_LIMIT_F_INV : 0});
-
+void vk_batch_put_limit(struct nlmsghdr *limit, struct vk_syntax *syntax) {
+    vk_batch_put_number(limit, NFTA_LIMIT_FLAGS, vk_syntax_take(syntax, "over") ? NFT_LIMIT_F_INV : 0);
+    vk_batch_put_number(limit, NFTA_LIMIT_TYPE, NFT_LIMIT_PKTS);
     mnl_attr_put_u64(limit, NFTA_LIMIT_RATE, htobe64(vk_syntax_number(syntax, UINT32_MAX)));
     mnl_attr_put_u64(limit, NFTA_LIMIT_UNIT, htobe64(1));
     vk_syntax_expect(syntax, "/second burst");
     vk_batch_put_number(limit, NFTA_LIMIT_BURST, (uint32_t)vk_syntax_number(syntax, UINT32_MAX));
     vk_syntax_expect(syntax, "packets");
+}
+
+static void read_addition(struct rule *rule) {
+    struct vk_word set = vk_syntax_name(rule->syntax);
+
+    vk_syntax_expect(rule->syntax, "{");
+    load_concatenation(rule, read_field(rule->syntax));
+    vk_syntax_expect(rule->syntax, "}");
+    mnl_attr_put_strz(ADD(rule, "dynset", {NFTA_DYNSET_SREG_KEY, NFT_REG_1}, {NFTA_DYNSET_OP, NFT_DYNSET_OP_ADD}),
+                      NFTA_DYNSET_SET_NAME, set.text);
 }
 
 static void read_statement(struct rule *rule) {
@@ -313,7 +332,9 @@ static void read_statement(struct rule *rule) {
             {NFTA_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET},
             {NFTA_PAYLOAD_CSUM_OFFSET, offsetof(struct tcphdr, check)});
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
-        read_limit(rule);
+        vk_batch_put_limit(add(rule, "limit", &(struct setting){0}), rule->syntax);
+    } else if (vk_syntax_take(rule->syntax, "add @")) {
+        read_addition(rule);
     } else if (!take_verdict(rule)) {
         read_match(rule);
     }

@@ -36,11 +36,17 @@ static void read_declaration(struct vk_batch *batch, struct nlmsghdr *set) {
     struct vk_key_type key = vk_batch_key_type(batch);
 
     vk_batch_put_number(set, NFTA_SET_ID, ++batch->sets);
-    if (vk_syntax_take(syntax, ".")) {
-        struct vk_key_type second = vk_batch_key_type(batch);
+    uint32_t type = key.type, bytes = NLMSG_ALIGN(key.bytes), parts = 1;
 
-        vk_batch_put_number(set, NFTA_SET_KEY_TYPE, key.type << TYPE_BITS | second.type);
-        vk_batch_put_number(set, NFTA_SET_KEY_LEN, NLMSG_ALIGN(key.bytes) + NLMSG_ALIGN(second.bytes));
+    for (; parts < VK_KEY_PARTS_MAX && vk_syntax_take(syntax, "."); parts++) {
+        struct vk_key_type next = vk_batch_key_type(batch);
+
+        type = type << TYPE_BITS | next.type;
+        bytes += NLMSG_ALIGN(next.bytes);
+    }
+    if (parts > 1) {
+        vk_batch_put_number(set, NFTA_SET_KEY_TYPE, type);
+        vk_batch_put_number(set, NFTA_SET_KEY_LEN, bytes);
     } else {
         set_key_type(set, key);
     }
@@ -52,6 +58,19 @@ static void read_declaration(struct vk_batch *batch, struct nlmsghdr *set) {
         cc_strlist_add(&batch->sets_of_ranges, &batch->arena, cc_arena_strdup(&batch->arena, batch->name.text));
     } else if (vk_syntax_take(syntax, "; flags timeout")) {
         vk_batch_put_number(set, NFTA_SET_FLAGS, NFT_SET_TIMEOUT);
+    } else if (vk_syntax_take(syntax, "; flags dynamic,timeout; timeout")) {
+        vk_batch_put_number(set, NFTA_SET_FLAGS, NFT_SET_EVAL | NFT_SET_TIMEOUT);
+        mnl_attr_put_u64(set, NFTA_SET_TIMEOUT, htobe64(vk_syntax_number(syntax, UINT32_MAX) * 1000));
+        vk_syntax_expect(syntax, "s");
+    } else if (vk_syntax_take(syntax, "; limit rate")) {
+        struct nlattr *limit = mnl_attr_nest_start(set, NFTA_SET_EXPR);
+
+        mnl_attr_put_strz(set, NFTA_EXPR_NAME, "limit");
+        struct nlattr *data = mnl_attr_nest_start(set, NFTA_EXPR_DATA);
+
+        vk_batch_put_limit(set, syntax);
+        mnl_attr_nest_end(set, data);
+        mnl_attr_nest_end(set, limit);
     } else if (vk_syntax_take(syntax, "; counter")) {
         struct nlattr *counter = mnl_attr_nest_start(set, NFTA_SET_EXPR);
 

@@ -165,5 +165,6 @@ void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, s
         registry->ops->layer_limit ? layer_limit : NULL,
         mount_blob_unchecked,
         registry->ops->get_blob_unchecked ? get_blob_unchecked : NULL,
+        NULL, /* is_public: only the gate asks, and that belongs to no set */
     };
 }

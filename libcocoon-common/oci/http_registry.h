@@ -21,8 +21,8 @@ struct cc_http_registry_options {
      * deletes of manifests keep to the latter. Otherwise a call returns THROTTLED within a few seconds. */
     bool is_patient;
 };
-/* No network traffic yet: the first call pings, chooses https or http (http only for local hosts) and authenticates.
- * Successes are remembered until they expire, failures never. */
+/* No network traffic yet: the first call pings and authenticates. It uses HTTPS unless the base says http://; only on
+ * loopback are both tried. Successes are remembered until they expire, failures never. */
 CC_MUST_USE int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_options *options,
                                      struct cc_http_registry **ret, struct cc_err *err);
 CC_YIELDS void cc_http_registry_free(struct cc_http_registry *registry);

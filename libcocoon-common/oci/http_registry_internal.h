@@ -29,7 +29,8 @@ struct cc_http_registry {
     struct cc_http_client *client;
     struct cc_arena arena;
     const char *host, *path; /* of the base */
-    const char *scheme;      /* "https" or "http" once a ping was answered, else NULL */
+    const char *scheme;      /* "https" or "http" ; NULL on loopback until a ping was answered */
+    bool is_plain_http;      /* of the base */
     bool challenge_known;
     struct cc_mutex first_ping; /* held by the caller whose ping the others wait for */
     struct cc_arena challenge_arena;
@@ -86,7 +87,8 @@ CC_YIELDS int cc_registry_status_error(const struct cc_http_registry *registry, 
 
 /* True when both URLs name the same scheme, host and port. */
 bool cc_registry_same_origin(const char *a, const char *b);
-/* Resolves a Location or Link of `from` and checks it: no clear text after https, no private or loopback address
+/* Resolves a Location or Link of `from` and checks it: no clear text after https, none outside loopback unless the
+ * base says http://, no private or loopback address
  * literal that is not the registry itself, unless a setting allows private networks (contract/05 11.2). */
 CC_MUST_USE int cc_registry_resolve(const struct cc_http_registry *registry, const char *from, const char *location,
                                     struct cc_arena *arena, const char **ret, struct cc_err *err);
@@ -97,8 +99,10 @@ CC_MUST_USE int cc_registry_resolve_realm(const struct cc_http_registry *registr
 const char *cc_registry_origin(const struct cc_http_registry *registry, struct cc_arena *arena);
 /* The cc_address_guard of an untrusted registry, which is ctx. */
 CC_NO_YIELD bool cc_registry_allows_address(void *ctx, const char *host, int port, const char *address);
-/* Hosts for which clear text may be tried (contract/05 11.5). */
-bool cc_registry_host_is_local(const char *host);
+/* host: host[:port]. Only on loopback is plain HTTP tried without the base saying so. */
+bool cc_registry_host_is_loopback(const char *host);
+/* host: host[:port]. It is an address of RFC 1918, or a unique local one. */
+bool cc_registry_host_is_private(const char *host);
 
 /* --- registry_throttle.c ----------------------------------------------------------------------------------------- */
 
@@ -116,6 +120,9 @@ CC_YIELDS bool cc_registry_repeats_call(const struct cc_http_registry *registry,
 
 /* --- registry_auth.c ------------------------------------------------------------------------------------------------
  */
+
+/* Learns the challenge, unless it is known. It sends no login. */
+CC_YIELDS CC_MUST_USE int cc_registry_ping(struct cc_http_registry *registry, struct cc_err *err);
 
 enum cc_registry_action { CC_REGISTRY_PULL, CC_REGISTRY_PUSH, CC_REGISTRY_DELETE };
 
@@ -154,6 +161,11 @@ CC_YIELDS CC_MUST_USE int cc_registry_send_retrying(struct cc_registry_session *
 /* Adds the strings of the array `field` from all pages of /v2/PATH. A 404 for the first page is an empty list. */
 CC_YIELDS CC_MUST_USE int cc_registry_list(struct cc_registry_session *session, const char *path, const char *field,
                                            struct cc_arena *arena, struct cc_strlist *into, struct cc_err *err);
+
+/* --- registry_stranger.c ----------------------------------------------------------------------------------------- */
+
+CC_YIELDS int cc_registry_is_public(void *ctx, const char *repository, const char *tag, const char *digest, bool *ret,
+                                    struct cc_err *err);
 
 /* --- registry_token.c -------------------------------------------------------------------------------------------- */
 

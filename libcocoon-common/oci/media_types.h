@@ -5,6 +5,7 @@
 #define CC_TYPE_OCI_MANIFEST "application/vnd.oci.image.manifest.v1+json"
 #define CC_TYPE_OCI_INDEX "application/vnd.oci.image.index.v1+json"
 #define CC_TYPE_OCI_CONFIG "application/vnd.oci.image.config.v1+json"
+#define CC_TYPE_PROBE "application/vnd.cocoonstack.probe.v1+json"
 #define CC_TYPE_OCI_EMPTY "application/vnd.oci.empty.v1+json"
 #define CC_TYPE_DOCKER_LIST "application/vnd.docker.distribution.manifest.list.v2+json"
 #define CC_TYPE_DOCKER_MANIFEST "application/vnd.docker.distribution.manifest.v2+json"

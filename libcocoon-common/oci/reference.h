@@ -23,11 +23,12 @@
 #define CC_TAG_CHECKPOINT_PREFIX "checkpoint-"
 
 struct cc_registry_base {
-    const char *host; /* host[:port] as written */
-    const char *path; /* without slashes at the ends, "" when none */
+    const char *host;   /* host[:port] as written */
+    const char *path;   /* without slashes at the ends, "" when none */
+    bool is_plain_http; /* it was written with http:// */
 };
-/* Ignores surrounding blanks, a leading oci:// and trailing slashes. Rejects any other scheme, a first component that
- * is no host, bad repository characters; the message names OCI_REGISTRY. Texts live in the arena. */
+/* Ignores surrounding blanks, a leading oci:// and trailing slashes. Rejects any other scheme but http://, a first
+ * component that is no host, bad repository characters; the message names OCI_REGISTRY. Texts live in the arena. */
 CC_MUST_USE int cc_registry_base_parse(const char *text, struct cc_arena *arena, struct cc_registry_base *ret,
                                        struct cc_err *err);
 bool cc_repository_is_valid(const char *repository); /* characters and length of the whole path */

@@ -78,6 +78,10 @@ struct cc_registry_ops {
     /* get_blob that verifies only the size, for a caller that verifies the bytes it uses. NULL: get_blob. */
     CC_YIELDS int (*get_blob_unchecked)(void *ctx, const char *repository, const char *digest, int64_t size,
                                         const struct cc_writer *sink, struct cc_err *err);
+    /* *ret: a client without a login, which asks for an anonymous token where there are tokens, gets the manifest with
+     * that digest at the tag. A refusal or a 404 is no error. NULL only in a port that oci/exposure.h never gets. */
+    CC_YIELDS int (*is_public)(void *ctx, const char *repository, const char *tag, const char *digest, bool *ret,
+                               struct cc_err *err);
 };
 struct cc_registry {
     const struct cc_registry_ops *ops;

@@ -17,10 +17,12 @@ static void check_base(const char *text, struct cc_arena *arena) {
         return;
     }
     fuzz_require(*base.host && !strpbrk(base.host, "/ @") && base.path[0] != '/');
-    /* Nothing is dropped but blanks and oci:// before it, and slashes and blanks behind it. */
+    /* Nothing is dropped but blanks and a scheme before it, and slashes and blanks behind it. */
     const char *clean = cc_arena_printf(arena, "%s%s%s", base.host, *base.path ? "/" : "", base.path);
     text += strspn(text, " \t\r\n\v\f");
     text += strncasecmp(text, "oci://", 6) == 0 ? 6 : 0;
+    fuzz_require(base.is_plain_http == (strncasecmp(text, "http://", 7) == 0));
+    text += base.is_plain_http ? 7 : 0;
     fuzz_require(strncmp(text, clean, strlen(clean)) == 0);
     text += strlen(clean);
     fuzz_require(text[strspn(text, "/ \t\r\n\v\f")] == '\0');

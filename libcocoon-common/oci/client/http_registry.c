@@ -316,6 +316,7 @@ static const struct cc_registry_ops http_ops = {
     .layer_limit = layer_limit,
     .mount_blob_unchecked = repeat_mount_unchecked,
     .get_blob_unchecked = cc_registry_get_blob_unchecked,
+    .is_public = cc_registry_is_public,
 };
 
 static const char *system_getenv(void *ctx, const char *name) {
@@ -375,6 +376,8 @@ int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_opt
     registry->loop = loop;
     registry->host = cc_arena_strdup(&registry->arena, cc_registry_api_host(options->base.host));
     registry->path = cc_arena_strdup(&registry->arena, cc_text_or(options->base.path, ""));
+    registry->is_plain_http = options->base.is_plain_http;
+    registry->scheme = registry->is_plain_http ? "http" : cc_registry_host_is_loopback(registry->host) ? NULL : "https";
     registry->getenv = options->getenv ? options->getenv : system_getenv;
     registry->getenv_ctx = options->getenv_ctx;
     registry->retry_wait_ms = options->retry_wait_ms > 0 ? options->retry_wait_ms : RETRY_WAIT_MS_DEFAULT;

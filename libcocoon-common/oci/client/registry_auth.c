@@ -1,4 +1,5 @@
 /* Authentication of contract/05 11.6 and contract/04 B9: ping, challenges, sessions. Tokens are in registry_token.c. */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/alloc.h"
@@ -40,16 +41,15 @@ static CC_YIELDS int open_ping(struct cc_http_registry *registry, const char *sc
         return rc;
     /* Else credentials would go out in clear text, and uploads be answered with a redirect. */
     cc_http_response_close(cc_take(*ret));
-    return cc_err_set(err, CC_UNAVAILABLE, "its clear text only leads to https");
+    return cc_err_set(err, CC_UNAVAILABLE, "its clear text only leads to https%s",
+                      registry->is_plain_http ? "; remove http:// from its address" : "");
 }
 
-/* https; for local hosts also http, after a moment or as soon as https fails: the first answer wins. */
+/* For loopback: https, and also http after a moment or as soon as https fails: the first answer wins. */
 static CC_YIELDS int open_ping_any(struct cc_http_registry *registry, const char **ret_scheme,
                                    struct cc_http_response **ret, struct cc_err *err) {
     int rc;
     *ret_scheme = "https";
-    if (!cc_registry_host_is_local(registry->host))
-        return open_ping(registry, "https", ret, err);
     {
         CC_DEADLINE_MS(CLEAR_TEXT_AFTER_MS);
         rc = open_ping(registry, "https", ret, NULL);
@@ -107,7 +107,22 @@ static CC_YIELDS int ping_or_wait(struct cc_http_registry *registry, bool *ret_a
     return is_first || rc || registry->challenge_known ? rc : ping_once(registry, ret_again, err);
 }
 
-static CC_YIELDS int ping(struct cc_http_registry *registry, struct cc_err *err) {
+/* A registry without TLS nearly always has a private address or a port of its own. For others the hint would mislead.
+ */
+static void suggest_plain_http(const struct cc_http_registry *registry, struct cc_err *err) {
+    if (!err || err->code != CC_UNAVAILABLE || err->status != 0 || !cc_text_equal(registry->scheme, "https") ||
+        !(strchr(registry->host, ':') || cc_registry_host_is_private(registry->host)))
+        return;
+    size_t length = strlen(err->msg);
+
+    snprintf(err->msg + length, sizeof err->msg - length,
+             "; if it serves only plain HTTP, an administrator must %s http://%s",
+             registry->is_untrusted ? "list it in the chart's node.allowed.imageRegistries as"
+                                    : "begin registry.url (OCI_REGISTRY) with",
+             registry->host);
+}
+
+int cc_registry_ping(struct cc_http_registry *registry, struct cc_err *err) {
     for (int attempt = 1; !registry->challenge_known; attempt++) {
         bool again = false;
         int rc = ping_or_wait(registry, &again, err);
@@ -115,6 +130,7 @@ static CC_YIELDS int ping(struct cc_http_registry *registry, struct cc_err *err)
             return 0;
         if (!again || attempt == CC_REGISTRY_ATTEMPTS) {
             cc_err_wrap(err, "registry %s", registry->host);
+            suggest_plain_http(registry, err);
             return rc;
         }
         rc = cc_registry_backoff(registry, attempt, err);
@@ -154,7 +170,7 @@ int cc_registry_session_open(struct cc_http_registry *registry, const char *repo
     if (!cc_repository_is_valid(session->repository))
         return cc_err_set(err, CC_INVALID, "repository \"%s\": accepted are a-z 0-9 _ - . / and 2 to 255 characters",
                           session->repository);
-    int rc = ping(registry, err);
+    int rc = cc_registry_ping(registry, err);
     if (rc)
         return rc;
     if (registry->challenge.scheme == CC_CHALLENGE_BEARER && action != CC_REGISTRY_DELETE)

@@ -61,17 +61,24 @@ bool cc_registry_allows_address(void *ctx, const char *host, int port, const cha
     return class_of_host(address) != ADDRESS_LOCAL || rules->is_listed(rules->ctx, host, port);
 }
 
-bool cc_registry_host_is_local(const char *host) {
+static bool is_loopback(const struct cc_url *url) {
+    if (strcmp(url->host, "localhost") == 0)
+        return url->has_port;
+    return strcmp(url->host, "127.0.0.1") == 0 || strcmp(url->host, "::1") == 0 ||
+           cc_text_ends_with(url->host, ".localhost");
+}
+
+bool cc_registry_host_is_loopback(const char *host) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_url url;
-    uint8_t v4[4];
-    if (cc_url_parse(cc_arena_printf(&arena, "http://%s/", host), &arena, &url, NULL) != 0)
-        return false;
-    if (strcmp(url.host, "localhost") == 0)
-        return url.has_port;
-    if (inet_pton(AF_INET, url.host, v4) == 1)
-        return strcmp(url.host, "127.0.0.1") == 0 || class_of_v4(v4) == ADDRESS_PRIVATE;
-    return strcmp(url.host, "::1") == 0 || cc_text_ends_with(url.host, ".localhost");
+    return cc_url_parse(cc_arena_printf(&arena, "http://%s/", host), &arena, &url, NULL) == 0 && is_loopback(&url);
+}
+
+bool cc_registry_host_is_private(const char *host) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_url url;
+    return cc_url_parse(cc_arena_printf(&arena, "http://%s/", host), &arena, &url, NULL) == 0 &&
+           class_of_host(url.host) == ADDRESS_PRIVATE;
 }
 
 bool cc_registry_same_origin(const char *a, const char *b) {
@@ -104,6 +111,11 @@ static int resolve(const struct cc_http_registry *registry, const char *from, co
     if (strcmp(url.scheme, "http") == 0 && cc_text_starts_with(from, "https:"))
         return cc_address_refused(
             err, cc_err_set(err, CC_PROTOCOL, "the registry redirects from https to plain http at %s", url.host));
+    if (strcmp(url.scheme, "http") == 0 && !registry->is_plain_http && !is_loopback(&url))
+        return cc_address_refused(
+            err, cc_err_set(err, CC_PROTOCOL,
+                            "the registry leads to plain http at %s, which needs http:// in the registry's own address",
+                            url.host));
     if (registry->is_untrusted) {
         /* Or it could name any internal service as its token server, and be sent the token of that response. */
         if (strcmp(url.scheme, "http") == 0 && !is_registry(registry, &url, arena) &&

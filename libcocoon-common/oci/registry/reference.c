@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "http/url.h"
 
+#define PLAIN_SCHEME "http://"
 #define REPOSITORY_BYTES_MIN 2
 #define REPOSITORY_BYTES_MAX 255
 #define TAG_BYTES_MAX 128
@@ -45,8 +46,7 @@ bool cc_tag_is_valid(const char *tag) {
 }
 
 static int refuse_base(struct cc_err *err, const char *text, const char *why) {
-    return cc_err_set(err, CC_INVALID, "OCI_REGISTRY \"%s\": %s; accepted is host[:port][/path] without a scheme", text,
-                      why);
+    return cc_err_set(err, CC_INVALID, "OCI_REGISTRY \"%s\": %s; accepted is [http://]host[:port][/path]", text, why);
 }
 
 /* Without what a paste from a shell or from Helm's notation adds: blanks, oci:// and trailing slashes. */
@@ -64,8 +64,10 @@ int cc_registry_base_parse(const char *text, struct cc_arena *arena, struct cc_r
     if (cc_text_is_empty(text))
         return cc_err_set(err, CC_INVALID, "OCI_REGISTRY must be set");
     const char *base = clean_base(text, arena);
+    bool is_plain_http = strncasecmp(base, PLAIN_SCHEME, strlen(PLAIN_SCHEME)) == 0;
+    base += is_plain_http ? strlen(PLAIN_SCHEME) : 0;
     if (strstr(base, "://"))
-        return refuse_base(err, text, "has a scheme");
+        return refuse_base(err, text, "has another scheme, and HTTPS needs none");
     const char *host = cc_arena_strndup(arena, base, strcspn(base, "/"));
     const char *path = base[strlen(host)] == '/' ? base + strlen(host) + 1 : "";
     /* contract/05 11.1: a first component of another form would mean a repository at Docker Hub. */
@@ -76,7 +78,7 @@ int cc_registry_base_parse(const char *text, struct cc_arena *arena, struct cc_r
         return refuse_base(err, text, "the host is malformed");
     if (*path && (strlen(path) > REPOSITORY_BYTES_MAX || !components_are_valid(path)))
         return refuse_base(err, text, "the path has characters that no repository may have");
-    *ret = (struct cc_registry_base){host, cc_arena_strdup(arena, path)};
+    *ret = (struct cc_registry_base){host, cc_arena_strdup(arena, path), is_plain_http};
     return 0;
 }
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "base/text.h"
 #include "oci/http_registry_internal.h"
 #include "support/vectors.h"
 
@@ -12,16 +13,21 @@ static void done(void) {
 }
 
 START_TEST(registry_fetch__local_hosts) {
-    static const char *const local[] = {"localhost:5000", "127.0.0.1",     "127.0.0.1:5000", "[::1]",
-                                        "[::1]:5000",     "10.0.0.5:5000", "172.16.0.1",     "172.31.255.255",
-                                        "192.168.1.1:80", "a.localhost",   "A.Localhost:81"};
-    static const char *const remote[] = {"registry.local",    "localhost",   "127.0.0.2",        "172.15.0.1",
-                                         "172.32.0.1",        "11.0.0.1",    "192.169.0.1",      "[fd00::1]",
-                                         "localhost.example", "169.254.1.1", "reg.example:5000", "0.0.0.0:5000"};
+    static const char *const local[] = {"localhost:5000", "127.0.0.1",   "127.0.0.1:5000", "[::1]",
+                                        "[::1]:5000",     "a.localhost", "A.Localhost:81"};
+    static const char *const private[] = {"10.0.0.5:5000", "172.16.0.1", "172.31.255.255", "192.168.1.1:80",
+                                          "[fd00::1]"};
+    static const char *const remote[] = {"registry.local", "localhost",        "127.0.0.2",   "172.15.0.1",
+                                         "172.32.0.1",     "11.0.0.1",         "192.169.0.1", "localhost.example",
+                                         "169.254.1.1",    "reg.example:5000", "0.0.0.0:5000"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(local); i++)
-        ck_assert_msg(cc_registry_host_is_local(local[i]), "%s", local[i]);
+        ck_assert_msg(cc_registry_host_is_loopback(local[i]), "%s", local[i]);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(private); i++)
+        ck_assert_msg(cc_registry_host_is_private(private[i]) && !cc_registry_host_is_loopback(private[i]), "%s",
+                      private[i]);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(remote); i++)
-        ck_assert_msg(!cc_registry_host_is_local(remote[i]), "%s", remote[i]);
+        ck_assert_msg(!cc_registry_host_is_loopback(remote[i]) && !cc_registry_host_is_private(remote[i]), "%s",
+                      remote[i]);
     CC_VECTOR("04-68");
 }
 END_TEST
@@ -62,13 +68,32 @@ START_TEST(registry_fetch__locations) {
         {"reg.a", "https://reg.a/v2/x", "u?_state=Zg%3D%3D", "https://reg.a/v2/u?_state=Zg%3D%3D"},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(cases); i++) {
-        struct cc_http_registry registry = {.host = cases[i].host, .path = "p", .scheme = "https"};
+        struct cc_http_registry registry = {.host = cases[i].host,
+                                            .path = "p",
+                                            .scheme = "https",
+                                            .is_plain_http = cc_text_starts_with(cases[i].from, "http:")};
         const char *url = NULL;
         struct cc_err err = {0};
         int rc = cc_registry_resolve(&registry, cases[i].from, cases[i].location, &arena, &url, &err);
         ck_assert_msg((rc == 0) == (cases[i].expected != NULL), "%s: %s", cases[i].location, err.msg);
         ck_assert_pstr_eq(url, cases[i].expected);
     }
+}
+END_TEST
+
+START_TEST(registry_fetch__plain_http_leaves_loopback_only_if_the_base_says_so) {
+    static const char from[] = "http://127.0.0.1:5000/v2/", realm[] = "http://auth.example/token";
+    struct cc_http_registry registry = {.host = "127.0.0.1:5000", .path = "", .scheme = "http"};
+    struct cc_err err = {0};
+    const char *url = NULL;
+    ck_assert_int_eq(cc_registry_resolve(&registry, from, realm, &arena, &url, NULL), CC_PROTOCOL);
+    ck_assert_int_eq(cc_registry_resolve_realm(&registry, from, realm, &arena, &url, &err), CC_PROTOCOL);
+    ck_assert_ptr_nonnull(strstr(err.msg, "auth.example, which needs http://"));
+    ck_assert_int_eq(cc_registry_resolve_realm(&registry, from, "http://localhost:5001/t", &arena, &url, NULL), 0);
+    ck_assert_int_eq(cc_registry_resolve_realm(&registry, from, "https://auth.example/t", &arena, &url, NULL), 0);
+    registry.is_plain_http = true;
+    ck_assert_int_eq(cc_registry_resolve_realm(&registry, from, realm, &arena, &url, NULL), 0);
+    ck_assert_int_eq(cc_registry_resolve(&registry, "https://auth.example/", realm, &arena, &url, NULL), CC_PROTOCOL);
 }
 END_TEST
 
@@ -99,6 +124,7 @@ int main(void) {
     tcase_add_test(tests, registry_fetch__local_hosts);
     tcase_add_test(tests, registry_fetch__same_origin);
     tcase_add_test(tests, registry_fetch__locations);
+    tcase_add_test(tests, registry_fetch__plain_http_leaves_loopback_only_if_the_base_says_so);
     tcase_add_test(tests, registry_fetch__private_networks_by_setting);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -70,6 +70,7 @@ struct app {
     struct cc_http_registry *http_registry;
     struct cc_registry registry;
     bool has_registry;
+    struct op_gate gate; /* its registry is NULL if there is no gate */
     struct cc_event_recorder *events;
     struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *namespaces;
     size_t hibernations_by_pod;
@@ -84,7 +85,7 @@ struct app {
     struct op_snapshot *snapshot;
     struct op_pool *pool;
     const char *lease_namespace, *identity, *cluster_id;
-    struct cc_fiber *signals, *work, *election;
+    struct cc_fiber *signals, *work, *election, *probes;
     struct cc_timer shutdown_limit;
 };
 
@@ -203,6 +204,18 @@ static int serve_metrics(struct app *app, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "metrics endpoint");
 }
 
+static struct op_gate *gate_of(struct app *app) {
+    return app->gate.registry ? &app->gate : NULL;
+}
+
+CC_NO_YIELD static void on_gate_change(void *ctx) {
+    struct app *app = ctx;
+    if (!app->elected.set)
+        return;
+    op_cocoonset_retry_all(app->cocoonset);
+    op_pool_retry_all(app->pool);
+}
+
 static int set_up_registry(struct app *app, struct cc_err *err) {
     bool none = false;
     int rc = op_options_registry(app->options, &none, err);
@@ -216,6 +229,8 @@ static int set_up_registry(struct app *app, struct cc_err *err) {
         return rc;
     app->registry = cc_http_registry_port(app->http_registry);
     app->has_registry = true;
+    if (!app->options->accepts_open_registry && !app->options->requires_encryption)
+        app->gate = (struct op_gate){.registry = &app->registry, .on_change = on_gate_change, .ctx = app};
     return 0;
 }
 
@@ -298,6 +313,7 @@ static void set_up_controllers(struct app *app) {
         .discard_retention_s = op_options_discard_retention_s(app->options),
         .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
         .requires_encryption = app->options->requires_encryption,
+        .gate = gate_of(app),
         .requires_firewall = app->options->requires_firewall,
         .retention = retention_of(app),
         .kube = &app->kube,
@@ -371,6 +387,7 @@ static void set_up_pools(struct app *app) {
     struct op_pool_options options = {
         .kube = &app->kube,
         .claim_kube = &app->urgent_kube,
+        .gate = gate_of(app),
         .sets = app->sets,
         .pods = app->pods,
         .pools = app->pools,
@@ -559,13 +576,15 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
 
 /* Only the leader lists Namespaces. It trusts what earlier leaders have confirmed (store/namespaces.h), so its cache
  * must be at least as new as theirs, and a standby's watch could have stalled. No controller may act before it knows
- * which Nodes are unsupported. */
+ * which Nodes are unsupported, and whether the registry is open. */
 CC_YIELDS static int sync_as_leader(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
 
     cc_cache_start(app->namespaces);
     if (cc_cache_wait_synced(app->namespaces, err) != 0)
         return cc_err_wrap(err, "list Namespaces as the leader");
+    if (op_gate_await_verdict(gate_of(app), err) != 0)
+        return cc_err_wrap(err, "probe the registry");
     return op_hosts_sync(app->hosts, err) == 0 ? 0 : cc_err_wrap(err, "list Nodes and their guards");
 }
 
@@ -573,6 +592,9 @@ CC_YIELDS static int sync_as_leader(struct app *app, struct cc_err *err) {
 CC_YIELDS static void work(void *arg) {
     struct app *app = (struct app *)arg;
     struct cc_err err = {0};
+    /* A standby probes too, so that it takes over with a verdict. */
+    if (gate_of(app))
+        app->probes = cc_fiber_start(app->loop, "registry-probes", op_gate_run, &app->gate);
     int rc = prepare(app, &err);
     if (rc != 0) {
         if (rc != CC_CANCELED)
@@ -624,6 +646,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     app->shutdown_limit.fire = on_shutdown_limit;
     cc_timer_start(app->loop, &app->shutdown_limit, cc_mono_add_ms(cc_loop_now_mono(app->loop), OP_SHUTDOWN_LIMIT_MS));
     cc_fiber_join_p(&app->work);
+    cc_fiber_join_p(&app->probes);
     cc_cache_free(app->pods);
     cc_cache_free(app->sets);
     cc_cache_free(app->hibernations);

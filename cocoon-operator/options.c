@@ -37,6 +37,7 @@ static const struct flag flags[] = {
     {"late-write-wait", "LATE_WRITE_WAIT", FLAG_DURATION, FIELD(late_write_wait)},
     {"require-guest-firewall", "REQUIRE_GUEST_FIREWALL", FLAG_BOOL, FIELD(requires_firewall)},
     {"require-encryption", "REQUIRE_ENCRYPTION", FLAG_BOOL, FIELD(requires_encryption)},
+    {"registry-open", "OCI_REGISTRY_OPEN", FLAG_BOOL, FIELD(accepts_open_registry)},
     {"fail-over-deleted-hosts", "FAIL_OVER_DELETED_HOSTS", FLAG_BOOL, FIELD(fails_over_deleted_hosts)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
@@ -74,6 +75,7 @@ const char *op_options_usage(void) {
            "  --require-guest-firewall[=BOOL]      pods need a node with nftables (REQUIRE_GUEST_FIREWALL, default "
            "true)\n"
            "  --require-encryption[=BOOL]          new pods need a node with snapshot keys (REQUIRE_ENCRYPTION)\n"
+           "  --registry-open[=BOOL]               accept a registry that needs no login (OCI_REGISTRY_OPEN)\n"
            "  --fail-over-deleted-hosts[=BOOL]     if they had stopped responding (FAIL_OVER_DELETED_HOSTS)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
@@ -87,7 +89,7 @@ const char *op_options_usage(void) {
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
-           "  OCI_REGISTRY         host[:port]/path of the snapshots, required; `none` = without a registry\n"
+           "  OCI_REGISTRY         [http://]host[:port]/path of the snapshots, required; `none` = without a registry\n"
            "  OPERATOR_LOG_LEVEL   debug, info (default), warn, error\n"
            "  LOG_FORMAT           text, json (default text on a terminal, else json)\n";
 }

@@ -18,6 +18,7 @@ struct op_options {
     bool leader_elect;
     bool requires_firewall;
     bool requires_encryption;
+    bool accepts_open_registry;
     bool fails_over_deleted_hosts;
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */

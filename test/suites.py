@@ -161,6 +161,8 @@ SUITES = [
     integration("ownership", LONG, 90, f"{LIB}meta/snapshot {OP}cocoonset/memory/ {OP}retention/", group="state"),
     integration("named-snapshots", LONG, 90, f"{OP}snapshot/ {OP}cocoonset/requests/", group="state"),
     integration("copies", LONG, 30, f"{VK}provider/ops/periodic_copy {VK}provider/monitor/periodic_copies {VK}provider/monitor/copy_schedule"),
+    Suite("open-registry", f'{WITH_CLIENT} test/integration/test_open_registry.py "$@"', LONG, 45,
+          f"{LIB}oci/client/ {LIB}oci/registry/exposure {OP}store/gate {OP}cocoonset/pass/new_guests", (*CLUSTER, CLIENTS), "namespaces"),
     integration("pools", LONG, 55, POOLS, group="pools"),
     integration("pool-upkeep", LONG, 55, POOLS, group="pools"),
     integration("sandbox-views", LONG, 55, f"{POOLS} {PLUGIN}view/", group="pools"),

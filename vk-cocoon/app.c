@@ -528,6 +528,7 @@ static void open_provider(struct app *app) {
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
         .pre_copy_ms = options->pre_copy_s * 1000,
+        .copies_need_login = !options->accepts_open_registry && options->encryption != CC_ENCRYPTION_ENCRYPT,
         .copy_interval_ms = options->copy_interval_s * 1000,
         .copy_limit_bytes = options->local_copies_mib << 20,
     };

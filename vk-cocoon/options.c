@@ -233,8 +233,9 @@ static int read_registry(const struct reader *reader, struct cc_err *err) {
     const char *registry = text_of(reader, "OCI_REGISTRY", "");
     if (!*registry)
         return cc_err_set(err, CC_INVALID,
-                          "OCI_REGISTRY must be set: host[:port][/path], or none to keep snapshots on "
+                          "OCI_REGISTRY must be set: [http://]host[:port][/path], or none to keep snapshots on "
                           "this node only");
+    options->accepts_open_registry = read_bool(reader, "OCI_REGISTRY_OPEN", false);
     options->registry_less = cc_text_equal(registry, "none");
     options->registry = options->registry_less ? "" : registry;
     if (options->registry_less)

@@ -69,6 +69,7 @@ struct vk_options {
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */
     struct cc_registry_base registry_base;
+    bool accepts_open_registry; /* OCI_REGISTRY_OPEN */
     int64_t chunk_size_mib, transfer_concurrency, pull_budget_mib;
     enum cc_base_check base_check; /* SNAPSHOT_BASE_CHECK */
     int64_t cache_mib, cache_free_percent, local_copies_mib;

@@ -214,6 +214,15 @@ bool op_cocoonset_has_refused_pod(void *controller, const struct cc_object *set)
     return notes && notes->has_refused_pod;
 }
 
+void op_cocoonset_retry_all(struct op_cocoonset *controller) {
+    struct cc_object_list sets cc_cleanup(cc_object_list_done) = {0};
+
+    cc_cache_list(controller->options.sets, &sets);
+    /* As after a start, these give way to what users are waiting for. */
+    for (size_t i = 0; i < sets.count; i++)
+        enqueue(controller, sets.items[i]->meta.namespace, sets.items[i]->meta.name, true);
+}
+
 void op_cocoonset_retry(void *controller, const struct cc_object *set) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     cc_work_queue_add(((struct op_cocoonset *)controller)->queue, cc_object_key(&set->meta, &arena), false);

@@ -12,5 +12,7 @@ void op_cocoonset_free(struct op_cocoonset *controller);
 /* The functions of struct op_refused_pods (pool/options.h). */
 CC_NO_YIELD bool op_cocoonset_has_refused_pod(void *controller, const struct cc_object *set);
 CC_NO_YIELD void op_cocoonset_retry(void *controller, const struct cc_object *set);
+/* Reconciles every set again, after a change of the gate. */
+void op_cocoonset_retry_all(struct op_cocoonset *controller);
 
 #endif

@@ -148,10 +148,17 @@ static struct op_decision run_main(const struct op_view *view, const struct op_g
                                       : (struct op_decision){.phase = OP_PHASE_PENDING, .wait_ms = OP_REQUEUE_WAIT_MS};
 }
 
+/* A hibernated guest needs no such protection: it outlasts its pod, and the create of the next one keeps it. */
+static bool must_keep_guest(const struct op_view *view, const struct cc_pod *pod) {
+    return view->refuses_new_guests && !op_pod_has_no_guest(pod) && op_pod_may_have_run(pod) &&
+           !op_pod_reports_hibernated(pod);
+}
+
 static struct op_decision run(const struct op_view *view, const struct op_guest *guest, bool is_main) {
     const struct cc_pod *pod = guest->owned->pod;
     const struct cc_toolbox_spec *toolbox;
-    enum op_pod_edit edit = op_edit_decide(view, guest).pod;
+    enum op_pod_edit asked = op_edit_decide(view, guest).pod;
+    enum op_pod_edit edit = asked == OP_EDIT_REBUILD && must_keep_guest(view, pod) ? OP_EDIT_IN_PLACE : asked;
     /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over.
      * The request of an idle suspend is no move's, and its node refuses it while the guest is in use. Nor is a
      * deferred boot such a failure. */
@@ -177,6 +184,8 @@ static struct op_decision run(const struct op_view *view, const struct op_guest 
         next = (struct op_decision){.wait_ms = OP_REQUEUE_WAIT_MS};
     if (is_to_resume)
         next.record = OP_VM_ON_POD_GONE;
+    if (edit != asked && next.notice == OP_NOTICE_NONE)
+        next.notice = OP_NOTICE_EDIT_WAITS;
     return next;
 }
 

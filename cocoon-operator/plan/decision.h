@@ -38,6 +38,7 @@ enum op_notice {
     OP_NOTICE_DISCARD_IGNORED,
     OP_NOTICE_EVICTING,
     OP_NOTICE_REPLACING_POD,
+    OP_NOTICE_EDIT_WAITS, /* for the registry to be closed */
 };
 
 /* All zero: the guest is as the spec wants it. Strings are static. */

@@ -17,9 +17,10 @@ struct op_view {
     const char *last_node; /* of the hibernated main; "" = none */
     struct cc_wall now;
     bool has_registry;
-    bool is_main_ready;   /* the other guests fork from it and follow it, so their pods change only then */
-    bool has_main_failed; /* then no snapshot of the set is deleted */
-    bool is_saved;        /* the set is suspended, and every snapshot is confirmed */
+    bool refuses_new_guests; /* the registry is open */
+    bool is_main_ready;      /* the other guests fork from it and follow it, so their pods change only then */
+    bool has_main_failed;    /* then no snapshot of the set is deleted */
+    bool is_saved;           /* the set is suspended, and every snapshot is confirmed */
     struct op_reboot reboot;
 };
 

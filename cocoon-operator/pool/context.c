@@ -50,6 +50,10 @@ struct op_template op_pool_template(const struct op_pool *controller, const stru
     struct op_template template = op_template_of(pool, cc_cocoonsnapshot_of(snapshot), arena);
     const struct op_pool_notes *notes =
         template.boot_snapshot ? op_pool_notes_find(controller, pool->base.meta.namespace, pool->base.meta.name) : NULL;
+    if (op_gate_refuses(controller->options.gate)) {
+        template.reason = CC_REASON_REGISTRY_OPEN;
+        template.message = OP_GATE_MESSAGE;
+    }
     /* The snapshot may be why a set has failed, so its replacement boots. */
     if (notes && (notes->failed_rounds > 0 || notes->replace_at.ns != 0))
         template.boot_snapshot = NULL;

@@ -323,6 +323,20 @@ int op_pool_run(struct op_pool *controller, struct cc_err *err) {
     return rc;
 }
 
+void op_pool_retry_all(struct op_pool *controller) {
+    struct cc_object_list pools cc_cleanup(cc_object_list_done) = {0}, claims cc_cleanup(cc_object_list_done) = {0};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    if (!controller->is_running)
+        return;
+    cc_cache_list(controller->options.pools, &pools);
+    cc_cache_list(controller->options.claims, &claims);
+    for (size_t i = 0; i < pools.count; i++)
+        op_pool_touch(controller, pools.items[i]->meta.namespace, pools.items[i]->meta.name);
+    for (size_t i = 0; i < claims.count; i++)
+        if (!*cc_cocoonclaim_of(claims.items[i])->status.set_name)
+            cc_work_queue_add(controller->claim_queue, cc_object_key(&claims.items[i]->meta, &arena), false);
+}
+
 void op_pool_free(struct op_pool *controller) {
     if (!controller)
         return;

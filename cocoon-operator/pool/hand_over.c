@@ -165,6 +165,8 @@ CC_YIELDS static int take(struct op_claim_reconcile *reconcile, struct cc_err *e
             cc_arena_printf(&reconcile->arena,
                             "CocoonPool %s does not exist in namespace %s; create it, or claim from another",
                             claim->pool_name, claim->base.meta.namespace));
+    else if (op_gate_refuses(reconcile->controller->options.gate)) /* to its user, a warm guest is a new one too */
+        op_claim_not_ready(reconcile, CC_REASON_REGISTRY_OPEN, OP_GATE_MESSAGE);
     else if (op_claim_admit(claim, cc_cocoonpool_of(pool), &reconcile->arena, &record, &refusal) != 0)
         op_claim_not_ready(reconcile, CC_CLAIM_INVALID, refusal.msg);
     else

@@ -41,6 +41,8 @@ static struct op_health why_not_running(const struct cc_cocoonset *set, const st
     const struct cc_condition *reconciling = condition_of(set, OP_CONDITION_RECONCILING);
     const struct cc_condition *ready = pod ? cc_condition_find(pod->conditions, pod->condition_count, "Ready") : NULL;
     enum op_wait_kind wait = reconciling ? op_wait_kind_of(reconciling->reason) : OP_WAIT_NONE;
+    if (reconciling && cc_text_equal(reconciling->reason, CC_REASON_REGISTRY_OPEN))
+        return (struct op_health){OP_HEALTH_BLOCKED, CC_REASON_REGISTRY_OPEN, reconciling->message};
     if (cc_text_equal(set->origin_status.phase, CC_RESTORE_FAILED) ||
         cc_text_equal(set->origin_status.phase, CC_RESTORE_PENDING))
         return failed(set->origin_status.message);

@@ -5,6 +5,7 @@
 #include "kube/client.h"
 #include "kube/event_recorder.h"
 #include "kube/watch_cache.h"
+#include "store/gate.h"
 
 /* What only the controller of the sets knows: whether the API server forbade its last create of a set's pod, as a full
  * quota does. retry ends that set's backoff. */
@@ -24,6 +25,7 @@ struct op_pool_options {
     struct cc_metrics *metrics;
     struct cc_cache *nodes; /* the virtual ones; it need not be synced. NULL = none is cordoned */
     struct op_refused_pods refused_pods;
+    const struct op_gate *gate; /* NULL = new guests always start */
 };
 
 #endif

@@ -164,7 +164,7 @@ static const struct {
      "      --bearer             credential: send `Bearer KEY` instead of the key alone\n"
      "      --username NAME      credential: use basic authentication, with the key as the password\n"},
     {ONLY(KC_SNAPSHOTS) | ONLY(KC_IMAGE_LOAD) | ONLY(KC_DOCTOR),
-     "      --registry BASE      snapshots, image, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"},
+     "      --registry BASE      snapshots, image, doctor: [http://]host[:port][/path] (default: OCI_REGISTRY)\n"},
     {ONLY(KC_DOCTOR),
      "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network,drain\n"
      "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"

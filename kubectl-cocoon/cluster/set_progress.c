@@ -59,11 +59,24 @@ static int check_variables(const struct cc_cocoonset *set, struct cc_err *err) {
                       set->base.meta.name, delivered->message);
 }
 
+/* Only an administrator can end that wait. */
+static int check_registry(const struct cc_cocoonset *set, struct cc_err *err) {
+    const struct cc_condition *waiting =
+        cc_condition_find(set->status.conditions, set->status.condition_count, "Reconciling");
+
+    if (!waiting || waiting->observed_generation != set->base.meta.generation ||
+        !cc_text_equal(waiting->reason, CC_REASON_REGISTRY_OPEN))
+        return 0;
+    return cc_err_set(err, CC_INVALID, "CocoonSet %s waits: %s", set->base.meta.name, waiting->message);
+}
+
 int kc_set_has_settled(struct kc_app *app, const struct cc_cocoonset *set, bool *ret, struct cc_err *err) {
     const char *phase = set->status.phase;
     bool is_suspended = kc_set_stays_suspended(set);
     int rc = is_suspended ? 0 : check_variables(set, err);
 
+    if (rc == 0)
+        rc = check_registry(set, err);
     if (rc != 0)
         return rc;
     if (!is_suspended && (cc_text_equal(phase, "Scaling") || cc_text_equal(phase, "Pending")))

@@ -3,14 +3,15 @@
 #include "doctor/checks.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "aio/fiber.h"
 #include "base/text.h"
 #include "cluster/registry.h"
 #include "oci/delete_tag.h"
+#include "oci/exposure.h"
 #include "oci/media_types.h"
 
-#define PROBE_TYPE "application/vnd.cocoonstack.probe.v1+json"
 #define BLOB_BYTES ((int64_t)sizeof CC_EMPTY_JSON - 1)
 #define BLOB_DESCRIPTOR "{\"mediaType\":\"" CC_TYPE_OCI_EMPTY "\",\"digest\":\"" CC_EMPTY_JSON_DIGEST "\",\"size\":2}"
 #define CREDENTIALS "(registry.existingSecret in the chart, `docker login` for the plugin)"
@@ -187,7 +188,7 @@ void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry
         probe.manifests[i] =
             cc_arena_printf(arena,
                             "{\"schemaVersion\":2,\"mediaType\":\"" CC_TYPE_OCI_MANIFEST
-                            "\",\"artifactType\":\"" PROBE_TYPE "\",\"config\":" BLOB_DESCRIPTOR
+                            "\",\"artifactType\":\"" CC_TYPE_PROBE "\",\"config\":" BLOB_DESCRIPTOR
                             ",\"layers\":[" BLOB_DESCRIPTOR "],\"annotations\":{\"cocoonstack.probe\":\"%s-%zu\"}}",
                             probe.tag, i);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(steps) && rc == 0; i++) {
@@ -199,6 +200,28 @@ void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry
     if (rc == 0)
         report_success(doctor, &probe, base);
     clean_up(&probe);
+}
+
+static bool is_true(const char *text) {
+    bool value = false;
+
+    return text && cc_parse_bool(text, &value) && value;
+}
+
+/* The same probe as the daemons', so that the findings agree. An operator without a Deployment is taken to have this
+ * process's variables. */
+CC_YIELDS static void check_exposure(struct kc_doctor *doctor, const struct cc_registry *registry, const char *base) {
+    const char *declared = kc_doctor_operator_setting(doctor, CC_EXPOSURE_VARIABLE);
+    bool is_open = false;
+
+    if (is_true(declared ? declared : getenv(CC_EXPOSURE_VARIABLE)) ||
+        is_true(declared ? kc_doctor_operator_setting(doctor, "REQUIRE_ENCRYPTION") : getenv("REQUIRE_ENCRYPTION")))
+        return;
+    cc_ignore(cc_exposure_probe(registry, &is_open, &(struct cc_err){0}), "the other probe reports what fails");
+    if (is_open)
+        kc_doctor_add(doctor, KC_CHECK_REGISTRY, KC_FAILED, CC_EXPOSURE_REMEDY,
+                      "%s serves snapshots without a login, so no new guest starts and periodic copies are stopped",
+                      base);
 }
 
 void kc_doctor_check_registry(struct kc_doctor *doctor) {
@@ -214,11 +237,12 @@ void kc_doctor_check_registry(struct kc_doctor *doctor) {
     } else if (cc_text_equal(base, "none")) {
         kc_doctor_add(doctor, KC_CHECK_REGISTRY, KC_SKIPPED, NULL, "there is none, so snapshots stay on their node");
     } else if (kc_registry_open(doctor->app, base, &registry, &why) != 0) {
-        kc_doctor_add(doctor, KC_CHECK_REGISTRY, KC_FAILED, "write it as host[:port][/path], without a scheme", "%s",
-                      why.msg);
+        kc_doctor_add(doctor, KC_CHECK_REGISTRY, KC_FAILED,
+                      "write it as host[:port][/path], with http:// only if it has no TLS", "%s", why.msg);
     } else {
         struct cc_registry port = cc_http_registry_port(registry);
         kc_doctor_probe_registry(doctor, &port, base);
+        check_exposure(doctor, &port, base);
         if (doctor->app->arguments.keys)
             kc_doctor_check_keys(doctor, &port);
         cc_http_registry_free(registry);

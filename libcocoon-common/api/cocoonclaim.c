@@ -24,11 +24,13 @@ static const struct cc_api_field SPEC_FIELDS[] = {
 };
 
 bool cc_claim_reason_is_error(const char *reason) {
-    static const char *const errors[] = {
-        CC_CLAIM_POOL_NOT_FOUND, CC_CLAIM_INVALID,   CC_CLAIM_TEMPLATE_FAILED, CC_CLAIM_GUEST_FAILED,
-        CC_CLAIM_SET_DELETED,    "UnsupportedGuest", "UnsupportedNode",        "IdentityNotConfirmed",
-        "InvalidClaimRecord",    "Forbidden",        "SourceNotFound",         "TooLarge",
-        "CommandFailed"};
+    static const char *const errors[] = {CC_CLAIM_POOL_NOT_FOUND,  CC_CLAIM_INVALID,
+                                         CC_CLAIM_TEMPLATE_FAILED, CC_CLAIM_GUEST_FAILED,
+                                         CC_CLAIM_SET_DELETED,     "UnsupportedGuest",
+                                         "UnsupportedNode",        "IdentityNotConfirmed",
+                                         "InvalidClaimRecord",     "Forbidden",
+                                         "SourceNotFound",         "TooLarge",
+                                         "CommandFailed",          CC_REASON_REGISTRY_OPEN};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(errors); i++)
         if (cc_text_equal(reason, errors[i]))

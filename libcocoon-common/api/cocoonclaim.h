@@ -33,6 +33,7 @@
 #define CC_CLAIM_TEMPLATE_FAILED "TemplateFailed"
 #define CC_CLAIM_GUEST_FAILED "GuestFailed"
 #define CC_CLAIM_SET_DELETED "SetDeleted"
+#define CC_REASON_REGISTRY_OPEN "RegistryOpen" /* also of sets and pools */
 bool cc_claim_reason_is_error(const char *reason);
 
 extern const struct cc_kube_resource cc_cocoonclaim_resource;

@@ -7,6 +7,7 @@
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
 #include "upgrade/decide.h"
+#include "upgrade/registry.h"
 
 static const struct cc_kube_resource deployments = {
     .api_version = "apps/v1", .kind = "Deployment", .plural = "deployments", .namespaced = true};
@@ -90,5 +91,6 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
         cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
     *ret_refusals = cc_upgrade_decide(&upgrade);
     cc_object_unref(network);
+    cc_upgrade_check_registry(upgrade.installed.manager, upgrade.wanted.manager, *ret_refusals);
     return 0;
 }

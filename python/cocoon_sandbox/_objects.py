@@ -24,7 +24,8 @@ MANAGED_BY, MANAGER = "app.kubernetes.io/managed-by", "cocoon-sandbox"
 # As in cc_claim_reason_is_error(). Any other reason means "wait".
 ERROR_REASONS = frozenset({
     "PoolNotFound", "InvalidClaim", "TemplateFailed", "GuestFailed", "SetDeleted", "UnsupportedGuest", "UnsupportedNode",
-    "IdentityNotConfirmed", "InvalidClaimRecord", "Forbidden", "SourceNotFound", "TooLarge", "CommandFailed"})
+    "IdentityNotConfirmed", "InvalidClaimRecord", "Forbidden", "SourceNotFound", "TooLarge", "CommandFailed",
+    "RegistryOpen"})
 # Reasons of a set's CredentialsReady that last until a user or an administrator acts.
 CREDENTIAL_ERRORS = frozenset({"Forbidden", "SecretNotFound", "InvalidSecret", "Unsupported"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
@@ -325,7 +326,9 @@ def _set_readiness(found: Object) -> Object:
     agent, origin = found["spec"]["agent"], found.get("status", {}).get("fromSnapshot", {})
     if origin.get("phase") == "Failed":
         return {"reason": "TemplateFailed", "message": origin.get("message")}
-    if condition(found, "Stalled") or condition(found, "Reconciling").get("reason") == "PodFailed":
+    if (waiting := condition(found, "Reconciling")).get("reason") == "RegistryOpen":
+        return {"reason": "RegistryOpen", "message": waiting.get("message")}
+    if condition(found, "Stalled") or waiting.get("reason") == "PodFailed":
         return {"reason": "GuestFailed", "message": describe(found)}
     # A guest is not Ready without its variables, so their error comes first.
     if (delivered := condition(found, "EnvironmentDelivered")).get("reason") in ERROR_REASONS:

@@ -222,7 +222,7 @@ class Node:
                         COCOON_SIM_SUBNET=self.subnet)
         sim = cluster.build / "cocoon-sim"
         vk_env = dict(
-            self.env, KUBECONFIG=cluster.daemon_kubeconfig("vk-cocoon"), OCI_REGISTRY=cluster.oci_registry, VK_NODE_NAME=self.name,
+            self.env, KUBECONFIG=cluster.daemon_kubeconfig("vk-cocoon"), OCI_REGISTRY=cluster.registry_setting, VK_NODE_NAME=self.name,
             VK_ALLOWED_IMAGE_URLS="https://images.example",
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
             VK_GUEST_CIDRS="10.88.0.0/16",
@@ -378,6 +378,7 @@ class Cluster:
         self.build = REPO / "build" / variant
         self.env = dict(os.environ, KUBECACHEDIR=str(self.dir / "kubectl-cache"))  # kubectl tells clusters apart by port
         self.env["REQUIRE_GUEST_FIREWALL"] = "false"  # as the chart does for the mode Off, which most nodes here have
+        self.env["OCI_REGISTRY_OPEN"] = "true"  # the registry needs no login
         self.env.setdefault("ASAN_OPTIONS", "detect_leaks=1:abort_on_error=0:exitcode=99")
         self.env.setdefault("UBSAN_OPTIONS", "print_stacktrace=1:halt_on_error=1")
         for proxy in ("http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "no_proxy", "NO_PROXY"):
@@ -392,6 +393,11 @@ class Cluster:
     # --- start and stop ---------------------------------------------------------------------------------------------
     def new_node(self, number):
         return Node(self, number)
+
+    @property
+    def registry_setting(self):
+        """For registry.url and OCI_REGISTRY. oci_registry is the same without a scheme, as images are named."""
+        return self.oci_registry if self.oci_registry.startswith("127.0.0.1:") else f"http://{self.oci_registry}"
 
     def new_registry(self, name, address):
         config = self.dir / f"{name}.yml"
@@ -442,7 +448,7 @@ class Cluster:
 
     def start_daemons(self):
         self.metrics_port, self.health_port = free_ports(2)
-        env = dict(self.env, OCI_REGISTRY=self.oci_registry, LATE_WRITE_WAIT="1s",  # the simulator tests the full wait
+        env = dict(self.env, OCI_REGISTRY=self.registry_setting, LATE_WRITE_WAIT="1s",  # the simulator tests the full wait
                    OPERATOR_LOG_LEVEL=os.environ.get("OPERATOR_LOG_LEVEL", "info"))
         if env["KUBECONFIG"] == str(self.kubeconfig):
             env["KUBECONFIG"] = self.daemon_kubeconfig("cocoon-operator")
@@ -490,7 +496,7 @@ class Cluster:
         outside.write_text(self.kubeconfig.read_text().replace(f"127.0.0.1:{inner_port}", f"127.0.0.1:{outer_port}"))
         outside.chmod(0o600)
         registry_port = self.forward_port(for_registry, self.registry_url.rsplit(":", 1)[1])
-        return {"KUBECONFIG": str(outside), "OCI_REGISTRY": f"127.0.0.1:{registry_port}/cocoon"}
+        return {"KUBECONFIG": str(outside), "OCI_REGISTRY": f"127.0.0.1:{registry_port}/cocoon", "OCI_REGISTRY_OPEN": "true"}
 
     def pids(self):
         daemons = [self.operator, self.registry] + [d for n in self.nodes for d in (n.vk, n.net)]

@@ -88,6 +88,13 @@ class Registry:
         return self.front.forward(request)
 
 
+class Anonymous(Registry):
+    """Asks for no login."""
+
+    def refusal(self, request, repository, action):
+        return None
+
+
 class Distribution3(Registry):
     """Deletes by tag too, which only unlinks the tag (registry/handlers/manifests.go)."""
 
@@ -139,6 +146,20 @@ class TokenRegistry(Registry):
             access |= {(repository, action) for action in granted}
         token = secrets.token_hex(8)
         self.tokens["Bearer " + token] = access
+        return document({"token": token})
+
+
+class PublicByDefault(TokenRegistry):
+    """Pushes need the login. Until it is closed, a stranger gets a token to pull from each repository that exists."""
+    is_closed = False
+
+    def service(self, request):
+        if "Authorization" in request.headers:
+            return super().service(request)
+        scopes = urllib.parse.parse_qs(urllib.parse.urlsplit(request.path).query).get("scope", [])
+        repositories, token = [scope.split(":")[1] for scope in scopes], secrets.token_hex(8)
+        self.tokens["Bearer " + token] = {
+            (name, "pull") for name in repositories if not self.is_closed and (self.front.repositories / name).exists()}
         return document({"token": token})
 
 

@@ -78,10 +78,10 @@ class Walk:
     def await_firewall(self):
         self.machine.kubectl("wait", "node", self.machine.nodes[0].name, "--for=condition=GuestFirewallReady", f"--timeout={PATIENCE}s")
 
-    def write_values(self):
+    def write_values(self, **registry):
         m = self.machine
         self.values.write_text(json.dumps({
-            "registry": {"url": m.oci_registry}, "hosts": {"prepare": False}, "test": {"image": ""},
+            "registry": registry or {"url": m.registry_setting, "open": True}, "hosts": {"prepare": False}, "test": {"image": ""},
             "operator": {"image": {"repository": f"{PREFIX}/cocoon-operator", "tag": TAG},
                          "tolerations": [{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}]},
             "node": {"image": {"repository": f"{PREFIX}/vk-cocoon", "tag": TAG}, **m.nodes[0].chart_values()}}))

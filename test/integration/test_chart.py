@@ -175,7 +175,7 @@ class Suite:
             error = self.rejected(setting, *ok, "--set", setting)
             if words not in error:
                 raise Mismatch(f"{setting}: {words!r} is not in: {error}")
-        for good in ("localhost:5000/a", "10.0.0.5:5000", "registry.example/a/b-c", "[fd00::1]:5000/x", "docker.io/a/"):
+        for good in ("localhost:5000/a", "http://10.0.0.5:5000", "registry.example/a/b-c", "[fd00::1]:5000/x", "docker.io/a/"):
             helm("template", "c", CHART, "--set", f"registry.url={good}")
         text = helm("template", "c", CHART, "--set", "registry.url=oci://x.example/y/").stdout
         expect("every container gets the plain form", set(re.findall(r'name: OCI_REGISTRY, value: "(.*)"', text)), {"x.example/y"})

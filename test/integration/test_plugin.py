@@ -82,7 +82,7 @@ class Suite:
         shown = [f"--show-only=templates/{name}.yaml"
                  for name in ("operator-deployment", "tests/rbac", "tests/test-crds", "tests/test-doctor")]
         rendered = subprocess.run([helm, "template", "cocoon", CHART, "-n", SYSTEM, "-f", CHART / "examples/minimal.yaml", *shown,
-                                   "--set", f"registry.url={c.oci_registry},registry.existingSecret=registry,test.image="],
+                                   "--set", f"registry.url={c.oci_registry},registry.open=true,registry.existingSecret=registry,test.image="],
                                   check=True, stdout=subprocess.PIPE, text=True).stdout
         # Helm orders hooks by weight; here the account must exist before its pods.
         c.apply("\n---\n".join(sorted(rendered.split("\n---\n"), key=lambda document: "\nkind: Pod\n" in document)))

@@ -18,10 +18,11 @@ from api import ApiCluster  # noqa: E402
 from case_runner import Results, choose  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
+from imitated_registries import Anonymous, Front, Registry  # noqa: E402
 from scenario import expect  # noqa: E402
 
 SYSTEM, AGENTS, HOOK = "cocoon-system", "cocoon-node", "cocoon-apply-crds"
-CHART, COMMON = REPO / "charts/cocoon", ("-n", SYSTEM, "--set=registry.url=registry.example/snapshots")
+CHART, COMMON = REPO / "charts/cocoon", ("-n", SYSTEM, "--set=registry.url=127.0.0.1:1/snapshots")
 INSTALLED = {"Deployment": f"/apis/apps/v1/namespaces/{SYSTEM}/deployments", "DaemonSet": f"/apis/apps/v1/namespaces/{AGENTS}/daemonsets",
              "Secret": f"/api/v1/namespaces/{AGENTS}/secrets"}
 NAMES = {"Deployment": "cocoon-operator", "DaemonSet": "vk-cocoon", "Secret": "cocoon-host-network"}
@@ -204,6 +205,23 @@ def emulation(fleet):
     fleet.upgrade(BY_HAND)
 
 
+def registry_access(fleet):
+    subprocess.run(["ip", "address", "add", "10.77.0.1", "dev", "lo"], check=True)
+    front = Front(fleet, None)
+    front.registry, url = Anonymous(front), f"10.77.0.1:{front.server_port}/snapshots"
+    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
+    fleet.upgrade(f"registry.url={url}", f"set registry.url=http://{url}", "registry.open=true")
+    fleet.upgrade(f"registry.url=http://{url}", "registry.open=true")
+    fleet.upgrade(f"registry.url=http://{url},registry.open=true")
+    fleet.upgrade(f"registry.url=http://{url},encryption.mode=Encrypt")
+    front.registry = Registry(front)
+    fleet.upgrade(f"registry.url=http://{url}")
+    front.registry = Anonymous(front)
+    fleet.uninstall("Deployment")
+    fleet.api.must("POST", INSTALLED["Deployment"], fleet.render(CHART, f"--set=registry.url=http://{url}")[1]["Deployment", "cocoon-operator"])
+    fleet.upgrade(f"registry.url=http://{url},registry.existingSecret=login")  # new guests are refused already
+
+
 def tenants_and_rights(fleet):
     fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
     fleet.api.must("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "cocoon-host-network"}})
@@ -223,7 +241,8 @@ def tenants_and_rights(fleet):
 
 
 def main():
-    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, tenants_and_rights])
+    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, registry_access,
+                     tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     fleet, results = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release"), Results()

@@ -55,7 +55,7 @@ def new_host(case):
         "KUBECONFIG": "/home/kubeconfig", "OCI_REGISTRY": cluster.oci_registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": "10.0.2.15",
         "VK_NODE_POOL": case.pool, "VK_HOST_NAMESPACES": "1", "VK_ALLOWED_IMAGE_REGISTRIES": cluster.source_address,
         "VK_GUEST_NETWORK": "Off", "VK_GUEST_CIDRS": "10.88.0.0/16", "VK_DEFAULT_NETWORK": "guests", "VK_NODE_CPU": "4",
-        "VK_NODE_STORAGE": "1Ti", "VK_REQUIRE_KVM": "false",
+        "VK_NODE_STORAGE": "1Ti", "VK_REQUIRE_KVM": "false", "OCI_REGISTRY_OPEN": "true",
         "VK_BOOT_LAYER": "/home/old/boot-layer.tar", "VK_STAGING_DIR": "/home/cocoon/vk-staging",
         "VK_COCOON_SNAPSHOT_DIR": "/home/cocoon/snapshot/localfile"}))
     ports = [int(re.search(r":(\d+)", address)[1]) for address in (cluster.oci_registry, cluster.source_address)]

@@ -53,7 +53,7 @@ class Story:
         output_of(output_of(REPO / "hack/kube", "helm"), verb, "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--create-namespace", "--skip-crds",
                   "--no-hooks", "-f", images / "values.yaml", "-f", "-",
                   env=self.cluster.env, input=json.dumps({
-                      "registry": {"url": self.cluster.oci_registry}, "operator": {"nodeSelector": {"outside": "yes"}},
+                      "registry": {"url": self.cluster.registry_setting, "open": True}, "operator": {"nodeSelector": {"outside": "yes"}},
                       "node": {"hibernateMethod": "save", "extraEnv": [{"name": name, "value": value} for name, value in (
                           ("COCOON_DNS", CLUSTER_ADDRESS), ("VK_NODE_CPU", "16"), ("VK_NODE_STORAGE", "1Ti"))]}}))
 

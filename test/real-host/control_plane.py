@@ -29,7 +29,7 @@ class ControlPlane(Cluster):
         helm = subprocess.check_output([REPO / "hack/kube", "helm"], text=True).strip()
         subprocess.check_output([helm, "install", "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--create-namespace",
                                  "--skip-crds", "--no-hooks", "--set",
-                                 f"registry.url={self.oci_registry},node.enabled=false,node.guestNetwork.cidrs={{10.90.0.0/16}}",
+                                 f"registry.url={self.registry_setting},registry.open=true", "--set", "node.enabled=false,node.guestNetwork.cidrs={10.90.0.0/16}",
                                  "--set", "node.environmentNamespaces={default}"], env=self.env)
         admin = self.env
         self.env = dict(admin, KUBECONFIG=str(self.kubeconfig_of("cocoon-operator")), ACTIVATOR_NAMESPACE=SYSTEM)

@@ -28,7 +28,7 @@ class Session:
         self.kind, self.registry_pid = state["kind"], state["registry_pid"]
         self.images = Images(self.cluster.dir, state["registry"])
         self.host = Host(self.cluster.dir)
-        self.agent = NodeAgent(self.host, state["registry"])
+        self.agent = NodeAgent(self.host, self.cluster.registry_setting)
         self.not_shown = []
 
     def guest_spec(self, kind: str) -> dict:

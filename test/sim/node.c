@@ -243,6 +243,7 @@ static void open_provider(struct sim_node_core *core) {
         .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
         .pre_copy_ms = SIM_PRE_COPY_MS,
+        .copies_need_login = daemon->world->registry_access != SIM_ACCESS_DECLARED,
         .copy_interval_ms = daemon->world->copy_interval_ms,
     };
     core->provider = vk_provider_new(loop, &options);

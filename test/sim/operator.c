@@ -50,7 +50,8 @@ struct sim_operator_core {
     struct op_pool *pool;                  /* NULL, as are its caches, in a run without pools */
     struct cc_event elected;
     char identity[48];
-    struct cc_fiber *election, *work;
+    struct cc_fiber *election, *work, *probes;
+    struct op_gate gate; /* its registry is NULL if there is no gate */
 };
 
 /* Decision 80. */
@@ -72,6 +73,19 @@ static struct cc_cache *new_cache(struct sim_operator_core *core, const struct c
     return cc_cache_new(core->daemon->world->loop, &options);
 }
 
+static struct op_gate *gate_of(struct sim_operator_core *core) {
+    return core->gate.registry ? &core->gate : NULL;
+}
+
+CC_NO_YIELD static void on_gate_change(void *ctx) {
+    struct sim_operator_core *core = ctx;
+    if (!core->elected.set)
+        return;
+    op_cocoonset_retry_all(core->cocoonset);
+    if (core->pool)
+        op_pool_retry_all(core->pool);
+}
+
 static void set_up(struct sim_operator_core *core) {
     struct sim_world *world = core->daemon->world;
 
@@ -87,7 +101,10 @@ static void set_up(struct sim_operator_core *core) {
     core->hosts = new_cache(core, &cc_node_resource, NULL);
     core->namespaces = world->tenants ? new_cache(core, &cc_namespace_resource, NULL) : NULL;
     op_vm_locks_init(&core->vm_locks);
+    if (world->registry_access != SIM_ACCESS_DECLARED)
+        core->gate = (struct op_gate){.registry = &core->daemon->registry, .on_change = on_gate_change, .ctx = core};
     struct op_cocoonset_options options = {
+        .gate = gate_of(core),
         .namespaces = core->namespaces,
         .late_write_ms = CC_LATE_WRITE_MS,
         .snapshots = core->snapshots,
@@ -176,6 +193,7 @@ static void set_up_pools(struct sim_operator_core *core) {
         .events = core->events,
         .metrics = core->metrics,
         .nodes = core->nodes,
+        .gate = gate_of(core),
         .refused_pods = {op_cocoonset_has_refused_pod, op_cocoonset_retry, core->cocoonset},
     };
     core->pool = op_pool_new(core->daemon->world->loop, &options);
@@ -292,6 +310,8 @@ CC_YIELDS static void work(void *arg) {
         rc = cc_cache_wait_synced(core->namespaces, &err);
     }
     if (rc == 0)
+        rc = op_gate_await_verdict(gate_of(core), &err);
+    if (rc == 0)
         rc = run_controllers(core, &err);
     if (rc != 0 && rc != CC_CANCELED)
         cc_event_set(&core->daemon->ended);
@@ -312,6 +332,8 @@ int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err) {
             &(struct op_hosts_options){.kube = &daemon->kube, .pods = core->pods, .events = core->events});
     if (daemon->world->pools)
         set_up_pools(core);
+    if (gate_of(core))
+        core->probes = cc_fiber_start(daemon->world->loop, "probes", op_gate_run, &core->gate);
     int rc = sync_caches(core, err);
     if (rc != 0)
         return rc;
@@ -330,6 +352,7 @@ void sim_operator_free(struct sim_daemon *daemon) {
         return;
     daemon->operator_core = NULL;
     cc_fiber_join_p(&core->work);
+    cc_fiber_join_p(&core->probes);
     cc_cache_free(core->pods);
     cc_cache_free(core->sets);
     cc_cache_free(core->hibernations);

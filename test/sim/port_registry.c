@@ -296,6 +296,20 @@ static int get_blob(void *ctx, const char *repository, const char *digest, int64
     return leave(&call, rc, err);
 }
 
+static int is_public(void *ctx, const char *repository, const char *tag, const char *digest, bool *ret,
+                     struct cc_err *err) {
+    const struct sim_world *world = ((struct sim_daemon *)ctx)->world;
+    char stored[CC_DIGEST_BYTES] = "";
+    bool is_present = false;
+    int rc = has_manifest(ctx, repository, tag, &is_present, stored, NULL, err);
+
+    if (rc == 0 && world->registry_access == SIM_ACCESS_UNCLEAR)
+        return cc_err_set(err, CC_UNAVAILABLE, "registry: the token server fails");
+    if (rc == 0)
+        *ret = world->registry_access == SIM_ACCESS_OPEN && is_present && strcmp(stored, digest) == 0;
+    return rc;
+}
+
 void sim_registry_port(struct sim_daemon *daemon) {
     static const struct cc_registry_ops ops = {
         .has_manifest = has_manifest,
@@ -308,6 +322,7 @@ void sim_registry_port(struct sim_daemon *daemon) {
         .get_blob = get_blob,
         .stat_blob = stat_blob,
         .mount_blob = mount_blob,
+        .is_public = is_public,
     };
     daemon->registry = (struct cc_registry){&ops, daemon, NULL};
 }

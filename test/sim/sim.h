@@ -465,6 +465,8 @@ struct sim_world {
     struct sim_pools *pools;     /* NULL = the operators know no pools */
     struct sim_domains *domains; /* NULL = no user edits a domain list */
 
+    /* What strangers get from the registry. Daemons that start while it is declared open do not ask. */
+    enum { SIM_ACCESS_DECLARED, SIM_ACCESS_CLOSED, SIM_ACCESS_OPEN, SIM_ACCESS_UNCLEAR } registry_access;
     int64_t copy_interval_ms; /* of the agents that start from now on; 0 = they make no periodic copies */
     int64_t pack_trust_ms;    /* stands for the day between two read-backs; 0 = a real day */
     json_t *damaged_copies;   /* of copies.c */

@@ -128,6 +128,8 @@ static void build(struct sim_world *world) {
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->defers_checks = scenario && world->stresses_packs && strstr(scenario->name, "-deferred-");
     world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
+    world->registry_access =
+        scenario && strstr(scenario->name, "open-registry") ? SIM_ACCESS_CLOSED : SIM_ACCESS_DECLARED;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
     world->clock.ctx = world;

@@ -76,6 +76,7 @@ app.kubernetes.io/component: node-agent
 {{/* How both daemons reach the registry: variables, mounts and volumes. */}}
 {{- define "cocoon.registry.env" -}}
 - {name: OCI_REGISTRY, value: {{ include "cocoon.registry.url" . | quote }}}
+- {name: OCI_REGISTRY_OPEN, value: {{ .Values.registry.open | default false | quote }}}
 {{- if include "cocoon.registrySecret" . }}
 - {name: DOCKER_CONFIG, value: /etc/cocoon/registry}
 {{- end }}

@@ -145,9 +145,16 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {memory: 64Mi}
         securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
+        env: {{- include "cocoon.registry.env" . | nindent 8 }}
         volumeMounts:
         - {name: crds, mountPath: /crds, readOnly: true}
+        {{- include "cocoon.registry.mounts" . | nindent 8 }}
       volumes:
+      {{- /* For the probe of the registry. The hook may run before these objects exist. */}}
+      {{- range include "cocoon.registry.volumes" . | fromYamlArray }}
+      {{- $_ := set (.secret | default .configMap) "optional" true }}
+      - {{ toJson . }}
+      {{- end }}
       - name: crds
         configMap: {name: cocoon-apply-crds}
 {{- end }}

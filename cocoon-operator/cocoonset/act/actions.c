@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "api/cocoonclaim.h"
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/resumed_base.h"
@@ -283,6 +284,11 @@ void op_announce(struct op_pass *pass, const struct op_view *view, const struct 
     case OP_NOTICE_EVICTING:
         op_pass_wait_for(pass, OP_REASON_EVICTING, "pod %s is being evicted from node %s; its guest %s", name,
                          pod->node_name, describe_eviction(pass, pod));
+        break;
+    case OP_NOTICE_EDIT_WAITS:
+        op_drift_of(pass->set, guest->owned, &field);
+        op_pass_wait_for(pass, CC_REASON_REGISTRY_OPEN, "pod %s keeps its old %s and its guest: " OP_GATE_MESSAGE, name,
+                         field);
         break;
     case OP_NOTICE_REPLACING_POD:
         op_drift_of(pass->set, guest->owned, &field);

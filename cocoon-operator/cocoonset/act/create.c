@@ -13,6 +13,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/new_guests.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/starting_pods.h"
 #include "cocoonset/pass/status_writes.h"
@@ -203,6 +204,19 @@ static void mark(struct job *job) {
 
 /* --- its memory --------------------------------------------------------------------------------------------------- */
 
+/* False for a guest that resumes, and for the replacement of one that is lost or deleted. An edit of the image asks for
+ * a new guest, and a sub-agent cannot get that image from a main agent whose own edit waits. */
+static bool starts_new_guest(const struct job *job, const struct op_choice *choice) {
+    const struct op_pass *pass = job->pass;
+
+    if (choice->source == OP_SOURCE_OTHER_IMAGE)
+        return true;
+    if (choice->source < OP_SOURCE_TAG_DELETED && choice->stored->is_present)
+        return false;
+    return !op_slot_has_had_guest(pass, job->item->pod_name) ||
+           (!job->item->toolbox && !is_main(job) && op_drift_of(pass->set, pass->pods.main, NULL) == CC_DRIFT_VM);
+}
+
 CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     struct op_pass *pass = job->pass;
     const char *pod_name = job->item->pod_name;
@@ -216,7 +230,8 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     if (may_get_tag && !choice.stored->is_present)
         return cc_err_set(err, CC_UNAVAILABLE, "a write to %s:hibernate may still reach the registry; it is retried",
                           job->vm_name);
-    job->is_prepared = !op_report_foreign_tag(pass, pod_name, job->vm_name, choice.stored);
+    job->is_prepared = !op_report_foreign_tag(pass, pod_name, job->vm_name, choice.stored) &&
+                       !(starts_new_guest(job, &choice) && op_new_guest_is_refused(pass));
     if (!job->is_prepared)
         return 0;
     if (choice.source >= OP_SOURCE_TAG_DELETED)

@@ -200,6 +200,7 @@ struct op_view op_pass_view(const struct op_pass *pass) {
                             .last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE),
                             .now = cc_now_wall(),
                             .has_registry = op_pass_registry(pass) != NULL,
+                            .refuses_new_guests = op_gate_refuses(pass->controller->options.gate),
                             .reboot = pass->reboot};
 }
 

@@ -16,6 +16,7 @@
 #include "pods/vm_locks.h"
 #include "retention/record.h"
 #include "store/fence.h"
+#include "store/gate.h"
 #include "store/slots.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
@@ -30,6 +31,7 @@ struct op_cocoonset_options {
     int64_t endpoints_delay_s;                   /* from the change of an idle set's endpoints to its hibernate */
     int64_t late_write_ms;                       /* for which a request that has timed out may still take effect */
     const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
+    struct op_gate *gate;                        /* NULL = new guests always start */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct op_retention_policy retention;
     bool requires_encryption;
@@ -103,6 +105,8 @@ struct op_pass {
     bool is_past_wake; /* the main is known to be neither migrating nor waking */
 
     bool has_collector_read_set; /* see struct op_collection */
+    bool has_confirmed_gate;     /* this and the lock are for new_guests.c */
+    struct cc_mutex gate_lock;
 
     /* What was written. Only the modules *_writes.c change it. */
     struct {

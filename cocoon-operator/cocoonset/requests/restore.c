@@ -1,5 +1,6 @@
 #include "cocoonset/requests/restore.h"
 
+#include "api/cocoonclaim.h"
 #include "base/alloc.h"
 #include "base/quantity.h"
 #include "base/text.h"
@@ -7,6 +8,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/pass/late_creates.h"
+#include "cocoonset/pass/new_guests.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
@@ -202,6 +204,10 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     if (seeds.message)
         return advance(pass, progress, has_begun || is_lost ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason,
                        seeds.message, err);
+    /* A set that starts from a snapshot of its own name brings a stored guest back. */
+    if (!has_begun && !cc_text_equal(seeds.snapshot->status.set_name, op_pass_set_name(pass)) &&
+        op_new_guest_is_refused(pass))
+        return advance(pass, progress, CC_RESTORE_PENDING, CC_REASON_REGISTRY_OPEN, OP_GATE_MESSAGE, err);
     rc = has_begun ? 0 : op_fork_check_policies(pass, &seeds, err);
     if (rc != 0)
         return rc;

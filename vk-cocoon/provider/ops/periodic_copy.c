@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/exposure.h"
 #include "oci/reference.h"
 #include "provider/host/own_base.h"
 #include "provider/monitor/periodic_copies.h"
@@ -52,6 +53,19 @@ static int check_guest(const struct vk_entry *entry, struct cc_err *err) {
 static int check_host(const struct vk_entry *entry, struct cc_err *err) {
     return entry->provider->memory.is_short ? cc_err_set(err, CC_UNAVAILABLE, "the host is short of memory")
                                             : check_guest(entry, err);
+}
+
+/* Nobody has asked for this upload, so it must not expose a guest that the registry does not have yet. */
+CC_YIELDS static int check_registry(const struct vk_provider *provider, struct cc_err *err) {
+    struct cc_err failure = {0};
+    bool is_open = false;
+
+    if (provider->options.copies_need_login && cc_exposure_probe(vk_registry(provider), &is_open, &failure) != 0 &&
+        !cc_fiber_is_canceled())
+        cc_log_warn("the registry may be open, and the copy goes on", CC_KV("error", failure.msg));
+    return is_open ? cc_err_set(err, CC_DENIED,
+                                "copies are stopped, because " CC_EXPOSURE_CAUSE "; see `kubectl cocoon doctor`")
+                   : 0;
 }
 
 static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
@@ -105,6 +119,8 @@ CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
 
     if (rc == 0)
         rc = check_host(op->entry, err);
+    if (rc == 0)
+        rc = check_registry(op->provider, err);
     if (rc == 0)
         rc = vk_own_base_check(op->provider, op->pod, CC_TAG_BASE, NULL, err);
     if (rc == 0)

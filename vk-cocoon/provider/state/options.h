@@ -74,6 +74,7 @@ struct vk_provider_options {
     struct vk_journal tag_journal;  /* likewise for the writes of tags (host/tag_writes.h) */
     int64_t late_write_ms;          /* for how long after its failure such a write may take effect */
     int64_t pre_copy_ms;            /* by which a pre-copy may delay a hibernate; 0 = there are none */
+    bool copies_need_login;         /* a periodic copy first asks whether strangers could read it (oci/exposure.h) */
     int64_t copy_interval_ms;       /* between a guest's periodic copies; 0 = there are none */
     struct vk_grants grants;
     struct vk_journal check_journal;   /* zeroed: no read-back is deferred (host/pending_checks.h) */

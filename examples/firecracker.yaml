@@ -1,5 +1,6 @@
 # Firecracker boots an OCI image; everything but static toolboxes uses it then.
-# It needs the cocoon CLI and Firecracker on the host, and an existing machine at the static address.
+# It needs the cocoon CLI and Firecracker on the host, and an existing machine at the static address, which
+# node.allowed.staticIPs must list.
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: firecracker}

@@ -296,6 +296,7 @@ static void read_paths(const struct reader *reader) {
                                          .directories = text_of(reader, "VK_ALLOWED_DIRECTORIES", ""),
                                          .image_urls = text_of(reader, "VK_ALLOWED_IMAGE_URLS", ""),
                                          .networks = text_of(reader, "VK_ALLOWED_NETWORKS", ""),
+                                         .default_network = options->default_network,
                                          .addresses = text_of(reader, "VK_ALLOWED_STATIC_IPS", "")};
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
     options->hibernates_on_any_stop = cc_text_equal(text_of(reader, "VK_HIBERNATE_ON_SHUTDOWN", ""), "always");

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     char *namespace cc_cleanup(cc_free_p) = fuzz_line(&input);
     char *value cc_cleanup(cc_free_p) = fuzz_line(&input);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct vk_grants grants = {list, list, list, list, list};
+    const struct vk_grants grants = {list, list, list, list, list, list};
     const char *owner = cc_vm_name_namespace(vk_name_of_snapshot(value, &arena), &arena);
     char text[INET6_ADDRSTRLEN];
     struct in6_addr address;

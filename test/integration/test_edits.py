@@ -257,11 +257,15 @@ def network(case):
     def is_on(name):
         return lambda pod: pod["metadata"]["annotations"].get(SET + "network") == name
 
-    node = case.add_node()
+    node = case.add_node(VK_ALLOWED_NETWORKS="second,secnod")
     write_conflists(node.root)
     conflist = json.loads((node.root / "cni/net.d/30-cocoon-dhcp.conflist").read_text())
     (node.root / "cni/net.d/40-second.conflist").write_text(json.dumps({**conflist, "name": "second"}))
     guests = case.start(cocoonset())
+    case.edit(agent={"network": "static0"})
+    case.await_warning("NetworkNotAllowed")
+    case.await_running(where=is_on("static0"))
+    expect("the VM's network is the refused one", case.vm_of(case.pods()["demo-0"])[1]["config"].get("network") == "static0", False)
     case.edit(agent={"network": "secnod"})
     case.await_warning("RestoreFailed")
     case.edit(agent={"network": "second", "noDirectIO": True})

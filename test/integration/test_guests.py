@@ -330,7 +330,7 @@ def main():
     # The host's other CLI: the same program under its name.
     binary = pathlib.Path(directory) / "cocoon-macos"
     binary.symlink_to(cluster.build / "cocoon-sim")
-    cluster.env.update(VK_COCOON_MACOS_BIN=str(binary), COCOON_MACOS_VNC_PASSWORD="s3cret")
+    cluster.env.update(VK_COCOON_MACOS_BIN=str(binary), COCOON_MACOS_VNC_PASSWORD="s3cret", VK_ALLOWED_NETWORKS="static0")
     test, failed, passed = Test(cluster, binary), None, 0
     try:
         cluster.start_servers()

@@ -221,6 +221,7 @@ static void open_provider(struct sim_node_core *core) {
         .network = daemon->network,
         .isolation = sim_isolation_port(daemon),
         .credentials = sim_credentials_port(daemon),
+        .grants = {.addresses = SIM_STATIC_IP},
         .macos = daemon->macos,
         .snapshots = core->snapshots,
         .disk_space = sim_disk_space_port(daemon),

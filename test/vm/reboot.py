@@ -165,7 +165,7 @@ def grows_by_an_edit(case):
 
 
 def edits_that_keep_the_guest(case):
-    with booted(case) as (_, box):
+    with booted(case, VK_ALLOWED_NETWORKS="second") as (_, box):
         before, process = boot_id(box), box.start(["sleep", "1000"])
         case.edit(box.name, hibernatePolicy="release", agent={"resources": {kind: {"memory": "1Ti"} for kind in ("limits", "requests")}})
         case.await_condition("EditNotApplied", "512Gi of memory", name=box.name)

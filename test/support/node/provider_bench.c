@@ -159,7 +159,7 @@ static void list_pods(struct provider_bench *bench, struct cc_object_list *ret) 
 }
 
 static const struct vk_grants usual_grants = {
-    .vm_names = "*,vk-ns-other-0-aaaaaa", .directories = "/var/lib", .image_urls = "https://h"};
+    .vm_names = "*,vk-ns-other-0-aaaaaa", .directories = "/var/lib", .image_urls = "https://h", .addresses = "::/0"};
 
 int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
     struct cc_object_list pods;

@@ -121,27 +121,29 @@ static const struct {
     const char *list, *value;
     bool is_granted;
 } values[] = {
-    {ADDRESS, "", "192.0.2.7", true},
-    {ADDRESS, "", "2001:db8::7", true},
-    {ADDRESS, "", "127.0.0.1", false},
+    {ADDRESS, "", "192.0.2.7", false},
+    {ADDRESS, "::/0", "100.100.100.200", false},
+    {ADDRESS, "::/0", "192.0.2.7", true},
+    {ADDRESS, "::/0", "2001:db8::7", true},
+    {ADDRESS, "::/0", "127.0.0.1", false},
     {ADDRESS, "127.0.0.0/8", "127.9.9.9", false},
-    {ADDRESS, "", "0.0.0.0", false},
-    {ADDRESS, "", "::", false},
-    {ADDRESS, "", "::1", false},
-    {ADDRESS, "", "::ffff:127.0.0.1", false},
-    {ADDRESS, "", "::ffff:7f00:1", false},
-    {ADDRESS, "", "64:ff9b::7f00:1", false},
-    {ADDRESS, "", "2130706433", false},
-    {ADDRESS, "", "0177.0.0.1", false},
-    {ADDRESS, "", "127.1", false},
-    {ADDRESS, "", "localhost", false},
-    {ADDRESS, "", "", false},
+    {ADDRESS, "::/0", "0.0.0.0", false},
+    {ADDRESS, "::/0", "::", false},
+    {ADDRESS, "::/0", "::1", false},
+    {ADDRESS, "::/0", "::ffff:127.0.0.1", false},
+    {ADDRESS, "::/0", "::ffff:7f00:1", false},
+    {ADDRESS, "::/0", "64:ff9b::7f00:1", false},
+    {ADDRESS, "::/0", "2130706433", false},
+    {ADDRESS, "::/0", "0177.0.0.1", false},
+    {ADDRESS, "::/0", "127.1", false},
+    {ADDRESS, "::/0", "localhost", false},
+    {ADDRESS, "::/0", "", false},
     {ADDRESS, "0.0.0.0/0", "169.254.7.7", false},
-    {ADDRESS, "", "fe80::1", false},
-    {ADDRESS, "", "febf::1%1", false},
-    {ADDRESS, "", "224.0.0.1", false},
-    {ADDRESS, "", "ff02::1", false},
-    {ADDRESS, "", "255.255.255.255", false},
+    {ADDRESS, "::/0", "fe80::1", false},
+    {ADDRESS, "::/0", "febf::1%1", false},
+    {ADDRESS, "::/0", "224.0.0.1", false},
+    {ADDRESS, "::/0", "ff02::1", false},
+    {ADDRESS, "::/0", "255.255.255.255", false},
     {ADDRESS, "192.0.2.0/25", "192.0.2.127", true},
     {ADDRESS, "192.0.2.0/25", "192.0.2.128", false},
     {ADDRESS, "other=192.0.2.0/24,ns=192.0.2.7", "192.0.2.7", true},
@@ -165,7 +167,9 @@ static const struct {
     {IMAGE, "https://h", "https://h@x/i", false},
     {IMAGE, "https://h/a", "https://h/a/../b", false},
     {IMAGE, "https://h/a", "https://h/a/.%2E/b", false},
-    {NETWORK, "", "any", true},
+    {NETWORK, "", "any", false},
+    {NETWORK, "", "auto", false},
+    {NETWORK, "", "cocoon-dhcp", true},
     {NETWORK, "blue", "", true},
     {NETWORK, "ns=blue,other=red", "blue", true},
     {NETWORK, "ns=blue,other=red", "red", false},
@@ -173,7 +177,8 @@ static const struct {
 
 START_TEST(access__lists) {
     const char *list = values[_i].list;
-    const struct vk_grants grants = {.directories = list, .image_urls = list, .networks = list, .addresses = list};
+    const struct vk_grants grants = {
+        .directories = list, .image_urls = list, .networks = list, .addresses = list, .default_network = "auto"};
 
     ck_assert_msg(values[_i].grants(&grants, "ns", values[_i].value) == values[_i].is_granted, "%s", values[_i].value);
 }

@@ -183,8 +183,9 @@ static void directories_and_networks_need_a_grant(struct provider_bench *bench) 
     ck_assert_str_eq(fake_host_log(bench->host), "");
     ck_assert_int_eq(create(bench, "ns", "demo-0", CLONE_POD "," CC_KEY_CLONE_FROM_DIR "=/srv/ns/a"), 0);
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", HIBERNATE, NULL), 0);
-    provider_bench_annotate(bench, "demo-0", CC_KEY_CLONE_FROM_DIR "=/srv/other/a");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_CLONE_FROM_DIR "=/srv/other/a," CC_KEY_NETWORK "=red");
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
+    ck_assert_ptr_null(strstr(fake_host_log(bench->host), "network=red"));
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 6);
 }
 
@@ -226,7 +227,7 @@ static void pod_of_another_class_fails_only_itself(struct provider_bench *bench)
 }
 
 static void refused_pod_stays_until_its_guest_is_saved(struct provider_bench *bench) {
-    static const struct vk_grants listed = {.vm_names = "ns=db1"};
+    static const struct vk_grants listed = {.vm_names = "ns=db1", .addresses = "::/0"};
     const char *id = fake_host_add_vm(bench->host, &(struct fake_vm_spec){.name = "db1", .nics = 1, .memory = 9});
 
     fake_kube_put_pod(bench->server, "ns", "bare", "n1", NULL, TEXT(NAMED("db1") "," CC_KEY_VM_ID "=%s", id));
@@ -451,8 +452,10 @@ static void (*const cases[])(struct provider_bench *bench) = {
 };
 
 START_TEST(tenants__are_kept_apart) {
-    const struct vk_grants grants = {
-        .vm_names = "ns=hand-made", .directories = "ns=/srv/ns,other=/srv/other", .networks = "other=red"};
+    const struct vk_grants grants = {.vm_names = "ns=hand-made",
+                                     .directories = "ns=/srv/ns,other=/srv/other",
+                                     .networks = "other=red",
+                                     .addresses = "::/0"};
 
     provider_bench_run(&(struct provider_bench_options){.grants = &grants}, cases[_i]);
     cc_arena_done(&arena);

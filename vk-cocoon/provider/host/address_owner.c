@@ -131,7 +131,7 @@ int vk_address_check(struct vk_provider *provider, const char *namespace, const 
     if (is_refused || is_of_foreign_guest(provider, namespace, ip))
         return cc_err_set(err, CC_DENIED,
                           "staticIP %.45s is refused: it must be a machine outside the host and other namespaces, "
-                          "within the administrator's VK_ALLOWED_STATIC_IPS",
+                          "which an administrator has listed in node.allowed.staticIPs (VK_ALLOWED_STATIC_IPS)",
                           ip);
     return rc == 0 ? 0
                    : cc_err_set(err, rc == CC_CANCELED ? rc : CC_UNAVAILABLE, "check staticIP %s: %s", ip, cause.msg);

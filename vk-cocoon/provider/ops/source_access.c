@@ -1,6 +1,7 @@
 #include "provider/ops/source_access.h"
 
 #include "provider/host/tenants.h"
+#include "provider/publish/events.h"
 #include "provider/state/access.h"
 #include "runtime/image_name.h"
 
@@ -16,15 +17,29 @@ static int check_fork(struct vk_op *op, struct cc_err *err) {
                       op->spec.fork_from, op->entry->namespace);
 }
 
+/* A stored guest always resumes. Without a name it keeps the network of its snapshot, so an edit gains nothing. */
+static int check_network(struct vk_op *op, enum vk_path path, struct cc_err *err) {
+    if (vk_access_grants_network(&op->provider->options.grants, op->entry->namespace, op->spec.network))
+        return 0;
+    if (path != VK_PATH_RESTORE)
+        return cc_err_set(err, CC_DENIED,
+                          "network %.63s is not allowed for namespace %s; an administrator can list it in "
+                          "node.allowed.networks (VK_ALLOWED_NETWORKS)",
+                          op->spec.network, op->entry->namespace);
+    vk_event_warn(op->provider, op->pod, "NetworkNotAllowed",
+                  "network %.63s is not allowed for namespace %s, so the guest keeps that of its snapshot; an "
+                  "administrator can list it in node.allowed.networks",
+                  op->spec.network, op->entry->namespace);
+    op->spec.network = "";
+    return 0;
+}
+
 int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
     const struct vk_grants *grants = &op->provider->options.grants;
     const char *namespace = op->entry->namespace;
 
-    if (!vk_access_grants_network(grants, namespace, op->spec.network))
-        return cc_err_set(err, CC_DENIED,
-                          "network %.63s is not allowed for namespace %s; an administrator can list it in "
-                          "VK_ALLOWED_NETWORKS",
-                          op->spec.network, namespace);
+    if (check_network(op, path, err) != 0)
+        return err->code;
     if (path == VK_PATH_FROM_DIR && !vk_access_grants_directory(grants, namespace, directory))
         return cc_err_set(err, CC_DENIED,
                           "annotation " CC_KEY_CLONE_FROM_DIR ": %.200s is not allowed for namespace %s; an "

@@ -6,8 +6,8 @@
 #include "provider/ops/bring_up_path.h"
 #include "provider/ops/op.h"
 
-/* Only what this path uses is checked, so a source that is no longer allowed does not keep a guest from resuming;
- * a network does.
+/* Only what this path uses is checked, so a source that is no longer allowed does not keep a guest from resuming.
+ * Nor does a network: it is taken out of op->spec, with a Warning.
  * DENIED, with the remedy; UNAVAILABLE when the API server cannot tell; LIMIT as in recovery/copy_limit.h.
  * Asks neither the host nor the registry. */
 CC_YIELDS CC_MUST_USE int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory,

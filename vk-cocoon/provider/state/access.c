@@ -7,6 +7,7 @@
 #include "network/ip_address.h"
 #include "provider/state/binding.h"
 #include "provider/state/pods.h"
+#include "runtime/cli_phrases.h"
 #include "runtime/image_name.h"
 #include "runtime/snapshot_names.h"
 
@@ -146,19 +147,21 @@ int vk_access_check_macos_image(const struct vk_grants *grants, const char *name
 }
 
 bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network) {
-    return cc_text_is_empty(network) || cc_text_is_empty(grants->networks) ||
+    const char *usual = cc_text_equal(grants->default_network, "auto") ? VK_DHCP_NETWORK : grants->default_network;
+
+    return cc_text_is_empty(network) || cc_text_equal(network, usual) ||
            is_listed(grants->networks, namespace, cc_text_equal, network);
 }
 
 bool vk_access_grants_address(const struct vk_grants *grants, const char *namespace, const char *ip) {
-    static const char special[] = "0.0.0.0/8, 127.0.0.0/8, ::/96, "          /* this host */
-                                  "169.254.0.0/16, fe80::/10, "              /* link-local */
-                                  "224.0.0.0/4, 255.255.255.255, ff00::/8, " /* many hosts, this one among them */
-                                  "64:ff9b::/96, " /* NAT64: any IPv4 address in another form */
-                                  "fd00:ec2::/32, fd20:ce::254, 100.100.100.200, 168.63.129.16"; /* cloud metadata */
+    static const char special[] =
+        "0.0.0.0/8, 127.0.0.0/8, ::/96, "          /* this host */
+        "169.254.0.0/16, fe80::/10, "              /* link-local */
+        "224.0.0.0/4, 255.255.255.255, ff00::/8, " /* many hosts, this one among them */
+        "64:ff9b::/96, "                           /* NAT64: any IPv4 address in another form */
+        "fd00:ec2::/32, fd20:ce::254, 100.100.100.200, 168.63.129.16, 192.0.0.192"; /* cloud metadata */
 
-    return !is_listed(special, namespace, vk_ip_is_in, ip) &&
-           is_listed(cc_text_or(grants->addresses, "::/0"), namespace, vk_ip_is_in, ip);
+    return !is_listed(special, namespace, vk_ip_is_in, ip) && is_listed(grants->addresses, namespace, vk_ip_is_in, ip);
 }
 
 /* --- VMs ---------------------------------------------------------------------------------------------------------- */

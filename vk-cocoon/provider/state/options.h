@@ -41,8 +41,8 @@ struct vk_memory_node {
 /* The administrator's lists (state/access.h). Items are joined by ',', and each is VALUE or NAMESPACE=VALUE. A
  * malformed item allows nothing. The strings are borrowed, and NULL is empty. */
 struct vk_grants {
-    const char *vm_names, *directories, *image_urls; /* empty: none */
-    const char *networks, *addresses;                /* empty: all */
+    const char *vm_names, *directories, *image_urls, *addresses; /* empty: none */
+    const char *networks, *default_network;                      /* the latter is one name, and needs no item */
 };
 
 struct vk_provider_options {

@@ -31,6 +31,15 @@ static void decode_boot_snapshot(const json_t *warm_spec, struct cc_cocoonpool *
     pool->is_snapshot_optional = true;
 }
 
+/* Without denyIngress, a warm guest admits nothing, and a claimed one only if the template has a Service. This is no
+ * part of the hash, so the claim also closes a warm set that an earlier release has created. */
+static void close_by_default(json_t *warm, json_t *claimed) {
+    if (cc_json_member(warm, "denyIngress"))
+        return;
+    cc_json_set_bool(warm, "denyIngress", true);
+    cc_json_set_bool(claimed, "denyIngress", !cc_json_member(claimed, "service"));
+}
+
 static void decode_template(const json_t *template, struct cc_cocoonpool *pool) {
     struct cc_arena *arena = &pool->base.arena;
     static const char *const added_by_claim[] = {"idle", "checkpoints", "service"};
@@ -44,14 +53,15 @@ static void decode_template(const json_t *template, struct cc_cocoonpool *pool) 
             cc_json_set_new(claimed, added_by_claim[i], json_incref(value));
         json_object_del(warm, added_by_claim[i]);
     }
-    pool->warm_spec = dump(warm, arena);
-    pool->claimed_spec = dump(claimed, arena);
     pool->from_snapshot = cc_api_text(template, "fromSnapshot", arena);
     if (!*pool->from_snapshot)
         decode_boot_snapshot(warm, pool);
-    char *hashed cc_cleanup(cc_free_p) = cc_xasprintf("%d%s", pool->starts_on_claim, pool->warm_spec);
+    char *hashed cc_cleanup(cc_free_p) = cc_xasprintf("%d%s", pool->starts_on_claim, dump(warm, arena));
     cc_sha256_hex_of(hashed, strlen(hashed), hash);
     pool->hash = cc_arena_strndup(arena, hash, CC_POOL_HASH_LENGTH);
+    close_by_default(warm, claimed);
+    pool->warm_spec = dump(warm, arena);
+    pool->claimed_spec = dump(claimed, arena);
 }
 
 static int decode_spec(const json_t *spec, struct cc_cocoonpool *pool, struct cc_err *err) {

@@ -38,8 +38,8 @@ struct cc_cocoonpool {
     struct cc_strlist claim_labels;
     /* template.spec as two JSON objects: the spec of an unclaimed set, and the fields that a claim adds. */
     const char *warm_spec, *claimed_spec;
-    const char *hash; /* of warm_spec and starts_on_claim */
-    /* The template's, or else that of a CC_KEY_BOOT_SNAPSHOT with this warm_spec, which sets can do without. */
+    const char *hash; /* of the template's fields in warm_spec, and starts_on_claim */
+    /* The template's, or else that of a CC_KEY_BOOT_SNAPSHOT with those fields, which sets can do without. */
     const char *from_snapshot;
     bool is_snapshot_optional;
     struct cc_cocoonpool_status status;

@@ -35,8 +35,7 @@ def python(data: Data) -> Pool:
 
 
 def base(data: Data) -> Pool:
-    """The default template of E2B's SDKs, which run each command in a login shell.
-    Its warm guests are closed too, or a sandbox could reach the guest that becomes the next one."""
+    """The default template of E2B's SDKs, which run each command in a login shell."""
     builds = {"images": [*PUBLIC_REGISTRIES, f"{registry.images(data)}/"], "maxCpuCount": 8, "maxMemoryMB": 8192}
     return Pool("base", read(image_file(data, "base")), "bash -l -c 'python3 -c pass; git --version'",
                 {"denyIngress": True}, annotations={BUILDS: json.dumps(builds)})

@@ -216,6 +216,8 @@ def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels
     own = without_empty({"agent": _merged(agent, settings), "snapshotPolicy": UNTIL_DELETED,
                          "podMetadata": pod_labels and {"labels": pod_labels}, **(ending or {}), **egress(domains)})
     whole = with_credentials(with_fields(own, more), credentials(secrets))
+    if not whole.get("service"):
+        whole = {"denyIngress": True, **whole}
     if domains is not None and "egress" in (more or {}):
         raise ValueError("domains and the egress of spec say the same; pass only one of them")
     return whole

@@ -280,7 +280,8 @@ spec:
                             - multipleOf: 1
                       denyIngress:
                         description: The guests accept no connection from other guests or pods, except from those of this
-                          set and those that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies. See docs/reference/guest-network.md#denying-ingress.
+                          set and those that a NetworkPolicy allows. A pool's sets have it unless the template sets it or
+                          has service. See docs/reference/guest-network.md#denying-ingress.
                         type: boolean
                       egress:
                         description: Limits the DNS names that the guests resolve, and the public addresses that they reach,

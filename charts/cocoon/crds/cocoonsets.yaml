@@ -328,7 +328,7 @@ spec:
               denyIngress:
                 description: >-
                   The guests accept no connection from other guests or pods, except from those of this set and those
-                  that a NetworkPolicy allows. It needs nodes that enforce NetworkPolicies. See
+                  that a NetworkPolicy allows. A pool's sets have it unless the template sets it or has service. See
                   docs/reference/guest-network.md#denying-ingress.
                 type: boolean
               confirmEgress:

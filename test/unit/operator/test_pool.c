@@ -154,6 +154,31 @@ static void a_restricted_claim_without_labels_waits_for_its_node(void) {
     ck_assert_str_eq(field(CLAIMS, "closed", "status/conditions/0/status"), "False");
 }
 
+static bool denies_ingress(const char *set) {
+    return cc_json_bool(cc_json_member(fake_kube_get(t.api, SETS, "ns", set), "spec"), "denyIngress");
+}
+
+static void guests_deny_ingress_unless_the_template_says_otherwise(void) {
+    fill(2, "");
+    ck_assert(denies_ingress(created(0)) && denies_ingress(created(1)));
+    claim("plain", "");
+    ck_assert(denies_ingress(set_of("plain")));
+    edit(POOLS, "pool", "{'spec':{'template':{'spec':{'service':{'ports':[{'port':80}]}}}}}");
+    pass_ms(2000);
+    ck_assert(denies_ingress(created(2)));
+    claim("served", "");
+    pass_ms(2000);
+    ck_assert(*set_of("served") && !denies_ingress(set_of("served")));
+    claim("narrowed", ",'denyIngress':true");
+    pass_ms(2000);
+    ck_assert(denies_ingress(set_of("narrowed")));
+    edit(POOLS, "pool", "{'spec':{'template':{'spec':{'service':null,'denyIngress':false}}}}");
+    pass_ms(2000);
+    claim("open", "");
+    pass_ms(2000);
+    ck_assert(*set_of("open") && !denies_ingress(set_of("open")));
+}
+
 /* As a backup has it. New reference. */
 static json_t *exported(const char *plural, const char *name) {
     json_t *object = json_deep_copy(fake_kube_get(t.api, plural, "ns", name));
@@ -663,6 +688,7 @@ static void boot_snapshot_with_sources_restarts_its_command(void) {
 
 static void (*const cases[])(void) = {
     a_restricted_claim_without_labels_waits_for_its_node,
+    guests_deny_ingress_unless_the_template_says_otherwise,
     a_claims_list_is_within_its_pools,
     restored_claim_starts_its_limit_again,
     boot_snapshot_with_sources_restarts_its_command,

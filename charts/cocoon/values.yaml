@@ -209,8 +209,8 @@ node:
     # HOST[:PORT][/PATH], for all namespaces: registries on loopback or link-local addresses, and repositories that are
     # read with the snapshot registry's login or a cloud identity. Other registries need no entry.
     imageRegistries: []
-    networks: []     # the CNI configurations; empty: all
-    staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
+    networks: []     # the CNI configurations besides the default one
+    staticIPs: []    # the addresses and CIDRs of static toolboxes; empty: none
   # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env, envFrom and credentials. They must exist.
   # Every VM host can then read each Secret there, and whoever may create a CocoonSet there can read all but the credentials.
   # For credentials, agents under systemd also need HAProxy and VK_EGRESS_CA_SECRET=<node.namespace>/cocoon-egress-ca.
@@ -226,8 +226,10 @@ node:
     # The guests' subnets on all hosts, which no node, pod or Service may use. With hosts.prepare, each host gets a /22 of the
     # first, and empty means 10.92.0.0/14, for 256 hosts. Hosts that you prepared by hand need their own subnets here.
     cidrs: []
-    metadataCIDRs: [169.254.0.0/16]  # the ranges that are closed to guests, in Audit too
-    allow: []                 # exceptions to metadataCIDRs and to the protection of hosts: ADDRESS[/PREFIX][:PORT]
+    metadataCIDRs: []         # further ranges that are closed like the clouds' metadata addresses, in Audit too
+    # Exceptions to the baseline: [NAMESPACE=]TARGET[:PORT], where TARGET is ADDRESS[/PREFIX], namespace/NAME or hosts.
+    # A range opens no VM host, metadata address or guest.
+    allow: []
     clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
     clusterDomain: cluster.local  # the cluster's DNS domain
     dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's

@@ -10,6 +10,7 @@
 struct op_access {
     const struct op_cluster_view *view;
     struct cc_connection_checks checks;
+    struct cc_arena arena; /* of checks.allowed */
     struct cc_inventory inventory;
     unsigned kinds;
     struct cc_policy_watches *watches; /* NULL = nothing is checked */
@@ -70,7 +71,10 @@ struct op_access *op_access_new(struct cc_loop *loop, const struct op_cluster_vi
     for (size_t i = 0; i < options->guest_range_count; i++)
         cc_addresses_add(&ranges, options->guest_ranges[i].first, options->guest_ranges[i].last);
     access->view = view;
-    access->checks = (struct cc_connection_checks){true, cc_addresses_finish(&ranges)};
+    access->checks =
+        (struct cc_connection_checks){.isolates_namespaces = true, .guest_ranges = cc_addresses_finish(&ranges)};
+    cc_ignore(cc_allowances_parse(cc_text_or(options->guest_allow, ""), &access->arena, &access->checks.allowed, NULL),
+              "the flag has been checked");
     access->inventory = (struct cc_inventory){.on_change = on_object, .ctx = access};
     access->kinds = 1U << CC_INVENTORY_POD | 1U << CC_INVENTORY_POLICY | 1U << CC_INVENTORY_NAMESPACE;
     access->watches = cc_policy_watches_new(loop, &watched);
@@ -86,6 +90,7 @@ void op_access_free(struct op_access *access) {
     cc_policy_watches_free(access->watches);
     cc_inventory_done(&access->inventory);
     cc_addresses_unref(access->checks.guest_ranges);
+    cc_arena_done(&access->arena);
     free(access);
 }
 

@@ -1,5 +1,6 @@
 #include "activator/connections.h"
 
+#include <arpa/inet.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -11,6 +12,8 @@
 #define FDS_PER_CONNECTION 2
 #define UNWIND_MS 5000
 #define RECHECK_DELAY_MS 50 /* a burst of changes shares one check */
+#define WARNINGS_BURST 10   /* for each set */
+#define WARNING_INTERVAL_MS INT64_C(60000)
 
 enum result { RELAYED, REFUSED, OVER_LIMIT, TIMED_OUT, SHUT_DOWN, DENIED, RESULT_COUNT };
 static const char *const result_names[RESULT_COUNT] = {"relayed", "refused",  "over_limit",
@@ -35,6 +38,7 @@ struct op_connections {
     struct cc_loop *loop;
     const struct op_activator_options *options;
     struct op_access *access;
+    struct cc_event_recorder *events;
     struct cc_timer recheck;
     bool is_recheck_due;
     struct connection *list;
@@ -81,7 +85,8 @@ CC_NO_YIELD static void on_access_change(void *ctx, const struct op_access_chang
 }
 
 struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_activator_options *options,
-                                          struct op_access *access, struct cc_metrics *metrics) {
+                                          struct op_access *access, struct cc_event_recorder *events,
+                                          struct cc_metrics *metrics) {
     static const char *const no_labels[] = {NULL}, *const by_result[] = {"result", NULL};
     static const double bounds[] = {0.01, 0.025, 0.05, 0.1, 0.15, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120};
     struct op_connections *all = CC_NEW(struct op_connections);
@@ -89,6 +94,7 @@ struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_
     all->loop = loop;
     all->options = options;
     all->access = access;
+    all->events = events;
     all->recheck.fire = recheck;
     op_access_subscribe(access, on_access_change, all);
     cc_event_set(&all->is_empty);
@@ -206,6 +212,24 @@ static bool start(struct op_connections *all, int fd, struct op_client client, s
     return true;
 }
 
+static void report_denial(const struct op_connections *all, struct op_target *target, struct op_client client,
+                          int32_t port, const char *cause) {
+    const struct cc_object_meta *set = &target->set->base.meta;
+    struct cc_event_object object = {&cc_cocoonset_resource, set->namespace, set->name, set->uid,
+                                     set->resource_version};
+    struct cc_mono now = cc_now_mono(), *paid_until = &target->warnings_paid_until;
+    char address[INET_ADDRSTRLEN];
+
+    cc_log_debug("connection denied", CC_KV("namespace", set->namespace), CC_KV("name", set->name),
+                 CC_KV("error", cause));
+    if (client.source == 0 || cc_mono_diff_ms(*paid_until, now) > (WARNINGS_BURST - 1) * WARNING_INTERVAL_MS)
+        return;
+    *paid_until = cc_mono_add_ms(cc_mono_is_before(*paid_until, now) ? now : *paid_until, WARNING_INTERVAL_MS);
+    inet_ntop(AF_INET, &(struct in_addr){htonl(client.source)}, address, sizeof address);
+    cc_event_record(all->events, &object, CC_EVENT_WARNING, "InboundDenied",
+                    "the activator denied TCP from %s to port %d: %s", address, (int)port, cause);
+}
+
 void op_connections_add(struct op_connections *all, int take_fd, struct op_target *target, int32_t port,
                         size_t spare_fds) {
     struct op_client client = {op_socket_peer_address(take_fd), op_socket_local_address(take_fd),
@@ -214,8 +238,7 @@ void op_connections_add(struct op_connections *all, int take_fd, struct op_targe
 
     /* First, so that a denied client neither wakes the set nor counts towards its limit. */
     if (target && op_access_check(all->access, client, target->set, op_target_port(target, port), &err) != 0) {
-        cc_log_debug("connection denied", CC_KV("namespace", target->set->base.meta.namespace),
-                     CC_KV("name", target->set->base.meta.name), CC_KV("error", err.msg));
+        report_denial(all, target, client, op_target_port(target, port), err.msg);
         count_result(all, DENIED);
         op_socket_reset(take_fd);
         return;

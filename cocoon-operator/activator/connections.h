@@ -5,11 +5,13 @@
 #include "activator/access.h"
 #include "activator/options.h"
 #include "activator/target.h"
+#include "kube/event_recorder.h"
 
 struct op_connections;
-/* options and access are borrowed. Declares its metrics. */
+/* options, access and events are borrowed. Declares its metrics. */
 struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_activator_options *options,
-                                          struct op_access *access, struct cc_metrics *metrics);
+                                          struct op_access *access, struct cc_event_recorder *events,
+                                          struct cc_metrics *metrics);
 /* Takes the socket, which came for that port of the set's Service, and holds and relays it. It is reset at once when
  * target is NULL, when access is denied (also later), or beyond a limit; spare_fds is how many descriptors all
  * connections may use. Does not yield. */

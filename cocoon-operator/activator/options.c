@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "kube/watch_cache.h"
+#include "policy/allowance.h"
 
 #define CONNECTIONS_MAX 20000 /* each has a fiber */
 #define HOUR_S 3600
@@ -13,7 +14,7 @@
 
 static const struct flag {
     const char *name;
-    enum { TEXT, NUMBER, DURATION, SWITCH, RANGES } kind;
+    enum { TEXT, NUMBER, DURATION, SWITCH, RANGES, ALLOWANCES } kind;
     size_t offset;
     int64_t min, max;
 } flags[] = {
@@ -30,6 +31,7 @@ static const struct flag {
     {"--drain-timeout", DURATION, FIELD(drain_timeout_s), 0, HOUR_S},
     {"--enforce-network-policy", SWITCH, FIELD(enforces_policies), 0, 0},
     {"--guest-cidrs", RANGES, FIELD(guest_ranges), 0, 0},
+    {"--guest-allow", ALLOWANCES, FIELD(guest_allow), 0, 0},
 };
 
 const char *op_activator_usage(void) {
@@ -44,6 +46,7 @@ const char *op_activator_usage(void) {
            "  --drain-timeout DURATION             then waits so long for the open ones (default 2m)\n"
            "  --enforce-network-policy             resets connections that NetworkPolicies or the baseline deny\n"
            "  --guest-cidrs CIDR,...               where only guests have addresses, for the baseline\n"
+           "  --guest-allow ENTRY,...              the exceptions to the baseline, as in VK_GUEST_ALLOW\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (default :8081)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
@@ -75,6 +78,15 @@ static int set_ranges(struct op_activator_options *options, const char *list, st
     return 0;
 }
 
+static int set_allowances(struct op_activator_options *options, const char *list, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (cc_allowances_parse(list, &arena, &(struct cc_allowances){0}, err) != 0)
+        return cc_err_wrap(err, "--guest-allow");
+    options->guest_allow = list;
+    return 0;
+}
+
 static int set_flag(struct op_activator_options *options, const struct flag *flag, const char *value,
                     struct cc_err *err) {
     void *member = (char *)options + flag->offset;
@@ -86,6 +98,8 @@ static int set_flag(struct op_activator_options *options, const struct flag *fla
     }
     if (flag->kind == RANGES)
         return set_ranges(options, value, err);
+    if (flag->kind == ALLOWANCES)
+        return set_allowances(options, value, err);
     if (flag->kind == SWITCH) {
         if (cc_parse_bool(value, member))
             return 0;

@@ -22,6 +22,7 @@ struct op_activator_options {
     bool enforces_policies;
     struct cc_address_range guest_ranges[OP_GUEST_RANGES_MAX];
     size_t guest_range_count;
+    const char *guest_allow; /* cc_allowances_parse accepts it */
     bool wants_help;
 };
 

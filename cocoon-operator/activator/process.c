@@ -28,6 +28,7 @@ struct process {
     struct op_cluster_view view;
     struct cc_metrics *metrics;
     struct cc_http_server *health_server, *metrics_server;
+    struct cc_event_recorder *events;
     struct op_access *access;
     struct op_connections *connections;
     struct op_listeners *listeners;
@@ -90,7 +91,9 @@ static int set_up(struct process *process, struct cc_err *err) {
     cc_metrics_add_process(process->metrics);
     cc_metrics_add_build(process->metrics, "cocoon_operator_build_info", cc_version(), cc_revision());
     process->access = op_access_new(process->loop, &process->view, &process->options);
-    process->connections = op_connections_new(process->loop, &process->options, process->access, process->metrics);
+    process->events = cc_event_recorder_new(process->loop, &process->kube, "cocoon-activator", "");
+    process->connections =
+        op_connections_new(process->loop, &process->options, process->access, process->events, process->metrics);
     process->health_server = cc_http_server_new(process->loop, NULL);
     cc_health_add_routes(process->health_server, &(struct cc_health_options){.ready = is_ready, .ctx = process});
     process->metrics_server = cc_http_server_new(process->loop, NULL);
@@ -147,6 +150,7 @@ CC_YIELDS static void tear_down(struct process *process) {
     cc_http_server_free(process->metrics_server);
     cc_http_server_free(process->health_server);
     op_connections_free(process->connections);
+    cc_event_recorder_free(process->events);
     cc_cache_free(process->view.mains);
     cc_cache_free(process->view.sets);
     op_access_free(process->access);

@@ -30,6 +30,7 @@ struct op_target {
     struct op_link *links;
     struct cc_event changed;
     bool is_requesting_wake;
+    struct cc_mono warnings_paid_until; /* kept by the caller */
     struct cc_mutex reading;
     uint64_t reads_begun, latest_read; /* live reads of the main pod are numbered from 1 */
     const struct cc_pod *live_main;    /* what the latest one returned; NULL = no pod, or read_error */

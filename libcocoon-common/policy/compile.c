@@ -11,12 +11,6 @@ struct cc_cached_policy {
     UT_hash_handle hh;
 };
 
-struct cc_cached_baseline {
-    char *namespace;
-    const struct cc_addresses *guests;
-    UT_hash_handle hh;
-};
-
 /* --- caches ------------------------------------------------------------------------------------------------------- */
 
 static struct cc_cached_policy *find_policy(const struct cc_policy_compiler *compiler,
@@ -36,8 +30,8 @@ static const struct cc_resolved_policy *resolve(struct cc_policy_compiler *compi
         HASH_ADD_PTR(compiler->policies, policy, cached);
     }
     if (!cached->directions[direction])
-        cached->directions[direction] =
-            cc_policy_resolve(compiler->inventory, policy, direction, compiler->isolates_namespaces);
+        cached->directions[direction] = cc_policy_resolve(compiler->inventory, policy, direction,
+                                                          compiler->isolates_namespaces ? &compiler->allowed : NULL);
     return cached->directions[direction];
 }
 
@@ -52,45 +46,10 @@ static void forget_policy(struct cc_policy_compiler *compiler, const struct cc_n
     free(cached);
 }
 
-static const struct cc_addresses *guests_of(struct cc_policy_compiler *compiler, const char *name) {
-    const struct cc_inventory_namespace *namespace = cc_inventory_namespace(compiler->inventory, name);
-    struct cc_address_builder builder = {0};
-    struct cc_cached_baseline *cached = NULL;
-
-    HASH_FIND_STR(compiler->baselines, name, cached);
-    if (cached)
-        return cached->guests;
-    for (const struct cc_inventory_entry *at = namespace ? namespace->owners : NULL; at; at = at->next_owner) {
-        const struct cc_peer *pod = cc_peer_of(at->object);
-        if (pod->is_guest)
-            cc_addresses_add(&builder, pod->address, pod->address);
-    }
-    cached = CC_NEW(struct cc_cached_baseline);
-    cached->namespace = cc_xstrdup(name);
-    cached->guests = cc_addresses_finish(&builder);
-    HASH_ADD_KEYPTR(hh, compiler->baselines, cached->namespace, strlen(name), cached);
-    return cached->guests;
-}
-
-/* False when it was not cached. */
-static bool forget_baseline(struct cc_policy_compiler *compiler, const char *namespace) {
-    struct cc_cached_baseline *cached = NULL;
-
-    HASH_FIND_STR(compiler->baselines, namespace, cached);
-    if (!cached)
-        return false;
-    HASH_DEL(compiler->baselines, cached);
-    cc_addresses_unref(cached->guests);
-    free(cached->namespace);
-    free(cached);
-    return true;
-}
-
 void cc_policy_compiler_done(struct cc_policy_compiler *compiler) {
     while (compiler->policies)
         forget_policy(compiler, compiler->policies->policy);
-    while (compiler->baselines)
-        forget_baseline(compiler, compiler->baselines->namespace);
+    cc_baseline_cache_done(&compiler->baselines);
     cc_applicable_cache_done(&compiler->applicable);
 }
 
@@ -200,15 +159,18 @@ static void add_activator_ports(const struct compilation *job, struct cc_address
     cc_rule_list_add(into, (struct cc_rule){job->activators, CC_IP_TCP, (uint16_t)ports.first, (uint16_t)ports.last});
 }
 
+/* The set whose Service leads to the pod, or NULL. */
+static const struct cc_peer *served_set(const struct compilation *job) {
+    if (!cc_text_equal(label_of(job->pod, CC_KEY_ROLE), CC_ROLE_MAIN))
+        return NULL;
+    return cc_peer_of(cc_inventory_get(job->compiler->inventory, CC_INVENTORY_SET, job->pod->base.meta.namespace,
+                                       label_of(job->pod, CC_KEY_SET_NAME)));
+}
+
 /* The activator checks each client itself (policy/connection.h). */
 static void admit_activator(const struct compilation *job, struct cc_rule_list *into) {
-    const struct cc_strmap *labels = job->pod->labels;
+    const struct cc_peer *set = served_set(job);
 
-    if (!labels || !cc_text_equal(cc_strmap_get(labels, CC_KEY_ROLE), CC_ROLE_MAIN))
-        return;
-    const struct cc_peer *set =
-        cc_peer_of(cc_inventory_get(job->compiler->inventory, CC_INVENTORY_SET, job->pod->base.meta.namespace,
-                                    cc_strmap_text(labels, CC_KEY_SET_NAME)));
     for (size_t i = 0; set && i < set->service_port_count; i++)
         add_activator_ports(job, (struct cc_address_range){set->service_ports[i].target, set->service_ports[i].target},
                             into);
@@ -242,23 +204,6 @@ static void compile_direction(struct compilation *job, enum cc_direction directi
     cc_rule_list_normalize(&side->allowed);
 }
 
-/* The activator cannot tell the namespace of a masqueraded guest, so the sender's node has to close these ports. */
-static void close_other_holding_ports(const struct compilation *job) {
-    struct cc_address_builder builder = {0};
-
-    for (const struct cc_inventory_entry *at = first_beside(job->compiler, CC_INVENTORY_SET, &job->pod->base); at;
-         at = at->hh.next) {
-        const struct cc_peer *set = cc_peer_of(at->object);
-        for (size_t i = 0; i < set->service_port_count; i++)
-            cc_addresses_add(&builder, set->service_ports[i].holding, set->service_ports[i].holding);
-    }
-    const struct cc_addresses *own cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
-    cc_addresses_add_except(&builder, (struct cc_address_range){1, UINT16_MAX}, own);
-    const struct cc_addresses *others cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
-    for (size_t i = 0; i < others->count; i++)
-        add_activator_ports(job, others->ranges[i], &job->rules->closed_egress);
-}
-
 static const struct cc_addresses *find_activators(const struct cc_policy_compiler *compiler) {
     struct cc_address_builder builder = {0};
 
@@ -280,8 +225,9 @@ void cc_policy_compile(struct cc_policy_compiler *compiler, const struct cc_peer
     compile_direction(&job, CC_INGRESS);
     compile_direction(&job, CC_EGRESS);
     if (compiler->isolates_namespaces) {
-        ret->same_namespace = cc_addresses_ref(guests_of(compiler, pod->base.meta.namespace));
-        close_other_holding_ports(&job);
+        struct cc_baseline_inputs inputs = {compiler->inventory, &compiler->allowed, job.activators, served_set(&job)};
+
+        cc_baseline_compile(&compiler->baselines, &inputs, pod->base.meta.namespace, &ret->baseline);
     }
     cc_addresses_unref(job.activators);
     cc_applicable_done(&job.policies);
@@ -293,6 +239,8 @@ unsigned cc_policy_inputs(const struct cc_policy_compiler *compiler, const struc
 
     if (compiler->isolates_namespaces || (pod && admits_own_set(pod)))
         inputs |= 1U << CC_INVENTORY_POD | for_activator;
+    if (compiler->isolates_namespaces)
+        inputs |= 1U << CC_INVENTORY_SET;
     if (!pod)
         return inputs;
     struct cc_applicable policies cc_cleanup(cc_applicable_done) = {0};
@@ -320,6 +268,24 @@ static void mark_stale(const struct cc_policy_compiler *compiler, const char *na
          at; at = at->hh.next)
         if (!selector || cc_selector_matches(selector, cc_peer_of(at->object)->labels))
             compiler->on_stale(compiler->ctx, at->object->meta.name);
+}
+
+static void mark_all_stale(const struct cc_policy_compiler *compiler) {
+    for (const struct cc_inventory_namespace *at = compiler->inventory->namespaces; at; at = at->hh.next)
+        mark_stale(compiler, at->name, NULL);
+}
+
+static void invalidate_baselines(struct cc_policy_compiler *compiler, enum cc_inventory_kind kind,
+                                 const struct cc_peer *peer) {
+    const char *namespace = peer->base.meta.namespace;
+
+    if (kind != CC_INVENTORY_SET && peer->address == 0)
+        return;
+    /* The guests of a namespace that is not cached have been marked already. */
+    if (kind == CC_INVENTORY_SET || cc_baseline_cache_forget(&compiler->baselines, namespace))
+        mark_stale(compiler, namespace, NULL);
+    if (cc_allowances_name(&compiler->allowed, namespace))
+        mark_all_stale(compiler);
 }
 
 static void invalidate_policy(struct cc_policy_compiler *compiler, const struct cc_network_policy *policy) {
@@ -366,7 +332,7 @@ static void forget_unused(struct cc_policy_compiler *compiler, const struct cc_p
             forget_policy(compiler, policy);
     }
     if (!first_beside(compiler, CC_INVENTORY_LOCAL, &guest->base))
-        forget_baseline(compiler, guest->base.meta.namespace);
+        cc_baseline_cache_forget(&compiler->baselines, guest->base.meta.namespace);
 }
 
 void cc_policy_compiler_invalidate(struct cc_policy_compiler *compiler, enum cc_inventory_kind kind,
@@ -377,16 +343,14 @@ void cc_policy_compiler_invalidate(struct cc_policy_compiler *compiler, enum cc_
         return;
     }
     if (kind == CC_INVENTORY_ACTIVATOR) {
-        for (const struct cc_inventory_namespace *at = compiler->inventory->namespaces; at; at = at->hh.next)
-            mark_stale(compiler, at->name, NULL);
+        mark_all_stale(compiler);
         return;
     }
     const struct cc_peer *peer = cc_peer_of(object);
     const char *namespace = object->meta.namespace;
 
     invalidate_dependents(compiler, kind, peer);
-    if (kind == CC_INVENTORY_SET || (peer->is_guest && peer->address != 0 && forget_baseline(compiler, namespace)))
-        mark_stale(compiler, namespace, NULL);
+    invalidate_baselines(compiler, kind, peer);
     if (admits_own_set(peer))
         mark_siblings_stale(compiler, peer);
     if (kind != CC_INVENTORY_LOCAL)

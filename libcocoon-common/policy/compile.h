@@ -4,19 +4,21 @@
 #define CC_POLICY_COMPILE_H
 
 #include "policy/applicable.h"
+#include "policy/baseline.h"
 #include "policy/resolve.h"
 
 /* The owner sets the public fields, which are borrowed, and zeroes the others. */
 struct cc_policy_compiler {
     const struct cc_inventory *inventory;
     const char *activator_namespace; /* NULL = there is no activator */
-    bool isolates_namespaces;
+    bool isolates_namespaces;        /* the baseline */
+    struct cc_allowances allowed;
     /* For cc_policy_compiler_invalidate: the rules that were last compiled for this local guest may be out of date. */
     CC_NO_YIELD void (*on_stale)(void *ctx, const char *name);
     void *ctx;
     /* private */
     struct cc_cached_policy *policies;
-    struct cc_cached_baseline *baselines;
+    struct cc_baseline_cache baselines;
     struct cc_applicable_cache applicable;
 };
 

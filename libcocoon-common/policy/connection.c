@@ -26,6 +26,13 @@ static bool allows(const struct cc_inventory *inventory, const struct cc_peer *p
     return cc_rules_allow(&rules, direction, address, CC_IP_TCP, port);
 }
 
+static bool is_neighbour(const struct cc_connection_checks *checks, const struct cc_peer *sender,
+                         const struct cc_peer *guest, uint16_t port) {
+    const char *from = sender->base.meta.namespace, *to = guest->base.meta.namespace;
+
+    return cc_text_equal(from, to) || cc_allowances_open_namespace(&checks->allowed, from, to, port);
+}
+
 int cc_connection_check(const struct cc_inventory *inventory, const struct cc_connection_checks *checks,
                         uint32_t client, const struct cc_peer *guest, uint16_t port, struct cc_err *err) {
     const struct cc_peer *sender = cc_inventory_owner(inventory, client);
@@ -33,13 +40,15 @@ int cc_connection_check(const struct cc_inventory *inventory, const struct cc_co
 
     if (!sender && cc_inventory_is_claimed(inventory, client))
         return cc_err_set(err, CC_DENIED, "several pods report the client's address");
-    if (checks->isolates_namespaces && is_guest &&
-        !(sender && cc_text_equal(sender->base.meta.namespace, guest->base.meta.namespace)))
-        return cc_err_set(err, CC_DENIED, "the client is a guest, and not known to be of this namespace");
+    if (checks->isolates_namespaces && is_guest && !(sender && is_neighbour(checks, sender, guest, port)))
+        return cc_err_set(err, CC_DENIED,
+                          "the client is a guest, and not known to be of this namespace; an administrator can add "
+                          "NAME=namespace/%s to node.guestNetwork.allow",
+                          guest->base.meta.namespace);
     if (!allows(inventory, guest, CC_INGRESS, sender, client, port))
-        return cc_err_set(err, CC_DENIED, "no NetworkPolicy allows ingress from the client to port %d", port);
+        return cc_err_set(err, CC_DENIED,
+                          "a NetworkPolicy or spec.denyIngress isolates the set; add an ingress rule for the client");
     if (sender && !allows(inventory, sender, CC_EGRESS, guest, guest->address, port))
-        return cc_err_set(err, CC_DENIED, "no NetworkPolicy allows egress from pod %s/%s to port %d",
-                          sender->base.meta.namespace, sender->base.meta.name, port);
+        return cc_err_set(err, CC_DENIED, "the client's own NetworkPolicies deny it; add an egress rule there");
     return 0;
 }

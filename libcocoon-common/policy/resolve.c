@@ -152,7 +152,7 @@ static void resolve_rule(struct resolver *resolver, const struct cc_policy_rule 
 
 struct cc_resolved_policy *cc_policy_resolve(const struct cc_inventory *inventory,
                                              const struct cc_network_policy *policy, enum cc_direction direction,
-                                             bool isolates_namespaces) {
+                                             const struct cc_allowances *baseline) {
     const struct cc_policy_direction *side = &policy->directions[direction];
     struct resolver resolver = {.inventory = inventory, .policy = policy, .result = CC_NEW(struct cc_resolved_policy)};
 
@@ -164,7 +164,8 @@ struct cc_resolved_policy *cc_policy_resolve(const struct cc_inventory *inventor
         if (direction == CC_INGRESS || allows_everything || is_full(resolver.result))
             continue;
         for (const struct cc_inventory_namespace *at = inventory->namespaces; at; at = at->hh.next)
-            if (!isolates_namespaces || cc_text_equal(at->name, policy->base.meta.namespace))
+            if (!baseline || cc_text_equal(at->name, policy->base.meta.namespace) ||
+                cc_allowances_open_namespace(baseline, policy->base.meta.namespace, at->name, 0))
                 add_holding_ports(&resolver, rule, at);
     }
     resolver.result->holding_ports = cc_addresses_finish(&resolver.holding_ports);

@@ -2,6 +2,7 @@
 #ifndef CC_POLICY_RESOLVE_H
 #define CC_POLICY_RESOLVE_H
 
+#include "policy/allowance.h"
 #include "policy/inventory.h"
 
 /* For one direction of one pod, over all its policies. Beyond any of them, that direction allows nothing. */
@@ -26,11 +27,11 @@ struct cc_resolved_policy {
     const struct cc_addresses *holding_ports;
 };
 
-/* The policy is in the inventory. isolates_namespaces leaves out the holding ports of other namespaces. The caller
- * frees the result. */
+/* The policy is in the inventory. baseline: leaves out the holding ports of the other namespaces that it does not
+ * allow; NULL = there is no baseline. The caller frees the result. */
 struct cc_resolved_policy *cc_policy_resolve(const struct cc_inventory *inventory,
                                              const struct cc_network_policy *policy, enum cc_direction direction,
-                                             bool isolates_namespaces);
+                                             const struct cc_allowances *baseline);
 /* NULL is fine. */
 void cc_resolved_policy_free(struct cc_resolved_policy *resolved);
 /* False when adding or removing that peer cannot change the result. namespace: the peer's. */

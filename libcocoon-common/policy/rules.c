@@ -81,21 +81,37 @@ bool cc_rules_allow(const struct cc_pod_rules *rules, enum cc_direction directio
     return !side->is_isolated || cc_rule_list_matches(&side->allowed, address, protocol, port);
 }
 
+static bool is_same_baseline(const struct cc_baseline *a, const struct cc_baseline *b) {
+    return !a->same_namespace == !b->same_namespace &&
+           cc_addresses_compare(a->same_namespace, b->same_namespace) == 0 &&
+           cc_rule_list_equal(&a->closed_egress, &b->closed_egress) &&
+           cc_rule_list_equal(&a->exempt[CC_INGRESS], &b->exempt[CC_INGRESS]) &&
+           cc_rule_list_equal(&a->exempt[CC_EGRESS], &b->exempt[CC_EGRESS]) &&
+           cc_rule_list_equal(&a->ranges, &b->ranges) && cc_rule_list_equal(&a->service, &b->service);
+}
+
 bool cc_pod_rules_equal(const struct cc_pod_rules *a, const struct cc_pod_rules *b) {
     for (size_t i = 0; i < CC_DIRECTIONS; i++)
         if (a->directions[i].is_isolated != b->directions[i].is_isolated ||
             !cc_rule_list_equal(&a->directions[i].allowed, &b->directions[i].allowed))
             return false;
-    return !a->same_namespace == !b->same_namespace &&
-           cc_addresses_compare(a->same_namespace, b->same_namespace) == 0 &&
-           cc_rule_list_equal(&a->closed_egress, &b->closed_egress) && cc_text_equal(a->problem, b->problem);
+    return is_same_baseline(&a->baseline, &b->baseline) && cc_text_equal(a->problem, b->problem);
+}
+
+void cc_baseline_done(struct cc_baseline *baseline) {
+    cc_rule_list_done(&baseline->closed_egress);
+    cc_addresses_unref(baseline->same_namespace);
+    for (size_t i = 0; i < CC_DIRECTIONS; i++)
+        cc_rule_list_done(&baseline->exempt[i]);
+    cc_rule_list_done(&baseline->ranges);
+    cc_rule_list_done(&baseline->service);
+    *baseline = (struct cc_baseline){0};
 }
 
 void cc_pod_rules_done(struct cc_pod_rules *rules) {
     for (size_t i = 0; i < CC_DIRECTIONS; i++)
         cc_rule_list_done(&rules->directions[i].allowed);
-    cc_addresses_unref(rules->same_namespace);
-    cc_rule_list_done(&rules->closed_egress);
+    cc_baseline_done(&rules->baseline);
     free(rules->problem);
     *rules = (struct cc_pod_rules){0};
 }

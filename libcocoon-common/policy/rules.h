@@ -37,14 +37,21 @@ struct cc_direction_rules {
     struct cc_rule_list allowed;
 };
 
-/* Owns its fields; lists are normalized. Zeroed storage allows everything. */
+/* The upper limit of a guest, which policies narrow. All but `service` is the same for the guests of a namespace. */
+struct cc_baseline {
+    struct cc_rule_list closed_egress;         /* the activator's other ports; nothing below opens them */
+    const struct cc_addresses *same_namespace; /* its pods and guests */
+    /* The pods and guests of other namespaces that the administrator allows, and for egress the activator. */
+    struct cc_rule_list exempt[CC_DIRECTIONS];
+    struct cc_rule_list ranges;  /* egress that the administrator allows to private addresses other than guests' */
+    struct cc_rule_list service; /* ingress to the ports of its Service */
+};
+void cc_baseline_done(struct cc_baseline *baseline); /* leaves it zeroed */
+
+/* Owns its fields; the policies' lists are normalized. Zeroed storage allows everything. */
 struct cc_pod_rules {
     struct cc_direction_rules directions[CC_DIRECTIONS];
-    /* The baseline; NULL and empty without it. It denies, whatever the policies allow:
-     * - in both directions, an address of cc_policy_source_guests that is not in `same_namespace`;
-     * - egress that matches `closed_egress`, the activator's ports for other namespaces. */
-    const struct cc_addresses *same_namespace;
-    struct cc_rule_list closed_egress;
+    struct cc_baseline baseline; /* zeroed without it */
     char *problem; /* for a Warning: the first policy that denies because it is invalid or too large; or NULL */
 };
 

@@ -66,6 +66,7 @@ struct cc_policy_source *cc_policy_source_new(struct cc_loop *loop, const struct
     source->compiler = (struct cc_policy_compiler){.inventory = &source->inventory,
                                                    .activator_namespace = activator_namespace,
                                                    .isolates_namespaces = options->isolates_namespaces,
+                                                   .allowed = options->allowed,
                                                    .on_stale = options->on_change,
                                                    .ctx = options->ctx};
     source->watches = cc_policy_watches_new(loop, &watched);

@@ -7,6 +7,7 @@
 #include "aio/loop.h"
 #include "api/pod.h"
 #include "kube/client.h"
+#include "policy/allowance.h"
 #include "policy/rules.h"
 
 enum cc_policy_state {
@@ -26,6 +27,7 @@ struct cc_policy_source_options {
     const char *activator_namespace;         /* NULL or "" = there is no activator */
     bool isolates_namespaces;                /* the baseline */
     const struct cc_addresses *guest_ranges; /* where only guests have addresses; may be NULL */
+    struct cc_allowances allowed;
     cc_policy_change_fn on_change;
     void *ctx;
 };

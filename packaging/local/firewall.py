@@ -1,5 +1,4 @@
 """NAT for the guests, and the rules that keep them from this machine and from private networks."""
-import ipaddress
 import pathlib
 import re
 from collections.abc import Iterator
@@ -31,13 +30,6 @@ def _blocking_tables() -> Iterator[str]:
     for name, chains in re.findall(r"^table \S+ (\S+) (.*?)^}", run("nft", "list", "chains"), re.M | re.S):
         if name == "firewalld" or re.search(r"chain (?!INPUT |FORWARD )[^}]*hook (input|forward) [^}]*policy drop", chains):
             yield name
-
-
-def closed_networks(data: Data) -> Iterator[str]:
-    """For the node agent, whose rules fail closed during a flush."""
-    guests = ipaddress.IPv4Network(data.state.subnet)
-    for closed in map(ipaddress.IPv4Network, PRIVATE):
-        yield from map(str, closed.address_exclude(guests) if guests.subnet_of(closed) else [closed])
 
 
 def is_ours(data: Data) -> bool:
@@ -90,8 +82,12 @@ table inet {table} {{
         ct state invalid drop
         # A port of this machine that leads elsewhere, as those that Docker publishes.
         ct status dnat reject with icmpx admin-prohibited
-        ip daddr {{ {", ".join(PRIVATE)}, 0.0.0.0/8, 224.0.0.0/3 }} reject with icmpx admin-prohibited
         accept
+    }}
+    # The node agent denies these first, and reports them. After a flush, only this table returns while the agent is down.
+    chain private {{
+        type filter hook forward priority 0
+        iifname {bridge} oifname != {bridge} ct direction original ip daddr {{ {", ".join(PRIVATE)}, 0.0.0.0/8, 224.0.0.0/3 }} drop
     }}
     chain forward {{
         type filter hook forward priority -20

@@ -1,7 +1,7 @@
 """How each server is configured, and when it is ready."""
 import os
 
-from . import api, credentials, firewall, network, registry, resident, runtime, web
+from . import api, credentials, network, registry, resident, runtime, web
 from .commands import NETWORK_VARIABLES, SYSTEM_PATH, Failure, wait
 from .data import Data
 from .processes import Process, Spec
@@ -81,8 +81,7 @@ def start_node_agent(data: Data) -> None:
         "VK_HIBERNATE_ON_SHUTDOWN": "always", "VK_REQUIRE_KVM": "false",
         "VK_ALLOWED_IMAGE_REGISTRIES": ",".join([registry.images(data), *data.state.local_registries]),
         "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_CIDRS": data.state.subnet, "VK_GUEST_DNS_PORT": str(ports["dns"]),
-        "VK_EGRESS_CA_SECRET": "cocoon-node/cocoon-egress-ca",
-        "VK_GUEST_METADATA_CIDRS": ",".join(firewall.closed_networks(data))}
+        "VK_EGRESS_CA_SECRET": "cocoon-node/cocoon-egress-ca"}
     inputs = f"{network.resolvers()} {data.boot_layer.stat().st_mtime_ns}"
     _start(data, NODE_AGENT, [], env, inputs, stop_seconds=3600)
     await_node_agent(data)

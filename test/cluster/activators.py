@@ -10,7 +10,7 @@ from cluster import REPO, Daemon, Mismatch, free_ports, http_get, wait
 
 SYSTEM = "cocoon-system"
 TEMPLATES = ("operator-rbac", "activator-rbac", "activator", "admission-activator")
-POLICY_FLAGS = ("--enforce-network-policy", "--guest-cidrs")
+POLICY_FLAGS = ("--enforce-network-policy", "--guest-cidrs", "--guest-allow")
 METRIC = "cocoon_operator_activator_"
 
 

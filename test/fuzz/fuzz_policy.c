@@ -51,7 +51,8 @@ static void check_guest(struct scene *scene, struct item *item) {
     struct cc_policy_compiler fresh cc_cleanup(cc_policy_compiler_done) = {.inventory = &scene->inventory,
                                                                            .activator_namespace = "system",
                                                                            .isolates_namespaces =
-                                                                               scene->compiler.isolates_namespaces};
+                                                                               scene->compiler.isolates_namespaces,
+                                                                           .allowed = scene->compiler.allowed};
     struct cc_pod_rules expected cc_cleanup(cc_pod_rules_done) = {0};
 
     /* A real local guest always has its labels. */
@@ -91,11 +92,13 @@ static void read_items(struct scene *scene, struct fuzz_input input) {
     }
 }
 
-static void shuffle(struct scene *scene, struct fuzz_dice *dice, bool isolates_namespaces) {
+static void shuffle(struct scene *scene, struct fuzz_dice *dice, bool isolates_namespaces,
+                    struct cc_allowances allowed) {
     scene->inventory = (struct cc_inventory){.on_change = on_change, .ctx = &scene->compiler};
     scene->compiler = (struct cc_policy_compiler){.inventory = &scene->inventory,
                                                   .activator_namespace = "system",
                                                   .isolates_namespaces = isolates_namespaces,
+                                                  .allowed = allowed,
                                                   .on_stale = on_stale,
                                                   .ctx = scene};
     for (size_t step = 0; step < scene->count * STEPS_PER_OBJECT; step++) {
@@ -115,10 +118,12 @@ static void shuffle(struct scene *scene, struct fuzz_dice *dice, bool isolates_n
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_dice dice = fuzz_dice_of(data, size);
     struct scene scene = {0};
+    struct cc_allowance across = {.from = "a", .kind = CC_ALLOW_NAMESPACE, .namespace = "b"};
 
     read_items(&scene, fuzz_input_of(data, size));
-    shuffle(&scene, &dice, false);
-    shuffle(&scene, &dice, true);
+    shuffle(&scene, &dice, false, (struct cc_allowances){0});
+    shuffle(&scene, &dice, true, (struct cc_allowances){0});
+    shuffle(&scene, &dice, true, (struct cc_allowances){&across, 1});
     for (size_t i = 0; i < scene.count; i++) {
         cc_pod_rules_done(&scene.items[i].rules);
         cc_object_unref(scene.items[i].object);

@@ -330,6 +330,20 @@ def service_follows_the_spec(case):
 
 
 @undisturbed
+def denials_are_reported(case):
+    """Twelve connections give ten events, which are counted in one object."""
+    activator = case.cluster.activators[0]
+    case.apply(served(denyIngress=True))
+    port = holding_port(case)
+    activator.await_port(port)
+    for _ in range(12):
+        expect_reset("a denied connection", (activator.address, port))
+    wait("the Warning is counted", PATIENCE, lambda: [
+        event["count"] for event in case.api.must("GET", f"{case.core}/events")["items"]
+        if event["reason"] == "InboundDenied" and "spec.denyIngress" in event["message"]] == [10], 0.2)
+
+
+@undisturbed
 def activator_may_only_ask_for_a_wake(case):
     as_activator = Api(case.cluster.dir / "kube")
     as_activator.token = case.cluster.token_of("cocoon-activator")
@@ -408,5 +422,5 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([many_connections_cause_one_wake, connection_during_suspend, killed_processes_lose_no_guest,
                         user_suspend_and_late_port, bounds, service_follows_the_spec, activator_may_only_ask_for_a_wake,
-                        reset_on_hibernate, reset_on_pod_deletion, reset_on_silence],
+                        reset_on_hibernate, reset_on_pod_deletion, reset_on_silence, denials_are_reported],
                        [ports_are_quarantined, every_right_is_used], prepare, ActivatorCluster))

@@ -9,18 +9,19 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from activators import POLICY_FLAGS, SYSTEM, ActivatorCluster, read_boot_id  # noqa: E402
 from case_runner import Skipped  # noqa: E402
-from cases import PATIENCE, Case, cocoonset, run_suite  # noqa: E402
+from cases import PATIENCE, Case, cocoonset, expect_in, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from network_lab import LabCluster, add_machine  # noqa: E402
 from scenario import expect  # noqa: E402
 from test_activator import IDLE, expect_reset, holding_port, served, stay_awake, wake_requests  # noqa: E402
 
 GUESTS = "10.88.0.0/16"
+ALLOWED = "visitor=namespace/shared:8080"
 TRUSTED, WEB = {"trusted": "yes"}, {"app": "web"}
 
 
 class EnforcingCluster(LabCluster, ActivatorCluster):
-    chart_values = ("node.guestNetwork.mode=Enforce", f"node.guestNetwork.cidrs={{{GUESTS}}}")
+    chart_values = ("node.guestNetwork.mode=Enforce", f"node.guestNetwork.cidrs={{{GUESTS}}}", f"node.guestNetwork.allow={{{ALLOWED}}}")
 
     def add_node(self, **environment):
         host = super().add_node(VK_ACTIVATOR_NAMESPACE=SYSTEM, VK_GUEST_CIDRS=GUESTS, **environment)
@@ -108,12 +109,30 @@ def denied_ingress_wakes_nothing(case):
     wait("a policy admits that pod", PATIENCE, lambda: boot_id_through(client, activator, port) == guests["demo-0"], 0.5)
 
 
+def an_allowed_namespace(case):
+    """Its guest wakes the set, but only through the port that the administrator has named."""
+    activator = case.cluster.activators[0]
+    case.add_node(VK_GUEST_ALLOW=ALLOWED)
+    shared, visitor = (case.stack.enter_context(Case(case.cluster, name)) for name in ("shared", "visitor"))
+    shared.pool, shared.nodes = visitor.pool, visitor.nodes = case.pool, case.nodes
+    guests = shared.start(served(ports=[{"port": 80, "targetPort": 8080}, {"port": 7}], idle=IDLE))
+    visitor.start(cocoonset())
+    case.start(cocoonset())
+    allowed, stranger = (case.cluster.guest(tenant.namespace) for tenant in (visitor, case))
+    http, echo = (port["holdingPort"] for port in shared.await_phase("Suspended")["status"]["service"]["ports"])
+    expect("another port, and another namespace", (allowed.reaches(activator.address, echo), stranger.reaches(activator.address, http)),
+           (False, False))
+    expect_in("the event", "it is the activator", case.await_warning("OutboundDenied"))
+    expect("wake requests", wake_requests(shared), set())
+    expect("the guest behind the activator", boot_id_through(allowed, activator, http), guests["demo-0"])
+
+
 def masqueraded_guests(case):
-    """On a host that was prepared by hand. No host has seen the pod of the new activator."""
+    """On a host that was prepared by hand. No host has seen the pod of the new activator, which is in an allowed range."""
     if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":
         raise Skipped("only root can be sure to mark packets")
     cluster, known = case.cluster, case.cluster.activators[1]
-    host = case.add_node()
+    host = case.add_node(VK_GUEST_ALLOW="10.0.0.0/8")
     other = case.stack.enter_context(Case(cluster, "masqueraded_other"))
     other.apply(cocoonset(nodePool=case.pool))
     guests = case.start(served(idle=IDLE), cocoonset("client"))
@@ -142,4 +161,4 @@ def masqueraded_guests(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([only_allowed_clients_wake, masqueraded_guests], [denied_ingress_wakes_nothing], cluster_class=EnforcingCluster))
+    sys.exit(run_suite([only_allowed_clients_wake, masqueraded_guests], [denied_ingress_wakes_nothing, an_allowed_namespace], cluster_class=EnforcingCluster))

@@ -211,7 +211,7 @@ def audit_and_fixed_rules(case):
 
 
 def policies(case):
-    host, far_host = add_host(case, VK_GUEST_ALLOW="10.88.0.0/16:9080"), add_host(case)
+    host, far_host = add_host(case, VK_GUEST_ALLOW="hosts:9080"), add_host(case)
     case.start(cocoonset(nodeName=host.name), cocoonset("near", nodeName=host.name), cocoonset("far", nodeName=far_host.name))
     guest, near, far, stranger = *guests(case, "demo", "near", "far"), *guests(other_namespace(case), "demo")
     pod = case.cluster.add_pod(case.namespace, "client", {"role": "client"})
@@ -293,7 +293,7 @@ def around_the_forward_hook(case):
 
 
 def baseline(case):
-    settings = {"VK_GUEST_ALLOW": "10.77.0.0/16:9081"}
+    settings = {"VK_GUEST_ALLOW": "hosts:9081,10.77.0.0/16"}
     host, far_host = add_host(case, **settings), add_host(case, **settings)
     case.start(cocoonset(nodeName=host.name), cocoonset("far", nodeName=far_host.name))
     other = other_namespace(case)
@@ -444,7 +444,7 @@ def flushed_tables(case):
     cli, hold, held = holding_cli(case)
     faults = NftFaults(case)
     # Only the policy may deny the datagrams, so the baseline spares the host's port and the container.
-    host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_ALLOW="10.88.0.0/16:7003", VK_GUEST_CIDRS="10.99.0.0/16", **faults.variables)
+    host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_ALLOW="hosts:7003,10.88.0.0/16:7003", VK_GUEST_CIDRS="10.99.0.0/16", **faults.variables)
     container, pod = Machine.create(f"{host.subnet}.201"), case.cluster.add_pod(case.namespace, "client")
     plug(host, container)
     set_policy(case, ingress=[], egress=[{"ports": [{"port": 80}]}])

@@ -3,6 +3,7 @@
 #include "aio/io.h"
 #include "base/alloc.h"
 #include "base/file.h"
+#include "firewall/denials.h"
 #include "firewall/launches.h"
 #include "firewall/ports.h"
 #include "firewall/report.h"
@@ -66,6 +67,8 @@ static void run_timers(void *ctx) {
         cc_ignore(vk_update_verify(firewall, NULL), "the loop checks for cancellation");
         if (is_check_due && vk_model_enforces(&firewall->model))
             collect(firewall);
+        if (ms % VK_DENIALS_READ_MS == 0 && !firewall->table_problem.reason)
+            vk_denials_report(firewall);
         if (is_check_due || firewall->model.is_gate_closed ||
             (firewall->table_problem.reason && !cc_mono_is_before(cc_now_mono(), firewall->retry_at)))
             vk_firewall_touch(firewall);
@@ -236,6 +239,7 @@ static void open_source(struct vk_firewall *firewall) {
         .activator_namespace = settings->activator_namespace,
         .isolates_namespaces = true,
         .guest_ranges = firewall->guest_ranges,
+        .allowed = settings->allowed,
         .on_change = notice_policy,
         .ctx = firewall,
     };

@@ -40,6 +40,7 @@ struct vk_binding {
     uint32_t installed; /* as the kernel has it */
     uint32_t cleaned;   /* the address whose earlier connections are deleted */
     uint64_t counted[VK_COUNTERS];
+    struct cc_mono addressed_at; /* when the first rules for its address were about to be installed */
 };
 
 enum vk_launch {
@@ -53,6 +54,18 @@ struct vk_policy_chains {
     struct vk_script_group group;
     char requests[CC_DIRECTIONS][VK_OBJECT_NAME_BYTES], replies[CC_DIRECTIONS][VK_OBJECT_NAME_BYTES];
     char private[VK_OBJECT_NAME_BYTES]; /* with a domain list: the egress policy, enforced in every mode */
+};
+
+#define VK_DENIALS_REMEMBERED 16
+
+/* What has been reported of a guest's denials in one direction. */
+struct vk_denial_history {
+    struct {
+        uint64_t flow;
+        struct cc_mono until;
+    } recent[VK_DENIALS_REMEMBERED];
+    size_t next;
+    struct cc_mono paid_until; /* each event moves it on by one interval */
 };
 
 struct vk_firewall_guest {
@@ -86,6 +99,8 @@ struct vk_firewall_guest {
     char egress_generation[CC_EGRESS_GENERATION_BYTES];
     enum vk_enforcement_state confirmation; /* whether the domain list of that generation is enforced */
     struct vk_ticket ticket;                /* vk_firewall_admit sets is_admitted at any time */
+
+    struct vk_denial_history denials[CC_DIRECTIONS];
 };
 
 struct vk_port {

@@ -6,6 +6,9 @@
 
 const char *const vk_counter_sets[VK_COUNTERS] = {"dropped_ingress", "dropped_egress", "audited_ingress",
                                                   "audited_egress",  "forged",         "bypassed"};
+const char *const vk_denial_sets[VK_FORGED] = {"dropped_inbound", "dropped_outbound", "audited_inbound",
+                                               "audited_outbound"};
+const char *const vk_denial_rate_sets[CC_DIRECTIONS] = {"inbound_rates", "outbound_rates"};
 
 struct vk_rendered_set {
     UT_hash_handle hh;
@@ -70,6 +73,21 @@ const char *vk_render_addresses(struct vk_render *render, const struct cc_addres
     return set->reference;
 }
 
+void vk_render_matches(struct vk_render *render, const struct cc_rule_list *list, const char *peer, const char *port,
+                       const char *verdict) {
+    for (size_t i = 0; i < list->count; i++) {
+        const struct cc_rule *rule = &list->items[i];
+
+        if (rule->protocol != CC_IP_ANY)
+            cc_buf_printf(&render->rules, "meta l4proto %d ", (int)rule->protocol);
+        if (rule->first_port == rule->last_port)
+            cc_buf_printf(&render->rules, "th %s %u ", port, rule->first_port);
+        else if (rule->first_port > 0 || rule->last_port < UINT16_MAX)
+            cc_buf_printf(&render->rules, "th %s %u-%u ", port, rule->first_port, rule->last_port);
+        VK_RULE(render, "%s %s %s", peer, vk_render_addresses(render, rule->peers), verdict);
+    }
+}
+
 const char *vk_render_denial(struct vk_render *render, enum cc_direction direction, bool is_enforced) {
     return cc_arena_printf(&render->arena, "goto %s", vk_counter_sets[(is_enforced ? 0 : CC_DIRECTIONS) + direction]);
 }
@@ -88,6 +106,7 @@ char *vk_render(const struct vk_model *model, struct vk_script *script, struct c
     if (vk_model_needs_proxy_rules(model))
         vk_render_proxy(&render);
     HASH_CLEAR(hh, render.sets);
+    HASH_CLEAR(hh, render.baselines);
     cc_buf_done(&render.rules);
     cc_arena_done(&render.arena);
     return vk_script_finish(script);

@@ -28,11 +28,21 @@
 
 /* Their elements count packets: by port in the bridge table from VK_FORGED on, otherwise by address. */
 extern const char *const vk_counter_sets[VK_COUNTERS];
+/* The kernel adds the flows that those chains deny, for VK_DENIAL_KEPT_S. A key has source, destination, protocol and
+ * destination port, each padded to four bytes. */
+extern const char *const vk_denial_sets[VK_FORGED];
+#define VK_DENIAL_KEPT_S 10
+/* By address. They limit how fast a guest adds flows, so that it cannot crowd out those of others. */
+extern const char *const vk_denial_rate_sets[CC_DIRECTIONS];
 
 /* What vk_script_finish returns. Of the model it changes only each guest's `chains`. */
 char *vk_render(const struct vk_model *model, struct vk_script *script, struct cc_mono now);
 
 /* For the render_*.c files. Strings that they return live until vk_render ends. */
+struct vk_rendered_chain {
+    UT_hash_handle hh;
+    char name[VK_OBJECT_NAME_BYTES];
+};
 struct vk_render {
     const struct vk_model *model;
     struct vk_script *script;
@@ -40,6 +50,7 @@ struct vk_render {
     struct cc_arena arena;
     struct cc_buf rules; /* of the chain that is being written */
     struct vk_rendered_set *sets;
+    struct vk_rendered_chain *baselines;
     const char *agent_ports, *private;
 };
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
@@ -57,12 +68,24 @@ const char *vk_render_range(struct vk_render *render, uint32_t first, uint32_t l
 const char *vk_render_addresses(struct vk_render *render, const struct cc_addresses *addresses);
 /* Counts the packet, and drops it if is_enforced. */
 const char *vk_render_denial(struct vk_render *render, enum cc_direction direction, bool is_enforced);
+/* Adds a rule for each of the list's. peer: such as "ip daddr". port: "dport" or "sport". */
+void vk_render_matches(struct vk_render *render, const struct cc_rule_list *list, const char *peer, const char *port,
+                       const char *verdict);
 
 void vk_render_bridge(struct vk_render *render);
 void vk_render_gate(struct vk_render *render);
 void vk_render_hooks(struct vk_render *render);
 void vk_render_guests(struct vk_render *render);
 void vk_render_proxy(struct vk_render *render);
+
+/* The chains of a guest's baseline. */
+struct vk_baseline_chains {
+    const char *namespace[CC_DIRECTIONS];
+    const char *unselected; /* takes the place of an ingress policy; "" if it has one */
+};
+struct vk_baseline_chains vk_render_baseline(struct vk_render *render, const struct vk_firewall_guest *guest);
+/* The chains closed_metadata, closed_host and closed_private, which deny what the administrator has not allowed. */
+void vk_render_closed(struct vk_render *render);
 
 /* Domain lists. The first returns the chain that takes the place of the guest's egress policy. */
 const char *vk_render_domains(struct vk_render *render, const struct vk_firewall_guest *guest);

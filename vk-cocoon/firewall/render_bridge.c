@@ -19,8 +19,7 @@ static void render_ipv6(struct vk_render *render) {
     VK_RULE(render, "ip6 saddr :: meta l4proto != ipv6-icmp goto forged");
     VK_RULE(render, "udp dport 546 goto forged");
     VK_RULE(render, "%s goto forged", render->agent_ports);
-    if (render->model->settings->metadata.count > 0)
-        VK_RULE(render, "ip6 daddr { fd00:ec2::254, fd00:ec2::23, fd20:ce::254, fe80::a9fe:a9fe } goto forged");
+    VK_RULE(render, "ip6 daddr { fd00:ec2::254, fd00:ec2::23, fd20:ce::254, fe80::a9fe:a9fe } goto forged");
     VK_RULE(render, "accept");
     chain(render, "from_ipv6", NULL);
 }

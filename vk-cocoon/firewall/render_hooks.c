@@ -4,42 +4,37 @@
 #include "firewall/render.h"
 
 #define ICMP_ERRORS "meta l4proto icmp ct state related accept"
+#define FLOW "ip saddr . ip daddr . meta l4proto . th dport"
+#define DENIAL_RATE "limit rate 1/second burst 10 packets"
 
 static void chain(struct vk_render *render, const char *name, const char *hook) {
     vk_render_chain(render, VK_TABLE_INET, name, hook);
 }
 
+/* Guests send multicast of their own accord, and no setting allows it, so it is only counted. */
 static void render_counters(struct vk_render *render) {
+    const char *flows = cc_arena_printf(&render->arena, FLOW "; flags dynamic,timeout; timeout %ds", VK_DENIAL_KEPT_S);
+
+    for (int i = 0; i < CC_DIRECTIONS; i++)
+        vk_script_set(render->script, VK_TABLE_INET, vk_denial_rate_sets[i], "ip daddr; " DENIAL_RATE, 0);
     for (int i = 0; i < VK_FORGED; i++) {
+        const char *guest = i % CC_DIRECTIONS == CC_EGRESS ? "saddr" : "daddr";
+
         vk_script_set(render->script, VK_TABLE_INET, vk_counter_sets[i], "ip daddr; counter", 0);
-        VK_RULE(render, "ip %s @%s", i % CC_DIRECTIONS == CC_EGRESS ? "saddr" : "daddr", vk_counter_sets[i]);
+        vk_script_set(render->script, VK_TABLE_INET, vk_denial_sets[i], flows, 0);
+        VK_RULE(render, "ip %s @%s", guest, vk_counter_sets[i]);
+        VK_RULE(render, "ip daddr != 224.0.0.0-255.255.255.255 " FLOW " != @%s ip %s @%s add @%s { " FLOW " }",
+                vk_denial_sets[i], guest, vk_denial_rate_sets[i % CC_DIRECTIONS], vk_denial_sets[i]);
         if (i < VK_AUDITED_INGRESS)
             VK_RULE(render, "drop");
         chain(render, vk_counter_sets[i], NULL);
     }
 }
 
-static void render_exceptions(struct vk_render *render, const char *name, bool is_enforced) {
-    const struct vk_destinations *allowed = &render->model->settings->allowed;
-
-    VK_RULE(render, VK_TCP_OR_UDP " th dport 53 return");
-    for (size_t i = 0; i < allowed->count; i++) {
-        const char *range = vk_render_range(render, allowed->items[i].first, allowed->items[i].last);
-
-        if (allowed->items[i].port != 0)
-            VK_RULE(render, "ip daddr %s " VK_TCP_OR_UDP " th dport %u return", range, allowed->items[i].port);
-        else
-            VK_RULE(render, "ip daddr %s return", range);
-    }
-    VK_RULE(render, "%s", vk_render_denial(render, CC_EGRESS, is_enforced));
-    chain(render, name, NULL);
-}
-
 /* Checked before DNAT, which a metadata proxy uses, and after it, since users choose a Service's endpoints. */
 static void render_metadata(struct vk_render *render) {
     const struct vk_destinations *metadata = &render->model->settings->metadata;
 
-    render_exceptions(render, "closed_metadata", true);
     VK_RULE(render, "ct direction reply return");
     for (size_t i = 0; i < metadata->count; i++)
         VK_RULE(render, "ip daddr %s goto closed_metadata",
@@ -141,7 +136,7 @@ void vk_render_hooks(struct vk_render *render) {
     render_counters(render);
     render_metadata(render);
     vk_render_dns(render);
-    render_exceptions(render, "closed_host", vk_model_enforces(render->model));
+    vk_render_closed(render);
     render_input(render, hosts);
     render_to_others(render, hosts);
     render_transit(render);

@@ -145,8 +145,13 @@ static void forget_tables(struct vk_firewall *firewall) {
 static int apply(struct vk_firewall *firewall, struct cc_err *err) {
     char *script cc_cleanup(cc_free_p) = vk_render(&firewall->model, firewall->script, cc_now_mono());
 
-    VK_EACH_GUEST (guest, &firewall->model)
+    VK_EACH_GUEST (guest, &firewall->model) {
         guest->rendered_version = guest->domains.version;
+        VK_EACH_BINDING (binding, guest) {
+            if (binding->installed != binding->address)
+                binding->addressed_at = cc_now_mono();
+        }
+    }
     if (!*script) {
         /* Credentials are refused without the failsafe, so its next attempt cannot wait for a change of the rules. */
         if (!firewall->failsafe.is_open && vk_model_needs_proxy_rules(&firewall->model))

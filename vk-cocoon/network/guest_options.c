@@ -10,6 +10,10 @@
 #include "meta/guest_network.h"
 
 #define DNS_PORT 53
+#define CLUSTER_DNS_NAMESPACE "kube-system"
+
+/* Link-local, which most clouds use, and those of Alibaba, Azure and Oracle. */
+static const char *const cloud_metadata[] = {"169.254.0.0/16", "100.100.100.200", "168.63.129.16", "192.0.0.192"};
 
 struct reader {
     vk_variable_fn variable;
@@ -23,7 +27,6 @@ struct list_form {
     uint16_t default_port;
 };
 static const struct list_form RANGES = {"ADDRESS[/PREFIX]", true, false, 0};
-static const struct list_form RANGES_WITH_PORTS = {"ADDRESS[/PREFIX][:PORT]", true, true, 0};
 static const struct list_form SERVERS = {"ADDRESS[:PORT]", false, true, DNS_PORT};
 
 static char *text_of(const struct reader *reader, const char *name, const char *fallback) {
@@ -54,9 +57,9 @@ static bool parse_destination(const char *entry, const struct list_form *form, s
     return true;
 }
 
-static int read_list(const struct reader *reader, const char *name, const char *fallback, const struct list_form *form,
+static int read_list(const struct reader *reader, const char *name, const struct list_form *form,
                      struct vk_destinations *ret, struct cc_err *err) {
-    char *rest = text_of(reader, name, fallback);
+    char *rest = text_of(reader, name, "");
 
     if (!*rest || cc_text_equal(rest, "none"))
         return CC_OK;
@@ -75,21 +78,52 @@ static int read_list(const struct reader *reader, const char *name, const char *
 
 static int read_lists(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
     const struct {
-        const char *name, *fallback;
+        const char *name;
         const struct list_form *form;
         struct vk_destinations *ret;
     } lists[] = {
-        {"VK_GUEST_CIDRS", "", &RANGES, &options->guest_ranges},
-        {"VK_GUEST_METADATA_CIDRS", "169.254.0.0/16", &RANGES, &options->metadata},
-        {"VK_GUEST_ALLOW", "", &RANGES_WITH_PORTS, &options->allowed},
-        {"VK_GUEST_DNS_UPSTREAMS", "", &SERVERS, &options->dns_upstreams},
-        {"VK_GUEST_CLUSTER_DNS", "", &SERVERS, &options->cluster_dns},
+        {"VK_GUEST_CIDRS", &RANGES, &options->guest_ranges},
+        {"VK_GUEST_METADATA_CIDRS", &RANGES, &options->metadata},
+        {"VK_GUEST_DNS_UPSTREAMS", &SERVERS, &options->dns_upstreams},
+        {"VK_GUEST_CLUSTER_DNS", &SERVERS, &options->cluster_dns},
     };
     int rc = CC_OK;
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(lists) && !rc; i++)
-        rc = read_list(reader, lists[i].name, lists[i].fallback, lists[i].form, lists[i].ret, err);
+        rc = read_list(reader, lists[i].name, lists[i].form, lists[i].ret, err);
     return rc;
+}
+
+static void add_cloud_metadata(struct cc_arena *arena, struct vk_destinations *list) {
+    size_t count = CC_ARRAY_LENGTH(cloud_metadata);
+    struct vk_destination *items = CC_ARENA_ARRAY(arena, struct vk_destination, count + list->count);
+
+    for (size_t i = 0; i < count; i++)
+        parse_destination(cloud_metadata[i], &RANGES, &items[i]);
+    for (size_t i = 0; i < list->count; i++)
+        items[count++] = list->items[i];
+    *list = (struct vk_destinations){items, count};
+}
+
+static void allow_name_server(struct cc_arena *arena, uint32_t address, struct cc_allowances *allowed) {
+    if (address != 0)
+        cc_allowances_add(allowed, arena, (struct cc_allowance){.range = {address, address}, .port = DNS_PORT});
+}
+
+/* COCOON_DNS belongs to the runtime, which judges its form. */
+static int read_allowed(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
+    char *servers = text_of(reader, "COCOON_DNS", "");
+
+    if (cc_allowances_parse(text_of(reader, "VK_GUEST_ALLOW", ""), reader->arena, &options->allowed, err) != 0)
+        return cc_err_wrap(err, "VK_GUEST_ALLOW");
+    for (size_t i = 0; servers && i < VK_GUEST_DESTINATIONS_MAX; i++)
+        allow_name_server(reader->arena, cc_address_parse(strsep(&servers, ",; ")), &options->allowed);
+    for (size_t i = 0; i < options->dns_upstreams.count; i++)
+        allow_name_server(reader->arena, options->dns_upstreams.items[i].first, &options->allowed);
+    cc_allowances_add(
+        &options->allowed, reader->arena,
+        (struct cc_allowance){.kind = CC_ALLOW_NAMESPACE, .namespace = CLUSTER_DNS_NAMESPACE, .port = DNS_PORT});
+    return CC_OK;
 }
 
 static int read_mode(const struct reader *reader, enum vk_guest_network_mode *ret, struct cc_err *err) {
@@ -189,6 +223,9 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
         rc = read_headers(&reader, &ret->credential_headers, err);
     if (!rc)
         rc = read_lists(&reader, ret, err);
+    if (!rc)
+        rc = read_allowed(&reader, ret, err);
+    add_cloud_metadata(reader.arena, &ret->metadata);
     /* Without the ranges, another host's new guest would count as an ordinary pod until its address is reported. */
     if (!rc && ret->mode == VK_GUEST_NETWORK_ENFORCE && ret->guest_ranges.count == 0)
         return cc_err_set(err, CC_INVALID,

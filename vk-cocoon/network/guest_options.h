@@ -10,16 +10,16 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "base/strmap.h"
+#include "policy/allowance.h"
 
 #define VK_GUEST_DESTINATIONS_MAX 64 /* in one variable */
 #define VK_CREDENTIAL_HEADERS_MAX 16
 
 enum vk_guest_network_mode { VK_GUEST_NETWORK_OFF, VK_GUEST_NETWORK_AUDIT, VK_GUEST_NETWORK_ENFORCE };
 
-/* ADDRESS[/PREFIX][:PORT] */
 struct vk_destination {
     uint32_t first, last; /* inclusive */
-    uint16_t port;        /* TCP and UDP; 0 = all traffic */
+    uint16_t port;        /* of a server */
 };
 struct vk_destinations {
     struct vk_destination *items;
@@ -30,10 +30,10 @@ struct vk_guest_network_options {
     enum vk_guest_network_mode mode; /* VK_GUEST_NETWORK; Enforce by default */
     /* VK_GUEST_CIDRS: where the guests of all hosts have their addresses; not empty with Enforce. No ports. */
     struct vk_destinations guest_ranges;
-    /* VK_GUEST_METADATA_CIDRS; 169.254.0.0/16 by default, and empty for "none". No ports. */
+    /* The clouds' metadata addresses, and those of VK_GUEST_METADATA_CIDRS. No ports. */
     struct vk_destinations metadata;
-    /* VK_GUEST_ALLOW: exceptions to `metadata` and to the closed hosts; never to the agents' ports or a policy. */
-    struct vk_destinations allowed;
+    /* VK_GUEST_ALLOW, and port 53 of the guests' name servers. They open neither the agents' ports nor a policy. */
+    struct cc_allowances allowed;
     /* DNS servers are single addresses, and their port is 53 unless given. */
     struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; empty = those of the host */
     struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = guests do not resolve Services */

@@ -24,13 +24,10 @@
 - {name: {{ $name }}, value: {{ . | quote }}}
 {{- end }}
 {{- end }}
-{{- range $key, $name := dict "allow" "VK_GUEST_ALLOW" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" "credentialHeaders" "VK_CREDENTIAL_HEADERS" }}
+{{- range $key, $name := dict "allow" "VK_GUEST_ALLOW" "metadataCIDRs" "VK_GUEST_METADATA_CIDRS" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" "credentialHeaders" "VK_CREDENTIAL_HEADERS" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ join "," . | quote }}}
 {{- end }}
-{{- end }}
-{{- if kindIs "slice" $g.metadataCIDRs }}
-- {name: VK_GUEST_METADATA_CIDRS, value: {{ join "," $g.metadataCIDRs | default "none" | quote }}}
 {{- end }}
 {{- if .Values.node.environmentNamespaces }}
 - {name: VK_EGRESS_CA_SECRET, value: "{{ include "cocoon.node.namespace" . }}/cocoon-egress-ca"}

@@ -28,6 +28,10 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+# Warns a set of the clients that it has denied; a repeat is counted with a patch.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create, patch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -57,6 +57,9 @@ spec:
         {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
         - --enforce-network-policy
         - --guest-cidrs={{ include "cocoon.guestNetwork.cidrs" . }}
+        {{- with .Values.node.guestNetwork.allow }}
+        - {{ print "--guest-allow=" (join "," .) | quote }}
+        {{- end }}
         {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}

@@ -102,11 +102,13 @@ static const struct cc_pod *pod_in(const char *namespace) {
 /* The whole tables with a closed gate, then changes to sets and chains, then deletions. */
 static void render_scripts(bool is_enforced, char *ret[3]) {
     struct vk_destination places[] = {{0xC6336401, 0xC6336409, 0}, {0xC6336420, 0xC6336420, 8080}};
+    struct cc_allowance allowed[] = {{.range = {0xC6336420, 0xC6336420}, .port = 8080},
+                                     {.from = "team", .kind = CC_ALLOW_HOSTS}};
     const struct vk_guest_network_options settings = {.mode = is_enforced ? VK_GUEST_NETWORK_ENFORCE
                                                                           : VK_GUEST_NETWORK_AUDIT,
                                                       .activator_namespace = "system",
                                                       .metadata = {places, 1},
-                                                      .allowed = {places, 2},
+                                                      .allowed = {allowed, CC_ARRAY_LENGTH(allowed)},
                                                       .cluster_dns = {places + 1, 1}};
     struct vk_link links[] = {{.index = 5, .name = "guests-0", .address = 0x0A000001, .mask = 0xFFFFFF00},
                               {.index = 7, .bridge = 5}};

@@ -37,10 +37,16 @@ static void expect_destination(struct vk_destination have, uint32_t first, uint3
     ck_assert_uint_eq(have.port, port);
 }
 
+static void expect_range(struct cc_allowance have, uint32_t first, uint32_t last, uint16_t port) {
+    ck_assert_int_eq(have.kind, CC_ALLOW_RANGE);
+    expect_destination((struct vk_destination){have.range.first, have.range.last, have.port}, first, last, port);
+}
+
 START_TEST(guest_options__defaults) {
     ck_assert_int_eq(read_with("", ""), 0);
     ck_assert_int_eq(options.mode, VK_GUEST_NETWORK_ENFORCE);
-    ck_assert(options.allowed.count == 0);
+    ck_assert(options.allowed.count == 1 && cc_allowances_open_namespace(&options.allowed, "a", "kube-system", 53));
+    ck_assert(!cc_allowances_open_namespace(&options.allowed, "a", "kube-system", 80));
     expect_destination(options.metadata.items[0], 0xa9fe0000, 0xa9feffff, 0);
     ck_assert(!options.ca_name && cc_strlist_has(&options.credential_headers, "x-goog-api-key"));
 }
@@ -48,14 +54,17 @@ END_TEST
 
 START_TEST(guest_options__lists) {
     ck_assert_int_eq(read_with("VK_GUEST_ALLOW", "192.0.2.7/24:80, 192.0.2.1,0.0.0.0/0"), 0);
-    ck_assert_uint_eq(options.allowed.count, 3);
-    expect_destination(options.allowed.items[0], 0xc0000200, 0xc00002ff, 80);
-    expect_destination(options.allowed.items[1], 0xc0000201, 0xc0000201, 0);
-    expect_destination(options.allowed.items[2], 0, UINT32_MAX, 0);
+    ck_assert_uint_eq(options.allowed.count, 4);
+    expect_range(options.allowed.items[0], 0xc0000200, 0xc00002ff, 80);
+    expect_range(options.allowed.items[1], 0xc0000201, 0xc0000201, 0);
+    expect_range(options.allowed.items[2], 0, UINT32_MAX, 0);
+    ck_assert_int_eq(read_with("COCOON_DNS", "fd00::1, 10.0.0.2"), 0);
+    expect_range(options.allowed.items[0], 0x0a000002, 0x0a000002, 53);
     ck_assert_int_eq(read_with("VK_GUEST_CLUSTER_DNS", "192.0.2.1"), 0);
     expect_destination(options.cluster_dns.items[0], 0xc0000201, 0xc0000201, 53);
-    ck_assert_int_eq(read_with("VK_GUEST_METADATA_CIDRS", "none"), 0);
-    ck_assert_uint_eq(options.metadata.count, 0);
+    ck_assert_int_eq(read_with("VK_GUEST_METADATA_CIDRS", "192.0.2.1"), 0);
+    expect_destination(options.metadata.items[0], 0xa9fe0000, 0xa9feffff, 0);
+    expect_destination(options.metadata.items[options.metadata.count - 1], 0xc0000201, 0xc0000201, 0);
 }
 END_TEST
 
@@ -64,9 +73,11 @@ START_TEST(guest_options__a_list_is_bounded) {
 
     for (int count = 1; count <= VK_GUEST_DESTINATIONS_MAX; count++) {
         ck_assert_int_eq(read_with("VK_GUEST_CIDRS", list), 0);
+        ck_assert_int_eq(read_with("VK_GUEST_ALLOW", list), 0);
         list = cc_arena_printf(&arena, "%s,192.0.2.1", list);
     }
     ck_assert_int_eq(read_with("VK_GUEST_CIDRS", list), CC_INVALID);
+    ck_assert_int_eq(read_with("VK_GUEST_ALLOW", list), CC_INVALID);
 }
 END_TEST
 
@@ -78,6 +89,11 @@ static const struct variable MALFORMED[] = {
     {"VK_GUEST_ALLOW", "192.0.2.1/33"},
     {"VK_GUEST_ALLOW", "192.0.2.1,"},
     {"VK_GUEST_ALLOW", "fd00::1"},
+    {"VK_GUEST_ALLOW", "namespace/"},
+    {"VK_GUEST_ALLOW", "namespace/*"},
+    {"VK_GUEST_ALLOW", "=hosts"},
+    {"VK_GUEST_ALLOW", "a=b=hosts"},
+    {"VK_GUEST_ALLOW", "team"},
     {"VK_GUEST_CIDRS", "192.0.2.0/24:80"},
     {"VK_GUEST_DNS_UPSTREAMS", "192.0.2.0/24"},
     {"VK_GUEST_DNS_PORT", "65536"},

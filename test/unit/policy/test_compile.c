@@ -173,10 +173,10 @@ START_TEST(compile__a_reused_address_loses_its_rights) {
     put_policy("a", "p", FROM("{'podSelector':{}}"));
     const struct cc_object *successor = put_pod("b", DB, "", true, 80);
     compile(true);
-    ck_assert(!allows(CC_INGRESS, DB, 80) && !cc_addresses_contain(rules.same_namespace, ADDRESS(DB)));
+    ck_assert(!allows(CC_INGRESS, DB, 80) && !cc_addresses_contain(rules.baseline.same_namespace, ADDRESS(DB)));
     cc_inventory_remove(&inventory, CC_INVENTORY_POD, successor);
     compile(true);
-    ck_assert(allows(CC_INGRESS, DB, 80) && cc_addresses_contain(rules.same_namespace, ADDRESS(DB)));
+    ck_assert(allows(CC_INGRESS, DB, 80) && cc_addresses_contain(rules.baseline.same_namespace, ADDRESS(DB)));
 }
 END_TEST
 
@@ -266,17 +266,69 @@ START_TEST(compile__no_policy_relaxes_the_baseline) {
     struct cc_address_builder builder = {0};
     cc_addresses_add(&builder, ADDRESS(OUTSIDER), ADDRESS(OUTSIDER));
     const struct cc_addresses *ranges cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
-    const struct cc_connection_checks checks = {true, ranges};
+    const struct cc_connection_checks checks = {.isolates_namespaces = true, .guest_ranges = ranges};
 
     put_policy("a", "p", "'ingress':[{}],'egress':[{}]");
     compile(true);
     for (unsigned peer = DB; peer <= OUTSIDER; peer++) {
-        ck_assert_int_eq(cc_addresses_contain(rules.same_namespace, ADDRESS(peer)), peer == DB);
+        ck_assert_int_eq(cc_addresses_contain(rules.baseline.same_namespace, ADDRESS(peer)), peer == DB);
         ck_assert_int_eq(cc_connection_check(&inventory, &checks, ADDRESS(peer), web, 80, NULL) == 0,
                          peer == DB || peer == FOREIGN_POD);
     }
     for (uint16_t port = 20000; port < 20004; port++)
-        ck_assert_int_eq(cc_rule_list_matches(&rules.closed_egress, ADDRESS(ACTIVATOR), CC_IP_TCP, port), port > 20001);
+        ck_assert_int_eq(cc_rule_list_matches(&rules.baseline.closed_egress, ADDRESS(ACTIVATOR), CC_IP_TCP, port),
+                         port > 20001);
+}
+END_TEST
+
+static bool matches(const struct cc_rule_list *list, unsigned peer, uint16_t port) {
+    return cc_rule_list_matches(list, ADDRESS(peer), CC_IP_TCP, port);
+}
+
+START_TEST(compile__the_baseline_has_ordinary_pods_and_the_service) {
+    put_pod("a", OUTSIDER, "", false, 80);
+    compile(true);
+    ck_assert(cc_addresses_contain(rules.baseline.same_namespace, ADDRESS(OUTSIDER)));
+    ck_assert(matches(&rules.baseline.service, FOREIGN_POD, 8080));
+    ck_assert(!matches(&rules.baseline.service, FOREIGN_POD, 80));
+}
+END_TEST
+
+/* For port 8080, whether a/web may: reach FOREIGN_DB, wake it, be reached by it, and reach OUTSIDER by a range. */
+static const struct {
+    const char *allow, *verdicts;
+} allowances[] = {
+    {"", "----"},
+    {"10.0.0.0/8,hosts", "---+"},
+    {"b=10.0.0.0/8,10.0.0.5:80", "----"},
+    {"namespace/b", "++--"},
+    {"a=namespace/b:8080", "++--"},
+    {"namespace/b:80,c=namespace/b,c=namespace/a", "----"},
+    {"namespace/a", "--+-"},
+    {"b=namespace/a:8080", "--+-"},
+    {"b=namespace/a:80", "----"},
+};
+
+START_TEST(compile__allowances) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_policy_compiler compiler cc_cleanup(cc_policy_compiler_done) = {
+        .inventory = &inventory, .activator_namespace = "system", .isolates_namespaces = true};
+    const struct cc_baseline *baseline = &rules.baseline;
+
+    ck_assert_int_eq(cc_allowances_parse(allowances[_i].allow, &arena, &compiler.allowed, NULL), 0);
+    const struct cc_connection_checks checks = {.isolates_namespaces = true, .allowed = compiler.allowed};
+
+    put_policy("a", "p", EGRESS("{'to':[{'namespaceSelector':{}}]}"));
+    cc_policy_compile(&compiler, web, &rules);
+    const char verdicts[] = {
+        "-+"[matches(&baseline->exempt[CC_EGRESS], FOREIGN_DB, 8080)],
+        "-+"[!matches(&baseline->closed_egress, ACTIVATOR, 20002) && allows(CC_EGRESS, ACTIVATOR, 20002)],
+        "-+"[matches(&baseline->exempt[CC_INGRESS], FOREIGN_DB, 8080)],
+        "-+"[matches(&baseline->ranges, OUTSIDER, 8080)], '\0'};
+
+    ck_assert_str_eq(verdicts, allowances[_i].verdicts);
+    ck_assert_int_eq(cc_connection_check(&inventory, &checks, ADDRESS(FOREIGN_DB), web, 8080, NULL) == 0,
+                     verdicts[2] == '+');
 }
 END_TEST
 
@@ -352,6 +404,8 @@ int main(void) {
     tcase_add_loop_test(tests, compile__egress_to_a_set_opens_its_holding_ports, 0, CC_ARRAY_LENGTH(holding));
     tcase_add_test(tests, compile__the_activator_reaches_only_target_ports);
     tcase_add_test(tests, compile__no_policy_relaxes_the_baseline);
+    tcase_add_test(tests, compile__the_baseline_has_ordinary_pods_and_the_service);
+    tcase_add_loop_test(tests, compile__allowances, 0, CC_ARRAY_LENGTH(allowances));
     tcase_add_loop_test(tests, compile__follows_changes_of_labels_and_policies, CC_APPLICABLE_REMEMBERED_MAX - 1,
                         CC_APPLICABLE_REMEMBERED_MAX + 1);
     suite_add_tcase(suite, tests);

@@ -157,8 +157,8 @@ static void the_baseline_learns_of_remote_guests(void) {
     wait_ms(1);
     const struct cc_addresses *after cc_cleanup(cc_addresses_unref_p) = cc_policy_source_guests(source);
     ck_assert(changed.shared && changed.a && cc_addresses_contain(after, PEER));
-    ck_assert(admits_peer("a", CC_POLICY_KNOWN) && cc_addresses_contain(rules.same_namespace, PEER));
-    ck_assert(admits_peer("b", CC_POLICY_KNOWN) && !cc_addresses_contain(rules.same_namespace, PEER));
+    ck_assert(admits_peer("a", CC_POLICY_KNOWN) && cc_addresses_contain(rules.baseline.same_namespace, PEER));
+    ck_assert(admits_peer("b", CC_POLICY_KNOWN) && !cc_addresses_contain(rules.baseline.same_namespace, PEER));
 }
 
 #define DENYING(set, value) "'labels':{'" CC_KEY_SET_NAME "':'" set "','" CC_KEY_DENY_INGRESS "':'" value "'}"

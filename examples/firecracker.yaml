@@ -6,7 +6,7 @@ kind: CocoonSet
 metadata: {name: firecracker}
 spec:
   snapshotPolicy: until-deleted
-  agent: {mode: run, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
+  agent: {mode: run, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}
   toolboxes:
-  - {name: aux, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
+  - {name: aux, backend: firecracker, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}
   - {name: win, mode: static, os: windows, staticIP: 10.20.0.15, staticVMID: qemu-win11-01, vncPort: 5901, connType: rdp}

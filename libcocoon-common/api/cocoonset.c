@@ -54,7 +54,7 @@ static const struct cc_api_field VM_FIELDS[] = {
     {"noDirectIO", CC_API_BOOL, offsetof(struct cc_vm_options, no_direct_io)},
     {"probePort", CC_API_INT32, offsetof(struct cc_vm_options, probe_port)},
     {"guestAgentTimeoutSeconds", CC_API_QUANTITY, offsetof(struct cc_vm_options, agent_timeout)},
-    {"lockRootPassword", CC_API_BOOL, offsetof(struct cc_vm_options, lock_root_password)},
+    {"lockRootPassword", CC_API_JSON, offsetof(struct cc_vm_options, lock_root_password)},
     {"storage", CC_API_QUANTITY, offsetof(struct cc_vm_options, storage)},
     {"resources", CC_API_RESOURCES, offsetof(struct cc_vm_options, resources)},
     {"ports", CC_API_JSON, offsetof(struct cc_vm_options, ports)},

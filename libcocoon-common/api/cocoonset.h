@@ -16,10 +16,11 @@ extern const struct cc_kube_resource cc_cocoonset_resource;
 
 struct cc_vm_options { /* 2.3, inlined in the agent and in each toolbox */
     const char *os, *backend, *conn_type, *network;
-    bool force_pull, no_direct_io, lock_root_password;
-    const char *agent_timeout; /* seconds as text, since 0 is a value; "" = unset */
-    int32_t probe_port;        /* 0 = unset */
-    const char *storage;       /* quantity text as written (numbers as text); "" = null */
+    bool force_pull, no_direct_io;
+    const char *lock_root_password; /* "true" or "false"; "" = unset */
+    const char *agent_timeout;      /* seconds as text, since 0 is a value; "" = unset */
+    int32_t probe_port;             /* 0 = unset */
+    const char *storage;            /* quantity text as written (numbers as text); "" = null */
     struct cc_resources resources;
     const char *ports; /* JSON with sorted keys, for cc_pod_ports_parse; "" = absent */
 };

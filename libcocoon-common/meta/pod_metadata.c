@@ -60,7 +60,7 @@ void cc_pod_metadata_guest_setup(const struct cc_cocoonset *set, const struct cc
     const struct cc_vm_options *options = toolbox ? &toolbox->vm : &set->agent.vm;
 
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_AGENT_TIMEOUT, options->agent_timeout);
-    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_LOCK_ROOT, options->lock_root_password ? "true" : "");
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_LOCK_ROOT, options->lock_root_password);
     if (!toolbox)
         put_program(&set->agent, present, metadata);
     if (!present && !cc_text_is_empty(set->from_snapshot))

@@ -866,9 +866,9 @@ spec:
                     maximum: 3600
                   lockRootPassword:
                     description: >-
-                      Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until that
-                      has succeeded. SSH keys and kubectl exec keep working. See
-                      docs/reference/guest-setup.md#locking-the-root-password.
+                      Lock the root password of a Linux guest. If absent, a guest with an agent is locked once, when it
+                      boots from its image. true also locks it after each later boot and fork, and false never does. SSH
+                      keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
                     type: boolean
                   ports:
                     description: >-
@@ -1084,8 +1084,9 @@ spec:
                       maximum: 3600
                     lockRootPassword:
                       description: >-
-                        Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
-                        that has succeeded. SSH keys and kubectl exec keep working. See
+                        Lock the root password of a Linux guest. If absent, a guest with an agent is locked once, when
+                        it boots from its image. true also locks it after each later boot and fork, and false never
+                        does. SSH keys and kubectl exec keep working. See
                         docs/reference/guest-setup.md#locking-the-root-password.
                       type: boolean
                     ports:

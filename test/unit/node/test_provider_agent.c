@@ -115,7 +115,7 @@ static void missing_agent_is_awaited_once(struct provider_bench *bench) {
     guest.exit_code = 0;
     hibernate_and_wake(bench);
     expect_after(bench, 100, "ready");
-    ck_assert_uint_eq(guest.resumes, 1);
+    ck_assert(guest.resumes == 1 && guest.locks == 0);
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_GUEST_AGENT), "present");
 }
 
@@ -129,7 +129,7 @@ static void cli_without_exec_is_not_awaited(struct provider_bench *bench) {
     fake_host_fail_always(bench->host, "guest agent", (struct fake_fault){.kind = FAKE_FAIL, .code = CC_UNSUPPORTED});
     start(bench, RUN_POD, 0);
     expect_after(bench, 100, "ready");
-    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_GUEST_AGENT), "");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_GUEST_AGENT), "unknown");
 }
 
 static void hanging_agent_blocks_nothing(struct provider_bench *bench) {
@@ -254,7 +254,60 @@ static void lock_is_no_longer_wanted(struct provider_bench *bench) {
     expect_after(bench, 20000, "ready");
 }
 
+static void only_a_fresh_boot_is_locked_by_default(struct provider_bench *bench) {
+    start(bench, RUN_POD, 0);
+    expect_after(bench, 100, "ready");
+    ck_assert_uint_eq(guest.locks, 1);
+    provider_bench_make(bench, "demo-1",
+                        CC_KEY_VM_NAME "=vk-ns-demo-1," CC_KEY_MANAGED "=true," CC_KEY_FORK_FROM "=" N);
+    provider_bench_sleep(100);
+    hibernate_and_wake(bench);
+    expect_after(bench, 100, "ready");
+    fake_host_set_vm_state(bench->host, N, "stopped", false);
+    vk_inbox_post(vk_entry_find(bench->provider, "ns", "demo-0"), VK_ON_VM_EXIT);
+    expect_after(bench, 1100, "ready");
+    ck_assert(guest.forks == 1 && guest.resumes == 1 && guest.boots == 2);
+    ck_assert_uint_eq(guest.locks, 1);
+}
+
+static void false_keeps_the_password(struct provider_bench *bench) {
+    start(bench, RUN_POD "," CC_KEY_LOCK_ROOT "=false", 0);
+    expect_after(bench, 100, "ready");
+    ck_assert(guest.boots == 1 && guest.locks == 0);
+}
+
+static void default_lock_outlasts_a_restart(struct provider_bench *bench) {
+    start(bench, RUN_POD, NO_AGENT);
+    provider_bench_sleep(5000);
+    provider_bench_restart(bench);
+    agent_comes_late(bench);
+    ck_assert_uint_eq(guest.locks, 1);
+}
+
+static void default_lock_follows_a_guest_that_left_before_its_setup(struct provider_bench *bench) {
+    start(bench, RUN_POD, NO_AGENT);
+    provider_bench_sleep(5000);
+    hibernate(bench);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    provider_bench_drop_local(bench, N);
+    provider_bench_restart(bench);
+    guest.exit_code = 0;
+    provider_bench_make(bench, "demo-0", RUN_POD "," CC_KEY_RESTORE "=true");
+    expect_after(bench, 100, "ready");
+    ck_assert_uint_eq(guest.locks, 1);
+}
+
+static void default_lock_must_succeed(struct provider_bench *bench) {
+    start(bench, RUN_POD, VK_PARTS_EXIT_CODE + VK_PART_PASSWORD);
+    lock_fails_until_repaired(bench, "lockRootPassword: false");
+}
+
 static void (*const CASES[])(struct provider_bench *bench) = {
+    only_a_fresh_boot_is_locked_by_default,
+    false_keeps_the_password,
+    default_lock_outlasts_a_restart,
+    default_lock_follows_a_guest_that_left_before_its_setup,
+    default_lock_must_succeed,
     boot_and_cold_boot_wait,
     windows_waits,
     missing_agent_is_awaited_once,

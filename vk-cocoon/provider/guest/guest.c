@@ -75,8 +75,17 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
     return VK_SETUP_UNKNOWN;
 }
 
+void vk_guest_note_boot(struct vk_entry *entry, const struct cc_pod *pod) {
+    if (vk_guest_type_of(pod, NULL) == &vk_linux_guest && cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_LOCK_ROOT)))
+        vk_guest_set_new(entry);
+}
+
 void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod) {
-    if (vk_guest_type_of(pod, NULL)->control == VK_CONTROL_FULL && !vk_pod_is_untouched(pod) && !vk_pod_has_id(pod) &&
-        !vk_pod_has_run(pod) && !boots_its_image(pod) && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE))
+    if (vk_guest_type_of(pod, NULL)->control != VK_CONTROL_FULL || vk_pod_is_untouched(pod) || vk_pod_has_id(pod) ||
+        vk_pod_has_run(pod) || cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE))
+        return;
+    if (boots_its_image(pod))
+        vk_guest_note_boot(entry, pod);
+    else
         vk_guest_set_needs_identity(entry, true);
 }

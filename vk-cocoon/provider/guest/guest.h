@@ -21,5 +21,7 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
 /* For the worker, likewise: a process that died between a pod's first clone and the write of its id has not recorded
  * that the guest is a fork. pod: as it was delivered. */
 void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod);
+/* The guest has booted from its image. If it is Linux and lockRootPassword is absent, its first setup locks root. */
+void vk_guest_note_boot(struct vk_entry *entry, const struct cc_pod *pod);
 
 #endif

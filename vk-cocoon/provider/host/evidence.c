@@ -20,6 +20,7 @@ void vk_evidence_read(const struct cc_registry *registry, const char *vm_name, c
     ret->image = cc_recorded_image(&annotations);
     cc_snapshot_owner_parse(&annotations, &ret->owner);
     ret->lacks_agent = cc_flag_is_set(&annotations, VK_ANNOTATION_NO_AGENT);
+    ret->is_new = cc_flag_is_set(&annotations, VK_ANNOTATION_NEW_GUEST);
     ret->kind = is_found ? VK_EVIDENCE_FOUND : VK_EVIDENCE_NONE;
 }
 

@@ -12,7 +12,7 @@ struct vk_evidence {
     const char *image;              /* recorded with the snapshot, in the arena; "" = not recorded */
     struct cc_snapshot_owner owner; /* in the arena; all "" = not recorded */
     struct cc_memory_id id;         /* of the manifest; zero without a registry */
-    bool lacks_agent;               /* state/guest_facts.h */
+    bool lacks_agent, is_new;       /* state/guest_facts.h */
     struct cc_err error;            /* of UNAVAILABLE */
 };
 /* Asks the registry, or the host when there is none. */

@@ -622,6 +622,8 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
         warn_of_other_size(op, work->vm);
     if (!work->is_restore)
         vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
+    if (work->path == VK_PATH_RUN)
+        vk_guest_note_boot(entry, op->pod);
     /* An agent that responds at once saves the write of a status that is Running and not Ready. */
     bool may_be_quick = work->path == VK_PATH_RUN || work->is_restore;
 

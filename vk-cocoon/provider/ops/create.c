@@ -147,6 +147,8 @@ static int decide_restore(struct vk_op *op, struct vk_bring_up *work, bool *ret_
         return cc_err_set(err, CC_DENIED, "%s", tag.refusal);
     if (evidence.lacks_agent)
         vk_guest_set_lacks_agent(op->entry, true);
+    if (evidence.is_new)
+        vk_guest_set_new(op->entry);
     *ret_is_hibernated = is_hibernated(op, &evidence);
     if (*ret_is_hibernated)
         return 0;

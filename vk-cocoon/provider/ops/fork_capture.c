@@ -118,6 +118,8 @@ int vk_fork_capture_open(struct vk_op *op, struct vk_snapshot_record **ret, stru
         return cc_err_set(err, CC_NOT_FOUND, "node %s no longer has the capture that the pod names",
                           op->provider->options.node_name);
     vk_guest_set_lacks_agent(op->entry, cc_flag_is_set(&capture->of.annotations, VK_ANNOTATION_NO_AGENT));
+    if (cc_flag_is_set(&capture->of.annotations, VK_ANNOTATION_NEW_GUEST))
+        vk_guest_set_new(op->entry);
     const struct vk_resume_source source = {*ret, (*ret)->name, "", op->spec.vm_name};
     struct cc_strmap annotations = {0};
     const char *needed;

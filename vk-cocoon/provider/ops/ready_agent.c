@@ -27,8 +27,18 @@ static bool is_linux(const struct vk_op *op) {
     return cc_text_equal(cc_text_or(op->spec.os, "linux"), "linux");
 }
 
+/* Without the field, only a new guest is locked: any other may have a password that its user has set. */
 static bool locks_root(const struct vk_op *op) {
+    if (cc_text_is_empty(cc_pod_annotation(op->pod, CC_KEY_LOCK_ROOT)))
+        return is_linux(op) && vk_guest_is_new(op->entry);
     return is_linux(op) && cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_LOCK_ROOT);
+}
+
+/* Unless the field asks for the lock, a guest that turns out to have no agent becomes ready without it. */
+static bool requires_lock(const struct vk_op *op) {
+    return locks_root(op) &&
+           (cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_LOCK_ROOT) || op->entry->readiness.agent.has_run ||
+            vk_guest_calls_of(op->entry->vm)->has_guest_program);
 }
 
 static bool confirms_identity(const struct vk_op *op) {
@@ -37,7 +47,7 @@ static bool confirms_identity(const struct vk_op *op) {
 
 /* The parts of the setup without which the pod does not become ready. */
 static unsigned required_parts(const struct vk_op *op) {
-    return (locks_root(op) ? VK_PART_PASSWORD : 0U) | (confirms_identity(op) ? IDENTITY_PARTS : 0U);
+    return (requires_lock(op) ? VK_PART_PASSWORD : 0U) | (confirms_identity(op) ? IDENTITY_PARTS : 0U);
 }
 
 /* --- one command -------------------------------------------------------------------------------------------------- */
@@ -120,6 +130,8 @@ static int run(struct vk_op *op, struct vk_setup_command command, unsigned *ret_
     progress->has_run = progress->has_answered = true;
     progress->is_done = !repeats && !(*ret_failed & required_parts(op));
     vk_guest_set_lacks_agent(entry, false);
+    if (!(*ret_failed & VK_PART_PASSWORD))
+        vk_guest_end_new(entry, true);
     if (confirms_identity(op))
         vk_guest_set_confirmed(entry, !(*ret_failed & IDENTITY_PARTS));
     else if (command.reports_parts && vk_guest_needs_identity(entry))
@@ -220,24 +232,27 @@ static int stop_waiting(struct vk_op *op, unsigned failed, const struct cc_err *
     op->reason = confirms_identity(op) ? "IdentityNotConfirmed" : "RootPasswordLockFailed";
     if (confirms_identity(op))
         return fail_identity(op, failed, cause, err);
-    if (locks_root(op) && cause->code == 0)
+    if (requires_lock(op) && cause->code == 0)
         return cc_err_set(err, CC_UNAVAILABLE,
                           "lock the root password of vm %s: the guest could not change it, or cloud-init has not "
-                          "finished; the image needs chpasswd and a writable /etc, or unset lockRootPassword",
+                          "finished; the image needs chpasswd and a writable /etc, or set lockRootPassword: false",
                           name);
-    if (locks_root(op))
+    if (requires_lock(op))
         return cc_err_set(err, CC_UNAVAILABLE,
                           "lock the root password of vm %s: %s; check that the guest has sh and runs cocoon-agent, or "
-                          "unset lockRootPassword",
+                          "set lockRootPassword: false",
                           name, cause->msg);
     /* A CLI without `vm exec` says nothing about the guest, and the Node reports it. */
-    if (wait_seconds(op) == 0 || cause->code == CC_UNSUPPORTED)
+    if (wait_seconds(op) == 0 || cause->code == CC_UNSUPPORTED) {
+        vk_guest_end_new(op->entry, false);
         return 0;
+    }
     vk_event_warn(op->provider, op->pod, "GuestAgentUnavailable",
                   "the agent of vm %s did not respond within %" PRId64 "s (%s), so exec may fail, and the guest's "
-                  "clock and identity are not set; run cocoon-agent in the image, or change guestAgentTimeoutSeconds",
-                  name, wait_seconds(op), cause->msg);
+                  "clock and identity are not set%s; run cocoon-agent in the image, or change guestAgentTimeoutSeconds",
+                  name, wait_seconds(op), cause->msg, locks_root(op) ? ", nor is root's password locked" : "");
     vk_guest_set_lacks_agent(op->entry, !op->entry->readiness.agent.has_answered);
+    vk_guest_end_new(op->entry, true);
     return 0;
 }
 

@@ -8,16 +8,30 @@
 #include "provider/state/transition.h"
 
 #define AGENT_ABSENT "absent"
+#define AGENT_AWAITED "awaited"
 #define IDENTITY_INHERITED "inherited"
 
 bool vk_guest_lacks_agent(const struct vk_entry *entry) {
     return entry && cc_text_equal(vk_entry_annotation(entry, CC_KEY_GUEST_AGENT), AGENT_ABSENT);
 }
 
-/* A fact that has ended gets another value, so a patch never has to remove a key, and most pods have neither. */
+/* A fact that has ended gets another value, so a patch never has to remove a key. */
 void vk_guest_set_lacks_agent(struct vk_entry *entry, bool lacks) {
     if (lacks != vk_guest_lacks_agent(entry))
         vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, lacks ? AGENT_ABSENT : "present");
+}
+
+bool vk_guest_is_new(const struct vk_entry *entry) {
+    return cc_text_equal(vk_entry_annotation(entry, CC_KEY_GUEST_AGENT), AGENT_AWAITED);
+}
+
+void vk_guest_set_new(struct vk_entry *entry) {
+    vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, AGENT_AWAITED);
+}
+
+void vk_guest_end_new(struct vk_entry *entry, bool has_responded) {
+    if (vk_guest_is_new(entry))
+        vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, has_responded ? "present" : "unknown");
 }
 
 bool vk_guest_needs_identity(const struct vk_entry *entry) {
@@ -63,4 +77,6 @@ void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annot
         cc_strmap_set(annotations, arena, CC_ANNOTATION_SAVED_FROM, entry->vm->id);
     if (vk_guest_lacks_agent(entry))
         cc_strmap_set(annotations, arena, VK_ANNOTATION_NO_AGENT, "true");
+    if (vk_guest_is_new(entry))
+        cc_strmap_set(annotations, arena, VK_ANNOTATION_NEW_GUEST, "true");
 }

@@ -429,7 +429,7 @@ e2b-image: ## the image of the server for E2B's SDKs, into build/images
 interpreter-image: ## builds the image for run_code with sudo, and loads it into your cluster's registry as code-interpreter
 	@hack/deps up
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(PLUGIN)
-	@layout=$$($(if $(filter 0,$(shell id -u)),,sudo) hack/default-image interpreter) && $(PLUGIN) image load "$$layout" code-interpreter
+	@layout=$$($(if $(filter 0,$(shell id -u)),,sudo) hack/default-image interpreter) && $(PLUGIN) image load --shared "$$layout" code-interpreter
 release: ## the four images, the chart, the kubectl plugin, the client's wheel and their checksums, into build/dist
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release

@@ -317,7 +317,7 @@ static const char *spool_directory(struct app *app) {
 static int open_images(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
     app->image_registries = (struct vk_http_registries){
-        .own_host = app->http_registry ? options->registry_base.host : NULL,
+        .own = app->http_registry ? &options->registry_base : NULL,
         .allowed = options->image_registries,
         .user_agent = app->user_agent,
         .getenv = app->arguments->environment.getenv,
@@ -328,7 +328,7 @@ static int open_images(struct app *app, struct cc_err *err) {
         .disks = vk_cli_disks_port(&app->disks),
         .runtime = vk_cocoon_cli_port(app->cli),
         .sources = {app->http_registry ? &app->registry : NULL, options->registry_base,
-                    vk_http_registries_port(&app->image_registries)},
+                    vk_http_registries_port(&app->image_registries), options->image_registries},
         .spool = {spool_directory(app), .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .runtime_disk = {options->root_directory, .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.images", options->root_directory)),

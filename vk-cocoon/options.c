@@ -350,8 +350,8 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
     if (!rc)
         rc = read_transfers(&reader, err);
     if (!rc)
-        rc = vk_registry_list_parse(text_of(&reader, "VK_ALLOWED_IMAGE_REGISTRIES", ""), &options->arena,
-                                    &options->image_registries, err);
+        rc = cc_image_grants_parse(text_of(&reader, CC_IMAGE_GRANTS_VARIABLE, ""), &options->arena,
+                                   &options->image_registries, err);
     if (!rc)
         rc = vk_guest_network_options_read(variable_of, environment, &options->arena, &options->guest_network, err);
     if (!rc) {

@@ -14,7 +14,7 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
-#include "images/reference.h"
+#include "oci/image_grants.h"
 #include "meta/encryption_mode.h"
 #include "network/guest_options.h"
 #include "oci/pages.h"
@@ -64,7 +64,7 @@ struct vk_options {
     const char *default_network;
     struct vk_grants grants;
     const char *boot_layer; /* "" = that of the installation */
-    struct vk_registry_list image_registries;
+    struct cc_image_grants image_registries;
     struct vk_guest_network_options guest_network;
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */

@@ -206,8 +206,8 @@ node:
     vmNames: []      # further VM names, besides those of their namespace
     directories: []  # the directories for clone-from-dir; empty: none
     imageURLs: []    # the URLs of cloud images, with all below them; empty: none. Their authors can read the files of a host
-    # HOST[:PORT][/PATH], for all namespaces: registries on loopback or link-local addresses, and repositories that are
-    # read with the snapshot registry's login or a cloud identity. Other registries need no entry.
+    # HOST[:PORT][/PATH]: the private images that a namespace is given, and registries on loopback or link-local addresses.
+    # Hosts use their logins only for these. Write http://HOST for a registry without TLS. Public images need no item.
     imageRegistries: []
     networks: []     # the CNI configurations besides the default one
     staticIPs: []    # the addresses and CIDRs of static toolboxes; empty: none

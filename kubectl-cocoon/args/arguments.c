@@ -233,6 +233,7 @@ static const struct flag flags[] = {
     {"stdin", 'i', .is_switch = true, .offset = AT(claim.has_stdin)},
     {"tty", 't', .is_switch = true, .offset = AT(claim.has_tty)},
     {"registry", .set = set_registry},
+    {"shared", .is_switch = true, .offset = AT(is_shared)},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
     {"keys", .offset = AT(keys)},
@@ -614,6 +615,8 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "list does not wait or watch; use `status --watch`");
     if (arguments->wake && command != KC_HIBERNATE)
         return cc_err_set(err, CC_INVALID, "--wake belongs to hibernate; to resume a set, use `wake SET`");
+    if (arguments->is_shared && (command != KC_IMAGE_LOAD || arguments->namespace))
+        return cc_err_set(err, CC_INVALID, "--shared belongs to image load, and cannot be combined with -n");
     if (arguments->ttl_s > 0 && command != KC_SNAPSHOT)
         return cc_err_set(err, CC_INVALID, "--ttl belongs to snapshot");
     if (arguments->node && command != KC_FORK)

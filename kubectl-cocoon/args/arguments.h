@@ -109,6 +109,7 @@ struct kc_arguments {
     enum kc_output output;
     bool all_namespaces, all, no_headers;
     bool wait, watch, dry_run;
+    bool is_shared;                  /* image load: for all namespaces */
     bool has_wait;                   /* --wait was given, with either value */
     const char *field_manager;       /* NULL or "" = the default */
     bool wake;                       /* hibernate --wake */

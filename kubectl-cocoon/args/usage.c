@@ -7,7 +7,6 @@
 #define CHANGES                                                                                                        \
     (ONLY(KC_SUSPEND) | ONLY(KC_WAKE) | ONLY(KC_MIGRATE) | ONLY(KC_HIBERNATE) | ONLY(KC_SNAPSHOT) | ONLY(KC_RESTORE) | \
      ONLY(KC_FORK))
-#define CLUSTER (~(ONLY(KC_VERSION) | ONLY(KC_IMAGE_LOAD)))
 
 static const char OVERVIEW[] =
     "usage: kubectl cocoon COMMAND [flags]\n"
@@ -110,10 +109,10 @@ static const struct topic {
                       "  kubectl cocoon snapshots demo --registry registry.example/cocoon\n"},
     [KC_IMAGE_LOAD] = {"image load SOURCE [NAME[:TAG]] | unused",
                        "load copies an archive, an OCI layout, or an image of the local Docker or Podman to the "
-                       "registry. It needs skopeo.\n"
+                       "registry, for one namespace. It needs skopeo.\n"
                        "unused lists the prepared images that no guest or snapshot needs, and deletes nothing.\n",
                        "  kubectl cocoon image load app:dev\n"
-                       "  kubectl cocoon image load ./saved.tar app:dev\n"},
+                       "  kubectl cocoon image load ./saved.tar app:dev --shared\n"},
     [KC_DOCTOR] = {"doctor", "Checks the installation, and names the remedy for each warning and failure.\n",
                    "  kubectl cocoon doctor --skip=registry\n"
                    "  kubectl cocoon doctor --sandbox python:3.12\n"},
@@ -124,7 +123,7 @@ static const struct {
     unsigned commands;
     const char *text;
 } flags[] = {
-    {CLUSTER, "  -n, --namespace NAME     default: that of the context; for doctor, cocoon-system\n"},
+    {~ONLY(KC_VERSION), "  -n, --namespace NAME     default: that of the context; for doctor, cocoon-system\n"},
     {ONLY(KC_STATUS) | ONLY(KC_LIST), "  -A, --all-namespaces     status, list: all namespaces\n"},
     {ONLY(KC_STATUS) | ONLY(KC_LIST) | ONLY(KC_SUSPEND) | ONLY(KC_WAKE),
      "  -l, --selector LABELS    status, list, suspend, wake: select by label\n"},
@@ -163,6 +162,7 @@ static const struct {
      "      --header NAME        credential: the header that carries it (default Authorization)\n"
      "      --bearer             credential: send `Bearer KEY` instead of the key alone\n"
      "      --username NAME      credential: use basic authentication, with the key as the password\n"},
+    {ONLY(KC_IMAGE_LOAD), "      --shared             image load: give the image to all namespaces\n"},
     {ONLY(KC_SNAPSHOTS) | ONLY(KC_IMAGE_LOAD) | ONLY(KC_DOCTOR),
      "      --registry BASE      snapshots, image, doctor: [http://]host[:port][/path] (default: OCI_REGISTRY)\n"},
     {ONLY(KC_DOCTOR),

@@ -2,10 +2,12 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/connection.h"
 #include "cluster/notice.h"
 #include "cluster/registry.h"
 #include "images/images.h"
 #include "images/source.h"
+#include "oci/image_grants.h"
 #include "oci/registry_admin.h"
 #include "oci/tombstone.h"
 
@@ -28,12 +30,42 @@ static const char *without_prefix(const char *name, const char *prefix) {
     return cc_text_starts_with(name, prefix) ? name + strlen(prefix) : name;
 }
 
+/* The folder of the registry that decides who can boot the image, with a slash at its end. In the app's arena. */
+CC_YIELDS static int folder_of(struct kc_app *app, const char **ret, struct cc_err *err) {
+    const char *namespace = app->arguments.namespace;
+    struct cc_kube_config *config = NULL;
+
+    *ret = CC_IMAGES_SHARED "/";
+    if (app->arguments.is_shared)
+        return 0;
+    if (!namespace) {
+        if (kc_connection_load(&app->arguments.connection, &config, err) != 0) {
+            err->code = CC_INVALID;
+            return cc_err_wrap(err, "give -n NAMESPACE or --shared, since the context's namespace is unknown");
+        }
+        namespace = cc_arena_strdup(&app->arena, config->namespace);
+        cc_kube_config_free(config);
+    }
+    if (!cc_name_is_dns1123_subdomain(namespace))
+        return cc_err_set(err, CC_INVALID, "\"%s\" is not the name of a namespace; give -n NAMESPACE", namespace);
+    *ret = cc_arena_printf(&app->arena, CC_IMAGES_OF_NAMESPACES "/%s/", namespace);
+    return 0;
+}
+
 /* A source's own name loses its host. A name that the user has chosen may have only the base. */
-static int set_name(struct target *target, const char *name, bool is_chosen, struct cc_arena *arena,
-                    struct cc_err *err) {
+CC_YIELDS static int set_name(struct kc_app *app, struct target *target, const char *name, bool is_chosen,
+                              struct cc_err *err) {
+    struct cc_arena *arena = &app->arena;
+    const char *folder = "";
     const char *prefix =
         cc_arena_printf(arena, "%s/%s%s", target->base.host, target->base.path, *target->base.path ? "/" : "");
+    bool is_full = cc_text_starts_with(name, prefix);
 
+    if (is_full && is_chosen && (app->arguments.is_shared || app->arguments.namespace))
+        return cc_err_set(err, CC_INVALID, "%s names its place in the registry; leave out its base, or -n and --shared",
+                          name);
+    if ((!is_full || app->arguments.is_shared || app->arguments.namespace) && folder_of(app, &folder, err) != 0)
+        return err->code;
     name = without_prefix(name, prefix);
     if (!is_chosen && has_host(name))
         name = without_prefix(strchr(name, '/') + 1, "library/");
@@ -51,6 +83,7 @@ static int set_name(struct target *target, const char *name, bool is_chosen, str
             err, CC_INVALID,
             "the repository %s is reserved for snapshots and prepared images; give another name after the source",
             target->repository);
+    target->repository = cc_arena_printf(arena, "%s%s", folder, target->repository);
     target->reference = cc_arena_printf(arena, "%s%s:%s", prefix, target->repository, target->tag);
     return 0;
 }
@@ -149,11 +182,11 @@ int kc_image_load(struct kc_app *app, struct cc_err *err) {
     int rc = kc_registry_open_own(app, &target.base, &target.registry, err);
 
     if (rc == 0 && name)
-        rc = set_name(&target, name, true, &app->arena, err);
+        rc = set_name(app, &target, name, true, err);
     if (rc == 0)
         rc = kc_image_source_open(app, given, &source, err);
     if (rc == 0 && !name)
-        rc = set_name(&target, source.name, false, &app->arena, err);
+        rc = set_name(app, &target, source.name, false, err);
     if (rc == 0)
         rc = copy(app, &source, &target, err);
     cc_http_registry_free(target.registry);

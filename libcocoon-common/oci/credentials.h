@@ -11,7 +11,6 @@
 
 enum cc_registry_logins {
     CC_LOGINS_NONE,
-    CC_LOGINS_OF_HOST, /* from Docker's configuration; no cloud identity, which is valid for many hosts */
     CC_LOGINS_ALL,
 };
 

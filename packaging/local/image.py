@@ -40,8 +40,9 @@ def load(data: Data, image: str) -> str:
     variables = {"KUBECONFIG": f"{data.user}/kubeconfig", "OCI_REGISTRY": registry.snapshots(data),
                  "DOCKER_AUTH_CONFIG": (data.user / "registry.json").read_text()}
     say(f"Loading {image}" if archive else f"Looking for {image} in Docker and Podman")
+    name = f"{registry.snapshots(data)}/{LOADED_NAME}"
     with tempfile.TemporaryDirectory() as empty:
-        done = subprocess.run([data.bin / "kubectl-cocoon", "image", "load", archive or image, LOADED_NAME], cwd=empty,
+        done = subprocess.run([data.bin / "kubectl-cocoon", "image", "load", archive or image, name], cwd=empty,
                               env=os.environ | variables, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                               errors="replace", check=False)
     if not done.returncode:

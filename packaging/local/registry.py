@@ -67,6 +67,15 @@ def configure(data: Data) -> None:
                  "secret": hashlib.sha256(_login(data).encode()).hexdigest()}}))
 
 
+def grants(data: Data) -> list[str]:
+    """Every namespace is given the default images, and the namespace default all for which the node has a login."""
+    docker = json.loads(read(data.private / "config.json") or "{}")
+    keys = [re.sub(r"^https?://|/v[12]/?$|/$", "", key) for kind in ("auths", "credHelpers") for key in docker.get(kind, {})]
+    private = sorted({key for key in keys if re.fullmatch(r"(localhost|[\w-]*[.:][\w.:-]+)(/[a-z0-9][a-z0-9._-]+)*", key, re.ASCII)})
+    public = [item for item in data.state.local_registries if not any(f"{item}/".startswith(f"{key}/") for key in private)]
+    return [images(data), *public, *(f"default={key}" for key in private)]
+
+
 def call(data: Data, method: str, path: str, body: bytes | None = None, kind: str = "application/octet-stream") -> str:
     """Returns the response's Location."""
     return web.request(method, f"http://{data.address('registry')}{path}",
@@ -91,13 +100,22 @@ def push_image(data: Data, layout: pathlib.Path, name: str, tag: str = "latest")
 def pinned(data: Data, image: str) -> str:
     """Adds the present digest to a tag of this registry, so that a new build is a new name. Other names stay."""
     host = data.address("registry") + "/"
-    name = image if image.startswith(host) else f"{snapshots(data)}/{image}"
+    if image.startswith(host):
+        return _pinned_at(data, image, image) or image
+    # In the order in which the node looks for a name without a host.
+    places = (f"{snapshots(data)}/{folder}{image}" for folder in ("namespaces/default/", "shared/", ""))
+    return next(filter(None, (_pinned_at(data, image, place) for place in places)), image)
+
+
+def _pinned_at(data: Data, image: str, name: str) -> str:
+    """Empty if the registry has no tag of that full name."""
+    host = data.address("registry") + "/"
     match = re.fullmatch(r"((?:\w[\w.-]{0,127}/)*\w[\w.-]{0,127})(?::(\w[\w.-]{0,127}))?", name.removeprefix(host))
     if not match:
-        return image
+        return ""
     digest = read(storage(data) / f"repositories/{match[1]}/_manifests/tags/{match[2] or 'latest'}/current/link")
     if not digest:
-        return image
+        return ""
     manifest = json.loads(garbage.blob_file(storage(data), digest.removeprefix("sha256:")).read_bytes())
     return image if "artifactType" in manifest else f"{image}@{digest}"  # a cloud image goes by its tag
 

@@ -79,7 +79,7 @@ def start_node_agent(data: Data) -> None:
         "VK_LEASES_PATH": f"{data.vms}/net/leases.json", "VK_COCOON_NET_CONTROL_SOCKET": "none",
         "VK_COPY_INTERVAL_SECONDS": "0",  # the registry is on the guests' own disk
         "VK_HIBERNATE_ON_SHUTDOWN": "always", "VK_REQUIRE_KVM": "false",
-        "VK_ALLOWED_IMAGE_REGISTRIES": ",".join([registry.images(data), *data.state.local_registries]),
+        "VK_ALLOWED_IMAGE_REGISTRIES": ",".join(registry.grants(data)),
         "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_CIDRS": data.state.subnet, "VK_GUEST_DNS_PORT": str(ports["dns"]),
         "VK_EGRESS_CA_SECRET": "cocoon-node/cocoon-egress-ca"}
     inputs = f"{network.resolvers()} {data.boot_layer.stat().st_mtime_ns}"

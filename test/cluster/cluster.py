@@ -224,7 +224,7 @@ class Node:
         vk_env = dict(
             self.env, KUBECONFIG=cluster.daemon_kubeconfig("vk-cocoon"), OCI_REGISTRY=cluster.registry_setting, VK_NODE_NAME=self.name,
             VK_ALLOWED_STATIC_IPS="0.0.0.0/0",
-            VK_ALLOWED_IMAGE_URLS="https://images.example",
+            VK_ALLOWED_IMAGE_URLS="https://images.example", VK_ALLOWED_IMAGE_REGISTRIES=cluster.oci_registry,
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
             VK_GUEST_CIDRS="10.88.0.0/16",
             VK_HIBERNATE_ON_SHUTDOWN="false",  # or each agent would ask this machine's systemd, and doctor would warn

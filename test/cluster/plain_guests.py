@@ -30,7 +30,7 @@ class ImageCluster(SharedCluster):
 
     def new_node(self, number):
         node = QemuNode(self, number)
-        node.vk.env.update(VK_ALLOWED_IMAGE_REGISTRIES=self.source_address)
+        node.vk.env.update(VK_ALLOWED_IMAGE_REGISTRIES=f"{self.source_address},{self.oci_registry}")
         return node
 
     def start_servers(self):

@@ -55,9 +55,10 @@ def sources(case):
     admin.install_engine("podman", "localhost/team/api:2")
     (admin.dir / "web").mkdir()
     (admin.dir / "packed.tar.gz").write_bytes(gzip.compress(admin.build("plain").read_bytes()))
-    for words, name in ((["web"], "web:latest"), (["localhost/team/api:2"], "team/api:2"),
-                        ([admin.build("a b:c.tar", name="app:dev")], "app:dev"), (["packed.tar.gz"], "packed:latest"),
-                        ([admin.build("oci.tar", "oci-archive"), "other:1"], "other:1"),
+    for words, name in ((["web"], "namespaces/default/web:latest"), (["localhost/team/api:2", "-n", "a"], "namespaces/a/team/api:2"),
+                        ([admin.build("a b:c.tar", name="app:dev")], "namespaces/default/app:dev"),
+                        (["packed.tar.gz", "--shared"], "shared/packed:latest"),
+                        ([admin.build("oci.tar", "oci-archive"), "other:1"], "namespaces/default/other:1"),
                         ([admin.build("layout", "oci"), f"{case.cluster.oci_registry}/full"], "full:latest")):
         [loaded] = admin.image("load", *words)
         expect("name", loaded.split("@")[0], name)
@@ -73,7 +74,7 @@ def sources(case):
               admin.image("load", admin.build("vm.tar", name="vk-a-b-0:hibernate"), code=1))
     for name in ("prepared-images:x", "a/prepared-images", "vk-a-b-0", "a/../vk-a", "App", "a.example/b", "a@sha256:1"):
         expect_in(name, "after the source", admin.image("load", "plain", name, code=1))
-    for words in ([], ["load"], ["unused", "x"], ["load", "plain", "--dry-run"]):
+    for words in ([], ["load"], ["unused", "x"], ["load", "plain", "--dry-run"], ["load", "plain", "--shared", "-na"]):
         admin.image(*words, code=2)
     (admin.dir / "skopeo").unlink()
     expect_in("without skopeo", "skopeo is not installed", admin.image("load", "plain", code=1))
@@ -82,14 +83,14 @@ def sources(case):
 def unused(case):
     admin, scene, registry, tags = Administrator(case), Scene(case), f"docker://{case.cluster.oci_registry}", {}
     for name in ("running", "paused", "golden", "deleted"):
-        admin.image("load", admin.build(name))
+        admin.image("load", admin.build(name), "-n", case.namespace)
         tags[name] = "prepared-images:plain-" + scene.boot(name, name).split(":")[1]
         case.edit(name, snapshotPolicy="never")
     case.suspend("paused")
     case.suspend("golden")
     copy(f"{registry}/{case.vm_name('golden-0')}:hibernate", f"{registry}/shared/base:v1")
     for tag in ("v1", "v2"):
-        expect_in("over a snapshot", "holds a snapshot", admin.image("load", "running", f"shared/base:{tag}", code=1))
+        expect_in("over a snapshot", "holds a snapshot", admin.image("load", "running", f"base:{tag}", "--shared", code=1))
     expect("while all are used", admin.image("unused"), [])
     for name in ("golden", "deleted"):
         case.delete(name=name)

@@ -109,7 +109,7 @@ def bad_images(case):
     request = urllib.request.Request(f"http://{scene.host}/v2/open/damaged/manifests/latest", headers={"Accept": MEDIA + "manifest.v1+json"})
     layer = blob_file(scene.dir, json.loads(http_get(request))["layers"][0]["digest"][-64:])
     layer.write_bytes(layer.read_bytes()[::-1])
-    scene.publish("team/app:1", base=case.cluster.oci_registry)
+    scene.publish("team/app:1", base=f"{case.cluster.oci_registry}/namespaces/{case.namespace}")
     prepared = scene.boot("relative", "team/app:1")
     stored = f"prepared-images:plain-{prepared[-64:]}"
     causes = {

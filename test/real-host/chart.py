@@ -54,7 +54,8 @@ class Story:
                   "--no-hooks", "-f", images / "values.yaml", "-f", "-",
                   env=self.cluster.env, input=json.dumps({
                       "registry": {"url": self.cluster.registry_setting, "open": True}, "operator": {"nodeSelector": {"outside": "yes"}},
-                      "node": {"hibernateMethod": "save", "extraEnv": [{"name": name, "value": value} for name, value in (
+                      "node": {"allowed": {"imageRegistries": [self.cluster.oci_registry]},
+                               "hibernateMethod": "save", "extraEnv": [{"name": name, "value": value} for name, value in (
                           ("COCOON_DNS", CLUSTER_ADDRESS), ("VK_NODE_CPU", "16"), ("VK_NODE_STORAGE", "1Ti"))]}}))
 
     def create(self, namespace):

@@ -36,7 +36,7 @@ class NodeAgent:
 
     def run(self) -> None:
         settings = {
-            "OCI_REGISTRY": self.registry, "OCI_REGISTRY_OPEN": "true",
+            "OCI_REGISTRY": self.registry, "OCI_REGISTRY_OPEN": "true", "VK_ALLOWED_IMAGE_REGISTRIES": self.registry,
             "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
             "VK_HIBERNATE_METHOD": "save",  # the CLI 0.4.1 lacks `vm hibernate`
             "COCOON_CNI_CONF_DIR": "/etc/cocoon/cni",

@@ -10,13 +10,15 @@
 #define VK_IMAGE_CACHE_ENTRIES_MAX 1024 /* of each table; beyond it, the least recently used entry is dropped */
 
 enum vk_image_table {
-    VK_IMAGE_NAMES,   /* a user's name -> the name to boot or pull */
-    VK_IMAGE_RECIPES, /* a user's name -> the merge version and boot layer with which it was resolved */
-    VK_IMAGE_TARGETS, /* a user's name -> the digest of the manifest or index that it referred to then */
+    VK_IMAGE_PLACES,  /* a namespace and a name without a host -> its full name in the snapshot registry */
+    VK_IMAGE_NAMES,   /* the key of an access (images/source.h) -> the name to boot or pull */
+    VK_IMAGE_RECIPES, /* that key -> the merge version and boot layer with which it was resolved */
+    VK_IMAGE_TARGETS, /* that key -> the digest of the manifest or index that it referred to then */
     VK_IMAGE_RESULTS, /* a source tag -> its result (images/store.h) */
     VK_IMAGE_ORIGINS, /* a prepared image -> the name of its source, with the digest */
     VK_IMAGE_REJECTS, /* a source tag -> why the merge rejected it; forgotten at a restart */
     VK_IMAGE_COPIES,  /* an image on this host -> whether it may be removed (images/space.h) */
+    VK_IMAGE_PUBLIC,  /* its keys are the images whose last pull by the runtime had no login */
     VK_IMAGE_DISKS,   /* a prepared image -> the disk of it that a push last needed; "" = unknown */
     VK_IMAGE_TABLE_COUNT,
 };

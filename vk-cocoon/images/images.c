@@ -5,6 +5,7 @@
 #include "aio/flights.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "images/access.h"
 #include "images/build.h"
 #include "images/space.h"
 #include "obs/log.h"
@@ -38,6 +39,7 @@ struct job {
     struct cc_arena arena;
     struct vk_images *images;
     const char *namespace, *image, *prepared;
+    struct vk_image_access access; /* to the source */
     enum standing standing;
     struct vk_disk disk; /* only its path and size */
 };
@@ -57,6 +59,10 @@ CC_YIELDS static int share_job(struct cc_flights *flights, const char *key, cc_g
     job->namespace = cc_arena_strdup(&job->arena, request->namespace);
     job->image = cc_arena_strdup(&job->arena, request->image);
     job->prepared = cc_arena_strdup(&job->arena, request->prepared);
+    job->access = request->access;
+    job->access.name = cc_arena_strdup(&job->arena, request->access.name);
+    job->access.key = cc_arena_strdup(&job->arena, request->access.key);
+    job->access.namespace = cc_arena_strdup(&job->arena, request->access.namespace);
     job->standing = request->standing;
     job->disk =
         (struct vk_disk){.path = cc_arena_strdup(&job->arena, request->disk.path), .bytes = request->disk.bytes};
@@ -133,7 +139,11 @@ CC_YIELDS static int reuse(struct job *job, const char *result, struct cc_err *e
 /* --- preparation -------------------------------------------------------------------------------------------------- */
 
 static const char *tag_of(struct job *job, const struct vk_image_source *source) {
-    return vk_image_source_tag(source->digest, job->images->options.merger.boot_digest, &job->arena);
+    const char *audience = source->access->is_given
+                               ? cc_arena_printf(&job->arena, "%s/%s", source->ref.host, source->ref.repository)
+                               : "public";
+
+    return vk_image_source_tag(source->digest, job->images->options.merger.boot_digest, audience, &job->arena);
 }
 
 /* What this host or another has made of the source. */
@@ -230,47 +240,36 @@ static const char *recipe_of(struct job *job) {
 CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
     struct vk_image_cache *cache = &job->images->cache;
     struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
-    const char *result = job->image;
-    int rc = vk_image_source_open(&source, &job->images->options.sources, job->image, err);
+    const char *result = NULL, *key = job->access.key;
+    int rc = vk_image_source_open(&source, &job->images->options.sources, &job->access, err);
 
     if (rc == 0 && !source.is_artifact)
         rc = prepare(job, &source, &result, err);
     if (rc != 0)
         return rc;
-    vk_image_cache_set(cache, VK_IMAGE_NAMES, job->image,
-                       source.is_artifact || vk_prepared_parse(result, NULL) ? result : source.pull_name);
-    vk_image_cache_set(cache, VK_IMAGE_RECIPES, job->image, recipe_of(job));
-    vk_image_cache_set(cache, VK_IMAGE_TARGETS, job->image, source.target);
+    vk_image_cache_set(cache, VK_IMAGE_NAMES, key, vk_prepared_parse(result, NULL) ? result : source.pull_name);
+    vk_image_cache_set(cache, VK_IMAGE_RECIPES, key, recipe_of(job));
+    vk_image_cache_set(cache, VK_IMAGE_TARGETS, key, source.target);
     vk_image_cache_save(cache);
     return 0;
 }
 
-static bool is_from_own_registry(struct job *job, const char *prepared) {
-    const struct vk_image_sources *sources = &job->images->options.sources;
-    const char *origin = cached(job, VK_IMAGE_ORIGINS, prepared);
-    struct vk_image_ref ref;
-
-    return sources->own && origin && vk_image_ref_parse(origin, &job->arena, &ref, NULL) == 0 &&
-           vk_image_ref_below(&ref, &sources->own_base);
-}
-
 /* A boot follows `latest`, the tag of an image with its own kernel, and every tag of the snapshot registry. */
 CC_YIELDS static enum standing check_tag(struct job *job, char ret_target[CC_DIGEST_BYTES]) {
-    const char *known = cached(job, VK_IMAGE_NAMES, job->image);
-    bool is_outdated = !cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
-    struct vk_image_ref ref;
+    const char *known = cached(job, VK_IMAGE_NAMES, job->access.key);
+    bool is_outdated = !cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->access.key), recipe_of(job));
+    struct cc_image_ref ref;
     struct cc_err why;
 
-    if (!vk_prepared_parse(known, NULL) || vk_image_ref_parse(job->image, &job->arena, &ref, NULL) != 0)
+    if (!vk_prepared_parse(known, NULL) || cc_image_ref_parse(job->image, &job->arena, &ref, NULL) != 0)
         return UNUSABLE;
     if (strchr(ref.reference, ':') && !is_outdated)
         return CURRENT;
-    bool follows = is_outdated || !vk_image_is_plain(known) || cc_text_equal(ref.reference, CC_TAG_LATEST);
-    /* The deletion of our own image must not select a stranger's at Docker Hub. */
-    bool own_only = !follows || (ref.relative && is_from_own_registry(job, known));
+    if (!is_outdated && !job->access.is_own && vk_image_is_plain(known) && !cc_text_equal(ref.reference, CC_TAG_LATEST))
+        return CURRENT;
     CC_DEADLINE_MS(VK_IMAGE_TAG_CHECK_MS);
-    int rc = vk_image_source_peek(&job->images->options.sources, &ref, own_only, ret_target, &why);
-    const char *target = cached(job, VK_IMAGE_TARGETS, job->image);
+    int rc = vk_image_source_peek(&job->images->options.sources, &job->access, ret_target, &why);
+    const char *target = cached(job, VK_IMAGE_TARGETS, job->access.key);
 
     if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_CANCELED)
         cc_log_warn("tag not checked, the image boots from the earlier result", CC_KV("image", job->image),
@@ -285,7 +284,7 @@ CC_YIELDS static enum standing check_tag(struct job *job, char ret_target[CC_DIG
 /* Leaves its result in VK_IMAGE_NAMES. */
 CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
     struct job *job = arg;
-    const char *known = cached(job, VK_IMAGE_NAMES, job->image);
+    const char *known = cached(job, VK_IMAGE_NAMES, job->access.key);
 
     /* The runtime's pull follows the tag, so the verdict on an unchanged image has to follow it too. */
     if (!vk_prepared_parse(known, NULL))
@@ -308,34 +307,66 @@ CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
     return rc;
 }
 
+/* For a node that prepares nothing: only the snapshot registry is asked, whose cloud images the runtime cannot pull. */
+CC_YIELDS static const char *name_for_runtime(const struct vk_images *images, const struct vk_image_access *access,
+                                              struct cc_arena *arena) {
+    struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
+
+    if (access->is_own && vk_image_source_open(&source, &images->options.sources, access, &(struct cc_err){0}) == 0)
+        return cc_arena_strdup(arena, source.pull_name);
+    return access->name;
+}
+
+/* The runtime has one copy for each name, whoever has pulled it. */
+static bool is_public_copy(const struct vk_images *images, const char *name) {
+    return json_object_get(vk_image_cache_table(&images->cache, VK_IMAGE_PUBLIC), name) != NULL;
+}
+
 CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
-                             const char **ret, struct cc_err *err) {
+                             struct vk_run_image *ret, struct cc_err *err) {
     struct vk_images *images = ctx;
     struct job request = {.images = images, .namespace = namespace, .image = image};
+    const struct vk_image_access *access = &request.access;
     char target[CC_DIGEST_BYTES] = "";
+    int rc =
+        vk_image_admit(&images->options.sources, &images->cache, namespace, image, force, arena, &request.access, err);
 
-    *ret = image;
-    if (!images->options.merger.merge)
+    *ret = (struct vk_run_image){.name = access->name, .is_given = access->is_given};
+    if (!images->options.merger.merge && (rc == 0 || rc == CC_INVALID)) {
+        ret->name = name_for_runtime(images, access, arena);
         return 0;
+    }
+    if (rc != 0)
+        return rc;
     request.standing = force ? UNUSABLE : check_tag(&request, target);
     cc_arena_done(&request.arena);
     /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
-    int rc =
-        share_job(images->boots, cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, image),
-                  run_resolve, &request, err);
+    rc = share_job(images->boots,
+                   cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, access->key),
+                   run_resolve, &request, err);
+    const char *known = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, access->key, arena);
 
-    *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, image, arena);
-    return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
+    ret->name = cc_text_or(known, access->name);
+    ret->was_pulled = known && (access->is_given || is_public_copy(images, known));
+    return rc == 0 && !known ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
 }
 
 /* --- lost images -------------------------------------------------------------------------------------------------- */
 
+/* A guest keeps its image when its namespace loses the right to it. But a pod's word is no proof of that image, so only
+ * an origin that this host has recorded is exempt. */
 CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
     struct job *job = arg;
+    const struct vk_image_sources *sources = &job->images->options.sources;
+    struct vk_image_access access = {.name = cached(job, VK_IMAGE_ORIGINS, job->prepared), .is_given = true};
     struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
     const char *result = NULL;
-    int rc = vk_image_source_open(&source, &job->images->options.sources, job->image, err);
+    int rc = access.name ? 0
+                         : vk_image_admit(sources, &job->images->cache, job->namespace, job->image, false, &job->arena,
+                                          &access, err);
 
+    if (rc == 0)
+        rc = vk_image_source_open(&source, sources, &access, err);
     if (rc == 0 && !source.is_artifact)
         rc = prepare(job, &source, &result, err);
     if (rc == 0 && !cc_text_equal(result, job->prepared))
@@ -407,7 +438,20 @@ CC_YIELDS static int pull(void *ctx, const struct vk_image_pull *request, struct
     struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = request->name, .stage = VK_IMAGE_PULLING};
 
     vk_image_task_begin(&images->tasks, &task);
-    return vk_image_space_pull(&images->space, request, err);
+    struct vk_image_pull limited = *request;
+
+    limited.is_forced |= request->is_anonymous && !is_public_copy(images, request->name);
+    if (!request->is_anonymous) {
+        vk_image_cache_remove(&images->cache, VK_IMAGE_PUBLIC, request->name);
+        vk_image_cache_save(&images->cache);
+    }
+    int rc = vk_image_space_pull(&images->space, &limited, err);
+
+    if (rc == 0 && request->is_anonymous) {
+        vk_image_cache_set(&images->cache, VK_IMAGE_PUBLIC, request->name, "public");
+        vk_image_cache_save(&images->cache);
+    }
+    return rc;
 }
 
 static const char *progress(void *images, const char *image, struct cc_arena *arena) {

@@ -8,7 +8,8 @@
 
 struct client {
     const struct vk_http_registries *settings;
-    const struct vk_image_ref *ref;
+    const struct cc_image_ref *ref;
+    const char *namespace;
     bool is_own_host;
     struct cc_http_registry *http;
 };
@@ -25,30 +26,29 @@ static const char *variable(void *ctx, const char *name) {
 CC_NO_YIELD static bool is_listed(void *ctx, const char *host, int port) {
     const struct client *client = ctx;
 
-    return vk_registry_list_opens(&client->settings->allowed, client->ref, host, port);
+    return cc_image_grants_open(&client->settings->allowed, client->namespace, client->ref, host, port);
 }
 
-static enum cc_registry_logins logins_of(const struct client *client) {
-    if (vk_registry_list_covers(&client->settings->allowed, client->ref))
-        return CC_LOGINS_ALL;
-    return client->is_own_host ? CC_LOGINS_NONE : CC_LOGINS_OF_HOST;
-}
-
-CC_NO_YIELD static int open_client(void *ctx, const struct vk_image_ref *ref, struct cc_registry *ret,
-                                   void **ret_handle, struct cc_err *err) {
+CC_NO_YIELD static int open_client(void *ctx, const struct cc_image_ref *ref, const struct vk_image_access *access,
+                                   struct cc_registry *ret, void **ret_handle, struct cc_err *err) {
     const struct vk_http_registries *settings = ctx;
     struct client *client cc_cleanup(cc_free_p) = CC_NEW(struct client);
     const struct cc_http_registry_options options = {
-        .base = {ref->host, ""}, .user_agent = settings->user_agent, .getenv = variable, .getenv_ctx = client};
+        .base = {ref->host, "", cc_image_host_is_plain(&settings->allowed, settings->own, ref->host)},
+        .user_agent = settings->user_agent,
+        .getenv = variable,
+        .getenv_ctx = client};
 
     client->settings = settings;
     client->ref = ref;
-    client->is_own_host = settings->own_host && vk_registry_host_equal(ref->host, settings->own_host);
+    client->namespace = access->namespace;
+    client->is_own_host = settings->own && cc_registry_host_equal(ref->host, settings->own->host);
     int rc = cc_http_registry_new(cc_loop_current(), &options, &client->http, err);
 
     if (rc != 0)
         return rc;
-    cc_http_registry_distrust(client->http, &(struct cc_untrusted_registry){logins_of(client), is_listed, client});
+    cc_http_registry_distrust(client->http, &(struct cc_untrusted_registry){
+                                                access->is_given ? CC_LOGINS_ALL : CC_LOGINS_NONE, is_listed, client});
     *ret = cc_http_registry_port(client->http);
     *ret_handle = cc_take(client);
     return 0;

@@ -19,8 +19,9 @@
 #define READ_BACK_FIRST_PAUSE_MS 500
 #define READ_BACK_LONGEST_PAUSE_MS 8000
 
-const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, struct cc_arena *arena) {
-    const char *inputs = cc_arena_printf(arena, "%d %s %s", CC_MERGE_VERSION, source_digest, boot_digest);
+const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, const char *audience,
+                                struct cc_arena *arena) {
+    const char *inputs = cc_arena_printf(arena, "%d %s %s %s", CC_MERGE_VERSION, source_digest, boot_digest, audience);
     char hex[CC_SHA256_HEX_BYTES];
 
     cc_sha256_hex_of(inputs, strlen(inputs), hex);

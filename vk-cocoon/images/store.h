@@ -10,8 +10,10 @@
 /* A result of preparation is the name of a prepared image, or this. */
 #define VK_IMAGE_UNCHANGED "unchanged"
 
-/* The tag that records the result for a source manifest and a boot layer; in the arena. */
-const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, struct cc_arena *arena);
+/* The tag that records the result for a source manifest and a boot layer; in the arena. A manifest proves no access
+ * to its layers, so results are kept apart by `audience`: the repository that was read with a login, else "public". */
+const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, const char *audience,
+                                struct cc_arena *arena);
 /* Reads that result, into the arena. NOT_FOUND if the tag is absent or holds something else. */
 CC_YIELDS CC_MUST_USE int vk_image_store_find(const struct cc_registry *registry, const char *source_tag,
                                               struct cc_arena *arena, const char **ret, struct cc_err *err);

@@ -24,16 +24,40 @@ void vk_cli_call_done(struct vk_cli_call *call) {
     cc_arena_done(&call->arena);
 }
 
-int vk_cli_options(struct vk_cocoon_cli *cli, const struct vk_cli_call *call, struct cc_process_options *ret,
+void vk_cli_set_variable(struct cc_process_options *options, const char *assignment, struct cc_arena *arena) {
+    struct cc_strlist list = {0};
+
+    for (const char *const *at = options->env ? options->env : (const char *const *)environ; *at; at++)
+        if (strncmp(*at, assignment, strcspn(assignment, "=") + 1) != 0)
+            cc_strlist_add(&list, arena, *at);
+    cc_strlist_add(&list, arena, assignment);
+    cc_strlist_add(&list, arena, NULL);
+    options->env = list.items;
+}
+
+/* Every place in which the CLI looks for Docker's and Podman's logins. DOCKER_CONFIG also replaces ~/.docker, and
+ * nobody can create that folder. */
+static void hide_logins(struct cc_process_options *options, struct cc_arena *arena) {
+    static const char *const variables[] = {"DOCKER_AUTH_CONFIG=", "DOCKER_CONFIG=/proc/none",
+                                            "REGISTRY_AUTH_FILE=/proc/none", "XDG_RUNTIME_DIR=/proc/none",
+                                            "XDG_CONFIG_HOME=/proc/none"};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)
+        vk_cli_set_variable(options, variables[i], arena);
+}
+
+int vk_cli_options(struct vk_cocoon_cli *cli, struct vk_cli_call *call, struct cc_process_options *ret,
                    struct cc_err *err) {
     *ret = (struct cc_process_options){.argv = vk_arguments_vector(&call->arguments, cli->binary)};
-    if (!cli->host_options)
-        return 0;
-    if (!cli->host && vk_host_namespaces_open(cli->host_options, &cli->host, err) != 0)
-        return vk_cli_start_failed(cli, call->verb, CC_IO, err);
-    ret->env = vk_host_namespaces_environment(cli->host);
-    ret->before_exec = vk_host_namespaces_enter;
-    ret->before_exec_ctx = cli->host;
+    if (cli->host_options) {
+        if (!cli->host && vk_host_namespaces_open(cli->host_options, &cli->host, err) != 0)
+            return vk_cli_start_failed(cli, call->verb, CC_IO, err);
+        ret->env = vk_host_namespaces_environment(cli->host);
+        ret->before_exec = vk_host_namespaces_enter;
+        ret->before_exec_ctx = cli->host;
+    }
+    if (call->is_anonymous)
+        hide_logins(ret, &call->arena);
     return 0;
 }
 

@@ -44,11 +44,14 @@ struct vk_cli_call {
     const char *subject;              /* VM, snapshot or image, "" when none; borrowed */
     struct cc_buf out;                /* stdout, or both streams when combined */
     struct cc_buf error;              /* stderr, unused when combined */
+    bool is_anonymous;                /* set before the run: the child finds no registry login */
     bool has_ended;                   /* by itself: not killed, and not given up */
     const struct vk_cli_claim *claim; /* set before a combined run: the child is never killed */
 };
 void vk_cli_call_init(struct vk_cli_call *call, const char *verb, const char *subject);
 void vk_cli_call_done(struct vk_cli_call *call);
+/* assignment: NAME=VALUE, borrowed. The new environment is in the arena. */
+void vk_cli_set_variable(struct cc_process_options *options, const char *assignment, struct cc_arena *arena);
 
 /* Style "json" of 06 chapter 1: stdout and stderr apart; an exit status other than 0 is CC_IO, the text to match
  * phrases in is vk_cli_call_text. out_limit bounds stdout: more than that is CC_LIMIT. */
@@ -73,8 +76,8 @@ void vk_cli_garbage(const struct vk_cocoon_cli *cli, const struct vk_cli_call *c
  * except the caller's own TIMEOUT and CANCELED. */
 int vk_cli_start_failed(const struct vk_cocoon_cli *cli, const char *verb, int rc, struct cc_err *err);
 /* The options of a child: its arguments and where it runs (decision 77). Streams are the caller's to fill in. */
-CC_MUST_USE int vk_cli_options(struct vk_cocoon_cli *cli, const struct vk_cli_call *call,
-                               struct cc_process_options *ret, struct cc_err *err);
+CC_MUST_USE int vk_cli_options(struct vk_cocoon_cli *cli, struct vk_cli_call *call, struct cc_process_options *ret,
+                               struct cc_err *err);
 /* For a child that only serves us: it is killed when this process ends in whatever way. options: of vk_cli_options. */
 void vk_cli_end_with_us(struct vk_cocoon_cli *cli, struct cc_process_options *options);
 /* "exit status 1", "signal: SIGKILL". */
@@ -138,7 +141,7 @@ CC_YIELDS int vk_cli_collect(void *ctx, struct cc_err *err);
 /* Around `vm run` and `vm clone`. The first waits for a collection to end; the second returns rc. */
 CC_YIELDS CC_MUST_USE int vk_cli_begin_create(struct vk_cocoon_cli *cli, struct cc_err *err);
 int vk_cli_end_create(struct vk_cocoon_cli *cli, int rc);
-CC_YIELDS int vk_cli_image_pull(void *ctx, const char *ref, bool force, struct cc_err *err);
+CC_YIELDS int vk_cli_image_pull(void *ctx, const char *ref, unsigned flags, struct cc_err *err);
 
 /* cli_prepared.c */
 void vk_cli_keep_file_times(const char *image, struct cc_process_options *options, struct cc_arena *arena);

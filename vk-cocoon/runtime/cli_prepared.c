@@ -1,27 +1,16 @@
 /* What the CLI needs to take a prepared image: contract/13. */
 #include <string.h>
-#include <unistd.h>
 
+#include "oci/docker_hub.h"
 #include "runtime/cli_internal.h"
 #include "runtime/image_name.h"
 #include "runtime/image_proxy.h"
-
-static void set_variable(struct cc_process_options *options, const char *assignment, struct cc_arena *arena) {
-    struct cc_strlist list = {0};
-
-    for (const char *const *at = options->env ? options->env : (const char *const *)environ; *at; at++)
-        if (strncmp(*at, assignment, strcspn(assignment, "=") + 1) != 0)
-            cc_strlist_add(&list, arena, *at);
-    cc_strlist_add(&list, arena, assignment);
-    cc_strlist_add(&list, arena, NULL);
-    options->env = list.items;
-}
 
 /* cocoon has mkfs.erofs set all file times to 1970. With this variable it only clamps them, to the year 2106. Snapshots
  * depend on the bytes of the file system, so the value must never change, nor apply to other images. */
 void vk_cli_keep_file_times(const char *image, struct cc_process_options *options, struct cc_arena *arena) {
     if (vk_image_is_plain(image))
-        set_variable(options, "SOURCE_DATE_EPOCH=4294967295", arena);
+        vk_cli_set_variable(options, "SOURCE_DATE_EPOCH=4294967295", arena);
 }
 
 /* The certificate travels on stdin, since the child may be in another mount namespace. */
@@ -37,7 +26,7 @@ CC_YIELDS static int pull_through(struct vk_cocoon_cli *cli, struct vk_cli_call 
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)
-        set_variable(&options, variables[i], &call->arena);
+        vk_cli_set_variable(&options, variables[i], &call->arena);
     vk_cli_keep_file_times(call->subject, &options, &call->arena);
     vk_cli_end_with_us(cli, &options);
     cc_buf_init(&call->out, VK_CLI_ERROR_BYTES_MAX);
@@ -57,7 +46,8 @@ int vk_cli_image_pull_tar(void *ctx, const char *name, const struct vk_tar_sourc
     struct vk_image_proxy *proxy = NULL;
 
     vk_cli_call_init(&call, "image pull", name);
-    const char *host = strchr(name, '/') ? cc_arena_strndup(&call.arena, name, strcspn(name, "/")) : VK_DOCKER_HUB;
+    const char *host =
+        strchr(name, '/') ? cc_arena_strndup(&call.arena, name, strcspn(name, "/")) : CC_DOCKER_HUB_INDEX;
     int rc = vk_image_proxy_start(host, tar, &proxy, err);
 
     if (rc == 0)

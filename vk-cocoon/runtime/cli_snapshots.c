@@ -69,10 +69,11 @@ int vk_cli_image_present(void *ctx, const char *name_or_digest, bool *ret, struc
     return rc;
 }
 
-int vk_cli_image_pull(void *ctx, const char *ref, bool force, struct cc_err *err) {
+int vk_cli_image_pull(void *ctx, const char *ref, unsigned flags, struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "image pull", ref);
-    int rc = vk_arguments_image_pull(&call.arguments, ref, force, err);
+    call.is_anonymous = flags & VK_PULL_ANONYMOUS;
+    int rc = vk_arguments_image_pull(&call.arguments, ref, flags & VK_PULL_FORCED, err);
     return rc == 0 ? vk_cli_run_combined(ctx, &call, err) : rc;
 }

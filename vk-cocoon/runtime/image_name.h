@@ -8,7 +8,6 @@
 #include "base/arena.h"
 #include "base/codec.h"
 
-#define VK_DOCKER_HUB "index.docker.io"
 /* Snapshots store it. `.invalid` never resolves, so a CLI that tries to pull the name gets no stranger's image. */
 #define VK_PLAIN_IMAGE_PREFIX "prepared.invalid/plain"
 

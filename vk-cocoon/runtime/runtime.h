@@ -60,6 +60,12 @@ bool vk_vm_is_running(const struct vk_vm *vm);
 /* Of runtime/macos.h: the `cocoon` CLI does not know it. */
 bool vk_vm_is_macos(const struct vk_vm *vm);
 
+/* The flags of image_pull. */
+enum {
+    VK_PULL_FORCED = 1,
+    VK_PULL_ANONYMOUS = 2, /* without the host's logins */
+};
+
 struct vk_vm_list {
     const struct vk_vm **items; /* references */
     size_t count;
@@ -208,7 +214,7 @@ struct vk_runtime_ops {
 
     /* *ret false only when the host positively says so. */
     CC_YIELDS int (*image_present)(void *ctx, const char *name_or_digest, bool *ret, struct cc_err *err);
-    CC_YIELDS int (*image_pull)(void *ctx, const char *ref, bool force, struct cc_err *err);
+    CC_YIELDS int (*image_pull)(void *ctx, const char *ref, unsigned flags, struct cc_err *err);
     CC_YIELDS int (*image_import)(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,
                                   struct cc_err *err);
     /* Has the result of image_import, by a pull that reaches no registry. May be NULL. */

@@ -82,7 +82,7 @@ CC_YIELDS static void pull_by_digest(struct vk_snapshots *snapshots, const struc
         return;
     const char *pinned = cc_arena_printf(arena, "%s@%s", record->image, record->image_digest);
 
-    if (vk_snapshots_ensure_run_image(snapshots, pinned, false, arena, &name, &(struct cc_err){0}) == 0)
+    if (vk_snapshots_ensure_run_image(snapshots, pinned, 0, arena, &name, &(struct cc_err){0}) == 0)
         snapshots->preparer.keep(snapshots->preparer.ctx, pinned);
 }
 

@@ -31,7 +31,7 @@ static bool is_url(const char *image) {
 struct arrival {
     struct vk_snapshots *snapshots;
     const char *name;
-    bool force;
+    unsigned flags;
     const char *repository;
     const struct cc_manifest *cloud_image; /* in that repository; NULL = the runtime pulls the name */
 };
@@ -41,7 +41,7 @@ CC_YIELDS static int transfer(void *arg, struct cc_err *err) {
     const struct vk_runtime *runtime = &image->snapshots->runtime;
 
     if (!image->cloud_image)
-        return runtime->ops->image_pull(runtime->ctx, image->name, image->force, err);
+        return runtime->ops->image_pull(runtime->ctx, image->name, image->flags, err);
     struct vk_import import = {.runtime = runtime, .name = image->name, .is_image = true};
     struct cc_writer sink = vk_import_sink(&import);
     int rc = cc_cloud_image_pull(&image->snapshots->registry, image->repository, image->cloud_image, &sink, err);
@@ -51,7 +51,8 @@ CC_YIELDS static int transfer(void *arg, struct cc_err *err) {
 
 CC_YIELDS static int bring(struct arrival image, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(image.snapshots);
-    const struct vk_image_pull pull = {image.name, image.force, transfer, &image};
+    const struct vk_image_pull pull = {image.name, image.flags & VK_PULL_FORCED, image.flags & VK_PULL_ANONYMOUS,
+                                       transfer, &image};
 
     return preparer ? preparer->pull(preparer->ctx, &pull, err) : transfer(&image, err);
 }
@@ -61,7 +62,7 @@ CC_YIELDS static int bring(struct arrival image, struct cc_err *err) {
 struct ensure {
     struct vk_snapshots *snapshots;
     char *key, *image;
-    bool force;
+    unsigned flags;
 };
 
 static void free_ensure(void *arg) {
@@ -73,7 +74,7 @@ static void free_ensure(void *arg) {
 }
 
 static int pull_image(const struct ensure *ensure, struct cc_err *err) {
-    int rc = bring((struct arrival){ensure->snapshots, ensure->image, .force = ensure->force}, err);
+    int rc = bring((struct arrival){ensure->snapshots, ensure->image, .flags = ensure->flags}, err);
 
     if (rc == 0)
         remember_boot_name(ensure->snapshots, ensure->key, ensure->image);
@@ -87,10 +88,10 @@ static int ensure_cloud_image(const struct ensure *ensure, const char *repositor
     bool present = false;
     int rc = 0;
 
-    if (!ensure->force)
+    if (!(ensure->flags & VK_PULL_FORCED))
         rc = runtime->ops->image_present(runtime->ctx, local, &present, err);
     if (rc == 0 && !present)
-        rc = bring((struct arrival){ensure->snapshots, local, ensure->force, repository, manifest}, err);
+        rc = bring((struct arrival){ensure->snapshots, local, ensure->flags, repository, manifest}, err);
     if (rc == 0)
         remember_boot_name(ensure->snapshots, ensure->key, local);
     return rc;
@@ -129,7 +130,7 @@ static int run_ensure(void *arg, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *repository, *tag;
 
-    if (!ensure->snapshots->has_registry || is_url(ensure->image))
+    if (!ensure->snapshots->has_registry || is_url(ensure->image) || (ensure->flags & VK_PULL_ANONYMOUS))
         return pull_image(ensure, err);
     cc_ref_split(ensure->image, &arena, &repository, &tag);
     int rc = peek(ensure, repository, tag, &manifest, err);
@@ -145,20 +146,19 @@ static int run_ensure(void *arg, struct cc_err *err) {
     return pull_image(ensure, err);
 }
 
-int vk_snapshots_ensure_run_image(struct vk_snapshots *snapshots, const char *image, bool force, struct cc_arena *arena,
-                                  const char **ret, struct cc_err *err) {
+int vk_snapshots_ensure_run_image(struct vk_snapshots *snapshots, const char *image, unsigned flags,
+                                  struct cc_arena *arena, const char **ret, struct cc_err *err) {
     if (cc_text_is_empty(image)) {
         *ret = "";
         return 0;
     }
-    /* Force and non-force flights are kept apart; the image is an exact text. */
-    const char *key = cc_arena_printf(arena, "%s %s", force ? "force" : "keep", image);
+    const char *key = cc_arena_printf(arena, "%u %s", flags, image);
     struct ensure *ensure = CC_NEW(struct ensure);
     *ensure = (struct ensure){
         .snapshots = snapshots,
         .key = cc_xstrdup(key),
         .image = cc_xstrdup(image),
-        .force = force,
+        .flags = flags,
     };
     int rc = cc_flights_do(snapshots->images, key, VK_FLIGHT_MS, run_ensure, ensure, free_ensure, err);
     if (rc != 0)
@@ -182,7 +182,7 @@ int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots, const struct 
     if (!cc_text_is_empty(record->image_digest))
         rc = runtime->ops->image_present(runtime->ctx, record->image_digest, &present, err);
     if (rc == 0 && !present)
-        rc = vk_snapshots_ensure_run_image(snapshots, record->image, false, &arena, &name, err);
+        rc = vk_snapshots_ensure_run_image(snapshots, record->image, 0, &arena, &name, err);
     return rc == 0 ? 0 : (cc_err_wrap(err, "ensure snapshot base image %s", record->image), rc);
 }
 
@@ -196,17 +196,20 @@ const struct vk_image_preparer *vk_snapshots_preparer(const struct vk_snapshots 
     return snapshots->preparer.ctx ? &snapshots->preparer : NULL;
 }
 
-/* The runtime may have a login that we lack. Its error can quote any server's response, so only the log gets that, and
- * err keeps our cause. *name: what was pulled for the image before, or NULL; then the result. */
-CC_YIELDS static int pull_unreadable(struct vk_snapshots *snapshots, const char *image, bool force,
-                                     struct cc_arena *arena, const char **name, struct cc_err *err) {
+/* The runtime may have a login or a CA that we lack. Its error can quote any server's response, so only the log gets
+ * that, and err keeps our cause. */
+CC_YIELDS static int pull_unreadable(struct vk_snapshots *snapshots, const struct vk_run_image *found, unsigned flags,
+                                     struct cc_arena *arena, const char **ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &snapshots->runtime;
+    const char *image = found->name;
     struct cc_err why;
     bool present = false;
 
-    if (*name && !force && runtime->ops->image_present(runtime->ctx, *name, &present, NULL) == 0 && present)
+    *ret = image;
+    if (found->was_pulled && !(flags & VK_PULL_FORCED) &&
+        runtime->ops->image_present(runtime->ctx, image, &present, NULL) == 0 && present)
         return 0;
-    int rc = vk_snapshots_ensure_run_image(snapshots, cc_text_or(*name, image), force, arena, name, &why);
+    int rc = vk_snapshots_ensure_run_image(snapshots, image, flags, arena, ret, &why);
 
     if (rc == 0) {
         cc_log_warn("image not readable by vk-cocoon, it boots without preparation", CC_KV("image", image),
@@ -221,17 +224,20 @@ CC_YIELDS static int pull_unreadable(struct vk_snapshots *snapshots, const char 
 int vk_snapshots_image_for_run(struct vk_snapshots *snapshots, const char *namespace, const char *image, bool force,
                                struct cc_arena *arena, const char **ret, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
-    const char *name = image;
+    struct vk_run_image found = {.name = image, .is_given = true};
     int rc = 0;
 
     if (preparer && !cc_text_is_empty(image) && !is_url(image))
-        rc = preparer->resolve(preparer->ctx, namespace, image, force, arena, &name, err);
+        rc = preparer->resolve(preparer->ctx, namespace, image, force, arena, &found, err);
+    unsigned flags = (force ? VK_PULL_FORCED : 0U) | (found.is_given ? 0U : VK_PULL_ANONYMOUS);
+    const char *name = found.name;
+
     if (rc == 0 && !vk_prepared_parse(name, NULL))
-        return vk_snapshots_ensure_run_image(snapshots, name, force, arena, ret, err);
+        return vk_snapshots_ensure_run_image(snapshots, name, flags, arena, ret, err);
     if (rc == CC_UNSUPPORTED)
-        rc = pull_unreadable(snapshots, image, force, arena, &name, err);
+        rc = pull_unreadable(snapshots, &found, flags, arena, &name, err);
     if (rc != 0)
-        return cc_err_wrap(err, "ensure image %.160s", image);
+        return cc_err_wrap(err, "ensure image %.100s", image);
     *ret = name;
     return 0;
 }

@@ -12,18 +12,24 @@
 /* A pull or import of an image that is not prepared. */
 struct vk_image_pull {
     const char *name; /* on the host */
-    bool is_forced;
+    bool is_forced, is_anonymous;
     cc_group_fn run;
     void *arg;
 };
 
+/* What a namespace's image has come to. */
+struct vk_run_image {
+    const char *name; /* a prepared image that is durable and on this host, or else a name for the runtime to pull */
+    bool is_given;    /* to the namespace; otherwise the runtime must pull it without the host's logins */
+    bool was_pulled;  /* the namespace may boot the host's copy of that name, if there is one */
+};
+
 /* Implemented by images/images.h. Work may outlast a cancelled caller, and counts against the namespace. */
 struct vk_image_preparer {
-    /* *ret, in the arena, is a prepared image that is durable and on this host, or else a name for the runtime to pull.
-     * UNSUPPORTED, with the cause: the source is unreadable. *ret is then what was pulled for it before, or NULL.
-     * After any other error the runtime must not get the name. */
+    /* ret->name is in the arena, or is `image`. UNSUPPORTED, with the cause: the source is unreadable, and *ret says
+     * what the runtime may try. After any other error the runtime must not get the name. DENIED names the remedy. */
     CC_YIELDS int (*resolve)(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
-                             const char **ret, struct cc_err *err);
+                             struct vk_run_image *ret, struct cc_err *err);
     /* Imports a prepared image from the registry, unless this host has it. */
     CC_YIELDS int (*fetch)(void *ctx, const char *namespace, const char *prepared, struct cc_err *err);
     /* 0 if the registry has the prepared image. A lost one is prepared again where that gives the same bytes.
@@ -33,7 +39,8 @@ struct vk_image_preparer {
     /* 0 once the registry has this portable disk of the prepared image. name: of the disk (runtime/image_name.h). */
     CC_YIELDS int (*store_disk)(void *ctx, const char *name, const char *prepared, const struct vk_disk *disk,
                                 struct cc_err *err);
-    /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced. */
+    /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced,
+     * or is anonymous while the copy may have come with a login. */
     CC_YIELDS int (*pull)(void *ctx, const struct vk_image_pull *pull, struct cc_err *err);
     /* A snapshot in the registry needs this pulled image, whose source may change. So the host's copy stays for good.
      */

@@ -130,10 +130,11 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapsho
 CC_YIELDS void vk_snapshots_drop_staged(struct vk_snapshots *snapshots, const char *directory);
 
 /* Makes the image of a `mode: run` pod available and gives the name to boot from (06 2.5, 07 5.5 F): one flight per
- * (image, force). Cloud-image artifacts are imported under repo:tag; snapshot artifacts are INVALID, advising
- * mode=clone. Text in arena. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_ensure_run_image(struct vk_snapshots *snapshots, const char *image, bool force,
-                                                        struct cc_arena *arena, const char **ret, struct cc_err *err);
+ * (image, flags of image_pull). Cloud-image artifacts are imported under repo:tag; snapshot artifacts are INVALID,
+ * advising mode=clone. An anonymous pull does not read the snapshot registry. Text in arena. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_ensure_run_image(struct vk_snapshots *snapshots, const char *image,
+                                                        unsigned flags, struct cc_arena *arena, const char **ret,
+                                                        struct cc_err *err);
 /* Base image of a snapshot before a clone (06 2.5 end, 07 5.5 E3). */
 CC_YIELDS CC_MUST_USE int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots,
                                                          const struct vk_snapshot_record *record, struct cc_err *err);

@@ -65,11 +65,11 @@ int cc_registry_credentials_find(struct cc_registry_credential_sources *sources,
     *ret_expires = CC_MONO_NEVER;
     if (sources->logins == CC_LOGINS_NONE)
         return 0;
-    bool found = false, uses_cloud = sources->logins == CC_LOGINS_ALL;
+    bool found = false;
     int rc = cc_docker_config_of_environment(sources->getenv, sources->ctx, host, repository, arena, &found, ret, err);
     if (rc)
         return rc;
-    if (!found && uses_cloud && cc_google_serves(host)) {
+    if (!found && cc_google_serves(host)) {
         rc = cc_google_identity_token(sources->google, arena, &ret->password, ret_expires, err);
 
         if (rc == 0)
@@ -86,8 +86,7 @@ int cc_registry_credentials_find(struct cc_registry_credential_sources *sources,
             err->code = CC_IO;
         return CC_IO;
     }
-    if (rc == 0 && uses_cloud && sources->ecr && !*ret->username && !*ret->password && !*ret->registry_token &&
-        !*ret->identity_token)
+    if (rc == 0 && sources->ecr && !*ret->username && !*ret->password && !*ret->registry_token && !*ret->identity_token)
         return cc_ecr_identity_login(sources->ecr, arena, ret, ret_expires, err);
     if (rc == 0 && sources->old_identity && strcmp(ret->identity_token, sources->old_identity) == 0)
         ret->identity_token = cc_arena_strdup(arena, sources->new_identity);

@@ -80,15 +80,17 @@ static int image_present(void *ctx, const char *name_or_digest, bool *ret, struc
     return rc;
 }
 
-static int image_pull(void *ctx, const char *ref, bool force, struct cc_err *err) {
+static int image_pull(void *ctx, const char *ref, unsigned flags, struct cc_err *err) {
     struct fake_host *host = ctx;
     struct fake_call call;
     char line[FAKE_TEXT_BYTES + 32];
 
-    snprintf(line, sizeof line, "image pull %s%s", force ? "force " : "", ref);
+    snprintf(line, sizeof line, "image pull %s%s", flags & VK_PULL_FORCED ? "force " : "", ref);
     int rc = fake_call_begin(host, &call, "image pull", line, err);
     if (rc != 0)
         return rc;
+    if ((flags & VK_PULL_ANONYMOUS) && strstr(ref, "/private/"))
+        return cc_err_set(err, CC_IO, "cocoon image pull %s: UNAUTHORIZED", ref);
     fake_host_add_image(host, ref, NULL);
     return fake_call_end(host, &call, err);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/text.h"
 #include "oci/media_types.h"
 #include "oci/scratch.h"
 #include "oci/zstd_stream.h"
@@ -22,8 +23,13 @@ const char *fake_image_push(struct cc_memory_registry *registry, const char *rep
     return layer;
 }
 
-CC_NO_YIELD static int open_registry(void *ctx, const struct vk_image_ref *ref CC_UNUSED, struct cc_registry *ret,
-                                     void **ret_handle, struct cc_err *err CC_UNUSED) {
+CC_NO_YIELD static int open_registry(void *ctx, const struct cc_image_ref *ref, const struct vk_image_access *access,
+                                     struct cc_registry *ret, void **ret_handle, struct cc_err *err) {
+    if (!access->is_given && cc_text_starts_with(ref->repository, "private/")) {
+        cc_err_set(err, CC_DENIED, "HTTP 401");
+        err->status = 401;
+        return CC_DENIED;
+    }
     *ret = cc_memory_registry_port(ctx);
     *ret_handle = cc_xmalloc(1); /* a missing close shows as a leak */
     return 0;

@@ -9,6 +9,7 @@
 const char *fake_image_push(struct cc_memory_registry *registry, const char *repository, const char *tag,
                             enum cc_merge_exit verdict, const char *content);
 /* Every host name leads to that registry. */
+/* The repositories below private/ need a login. */
 struct vk_registries fake_registries(struct cc_memory_registry *registry);
 
 struct fake_merger {

@@ -60,16 +60,21 @@ static void restart(struct node *node) {
     vk_snapshots_set_preparer(node->snapshots, vk_images_port(node->images));
 }
 
+static void grant(struct node *node, const char *items) {
+    ck_assert_int_eq(cc_image_grants_parse(items, &arena, &node->options.sources.grants, &err), 0);
+    restart(node);
+}
+
 static void open_node(struct node *node, char salt) {
     *node = (struct node){.host = fake_host_new(1), .merger.salt = salt};
     node->options =
         (struct vk_images_options){.runtime = fake_host_runtime(node->host),
-                                   .sources = {&own_port, {"own.example", "cocoon"}, fake_registries(source)},
+                                   .sources = {&own_port, {"own.example", "cocoon"}, fake_registries(source), {0}},
                                    .merger = fake_merger_port(&node->merger, "1"),
                                    .spool.directory = spool,
                                    .runtime_disk.directory = spool,
                                    .journal = {load, store, node}};
-    restart(node);
+    grant(node, "ns=own.example/cocoon");
 }
 
 static void close_node(struct node *node) {
@@ -104,10 +109,14 @@ static void tear_down(void) {
 }
 
 /* The name to boot from; NULL after an error, which is in err. */
-static const char *boot(struct node *node, const char *image, bool force) {
+static const char *boot_in(struct node *node, const char *namespace, const char *image, bool force) {
     const char *name = NULL;
 
-    return vk_snapshots_image_for_run(node->snapshots, "ns", image, force, &arena, &name, &err) == 0 ? name : NULL;
+    return vk_snapshots_image_for_run(node->snapshots, namespace, image, force, &arena, &name, &err) == 0 ? name : NULL;
+}
+
+static const char *boot(struct node *node, const char *image, bool force) {
+    return boot_in(node, "ns", image, force);
 }
 
 static int resume(struct node *node, const char *image) {
@@ -579,7 +588,123 @@ static void a_short_disk_gets_no_new_image_and_is_freed_soon(void) {
     ck_assert(!fake_host_has_image(a.host, present));
 }
 
+#define PRIVATE "r.example/private/app"
+
+static void expect_refusal(struct node *node, const char *image, const char *item) {
+    for (int force = 0; force < 2; force++) {
+        ck_assert_msg(!boot_in(node, "other", image, force), "%s", image);
+        ck_assert_msg(err.code == CC_DENIED && strstr(err.msg, item) && strstr(err.msg, CC_IMAGE_GRANTS_VALUE), "%s",
+                      err.msg);
+    }
+}
+
+static const char *digest_at(struct cc_memory_registry *registry, const char *repository) {
+    const struct cc_registry port = cc_memory_registry_port(registry);
+    char digest[CC_DIGEST_BYTES];
+
+    ck_assert_int_eq(port.ops->has_manifest(port.ctx, repository, "1", &(bool){0}, digest, NULL, &err), 0);
+    return cc_arena_strdup(&arena, digest);
+}
+
+static void a_prepared_private_image_stays_with_its_namespace(void) {
+    fake_image_push(source, "private/app", "1", CC_MERGE_PLAIN, "secret");
+    const char *names[] = {PRIVATE ":1", "R.example:443/private/app:1",
+                           cc_arena_printf(&arena, PRIVATE "@%s", digest_at(source, "private/app"))};
+
+    grant(&a, "ns=r.example/private");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
+        ck_assert(is_durable(boot(&a, names[i], false)));
+        expect_refusal(&a, names[i], "/private/app to ");
+        expect_refusal(&b, names[i], "add other=r.example");
+    }
+}
+
+static void a_copy_of_a_manifest_gives_no_layers(void) {
+    const char *secret = fake_image_push(source, "private/app", "1", CC_MERGE_PLAIN, "secret");
+
+    fake_image_push(source, "copy", "1", CC_MERGE_PLAIN, "secret");
+    cc_memory_registry_damage_blob(source, "copy", secret, 0);
+    grant(&a, "ns=r.example/private,other=r.example/copy");
+    ck_assert(is_durable(boot(&a, PRIVATE ":1", false)));
+    ck_assert_ptr_null(boot_in(&a, "other", "r.example/copy:1", false));
+    ck_assert_ptr_null(boot_in(&b, "other", "r.example/copy:1", false));
+    ck_assert_msg(strstr(err.msg, "download layer 1"), "%s", err.msg);
+}
+
+static void a_guest_keeps_an_image_that_was_taken_back(void) {
+    fake_image_push(source, "private/app", "1", CC_MERGE_PLAIN, "secret");
+    grant(&a, "other=" PRIVATE);
+    const char *name = boot_in(&a, "other", PRIVATE ":1", false);
+
+    grant(&a, "");
+    expect_refusal(&a, PRIVATE ":1", "other=" PRIVATE);
+    ck_assert_int_eq(resume(&b, name), 0);
+    lose(name);
+    ck_assert_int_eq(vk_images_port(b.images).confirm(b.images, "other", name, PRIVATE ":1", &err), CC_UNAVAILABLE);
+    ck_assert_int_eq(b.merger.calls, 0);
+    ck_assert(confirm(&a, name) == 0 && is_durable(name));
+}
+
+static void the_runtime_has_no_login_for_other_namespaces(void) {
+    fake_image_push(source, "private/app", "1", CC_MERGE_UNCHANGED, "kernel");
+    grant(&a, "ns=" PRIVATE);
+    ck_assert_pstr_eq(boot(&a, PRIVATE ":1", false), PRIVATE ":1");
+    expect_refusal(&a, PRIVATE ":1", "other=" PRIVATE);
+    a.options.merger = (struct vk_merger){0};
+    restart(&a);
+    ck_assert_ptr_null(boot_in(&a, "other", PRIVATE ":1", false));
+    ck_assert_pstr_eq(boot_in(&a, "other", "r.example/app", false), "r.example/app");
+    /* With a full disk, the host's copy would serve without a pull. */
+    a.options.runtime_disk.reserve_bytes = INT64_MAX / 4;
+    restart(&a);
+    ck_assert_ptr_null(boot_in(&a, "other", PRIVATE ":1", false));
+    ck_assert_pstr_eq(boot_in(&a, "other", "r.example/app", false), "r.example/app");
+    ck_assert_pstr_eq(boot(&a, PRIVATE ":1", false), PRIVATE ":1");
+    ck_assert_int_eq(resume(&b, PRIVATE ":1"), 0);
+}
+
+static void a_short_name_means_the_own_then_the_shared_image(void) {
+    const char *of_hub = boot(&a, IMAGE, false);
+
+    fake_image_push(own, "namespaces/ns/python", "3.12", CC_MERGE_PLAIN, "mine");
+    const char *mine = boot(&a, IMAGE, false);
+
+    ck_assert_str_ne(mine, of_hub);
+    ck_assert_pstr_eq(boot_in(&a, "other", IMAGE, false), of_hub);
+    fake_image_push(own, "shared/python", "3.12", CC_MERGE_PLAIN, "ours");
+    const char *shared = boot_in(&a, "other", IMAGE, false);
+
+    ck_assert(is_durable(shared) && !cc_text_equal(shared, mine) && !cc_text_equal(shared, of_hub));
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), mine);
+}
+
+static void the_snapshot_registry_gives_only_what_was_given(void) {
+    fake_image_push(own, "namespaces/ns/app", "1", CC_MERGE_PLAIN, "mine");
+    fake_image_push(own, "python", "3.12", CC_MERGE_PLAIN, "listed");
+    ck_assert(is_durable(boot(&a, "app:1", false)) && is_durable(boot(&a, IMAGE, false)));
+    const char *digest = digest_at(own, "namespaces/ns/app");
+
+    for (int has_merger = 1; has_merger >= 0; has_merger--) {
+        a.options.merger = has_merger ? a.options.merger : (struct vk_merger){0};
+        restart(&a);
+        expect_refusal(&a, IMAGE, "other=own.example/cocoon/python ");
+        expect_refusal(&a, "OWN.example:443/cocoon/" IMAGE, "/cocoon/python ");
+        cc_memory_registry_forget_calls(own);
+        expect_refusal(&a, "namespaces/ns/app:1", "other=own.example/cocoon/namespaces/ns/app ");
+        expect_refusal(&a, "namespaces/ns/absent", "namespaces/ns/absent ");
+        expect_refusal(&a, cc_arena_printf(&arena, "own.example/cocoon/namespaces/ns/app@%s", digest), "ns/app ");
+        ck_assert_int_eq(cc_memory_registry_calls(own, CC_REGISTRY_OP_COUNT), 0);
+    }
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT), 0);
+}
+
 static void (*const tests[])(void) = {
+    a_prepared_private_image_stays_with_its_namespace,
+    a_copy_of_a_manifest_gives_no_layers,
+    a_guest_keeps_an_image_that_was_taken_back,
+    the_runtime_has_no_login_for_other_namespaces,
+    a_short_name_means_the_own_then_the_shared_image,
+    the_snapshot_registry_gives_only_what_was_given,
     a_second_host_does_not_prepare,
     racing_hosts_keep_both_results,
     only_force_follows_the_tag,

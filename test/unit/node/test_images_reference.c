@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "images/manifest.h"
-#include "images/reference.h"
+#include "oci/image_grants.h"
 #include "oci/media_types.h"
 #include "runtime/image_name.h"
 
@@ -35,27 +35,57 @@ START_TEST(reference__names) {
         {"--force"},
     };
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct vk_image_ref ref;
+    struct cc_image_ref ref;
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++)
-        ck_assert_pstr_eq(vk_image_ref_parse(rows[i][0], &arena, &ref, NULL) == 0 ? vk_image_ref_format(&ref, &arena)
+        ck_assert_pstr_eq(cc_image_ref_parse(rows[i][0], &arena, &ref, NULL) == 0 ? cc_image_ref_format(&ref, &arena)
                                                                                   : NULL,
                           rows[i][1]);
 }
 END_TEST
 
 START_TEST(reference__list) {
+    static const struct {
+        const char *items, *image;
+        bool is_given; /* to the namespace team */
+    } rows[] = {
+        {"", "python", true},
+        {"", "acme/app", false},
+        {"", "r.example/library/app", false},
+        {"docker.io/acme, R.example:443", "acme/app", true},
+        {"docker.io/acme", "acme2/app", false},
+        {"R.example:443", "r.example/app", true},
+        {"r.example", "r.example:444/app", false},
+        {"team=r.example", "r.example/app", true},
+        {"team2=r.example,tea=r.example", "r.example/app", false},
+        {"", "own.example/c/app", false},
+        {"", "own.example/c/shared/app", true},
+        {"", "own.example/c/shared2/app", false},
+        {"", "own.example/shared/app", false},
+        {"", "own.example/c/namespaces/team/app", true},
+        {"", "own.example/c/namespaces/team", false},
+        {"", "own.example/c/namespaces/team2/app", false},
+        {"own.example", "own.example/c/app", true},
+        {"own.example,own.example/c", "own.example/c/namespaces/other/app", false},
+        {"team=own.example/c/namespaces/other", "own.example/c/namespaces/other/app", true},
+        {"own.example/c/namespaces", "own.example/c/namespaces/other/app", true},
+    };
+    static const char *const malformed[] = {"https://r.example", "=r.example", "Team=r.example", "a=b=r.example",
+                                            "team="};
+    const struct cc_registry_base own = {.host = "own.example", .path = "c"};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct vk_registry_list list;
+    struct cc_image_grants list;
+    struct cc_image_ref ref;
 
-    ck_assert_int_eq(vk_registry_list_parse("team=r.example", &arena, &list, NULL), CC_INVALID);
-    ck_assert_int_eq(vk_registry_list_parse("https://r.example", &arena, &list, NULL), CC_INVALID);
-    ck_assert_int_eq(vk_registry_list_parse("docker.io/acme, R.example:443", &arena, &list, NULL), 0);
-    ck_assert(vk_registry_list_covers(&list, &(struct vk_image_ref){.host = VK_DOCKER_HUB, .repository = "acme/app"}));
-    ck_assert(
-        !vk_registry_list_covers(&list, &(struct vk_image_ref){.host = VK_DOCKER_HUB, .repository = "acme2/app"}));
-    ck_assert(vk_registry_list_covers(&list, &(struct vk_image_ref){.host = "r.example", .repository = "app"}));
-    ck_assert(!vk_registry_list_covers(&list, &(struct vk_image_ref){.host = "r.example:444", .repository = "app"}));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(malformed); i++)
+        ck_assert_msg(cc_image_grants_parse(malformed[i], &arena, &list, NULL) == CC_INVALID, "%s", malformed[i]);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        ck_assert_int_eq(cc_image_grants_parse(rows[i].items, &arena, &list, NULL), 0);
+        ck_assert_int_eq(cc_image_ref_parse(rows[i].image, &arena, &ref, NULL), 0);
+        ck_assert_msg(cc_image_is_given(&list, &own, "team", &ref) == rows[i].is_given, "row %zu", i);
+    }
+    ck_assert_int_eq(cc_image_grants_parse("team=http://10.0.0.1:5000/a,10.0.0.2", &arena, &list, NULL), 0);
+    ck_assert(cc_image_host_is_plain(&list, &own, "10.0.0.1:5000") && !cc_image_host_is_plain(&list, &own, "10.0.0.2"));
 }
 END_TEST
 

@@ -60,12 +60,15 @@ static void tear_down(void) {
 }
 
 static struct cc_registry open_image(const char *host, const char *allowed, void **ret_handle) {
-    struct vk_image_ref *ref = CC_ARENA_NEW(&arena, struct vk_image_ref);
+    struct cc_image_ref *ref = CC_ARENA_NEW(&arena, struct cc_image_ref);
+    struct vk_image_access *access = CC_ARENA_NEW(&arena, struct vk_image_access);
     struct cc_registry registry;
 
-    ck_assert_int_eq(vk_registry_list_parse(allowed, &arena, &settings.allowed, &err), 0);
-    ck_assert_int_eq(vk_image_ref_parse(TEXT("%s/team/app", host), &arena, ref, &err), 0);
-    ck_assert_int_eq(vk_http_registries_port(&settings).open(&settings, ref, &registry, ret_handle, &err), 0);
+    ck_assert_int_eq(cc_image_grants_parse(allowed, &arena, &settings.allowed, &err), 0);
+    ck_assert_int_eq(cc_image_ref_parse(TEXT("%s/team/app", host), &arena, ref, &err), 0);
+    *access = (struct vk_image_access){.namespace = "team",
+                                       .is_given = cc_image_is_given(&settings.allowed, NULL, "team", ref)};
+    ck_assert_int_eq(vk_http_registries_port(&settings).open(&settings, ref, access, &registry, ret_handle, &err), 0);
     return registry;
 }
 
@@ -87,6 +90,7 @@ static void loopback_must_be_listed(void) {
         ck_assert_msg(get(TEXT("%s:%d", spellings[i], fake_http_port(named.http)), other.host) == CC_DENIED, "%s",
                       err.msg);
     ck_assert_int_eq(get(named.host, TEXT("%s/tea", named.host)), CC_DENIED);
+    ck_assert_int_eq(get(named.host, TEXT("other=%s", named.host)), CC_DENIED);
     ck_assert_int_eq(fake_http_connection_count(named.http), 0);
     ck_assert_int_eq(get(named.host, TEXT("%s/team", named.host)), 0);
     ck_assert(named.saw_login);
@@ -128,8 +132,12 @@ static const char *user_for(const char *host, const char *allowed) {
 }
 
 static void logins_stay_with_their_repositories(void) {
-    ck_assert_str_eq(user_for(named.host, ""), "u");
-    settings.own_host = named.host;
+    ck_assert_str_eq(user_for(named.host, ""), "");
+    ck_assert_str_eq(user_for(named.host, TEXT("other=%s", named.host)), "");
+    ck_assert_str_eq(user_for(named.host, TEXT("team=%s", named.host)), "u");
+    const struct cc_registry_base own = {.host = named.host, .path = "cocoon"};
+
+    settings.own = &own;
     ck_assert_str_eq(user_for(named.host, TEXT("%s/another", named.host)), "");
     ck_assert_str_eq(user_for(named.host, TEXT("%s/team", named.host)), "u");
     cc_strmap_set(&variables, &arena, "OCI_ECR_REGION", "not a region, so using it fails");

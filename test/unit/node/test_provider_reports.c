@@ -84,7 +84,7 @@ static void a_successor_does_not_inherit_the_use(struct provider_bench *bench) {
 }
 
 static int resolve_slowly(void *ctx, const char *namespace CC_UNUSED, const char *image, bool force CC_UNUSED,
-                          struct cc_arena *arena CC_UNUSED, const char **ret, struct cc_err *err) {
+                          struct cc_arena *arena CC_UNUSED, struct vk_run_image *ret, struct cc_err *err) {
     struct provider_bench *bench = ctx;
 
     provider_bench_sleep(5000);
@@ -94,7 +94,7 @@ static int resolve_slowly(void *ctx, const char *namespace CC_UNUSED, const char
     ck_assert_str_eq(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "in progress: image r/y:1: merging its layers");
     ck_assert_int_eq(cc_pod_reason(pod), CC_POD_REASON_PROGRESSING);
     cc_pod_unref(pod);
-    *ret = image;
+    ret->name = image;
     int rc = cc_sleep_ms(60000, err);
 
     ck_assert_uint_eq(fake_kube_writes(bench->server), writes);

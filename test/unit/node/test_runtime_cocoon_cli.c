@@ -520,7 +520,7 @@ static void snapshots(void *arg) {
     ck_assert_uint_eq(list.count, 1);
     ck_assert_str_eq(calls(), "snapshot list -o json\n");
     vk_snapshot_list_done(&list);
-    ck_assert_int_eq(runtime.ops->image_pull(runtime.ctx, "r", true, &err), 0);
+    ck_assert_int_eq(runtime.ops->image_pull(runtime.ctx, "r", VK_PULL_FORCED, &err), 0);
     ck_assert_str_eq(calls(), "snapshot list -o json\nimage pull --force r\n");
 
     write_script("case \"$1 $2\" in 'snapshot save') if [ ! -e $D/data ]; then touch $D/data; "

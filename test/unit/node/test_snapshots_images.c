@@ -55,7 +55,8 @@ static void open_snapshots(bool with_registry) {
 static const char *ensure(const char *image, bool force, struct cc_err *err) {
     const char *name = NULL;
 
-    return vk_snapshots_ensure_run_image(snapshots, image, force, &arena, &name, err) == 0 ? name : "!";
+    return vk_snapshots_ensure_run_image(snapshots, image, force ? VK_PULL_FORCED : 0, &arena, &name, err) == 0 ? name
+                                                                                                                : "!";
 }
 
 static void put_manifest(const char *repository, const char *tag, const char *artifact_type, const char *layers) {

@@ -1,0 +1,41 @@
+/* Which namespaces were given which images (docs/reference/isolation.md). A host uses its logins, and the snapshot
+ * registry, only for those. Pure. */
+#ifndef CC_OCI_IMAGE_GRANTS_H
+#define CC_OCI_IMAGE_GRANTS_H
+
+#include "oci/image_ref.h"
+
+#define CC_IMAGE_GRANTS_VARIABLE "VK_ALLOWED_IMAGE_REGISTRIES"
+#define CC_IMAGE_GRANTS_VALUE "node.allowed.imageRegistries"
+/* Below the snapshot registry: namespaces/NAMESPACE/NAME belongs to that namespace, and shared/NAME to all. */
+#define CC_IMAGES_OF_NAMESPACES "namespaces"
+#define CC_IMAGES_SHARED "shared"
+
+struct cc_image_grant {
+    const char *namespace; /* NULL = all */
+    struct cc_registry_base base;
+};
+struct cc_image_grants {
+    struct cc_image_grant *items;
+    size_t count;
+};
+/* Items [NAMESPACE=][http://]HOST[:PORT][/PATH], separated by commas. INVALID names the item. In the arena. */
+CC_MUST_USE int cc_image_grants_parse(const char *text, struct cc_arena *arena, struct cc_image_grants *ret,
+                                      struct cc_err *err);
+
+/* repository: relative to the snapshot registry. Whether it has the form namespaces/NAMESPACE/NAME. */
+bool cc_image_has_owner(const char *repository);
+/* own: the snapshot registry; NULL = none. Docker Hub's official images are public, and given to all so that its login
+ * raises their rate limit. An item above namespaces/ does not cover the images there. */
+bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,
+                       const struct cc_image_ref *ref);
+/* The item that would give it, in the arena. */
+const char *cc_image_grant_for(const char *namespace, const struct cc_image_ref *ref, struct cc_arena *arena);
+/* Whether a request for that image may go to the host of a URL. An item with a path counts only for images below it.
+ * namespace NULL: the items of all namespaces count. */
+bool cc_image_grants_open(const struct cc_image_grants *grants, const char *namespace, const struct cc_image_ref *ref,
+                          const char *host, int port);
+/* Whether an item of any namespace, or the snapshot registry, names that host with http://. */
+bool cc_image_host_is_plain(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *host);
+
+#endif

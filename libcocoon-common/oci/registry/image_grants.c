@@ -1,0 +1,91 @@
+#include "oci/image_grants.h"
+
+#include <string.h>
+
+#include "base/text.h"
+
+#define NAMESPACE_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
+#define OWNED CC_IMAGES_OF_NAMESPACES "/"
+
+static bool parse_item(const char *item, struct cc_arena *arena, struct cc_image_grant *ret) {
+    size_t length = strspn(item, NAMESPACE_CHARACTERS);
+    struct cc_url url;
+
+    if (length > 0 && item[length] == '=') {
+        ret->namespace = cc_arena_strndup(arena, item, length);
+        item += length + 1;
+    }
+    return cc_registry_base_parse(item, arena, &ret->base, NULL) == 0 &&
+           cc_registry_host_parse(ret->base.host, arena, &url);
+}
+
+int cc_image_grants_parse(const char *text, struct cc_arena *arena, struct cc_image_grants *ret, struct cc_err *err) {
+    char *items = cc_arena_strdup(arena, text), *rest = NULL;
+
+    *ret = (struct cc_image_grants){.items = CC_ARENA_ARRAY(arena, struct cc_image_grant, strlen(text) / 2 + 1)};
+    for (char *item = strtok_r(items, ", ", &rest); item; item = strtok_r(NULL, ", ", &rest))
+        if (!parse_item(item, arena, &ret->items[ret->count++]))
+            return cc_err_set(err, CC_INVALID,
+                              CC_IMAGE_GRANTS_VARIABLE ": \"%s\" is not [NAMESPACE=][http://]HOST[:PORT][/PATH]", item);
+    return 0;
+}
+
+bool cc_image_has_owner(const char *repository) {
+    return cc_text_starts_with(repository, OWNED) && strchr(repository + strlen(OWNED), '/');
+}
+
+static bool is_below(const char *repository, const char *top) {
+    return cc_text_starts_with(repository, top) && repository[strlen(top)] == '/';
+}
+
+static bool applies(const struct cc_image_grant *item, const char *namespace) {
+    return !item->namespace || !namespace || cc_text_equal(item->namespace, namespace);
+}
+
+bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,
+                       const struct cc_image_ref *ref) {
+    const char *relative = own ? cc_image_ref_below(ref, own) : NULL;
+    bool has_owner = relative && cc_image_has_owner(relative);
+
+    if (has_owner && is_below(relative + strlen(OWNED), namespace))
+        return true;
+    if (relative ? is_below(relative, CC_IMAGES_SHARED)
+                 : cc_is_docker_hub(ref->host) && is_below(ref->repository, "library"))
+        return true;
+    for (size_t i = 0; i < grants->count; i++) {
+        const char *rest = cc_image_ref_below(ref, &grants->items[i].base);
+
+        if (rest && applies(&grants->items[i], namespace) && (!has_owner || strlen(rest) < strlen(relative)))
+            return true;
+    }
+    return false;
+}
+
+const char *cc_image_grant_for(const char *namespace, const struct cc_image_ref *ref, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s=%s/%s", namespace, cc_is_docker_hub(ref->host) ? CC_DOCKER_HUB_SHORT : ref->host,
+                           ref->repository);
+}
+
+bool cc_image_grants_open(const struct cc_image_grants *grants, const char *namespace, const struct cc_image_ref *ref,
+                          const char *host, int port) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_url url;
+
+    for (size_t i = 0; i < grants->count; i++) {
+        const struct cc_registry_base *base = &grants->items[i].base;
+
+        if (applies(&grants->items[i], namespace) && (!*base->path || cc_image_ref_below(ref, base)) &&
+            cc_registry_host_parse(base->host, &arena, &url) && cc_text_equal(url.host, host) &&
+            (url.port == port || (!url.has_port && port == 80)))
+            return true;
+    }
+    return false;
+}
+
+bool cc_image_host_is_plain(const struct cc_image_grants *grants, const struct cc_registry_base *own,
+                            const char *host) {
+    for (size_t i = 0; i < grants->count; i++)
+        if (grants->items[i].base.is_plain_http && cc_registry_host_equal(grants->items[i].base.host, host))
+            return true;
+    return own && own->is_plain_http && cc_registry_host_equal(own->host, host);
+}

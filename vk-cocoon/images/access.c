@@ -40,13 +40,14 @@ int vk_image_admit(const struct vk_image_sources *sources, struct vk_image_cache
 
     ret->is_given = cc_image_is_given(&sources->grants, own, namespace, &ref);
     ret->is_own = own && cc_image_own_repository(&ref, own);
+    ret->remedy = cc_arena_printf(
+        arena, "an administrator can add %s to " CC_IMAGE_GRANTS_VALUE " (" CC_IMAGE_GRANTS_VARIABLE ")",
+        cc_image_grant_for(namespace, &ref, arena));
     if (ret->is_own && !ret->is_given)
         return cc_err_set(err, CC_DENIED,
-                          "namespace %s was not given this image of Cocoon's registry; an administrator can add %s "
-                          "to " CC_IMAGE_GRANTS_VALUE " (" CC_IMAGE_GRANTS_VARIABLE
-                          "), or run `kubectl cocoon image load` "
-                          "for this namespace. A snapshot needs mode=clone",
-                          namespace, cc_image_grant_for(namespace, &ref, arena));
+                          "namespace %s was not given this image of Cocoon's registry; %s, or run `kubectl cocoon "
+                          "image load` for this namespace. A snapshot needs mode=clone",
+                          namespace, ret->remedy);
     if (place && ret->is_own) {
         ret->name = full_name;
         vk_image_cache_set(cache, VK_IMAGE_PLACES, place, full_name);

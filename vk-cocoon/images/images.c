@@ -63,6 +63,7 @@ CC_YIELDS static int share_job(struct cc_flights *flights, const char *key, cc_g
     job->access.name = cc_arena_strdup(&job->arena, request->access.name);
     job->access.key = cc_arena_strdup(&job->arena, request->access.key);
     job->access.namespace = cc_arena_strdup(&job->arena, request->access.namespace);
+    job->access.remedy = cc_arena_strdup(&job->arena, request->access.remedy);
     job->standing = request->standing;
     job->disk =
         (struct vk_disk){.path = cc_arena_strdup(&job->arena, request->disk.path), .bytes = request->disk.bytes};
@@ -331,7 +332,8 @@ CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image
     int rc =
         vk_image_admit(&images->options.sources, &images->cache, namespace, image, force, arena, &request.access, err);
 
-    *ret = (struct vk_run_image){.name = access->name, .is_given = access->is_given};
+    *ret = (struct vk_run_image){
+        .name = access->name, .remedy = access->is_given ? NULL : access->remedy, .is_given = access->is_given};
     if (!images->options.merger.merge && (rc == 0 || rc == CC_INVALID)) {
         ret->name = name_for_runtime(images, access, arena);
         return 0;

@@ -10,6 +10,7 @@ struct vk_image_access {
     const char *name;      /* without a host, it means Docker Hub */
     const char *key;       /* in the cache, where no result that a login gave is found without one */
     const char *namespace; /* whose items of the list open addresses; NULL = those of all */
+    const char *remedy;    /* how an administrator gives it to the namespace */
     bool is_given;         /* the host's logins may be used */
     bool is_own;           /* it lies in the snapshot registry */
 };

@@ -12,15 +12,12 @@
 #define DOWNLOADS_AT_ONCE 3
 
 static int unreadable(const struct vk_image_source *source, int rc, struct cc_err *err) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const struct vk_image_access *access = source->access;
+    const char *remedy = cc_text_or(access->remedy, "an administrator can list it in " CC_IMAGE_GRANTS_VALUE);
     const struct cc_err why = *err;
 
     if (rc == CC_CANCELED)
         return rc;
-    const char *remedy = cc_arena_printf(
-        &arena, "an administrator can add %s to " CC_IMAGE_GRANTS_VALUE " (" CC_IMAGE_GRANTS_VARIABLE ")",
-        cc_image_grant_for(cc_text_or(access->namespace, "NAMESPACE"), &source->ref, &arena));
 
     if (cc_text_equal(why.reason, CC_ADDRESS_REFUSED))
         return rc == CC_DENIED ? cc_err_set(err, rc, "%.200s; %s", why.msg, remedy)

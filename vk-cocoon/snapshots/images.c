@@ -221,6 +221,12 @@ CC_YIELDS static int pull_unreadable(struct vk_snapshots *snapshots, const struc
     return rc;
 }
 
+static int add_remedy(const char *remedy, struct cc_err *err) {
+    const struct cc_err why = *err;
+
+    return cc_err_set(err, why.code, "%.260s; if it is private, %s", why.msg, remedy);
+}
+
 int vk_snapshots_image_for_run(struct vk_snapshots *snapshots, const char *namespace, const char *image, bool force,
                                struct cc_arena *arena, const char **ret, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
@@ -232,8 +238,10 @@ int vk_snapshots_image_for_run(struct vk_snapshots *snapshots, const char *names
     unsigned flags = (force ? VK_PULL_FORCED : 0U) | (found.is_given ? 0U : VK_PULL_ANONYMOUS);
     const char *name = found.name;
 
-    if (rc == 0 && !vk_prepared_parse(name, NULL))
-        return vk_snapshots_ensure_run_image(snapshots, name, flags, arena, ret, err);
+    if (rc == 0 && !vk_prepared_parse(name, NULL)) {
+        rc = vk_snapshots_ensure_run_image(snapshots, name, flags, arena, ret, err);
+        return rc == CC_IO && found.remedy ? add_remedy(found.remedy, err) : rc;
+    }
     if (rc == CC_UNSUPPORTED)
         rc = pull_unreadable(snapshots, &found, flags, arena, &name, err);
     if (rc != 0)

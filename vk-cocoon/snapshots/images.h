@@ -19,9 +19,10 @@ struct vk_image_pull {
 
 /* What a namespace's image has come to. */
 struct vk_run_image {
-    const char *name; /* a prepared image that is durable and on this host, or else a name for the runtime to pull */
-    bool is_given;    /* to the namespace; otherwise the runtime must pull it without the host's logins */
-    bool was_pulled;  /* the namespace may boot the host's copy of that name, if there is one */
+    const char *name;   /* a prepared image that is durable and on this host, or else a name for the runtime to pull */
+    const char *remedy; /* for a pull that fails without the logins; NULL = none */
+    bool is_given;      /* to the namespace; otherwise the runtime must pull it without the host's logins */
+    bool was_pulled;    /* the namespace may boot the host's copy of that name, if there is one */
 };
 
 /* Implemented by images/images.h. Work may outlast a cancelled caller, and counts against the namespace. */

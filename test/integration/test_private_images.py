@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""A private image belongs to the namespaces that were given it: real registries, the real merge, and process guests."""
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, SET, Suite, cocoonset, expect, is_ready, run_suites
+from cluster import enter_namespace, wait
+from oci_layout import entry, tar_of, write_layout
+from private_registry import PrivateRegistry, Stranger
+from tenants import TenantCluster
+from test_images import Scene
+from test_named_snapshots import await_restore, snapshots, take
+
+# As the real CLI, it has the host's logins for a pull.
+CLI = """#!/bin/sh
+[ "$1 $2" != "image pull" ] || grep -qs auths "$DOCKER_CONFIG/config.json" || {{ echo "Error: UNAUTHORIZED" >&2; exit 1; }}
+exec {sim} "$@"
+"""
+
+
+def private_scene(case, address):
+    """Returns a Scene whose hosts have the registry's login, the registry, and the digest of its image team/app:1."""
+    subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)  # unlike loopback, open to every namespace
+    registry = PrivateRegistry(case.cluster, case.stack, address)
+    digest = registry.push(write_layout(registry.dir / "layout", [tar_of([entry("secret", address.encode())])]), "team/app:1")
+    items = f"{case.namespace}=http://{registry.host}/team"
+    return Scene(case, DOCKER_CONFIG=str(registry.dir), VK_ALLOWED_IMAGE_REGISTRIES=items), registry, digest
+
+
+def second_namespace(case):
+    scene, registry, digest = private_scene(case, "10.78.0.1")
+    stranger, image, own = Stranger(case), f"{registry.host}/team/app", case.cluster.oci_registry
+    scene.publish("mine:1", base=f"{own}/namespaces/{case.namespace}")
+    scene.publish("common:1", base=f"{own}/shared")
+    for name, owned in (("demo", f"{image}:1"), ("pinned", f"{image}@{digest}"), ("mine", "mine:1")):
+        scene.boot(name, owned)
+    item, own_item = f"add {stranger.namespace}={image} to node.allowed.imageRegistries", f"={own}/namespaces/{case.namespace}/mine to"
+    attempts = {"tag": (f"{image}:1", item), "digest": (f"{image}@{digest}", item), "short": (f"namespaces/{case.namespace}/mine:1", own_item),
+                "full": (f"{own}/namespaces/{case.namespace}/mine:1", own_item)}
+    for name, (wanted, _) in attempts.items():
+        stranger.create(name, {"image": wanted})
+    stranger.create("common", {"image": "common:1"})
+    stranger.api.must("PATCH", f"{stranger.base}/cocoonsets/common", {"spec": {"toolboxes": [{"name": "box", "image": f"{image}:1"}]}},
+                      "application/merge-patch+json")
+    stranger.api.must("POST", f"{stranger.base}/cocoonpools", {"apiVersion": SET + "v1", "kind": "CocoonPool", "metadata": {"name": "pool"}, "spec": {
+        "replicas": 1, "template": {"spec": {"nodePool": case.pool, "agent": {"mode": "run", "image": f"{image}:1"}}}}})
+    for name, (_, part) in (attempts | {"common-box": ("", item), "pool": ("", item)}).items():
+        stranger.await_refusal(name, part)
+    stranger.api.must("DELETE", f"{stranger.base}/cocoonpools/pool")
+    wait("the shared image", PATIENCE, lambda: is_ready(stranger.pods()["common-0"]))
+    expect("the stranger's VMs", sum(stranger.namespace in name for name in scene.node.vms()), 1)
+
+
+def the_cli_gets_no_login(case):
+    registry, stranger = PrivateRegistry(case.cluster, case.stack), Stranger(case)
+    cli, image = registry.dir / "cocoon", f"{registry.host}/team/app:1"
+    cli.write_text(CLI.format(sim=case.cluster.build / "cocoon-sim"))
+    cli.chmod(0o755)
+    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(registry.dir), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}={registry.host}")
+    case.start(cocoonset(agent={"image": image}))
+    stranger.create("tag", {"image": image})
+    stranger.await_refusal("tag", f"{stranger.namespace}={registry.host}/team/app")
+    expect("VMs", list(node.vms()), [case.vm_name()])
+
+
+def guests_outlast_their_item(case):
+    scene, registry, _ = private_scene(case, "10.78.0.2")
+    image = f"{registry.host}/team/app:1"
+    scene.boot("demo", image)
+    case.edit(snapshotPolicy="until-deleted")
+    guests = case.boot_ids()
+    other = case.add_node(**scene.settings | {"VK_ALLOWED_IMAGE_REGISTRIES": f"nobody=http://{registry.host}"})
+    scene.move("demo", other)
+    case.watch.ignore(case.vm_name())
+    case.edit(agent={"image": f"{registry.host}/team/app:2"})
+    scene.await_message("demo", "node.allowed.imageRegistries")
+    [saved] = wait("the save of the edited guest", PATIENCE, lambda: list(snapshots(case)))
+    case.edit(agent={"image": image}, restore={"snapshotName": saved})
+    await_restore(case, saved)
+    case.await_running()
+    expect("the boot id after the rollback", case.boot_ids(), guests)
+    take(case, "kept", "demo")
+    case.apply(cocoonset("fork", agent={"image": image}, fromSnapshot="kept", nodeName=other.name))
+    case.await_running("fork")
+
+
+SUITE = Suite([second_namespace, the_cli_gets_no_login, guests_outlast_their_item], cluster_class=TenantCluster)
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suites(SUITE))

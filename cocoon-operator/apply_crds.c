@@ -225,10 +225,16 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
         rc = cc_upgrade_check(kube, cc_text_or(description.data, ""), &refusals, err);
     if (rc != 0)
         return cc_err_wrap(err, "check the upgrade");
-    json_array_foreach (refusals, i, refusal)
-        fprintf(stderr, "Refused: %s.\n  Remedy: %s\n", cc_json_text(refusal, "message"),
+    bool is_refused = false;
+
+    json_array_foreach (refusals, i, refusal) {
+        bool is_warning = json_is_true(cc_json_member(refusal, "warning"));
+
+        is_refused |= !is_warning;
+        fprintf(stderr, "%s: %s.\n  Remedy: %s\n", is_warning ? "Warning" : "Refused", cc_json_text(refusal, "message"),
                 cc_json_text(refusal, "remedy"));
-    if (json_array_size(refusals) == 0)
+    }
+    if (!is_refused)
         return 0;
     program->exit_code = EXIT_REFUSED;
     return cc_err_set(err, CC_INVALID, "the upgrade would harm the fleet, so nothing was changed");

@@ -75,6 +75,10 @@ crds:
   # never deleted by the chart.
   upgrade: true
 
+upgrade:
+  # true: the upgrade from 0.7.0 proceeds although sets or pools name images, networks or addresses that node.allowed lacks.
+  acceptNewLimits: false
+
 operator:
   image:
     # In a checkout, this is the name that `make images` gives it: push it to your registry and set this.

@@ -51,7 +51,8 @@ int kc_doctor_check_upgrade(struct kc_doctor *doctor, struct cc_err *err) {
     else if (json_array_size(refusals) == 0)
         kc_doctor_add(doctor, KC_CHECK_UPGRADE, KC_OK, NULL, "the agents are supported, and the values suit the fleet");
     json_array_foreach (refusals, i, refusal)
-        kc_doctor_add(doctor, KC_CHECK_UPGRADE, KC_FAILED, cc_json_text(refusal, "remedy"), "%s",
-                      cc_json_text(refusal, "message"));
+        kc_doctor_add(doctor, KC_CHECK_UPGRADE,
+                      json_is_true(cc_json_member(refusal, "warning")) ? KC_WARNING : KC_FAILED,
+                      cc_json_text(refusal, "remedy"), "%s", cc_json_text(refusal, "message"));
     return 0;
 }

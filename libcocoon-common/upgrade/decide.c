@@ -36,6 +36,7 @@ void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node,
     bool has_qemu = cc_text_equal(runtime, CC_TRAIT_KVM) || cc_text_equal(runtime, CC_TRAIT_EMULATION);
 
     cc_strlist_add(&nodes->all, upgrade->arena, name);
+    nodes->any_lacks_limits |= cc_release_is_before(node->kubelet_version, CC_UPGRADE_LIMITS_RELEASE);
     nodes->any_enforces |= cc_text_equal(firewall.reason, CC_GUEST_NETWORK_ENFORCE);
     if (cc_node_is_supported(node) && !cc_text_equal(firewall.status, "True"))
         cc_strlist_add(&nodes->without_firewall, upgrade->arena, name);

@@ -1,4 +1,4 @@
-/* Whether an upgrade would harm the fleet (docs/reference/doctor.md). It judges programs and values, never stored data.
+/* Whether an upgrade would harm the fleet (docs/reference/doctor.md). It judges programs and values.
  * Pure.
  *
  * A host can write its own virtual Node. What a Node says is therefore used only where no workload can say it, and a
@@ -10,7 +10,8 @@
 #include "meta/node_support.h"
 #include "policy/host_table.h"
 
-#define CC_UPGRADE_NAMES_MAX 20 /* of Nodes in one refusal; the rest are counted */
+#define CC_UPGRADE_NAMES_MAX 20           /* of Nodes in one refusal; the rest are counted */
+#define CC_UPGRADE_LIMITS_RELEASE "0.8.0" /* which brought those of upgrade/limits.h */
 #define CC_UPGRADE_OLD_AGENT_REMEDY "first finish the upgrade to " CC_OLDEST_AGENT " there, or stop the Go agent"
 
 /* The first containers of the Deployment cocoon-operator and the DaemonSet vk-cocoon; NULL for an absent workload. */
@@ -28,7 +29,7 @@ struct cc_upgrade {
     struct cc_strlist may_emulate;       /* the Nodes with CC_KEY_ALLOW_EMULATION; filled before cc_upgrade_add_node */
     struct cc_upgrade_nodes {
         struct cc_strlist all, unsupported, with_old_qemu, with_old_cli, emulating, without_firewall, with_keys;
-        bool any_enforces;
+        bool any_enforces, any_lacks_limits;
     } nodes;
 };
 

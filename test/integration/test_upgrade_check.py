@@ -2,6 +2,7 @@
 """The check before an upgrade, on a real control plane whose installed objects come from the chart of 0.7.0. There is no kubelet,
 so the test writes the virtual Nodes, and runs the hook's command itself, with the hook's account and files."""
 import base64
+import contextlib
 import hashlib
 import json
 import os
@@ -19,6 +20,8 @@ from case_runner import Results, choose  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
 from imitated_registries import Anonymous, Front, Registry  # noqa: E402
+from oci_layout import entry, tar_of, write_layout  # noqa: E402
+from private_registry import PrivateRegistry  # noqa: E402
 from scenario import expect  # noqa: E402
 
 SYSTEM, AGENTS, HOOK = "cocoon-system", "cocoon-node", "cocoon-apply-crds"
@@ -26,6 +29,7 @@ CHART, COMMON = REPO / "charts/cocoon", ("-n", SYSTEM, "--set=registry.url=127.0
 INSTALLED = {"Deployment": f"/apis/apps/v1/namespaces/{SYSTEM}/deployments", "DaemonSet": f"/apis/apps/v1/namespaces/{AGENTS}/daemonsets",
              "Secret": f"/api/v1/namespaces/{AGENTS}/secrets"}
 NAMES = {"Deployment": "cocoon-operator", "DaemonSet": "vk-cocoon", "Secret": "cocoon-host-network"}
+GROUP = "cocoonset.cocoonstack.io/v1"
 BY_HAND = "hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}"
 
 
@@ -222,6 +226,51 @@ def registry_access(fleet):
     fleet.upgrade(f"registry.url=http://{url},registry.existingSecret=login")  # new guests are refused already
 
 
+def new_limits(fleet):
+    def create(namespace, name, agent, kind="CocoonSet", **spec):
+        fleet.api.call("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
+        spec["agent"] = {"mode": "run", **agent}
+        fleet.api.must("POST", f"/apis/{GROUP}/namespaces/{namespace}/{kind.lower()}s", {
+            "apiVersion": GROUP, "kind": kind, "metadata": {"name": name},
+            "spec": spec if kind == "CocoonSet" else {"replicas": 0, "template": {"spec": spec}}})
+
+    subprocess.run(["ip", "address", "add", "10.77.0.2", "dev", "lo"], check=True)
+    with contextlib.ExitStack() as stack:
+        own, other = PrivateRegistry(fleet, stack), PrivateRegistry(fleet, stack, "10.77.0.2")
+        layout = write_layout(fleet.dir / "layout", [tar_of([entry("file")])])
+        for registry, name in ((own, "c/app:1"), (own, "c/namespaces/a/mine:1"), (other, "team/tool:1")):
+            registry.push(layout, name)
+        fleet.env["DOCKER_AUTH_CONFIG"] = json.dumps({"auths": own.auths | other.auths})
+        stack.callback(fleet.env.pop, "DOCKER_AUTH_CONFIG")
+        stack.callback(fleet.kubectl, "delete", "cocoonsets,cocoonpools", "--all", "-A")
+        create("a", "listed", {"image": "app:1", "network": "lab"}, toolboxes=[
+            {"name": "box", "mode": "static", "staticIP": "192.0.2.7", "staticVMID": "x"}, {"name": "tool", "image": f"{other.host}/team/tool:1"}])
+        create("b", "pool", {"image": f"{own.host}/c/app:1", "network": "cocoon-guests"}, "CocoonPool")
+        create("a", "own", {"image": "mine:1"})
+        for number, image in enumerate(("namespaces/a/mine:1", f"{other.host}/team", f"{own.host}/c/absent", "x}; rm -rf /")):
+            create("c", f"hostile{number}", {"image": image, "network": "x},other=$(id)"})
+        values = f"registry.url={own.host}/c"
+        fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{values}")
+        images = f"b={own.host}/c/app,a={own.host}/c/app,a=http://{other.host}/team/tool"
+        remedies = ["node.allowed.staticIPs={a=192.0.2.7}", "node.allowed.networks={a=lab}", f"node.allowed.imageRegistries={{{images}}}"]
+        fleet.upgrade(values, *remedies)
+        fleet.upgrade(",".join([values, *remedies]))
+        fleet.upgrade(f"{values},node.allowed.staticIPs={{192.0.2.0/24}},node.allowed.networks={{b=lab}},"
+                      f"node.allowed.imageRegistries={{{own.host},z=http://{other.host}}}",
+                      "networks={b=lab,a=lab}", f"{other.host},a={other.host}/team/tool}}")
+        fleet.upgrade(f"{values},upgrade.acceptNewLimits=true")
+        fleet.env["DOCKER_AUTH_CONFIG"] = "{}"
+        doctor = fleet.doctor(fleet.render(CHART, f"--set={values},{remedies[0]},{remedies[1]}")[0])
+        expect("doctor without a login", (doctor.returncode, "had no login" in doctor.stdout), (0, True))
+        fleet.uninstall("DaemonSet")
+        fleet.api.must("POST", INSTALLED["DaemonSet"], fleet.render(CHART, f"--set={values}")[1]["DaemonSet", "vk-cocoon"])
+        fleet.upgrade(values)  # a later upgrade
+    allow = "node.guestNetwork.allow={192.0.2.0/24:53"
+    fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{allow}}}")
+    fleet.upgrade(allow + ",10.0.0.0/8}", "add `hosts[:PORT]`")
+    fleet.upgrade(allow + ",192.0.2.1:53}")
+
+
 def tenants_and_rights(fleet):
     fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
     fleet.api.must("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "cocoon-host-network"}})
@@ -242,7 +291,7 @@ def tenants_and_rights(fleet):
 
 def main():
     chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, registry_access,
-                     tenants_and_rights])
+                     new_limits, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     fleet, results = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release"), Results()

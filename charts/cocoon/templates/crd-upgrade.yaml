@@ -12,7 +12,8 @@
 {{- $revision := printf "sh.helm.release.v1.%s.v%d" .Release.Name .Release.Revision }}
 {{- $mode := .Values.encryption.mode }}
 {{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
-                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs) }}
+                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs)
+                    "upgrade.acceptNewLimits" (toString .Values.upgrade.acceptNewLimits) }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $_ := set $values "hosts.runtime" (include "cocoon.hosts.runtime" .) }}{{ end }}
 {{- $upgrade := dict "namespace" .Release.Namespace "values" $values }}
 {{- range $key, $file := dict "operator" "operator-deployment.yaml" "agent" "node-daemonset.yaml" }}
@@ -40,6 +41,9 @@ rules:
 - {apiGroups: [apps], resources: [deployments], resourceNames: [cocoon-operator], verbs: [get]}
 - {apiGroups: [apps], resources: [daemonsets], resourceNames: [vk-cocoon], verbs: [get]}
 - {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network, {{ $revision }}], verbs: [get]}
+{{- if not .Values.upgrade.acceptNewLimits }}
+- {apiGroups: [cocoonset.cocoonstack.io], resources: [cocoonsets, cocoonpools], verbs: [list]}
+{{- end }}
 {{- if .Values.crds.upgrade }}
 # Applies the CRDs and waits until they are established. create: in case they were deleted.
 - apiGroups: [apiextensions.k8s.io]

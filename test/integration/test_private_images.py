@@ -54,14 +54,17 @@ def second_namespace(case):
 
 
 def the_cli_gets_no_login(case):
-    registry, stranger = PrivateRegistry(case.cluster, case.stack), Stranger(case)
-    cli, image = registry.dir / "cocoon", f"{registry.host}/team/app:1"
+    """The node has no boot layer, and the simulated CLI contacts no registry."""
+    stranger, folder, image = Stranger(case), case.cluster.dir / "logins", "registry.example/team/app:1"
+    folder.mkdir()
+    (folder / "config.json").write_text('{"auths": {}}')
+    cli = folder / "cocoon"
     cli.write_text(CLI.format(sim=case.cluster.build / "cocoon-sim"))
     cli.chmod(0o755)
-    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(registry.dir), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}={registry.host}")
+    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(folder), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}=registry.example")
     case.start(cocoonset(agent={"image": image}))
     stranger.create("tag", {"image": image})
-    stranger.await_refusal("tag", f"{stranger.namespace}={registry.host}/team/app")
+    stranger.await_refusal("tag", f"{stranger.namespace}=registry.example/team/app")
     expect("VMs", list(node.vms()), [case.vm_name()])
 
 

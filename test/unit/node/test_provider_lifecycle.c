@@ -346,7 +346,8 @@ static void one_patch(struct provider_bench *bench) {
     const struct fake_kube_request_log *patch = fake_kube_request_at(bench->server, "PATCH", "/pods/demo-0", 0);
     char *body = cc_json_dump_sorted(patch->body);
     char *expected =
-        cc_xasprintf("{\"metadata\":{\"annotations\":{\"vm.cocoonstack.io/lifecycle-observed-generation\":\"5\","
+        cc_xasprintf("{\"metadata\":{\"annotations\":{\"vm.cocoonstack.io/guest-agent\":\"present\","
+                     "\"vm.cocoonstack.io/lifecycle-observed-generation\":\"5\","
                      "\"vm.cocoonstack.io/lifecycle-reason\":null,"
                      "\"vm.cocoonstack.io/lifecycle-state\":\"hibernating\","
                      "\"vm.cocoonstack.io/lifecycle-state-message\":null},\"resourceVersion\":\"%s\",\"uid\":\"%s\"}}",

@@ -20,7 +20,7 @@ C_CODE = "*.[ch]"
 QEMU, GUEST, MERGE, HOST_SETUP = (f"{VK}programs/{name}/" for name in ("qemu", "guest", "image", "host"))
 TRANSFERS = f"{LIB}oci/ {VK}snapshots/"
 SPACE = f"{VK}runtime/disk {VK}snapshots/disk {VK}provider/*space"
-FIREWALL = f"{LIB}policy/ {VK}firewall/ {VK}dns/ {VK}network/"
+FIREWALL = f"{LIB}policy/ {VK}firewall/ {VK}dns/ {VK}names/ {VK}network/"
 KUBELET, POOLS, HOSTS = f"{VK}kubelet/", f"{OP}pool/", f"{OP}hosts/ {OP}fleet/"
 ADMISSION = f"{CHART}templates/admission {CHART}templates/*rbac {LIB}meta/writers.txt"
 CLIENT, E2B = "python/cocoon_sandbox/", "python/cocoon_sandbox/integrations/e2b/"
@@ -201,6 +201,7 @@ SUITES = [
     integration("kubelet", LONG, 100, KUBELET, "$*", prepare=(*CLUSTER, CLIENTS)),
     integration("local-registry", LONG, 5, MAKE_UP),
     integration("manual", LONG, 140, f"docs/*.md {CHART}"),
+    integration("names", LONG, 25, FIREWALL, needs="firewall"),
     integration("network", LONG, 90, FIREWALL, needs="firewall"),
     integration("baseline", LONG, 35, FIREWALL, needs="firewall"),
     integration("network-status", LONG, 50, FIREWALL, needs="firewall"),
@@ -320,6 +321,8 @@ SUITES = [
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
     Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', RELEASE, 1200, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/s",
           (*VMS, UNIT_TESTS), "vms"),
+    Suite("names-clients", "test/integration/test_names.py real_clients with_a_credential connections_of_the_last_release", RELEASE, 90,
+          f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms"),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
@@ -370,6 +373,7 @@ SUITES = [
     bench("bench-cells", 120),
     bench("bench-network", 180),
     bench("bench-credentials", 180),
+    bench("bench-names", 60),
     bench("bench-tunnel", 120),
     bench("bench-drain", 300),
     bench("bench-kubelet", 180, folder="cluster", targets="tls-bench", vms=False),

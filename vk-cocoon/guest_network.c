@@ -14,6 +14,12 @@ CC_NO_YIELD static void resolve_names(void *ctx, uint32_t source) {
     vk_dns_refresh(network->dns, source);
 }
 
+CC_NO_YIELD static void report_denial(void *ctx, uint32_t source, const char *message) {
+    const struct vk_guest_network *network = ctx;
+
+    vk_dns_report_denial(network->dns, source, message);
+}
+
 CC_NO_YIELD static void set_proxy_clients(void *ctx, const struct vk_proxy_client *clients, size_t count) {
     const struct vk_guest_network *network = ctx;
 
@@ -34,6 +40,7 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
     firewall.nodes = vk_peer_nodes_cache(nodes);
     firewall.on_status = set_condition;
     firewall.on_names = resolve_names;
+    firewall.on_denied = report_denial;
     firewall.on_proxy_clients = set_proxy_clients;
     firewall.ctx = network;
     network->firewall = vk_firewall_new(loop, &firewall);

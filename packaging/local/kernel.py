@@ -13,7 +13,8 @@ NAT = "add chain inet t c { type nat hook %s priority 0; }"
 # These commands need the inet table t and its regular chain `rules`.
 RULES = {"NFT_CT": "add rule inet t rules ct state new", "NFT_FIB_INET": "add rule inet t rules fib daddr type local",
          "NFT_NAT": NAT % "prerouting", "NFT_MASQ": "add rule inet t rules masquerade",
-         "NFT_REDIR": "add rule inet t rules redirect", "NFT_REJECT_INET": "add rule inet t rules reject"}
+         "NFT_REDIR": "add rule inet t rules redirect", "NFT_REJECT_INET": "add rule inet t rules reject",
+         "NF_CONNTRACK_LABELS": "add rule inet t rules ct label set 0"}
 NETLINK_NETFILTER, GET_CONNTRACK_STATISTICS, REQUEST, ERROR = 12, 1 << 8 | 5, 1, 2
 
 

@@ -6,6 +6,7 @@ import ctypes
 import json
 import os
 import socket
+import ssl
 import struct
 import subprocess
 
@@ -36,8 +37,17 @@ def udp_packet(source, destination, payload):
             + struct.pack("!4H", source[1], destination[1], 8 + len(payload), 0) + payload)
 
 
+def client_hello(name):
+    """The first TLS record of a real client. name may be None."""
+    context, sent = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
+    context.check_hostname = False
+    with contextlib.suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), sent, server_hostname=name).do_handshake()
+    return sent.read()
+
+
 class Listener:
-    """Echoes datagrams and streams, and responds to an HTTP GET with "hello". `received` has (source address, data).
+    """Echoes datagrams and streams, and responds to an HTTP GET or a TLS hello with "hello". `received` has (source address, data).
     It keeps its namespace alive, so close it before its guest hibernates or ends."""
 
     def __init__(self, bound):
@@ -59,7 +69,7 @@ class Listener:
         with connection:
             while data := connection.recv(65536):
                 self.received.append((client[0], data))
-                if data.startswith(b"GET "):
+                if data.startswith((b"GET ", b"\x16\x03")):
                     return connection.sendall(b"HTTP/1.0 200 OK\r\n\r\nhello")
                 connection.sendall(data)
 
@@ -171,13 +181,13 @@ class Machine:
         return self.ask(lab_dns.query(name, kind), **options)
 
     def fetch(self, name, port=443):
-        """The body of a plain HTTP GET. The timeout is below that of a SYN, so the first packet has to pass."""
+        """What a Listener responds to a GET, or on port 443 to a hello. The timeout is below that of a SYN, so the first packet has to pass."""
         response = self.resolve(name)
         if not response.addresses:
             raise Mismatch(f"{name} does not resolve: {response}")
         with self.connect(response.addresses[0], port, timeout=0.9) as connection, connection.makefile("rb") as stream:
             connection.settimeout(15)
-            connection.sendall(f"GET / HTTP/1.0\r\nHost: {name}\r\n\r\n".encode())
+            connection.sendall(client_hello(name) if port == 443 else f"GET / HTTP/1.0\r\nHost: {name}\r\n\r\n".encode())
             return stream.read().decode().partition("\r\n\r\n")[2]
 
     def send_frame(self, to_mac, ether_type, payload, from_mac=None):

@@ -87,8 +87,8 @@ def policies_hold(case):
     guest.resolve(API)
     expect("the same once the name has it", guest.ask(API, unresolved), served(key))
     with case.cluster.servers.listen(443, "UDP", lab.address):
-        expect("UDP with and without a credential", [each.machine.reaches(each.resolve(API), 443, "UDP", SILENCE_SECONDS)
-                                                     for each in (guest, lab.guest("plain"))], [False, True])
+        expect("UDP from the guest and from its host", [machine.reaches(guest.resolve(API), 443, "UDP", SILENCE_SECONDS)
+                                                        for machine in (guest.machine, guest.machine.host.machine)], [False, True])
 
     targets = {(API, lab.address): served(key), (RELAYED, lab.relayed_address): served()}
     dns = {"ports": [{"protocol": "UDP", "port": 53}]}
@@ -349,7 +349,7 @@ def killed_proxy_and_agent(case):
     def expect_closed():
         for name in (API, RELAYED):
             expect_denied(name, guest, name, *lab.zone[name], outcomes=("refused", "timeout"))
-        expect("a guest without a credential", plain.ask(API, lab.address), served())
+        expect("a connection of a guest without a credential", exchange(direct), served())
         expect("a user takes a high port, and the proxy's",
                [as_user(host, NOBODY, f"socket.create_server(('', {port}))") for port in (8443, PROXY_PORT)], ["", "PermissionError"])
 
@@ -358,6 +358,7 @@ def killed_proxy_and_agent(case):
     lab, host, key, guest = start(case, cocoonset("plain", egress=WITHOUT_KEY))
     plain, before = lab.guest("plain"), case.boot_ids()
     expect_restored()
+    direct = case.stack.enter_context(plain.open())
     with proxy_killed(host):
         expect_closed()
     expect_restored()

@@ -19,7 +19,8 @@ ZONE = {"api.example.com": "edge.example.net", "edge.example.net": [API], "a.doc
         "example.org": [OTHER], "other.example.com": [OTHER],
         "many.example.org": [f"203.0.113.{number}" for number in range(100, 160)],
         "six.example.org": {dns.AAAA: bytes(16), dns.TXT: b"\x02hi"}}
-LISTED = [{"name": "api.example.com"}, {"name": "*.example.org", "ports": [80]}]
+ECHO = 7  # a port on which no name is checked
+LISTED = [{"name": "api.example.com", "ports": [443, ECHO]}, {"name": "*.example.org", "ports": [80, ECHO]}]
 
 
 def add_host(case, port, **environment):
@@ -112,6 +113,7 @@ def changes_and_restarts(case):
     host, _ = add_host(case, 5303)
     guests = case.start(cocoonset())
     guest = case.cluster.guest(case.namespace)
+    case.stack.enter_context(case.cluster.internet.listen(ECHO))
     with guest.connect(OTHER, 443) as earlier, guest.connect(RESOLVER, 53, "UDP") as flow:
         flow.send(dns.query("before.example.net"))
         expect("a query without a list", dns.Response.decode(flow.recv(512)).code, dns.NXDOMAIN)
@@ -122,19 +124,20 @@ def changes_and_restarts(case):
         flow.send(dns.query("after.example.net"))
         expect("a query from the same socket", dns.Response.decode(flow.recv(512)).code, dns.NXDOMAIN)
     wait("an address that the guest had cached", PATIENCE, lambda: guest.reaches(API, 443))
-    with guest.connect(API, 443, timeout=15) as kept:
+    with guest.connect(API, ECHO, timeout=15) as kept:
         case.edit(egress={"domains": LISTED})
         await_code(guest, "a.docs.example.org", dns.NOERROR)
         expect("a connection after another name was added", echoes(kept), True)
 
     expect("both names", [guest.fetch("api.example.com"), guest.fetch("a.docs.example.org", 80)], ["hello"] * 2)
     host.vk.kill()
-    expect("without the agent", [guest.reaches(*to) for to in ((DOCS, 80), (OTHER, 443), (RESOLVER, 53))], [True, False, False])
+    expect("without the agent", [guest.reaches(*to) for to in ((DOCS, ECHO), (OTHER, 443), (RESOLVER, 53))], [True, False, False])
     host.vk.start()
     await_code(guest, "api.example.com", dns.NOERROR)
     expect("a resolved address after the restart", guest.reaches(DOCS, 80), True)
 
-    with guest.connect(DOCS, 80, timeout=1) as removed:
+    with guest.connect(DOCS, ECHO, timeout=1) as removed:
+        expect("a connection before the removal", echoes(removed), True)
         case.edit(egress={"domains": LISTED[:1]})
         await_code(guest, "a.docs.example.org", dns.NXDOMAIN)
         wait("a removed name is closed", PATIENCE, lambda: not guest.reaches(DOCS, 80) and not echoes(removed))

@@ -43,7 +43,7 @@ void vk_dns_client_warn(const struct vk_dns_clients *clients, struct vk_dns_clie
         return;
     struct cc_event_object object = {&cc_pod_resource, pod->namespace, pod->name, pod->uid, pod->resource_version};
     cc_event_record(clients->events, &object, CC_EVENT_WARNING, reason, "%s", message);
-    cc_log_info("guest DNS", CC_KV("namespace", pod->namespace), CC_KV("pod", pod->name), CC_KV("detail", message));
+    cc_log_info("guest egress", CC_KV("namespace", pod->namespace), CC_KV("pod", pod->name), CC_KV("detail", message));
 }
 
 /* The address has another guest, or its guest has another list. */

@@ -213,6 +213,13 @@ void vk_dns_refresh(struct vk_dns *dns, uint32_t source) {
         client->is_refreshing = start_job(&(struct job){.dns = dns, .client = client, .connection = -1}, refresh_names);
 }
 
+void vk_dns_report_denial(struct vk_dns *dns, uint32_t source, const char *message) {
+    struct vk_dns_client *client = dns ? vk_dns_clients_find(&dns->resolver.clients, source) : NULL;
+
+    if (client)
+        vk_dns_client_warn(&dns->resolver.clients, client, "EgressDenied", "%s", message);
+}
+
 /* The caller closes the socket, also after an error. */
 static int listen_on(uint16_t port, int kind, int *ret, struct cc_err *err) {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};

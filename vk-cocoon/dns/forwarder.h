@@ -37,5 +37,7 @@ CC_YIELDS void vk_dns_free(struct vk_dns *dns);
 /* The guest at `source` (host byte order) was bound, or its list changed. Resolves its exact names in the background,
  * because the guest may have their addresses cached. NULL is fine. */
 void vk_dns_refresh(struct vk_dns *dns, uint32_t source);
+/* The Warning EgressDenied for the guest at `source`, within the limits of its denied queries. NULL is fine. */
+void vk_dns_report_denial(struct vk_dns *dns, uint32_t source, const char *message);
 
 #endif

@@ -5,6 +5,8 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/xt_NFQUEUE.h>
 
 #include "firewall/batch.h"
 
@@ -64,6 +66,7 @@ static const struct field {
     {"meta protocol", ANY, META, NFT_META_PROTOCOL, {VK_VALUE_ETHER_TYPE, 2}},
     {"meta skuid", ANY, META, NFT_META_SKUID, {VK_VALUE_UID, 4}},
     {"ct direction", ANY, CONNTRACK, NFT_CT_DIRECTION, {VK_VALUE_CT_DIRECTION, 1}},
+    {"ct label", ANY, CONNTRACK, NFT_CT_LABELS, {VK_VALUE_CT_LABEL, 16}},
     {"ct state", ANY, CONNTRACK, NFT_CT_STATE, {VK_VALUE_CT_STATE, 4}},
     {"ct status", ANY, CONNTRACK, NFT_CT_STATUS, {VK_VALUE_CT_STATUS, 4}},
     {"fib saddr type", ANY, ROUTES, NFTA_FIB_F_SADDR, {VK_VALUE_ADDRESS_TYPE, 4}},
@@ -271,7 +274,8 @@ static void read_match(struct rule *rule) {
     } else if (vk_syntax_take(syntax, "&")) {
         compare_bits(rule, NFT_CMP_EQ, vk_syntax_value(syntax, key.type, key.bytes));
         vk_syntax_expect(syntax, "== 0");
-    } else if (key.type == VK_VALUE_CT_STATE || key.type == VK_VALUE_CT_STATUS || key.type == VK_VALUE_TCP_FLAG) {
+    } else if (key.type == VK_VALUE_CT_STATE || key.type == VK_VALUE_CT_STATUS || key.type == VK_VALUE_CT_LABEL ||
+               key.type == VK_VALUE_TCP_FLAG) {
         compare_bits(rule, NFT_CMP_NEQ, vk_syntax_value(syntax, key.type, key.bytes));
     } else {
         read_comparison(rule, key);
@@ -317,6 +321,19 @@ static void read_addition(struct rule *rule) {
                       NFTA_DYNSET_SET_NAME, set.text);
 }
 
+/* As iptables-nft writes it, and unlike nft: some kernels have this target but not nftables' own expression. */
+static void read_queue(struct rule *rule) {
+    union {
+        struct xt_NFQ_info info;
+        uint64_t padded;
+    } target = {.padded = 0};
+    struct nlmsghdr *message = ADD(rule, "target", {NFTA_TARGET_REV, 0});
+
+    target.info.queuenum = (uint16_t)vk_syntax_number(rule->syntax, UINT16_MAX);
+    mnl_attr_put_strz(message, NFTA_TARGET_NAME, "NFQUEUE");
+    mnl_attr_put(message, NFTA_TARGET_INFO, sizeof target, &target);
+}
+
 static void read_statement(struct rule *rule) {
     if (vk_syntax_take(rule->syntax, "meta priority set")) {
         load_value(rule, VK_VALUE_PRIORITY, sizeof(uint32_t));
@@ -331,6 +348,16 @@ static void read_statement(struct rule *rule) {
             {NFTA_PAYLOAD_OFFSET, offsetof(struct tcphdr, window)}, {NFTA_PAYLOAD_LEN, sizeof(uint16_t)},
             {NFTA_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET},
             {NFTA_PAYLOAD_CSUM_OFFSET, offsetof(struct tcphdr, check)});
+    } else if (vk_syntax_take(rule->syntax, "ct label set")) {
+        load_value(rule, VK_VALUE_CT_LABEL, sizeof((struct vk_value){0}).bytes);
+        ADD(rule, "ct", {NFTA_CT_SREG, NFT_REG_1}, {NFTA_CT_KEY, NFT_CT_LABELS});
+    } else if (vk_syntax_take(rule->syntax, "reject with tcp reset")) {
+        ADD(rule, "reject", {NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST});
+    } else if (vk_syntax_take(rule->syntax, "reject with icmpx port-unreachable")) {
+        mnl_attr_put_u8(ADD(rule, "reject", {NFTA_REJECT_TYPE, NFT_REJECT_ICMPX_UNREACH}), NFTA_REJECT_ICMP_CODE,
+                        NFT_REJECT_ICMPX_PORT_UNREACH);
+    } else if (vk_syntax_take(rule->syntax, "queue to")) {
+        read_queue(rule);
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
         vk_batch_put_limit(add(rule, "limit", &(struct setting){0}), rule->syntax);
     } else if (vk_syntax_take(rule->syntax, "add @")) {

@@ -24,6 +24,7 @@ struct vk_firewall {
     struct vk_script *script;
     struct vk_failsafe failsafe;
     struct vk_unused unused;
+    struct vk_name_checks *checks;      /* NULL before the first rules */
     struct cc_address_builder released; /* by the ports that this update has found gone */
     struct cc_policy_source *source;    /* NULL in mode Off */
     const struct cc_addresses *guest_ranges;

@@ -4,7 +4,6 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "meta/egress.h"
 
 #define RENEWAL_MS 120000 /* an address with more time left is not worth a transaction */
 
@@ -27,12 +26,7 @@ static bool has_entry(const struct cc_egress *list, const char *name, uint16_t p
     return false;
 }
 
-static bool keeps_all_entries(const char *old_list, const char *new_list) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_egress before = {0}, after = {0};
-
-    cc_ignore(cc_egress_parse(old_list, &arena, &before, NULL), "an invalid entry allows nothing");
-    cc_ignore(cc_egress_parse(new_list, &arena, &after, NULL), "an invalid entry allows nothing");
+static bool keeps_all_entries(struct cc_egress before, struct cc_egress after) {
     for (size_t i = 0; i < before.count; i++) {
         for (size_t k = 0; k < before.domains[i].port_count; k++) {
             if (!has_entry(&after, before.domains[i].name, before.domains[i].ports[k]))
@@ -50,13 +44,20 @@ enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const cha
         return VK_DOMAINS_WIDER;
     }
     char *identity cc_cleanup(cc_free_p) = cc_xasprintf("%s %s", vm_name, list);
-    bool is_wider = domains->list && keeps_all_entries(domains->list, list);
+    struct cc_arena old_arena = domains->arena;
+    struct cc_egress before = domains->parsed;
 
+    domains->arena = (struct cc_arena){0};
+    cc_ignore(cc_egress_parse(list, &domains->arena, &domains->parsed, NULL), "an invalid entry allows nothing");
+    bool is_wider = domains->list && keeps_all_entries(before, domains->parsed);
+
+    cc_arena_done(&old_arena);
     free(domains->list);
     domains->list = cc_xstrdup(list);
     domains->count = is_wider ? domains->count : 0;
     domains->version++;
     vk_object_name("resolved", identity, strlen(identity), domains->set);
+    vk_object_name("unswept", identity, strlen(identity), domains->unswept);
     return is_wider ? VK_DOMAINS_WIDER : VK_DOMAINS_NARROWER;
 }
 
@@ -93,5 +94,6 @@ bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struc
 void vk_domains_done(struct vk_domains *domains) {
     free(domains->list);
     free(domains->addresses);
+    cc_arena_done(&domains->arena);
     *domains = (struct vk_domains){.version = domains->version + 1};
 }

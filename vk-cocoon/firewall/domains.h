@@ -5,13 +5,17 @@
 #include "base/codec.h"
 #include "base/time.h"
 #include "firewall/resolved.h"
+#include "meta/egress.h"
 
 #define VK_OBJECT_NAME_BYTES 48
 
 /* Zeroed storage has no list. */
 struct vk_domains {
-    char *list;                     /* the annotation; NULL = none */
-    char set[VK_OBJECT_NAME_BYTES]; /* depends on the VM's name and the list, so that the next process finds it */
+    char *list;                         /* the annotation; NULL = none */
+    char set[VK_OBJECT_NAME_BYTES];     /* depends on the VM's name and the list, so that the next process finds it */
+    char unswept[VK_OBJECT_NAME_BYTES]; /* likewise: a set that exists while connections that the list denies may */
+    struct cc_egress parsed;            /* its valid entries */
+    struct cc_arena arena;
     struct vk_domain_address {
         struct vk_resolved target;
         struct cc_mono expires, resolved;

@@ -5,6 +5,7 @@
 #include "base/file.h"
 #include "firewall/denials.h"
 #include "firewall/launches.h"
+#include "firewall/name_checks.h"
 #include "firewall/ports.h"
 #include "firewall/report.h"
 #include "firewall/update.h"
@@ -290,6 +291,7 @@ void vk_firewall_free(struct vk_firewall *firewall) {
         cc_fiber_join_p(&firewall->fibers[i]);
     if (firewall->is_installed)
         open_gate(firewall);
+    vk_name_checks_free(firewall);
     cc_metrics_off_collect(firewall->options.metrics, collect, firewall);
     cc_policy_source_free(firewall->source);
     vk_model_done(&firewall->model);

@@ -35,6 +35,8 @@ struct vk_firewall_options {
     CC_NO_YIELD void (*on_status)(void *ctx, bool is_ready, const char *reason, const char *message);
     /* A guest with a domain list has got that address, or another list. */
     CC_NO_YIELD void (*on_names)(void *ctx, uint32_t source);
+    /* A connection of the guest at that address has failed the check of its name. */
+    CC_NO_YIELD void (*on_denied)(void *ctx, uint32_t source, const char *message);
     vk_proxy_clients_fn on_proxy_clients; /* after each update */
     void *ctx;
 };

@@ -91,6 +91,7 @@ struct vk_firewall_guest {
     enum cc_policy_state policy;
     struct vk_policy_chains chains;
     struct vk_domains domains;
+    uint16_t queue;                               /* see name_checks.h; 0 = none */
     uint64_t serial;                              /* vk_firewall_client.serial */
     uint64_t rendered_version, installed_version; /* of the domains */
     bool has_stale_rules, has_stale_connections, needs_resolving;
@@ -125,6 +126,7 @@ struct vk_model {
     bool is_gate_closed;
     bool has_proxy;         /* see vk_admission */
     bool can_write_packets; /* see vk_nft_can_write_packets */
+    bool can_check_names;   /* see vk_nft_probe_name_rules */
     struct vk_links bridges;
     struct vk_guest_bridges gated; /* as of the last update with a closed gate */
     /* References, or NULL. gateways: the bridges' addresses. private: what no domain list opens. */

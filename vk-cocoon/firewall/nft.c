@@ -35,6 +35,16 @@ bool vk_nft_can_write_packets(int fd) {
     return vk_batch_apply(fd, script, &(struct cc_err){0}) == 0;
 }
 
+int vk_nft_probe_name_rules(int fd, struct cc_err *err) {
+    static const char script[] = "add table inet cocoon_probe\n"
+                                 "add chain inet cocoon_probe unused\n"
+                                 "add rule inet cocoon_probe unused ct label set 0 queue to 0\n"
+                                 "add rule inet cocoon_probe unused meta l4proto tcp reject with tcp reset\n"
+                                 "delete table inet cocoon_probe\n";
+
+    return vk_batch_apply(fd, script, err);
+}
+
 struct query {
     enum vk_table table;
     uint8_t type;

@@ -26,5 +26,7 @@ bool vk_nft_is_uncounted(int fd, const char *table, const char *set, uint32_t ad
 
 /* Newer kernels refuse rules that change a packet's bytes in a user namespace. Blocks like vk_batch_apply. */
 bool vk_nft_can_write_packets(int fd);
+/* Whether the kernel has what render_names.c needs. Blocks likewise. err is required. */
+CC_MUST_USE int vk_nft_probe_name_rules(int fd, struct cc_err *err);
 
 #endif

@@ -1,6 +1,5 @@
 #include "firewall/refresh.h"
 
-#include "api/conditions.h"
 #include "api/node.h"
 #include "base/text.h"
 #include "firewall/recovery.h"
@@ -44,16 +43,6 @@ static void refresh_hosts(struct vk_firewall *firewall) {
     vk_model_set_hosts(&firewall->model, cc_addresses_finish(&builder));
 }
 
-/* Whether the pod's domain list is not yet confirmed. The previous process may then have installed that list, and ended
- * before it deleted the connections that the list denies. */
-static bool awaits_confirmation(const struct cc_pod *pod) {
-    const char *asked = cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION);
-    const struct cc_condition *given =
-        cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_EGRESS_CONFIRMED);
-
-    return *asked && !(given && cc_text_equal(given->status, "True") && cc_text_equal(given->message, asked));
-}
-
 static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_guest *guest) {
     const char *list = cc_strmap_get(&guest->pod->base.meta.annotations, CC_KEY_EGRESS);
     enum vk_domains_change change = vk_domains_set_list(&guest->domains, guest->name, list);
@@ -65,8 +54,7 @@ static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_gue
     if (change == VK_DOMAINS_NARROWER)
         vk_ticket_revoke(&guest->ticket);
     vk_script_group_done(&guest->chains.group);
-    if (change == VK_DOMAINS_NARROWER &&
-        (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains) || awaits_confirmation(guest->pod)))
+    if (change == VK_DOMAINS_NARROWER && (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains)))
         guest->has_stale_connections = guest->bindings != NULL;
 }
 

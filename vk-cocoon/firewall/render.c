@@ -103,6 +103,7 @@ char *vk_render(const struct vk_model *model, struct vk_script *script, struct c
     vk_render_bridge(&render);
     vk_render_hooks(&render);
     vk_render_guests(&render);
+    vk_render_names(&render);
     if (vk_model_needs_proxy_rules(model))
         vk_render_proxy(&render);
     HASH_CLEAR(hh, render.sets);

@@ -76,6 +76,7 @@ void vk_render_bridge(struct vk_render *render);
 void vk_render_gate(struct vk_render *render);
 void vk_render_hooks(struct vk_render *render);
 void vk_render_guests(struct vk_render *render);
+void vk_render_names(struct vk_render *render);
 void vk_render_proxy(struct vk_render *render);
 
 /* The chains of a guest's baseline. */

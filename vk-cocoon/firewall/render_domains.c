@@ -2,7 +2,6 @@
 #include <inttypes.h>
 
 #include "firewall/render.h"
-#include "meta/guest_network.h"
 
 #define ELEMENT_BYTES 64
 
@@ -44,6 +43,9 @@ const char *vk_render_domains(struct vk_render *render, const struct vk_firewall
     const char *deny = vk_render_denial(render, CC_EGRESS, true);
 
     render_resolved(render, &guest->domains);
+    /* If this process ends before it has deleted the connections, the next one finds that here. */
+    if (guest->has_stale_connections)
+        vk_script_set(render->script, VK_TABLE_INET, guest->domains.unswept, "ip daddr", 0);
     if (guest->ticket.pod)
         guard_proxy(render, guest, deny);
     VK_RULE(render, "tcp dport 53 %s", deny);
@@ -60,14 +62,11 @@ const char *vk_render_domains(struct vk_render *render, const struct vk_firewall
 
 void vk_render_listed_sets(struct vk_render *render) {
     vk_script_set(render->script, VK_TABLE_INET, "listed", "ip daddr", 0);
-    vk_script_set(render->script, VK_TABLE_INET, "confirmed", "ip daddr", 0);
 }
 
 void vk_render_listed_address(struct vk_render *render, const struct vk_firewall_guest *guest, const char *address) {
     if (guest->domains.list)
         vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
-    if (guest->domains.list && guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_EGRESS_GENERATION))
-        vk_script_element(render->script, VK_TABLE_INET, "confirmed", address, NULL, 0);
 }
 
 void vk_render_dns(struct vk_render *render) {
@@ -84,7 +83,7 @@ void vk_render_dns(struct vk_render *render) {
 void vk_render_listed_egress(struct vk_render *render) {
     /* Only TCP has a handshake. With other protocols, one late datagram from the server of a removed name would make
      * conntrack treat the guest's packets as replies. */
-    VK_RULE(render, "ct direction reply ip saddr @confirmed ip daddr != %s meta l4proto != tcp drop", render->private);
+    VK_RULE(render, "ct direction reply ip saddr @listed ip daddr != %s meta l4proto != tcp drop", render->private);
 }
 
 void vk_render_listed_ingress(struct vk_render *render) {
@@ -92,5 +91,5 @@ void vk_render_listed_ingress(struct vk_render *render) {
     VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
     /* Conntrack must pick up the flow of a name that stays in the list from a packet of the guest. Otherwise the
      * guest's packets would count as replies, and vk_render_listed_egress() would drop them. */
-    VK_RULE(render, "ct state new ip daddr @confirmed ip saddr != %s meta l4proto != tcp drop", render->private);
+    VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s meta l4proto != tcp drop", render->private);
 }

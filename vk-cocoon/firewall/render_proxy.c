@@ -42,13 +42,12 @@ static void render_redirect(struct vk_render *render) {
     VK_RULE(render, "ip daddr %s accept", render->private);
     VK_RULE(render, "fib daddr type local accept");
     VK_RULE(render, LACKS_STAMP " drop", VK_HALVES(VK_STAMP_FROM_CLIENT));
-    VK_RULE(render, "meta l4proto udp %s", vk_render_denial(render, CC_EGRESS, true));
     VK_RULE(render, "ip saddr != @" ADMITTED " drop");
     VK_STAMP(render, "", VK_STAMP_TO_PROXY);
     VK_RULE(render, "goto to_others");
     vk_render_chain(render, VK_TABLE_INET, "https", NULL);
 
-    VK_RULE(render, "ip saddr @" CLIENTS " " VK_TCP_OR_UDP " th dport 443 goto https");
+    VK_RULE(render, "ip saddr @" CLIENTS " tcp dport 443 goto https");
     vk_render_chain(render, VK_TABLE_INET, "proxy_check", "type filter hook prerouting priority -119");
 
     VK_RULE(render, "ip saddr @" ADMITTED " meta priority %x:%x tcp dport 443 redirect to :%d",

@@ -33,6 +33,8 @@ static const struct {
     {"icmp", VK_VALUE_PROTOCOL, IPPROTO_ICMP},
     {"ipv6-icmp", VK_VALUE_PROTOCOL, IPPROTO_ICMPV6},
     {"syn", VK_VALUE_TCP_FLAG, TH_SYN},
+    {"fin", VK_VALUE_TCP_FLAG, TH_FIN},
+    {"urg", VK_VALUE_TCP_FLAG, TH_URG},
     {"rst", VK_VALUE_TCP_FLAG, TH_RST},
     {"lo", VK_VALUE_INTERFACE, LOOPBACK_INDEX},
     {"ether", VK_VALUE_LINK_TYPE, ARPHRD_ETHER},
@@ -152,6 +154,10 @@ struct vk_value vk_syntax_value(struct vk_syntax *syntax, enum vk_value_type typ
         is_valid = inet_pton(type == VK_VALUE_IPV4 ? AF_INET : AF_INET6, vk_syntax_name(syntax).text, value.bytes) == 1;
     } else if (type == VK_VALUE_MAC) {
         is_valid = ether_aton_r(vk_syntax_name(syntax).text, (struct ether_addr *)value.bytes) != NULL;
+    } else if (type == VK_VALUE_CT_LABEL) {
+        uint64_t bit = vk_syntax_number(syntax, 8 * sizeof value.bytes - 1);
+
+        value.bytes[bit / 8] = (uint8_t)(1U << bit % 8);
     } else if (type == VK_VALUE_INTERFACE_NAME) {
         is_valid = read_quoted(syntax, &value);
     } else {

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "firewall/conntrack.h"
+#include "firewall/name_checks.h"
 #include "firewall/nft.h"
 #include "firewall/ports.h"
 #include "firewall/recovery.h"
@@ -56,7 +57,9 @@ static const struct vk_firewall_problem *reason_to_wait(const struct vk_firewall
 
 static int delete_connections(struct vk_firewall *firewall, struct cc_address_builder *addresses, bool only_public) {
     const struct cc_addresses *set = cc_addresses_finish(addresses);
-    struct vk_connection_filter filter = {only_public ? NULL : set, only_public ? set : NULL, firewall->model.private};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_connection_filter filter = only_public ? vk_name_checks_unlisted(&firewall->model, set, &arena)
+                                                     : (struct vk_connection_filter){.either_end = set};
     struct cc_err err = {0};
     int rc = vk_unused_scan(&firewall->unused, firewall->conntrack_fds, filter, &err);
 
@@ -90,7 +93,8 @@ static void clean_addresses(struct vk_firewall *firewall) {
     }
 }
 
-/* After a domain list has narrowed. A connection that is still allowed is tracked again with its next packet. */
+/* After a domain list has narrowed. A connection that is still allowed is kept if its name was checked, and is
+ * otherwise tracked again with its next packet. */
 static void end_unlisted_connections(struct vk_firewall *firewall) {
     struct cc_address_builder addresses = {0};
 
@@ -102,8 +106,11 @@ static void end_unlisted_connections(struct vk_firewall *firewall) {
     }
     if (addresses.count > 0 && delete_connections(firewall, &addresses, true) != 0)
         return;
-    VK_EACH_GUEST (guest, &firewall->model)
+    VK_EACH_GUEST (guest, &firewall->model) {
+        if (guest->has_stale_connections)
+            vk_firewall_touch(firewall); /* to remove domains.unswept */
         guest->has_stale_connections = false;
+    }
 }
 
 /* So that their next guests need no scan. Not in a later update: a container may have the address by then. */
@@ -125,6 +132,7 @@ static void prepare_host(struct vk_firewall *firewall) {
     struct cc_err err = {.msg = "traffic between guests of one bridge cannot be filtered"};
 
     clean_addresses(firewall);
+    vk_name_checks_update(firewall);
     if (vk_ports_configure_bridges(firewall, &err) != 0 || access(BR_NETFILTER, F_OK) != 0)
         vk_problem_set(&firewall->host_problem, "BridgeFilterUnavailable", err.msg,
                        "load the kernel module br_netfilter");

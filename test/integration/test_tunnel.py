@@ -93,8 +93,9 @@ def policies_hold(case, mode):
         expect("a node's address", seen_as(three.machine, at_web, address), three.address)
         with Case(case.cluster, f"{mode}_tenant") as tenant:
             foreign, = start(tenant, demo=(one, {}))
-            await_reach(foreign, pod_service, ECHO)
-            expect("what another namespace's guest reaches", reached([(foreign, web.address, ECHO), (foreign, address, ECHO)]), [])
+            await_reach(foreign, INTERNET, 80)
+            expect("what another namespace's guest reaches",
+                   reached([(foreign, target, ECHO) for target in (web.address, address, pod_service)]), [])
             tenant.api.must("DELETE", tenant.sets)
         policy(case, "web", "web", ingress=[{"from": [peers(SET + "name", "friend", "near"), peers("app", "client", "local")]}])
         policy(case, "near", "near", policyTypes=["Egress"], egress=[{"to": [peers(SET + "name", "web")]}])
@@ -135,8 +136,10 @@ def outside(case):
     expect("the response code for a denied name is NXDOMAIN", listed.resolve("denied.example").code, 3)
     case.api.must("POST", f"{case.core}/services", {"metadata": {"name": "public"}, "spec": {
         "type": "NodePort", "selector": {SET + "name": "demo"}, "ports": [{"port": HTTP}]}})
-    for node in case.cluster.lab:
-        await_reach(case.cluster.internet, node.address, service(case, "public")["ports"][0]["nodePort"])
+    paths = [(case.cluster.internet, node.address, service(case, "public")["ports"][0]["nodePort"]) for node in case.cluster.lab]
+    policy(case, "public", "demo", ingress=[{"ports": [{"port": HTTP}]}])
+    for path in paths:
+        await_reach(*path)
 
 
 def forgeries(case):

@@ -25,7 +25,7 @@ class ThreeNodes(TunnelCluster):
         super().start_daemons()
         self.lab = [LabNode(self, number, is_vm_host=number < 3).start() for number in (1, 2, 3)]
         for node in self.lab[:2]:
-            node.start_agent()
+            node.start_agent(VK_GUEST_ALLOW="10.77.0.0/24")  # the nodes, of which the VM hosts stay closed
         self.lab[2].start_activator()
 
 

@@ -36,10 +36,10 @@ def resume(case, *names):
 
 
 def connections(case, timeout=5):
-    """Whether they succeed to and from the guests. The other end is another machine, since a guest's own host is always admitted."""
+    """Whether they succeed to and from the guests. Each one's client is another guest, since its own host is always admitted."""
     guests = [case.cluster.guest(case.namespace, name) for name, pod in case.pods().items() if is_ready(pod)]
-    return {(case.cluster.internet.reaches(guest.address, 8080, timeout=timeout), guest.reaches(INTERNET, 443, timeout=timeout))
-            for guest in guests}
+    return {(guests[number - 1].reaches(guest.address, 8080, timeout=timeout), guest.reaches(INTERNET, 443, timeout=timeout))
+            for number, guest in enumerate(guests)}
 
 
 def expect_reachable(case):

@@ -191,7 +191,7 @@ def every_way_keeps_its_terms(case):
     tenant, began = harness.Tenant(case), time.time()
     keys = {served(lab.add_secret(name)): name for name in ("own-key", "pool-key")}
     fill_pool(case, cocoonpool(case, "base", maxClaimDuration=f"{POOL_MINUTES}m", claimLabels=["tier"], template={
-        "egress": egress({API: "pool-key"}, RELAYED), "agent": {"envFrom": [{"secretRef": {"name": "shared"}}]}}))
+        "denyIngress": False, "egress": egress({API: "pool-key"}, RELAYED), "agent": {"envFrom": [{"secretRef": {"name": "shared"}}]}}))
     case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "closed"},
                 "spec": {"podSelector": {"matchLabels": {"tier": "closed"}}}})
     case.start(cocoonset("neighbour"))
@@ -268,10 +268,10 @@ def guests_of_one_sandbox_reach_each_other(case):
     with main.listen(PORT), toolbox.listen(PORT):
         eventually("within the set", lambda: [main.reaches(toolbox.address, PORT), toolbox.reaches(main.address, PORT)], [True] * 2)
         expect("from another sandbox", [stranger.reaches(guest.address, PORT) for guest in (main, toolbox)], [False] * 2)
-    fill_pool(case, cocoonpool(case, "closed", {"denyIngress": True}))
+    fill_pool(case, cocoonpool(case, "closed"))
     warm = case.cluster.guest(case.namespace, next(name for name in case.pods() if name.startswith("closed-")))
     with warm.listen(PORT):
-        expect("a warm guest of a closed pool", stranger.reaches(warm.address, PORT), False)
+        expect("a warm guest", stranger.reaches(warm.address, PORT), False)
     for pod, change in ((one, {SET + "deny-ingress": None}), (other, {SET + "name": labels[SET + "name"]})):
         refusal(attempt(user, "PATCH", f"{case.core}/pods/{pod}-0", {"metadata": {"labels": change}}))
 

@@ -582,11 +582,11 @@ def inherited_network(case):
 
 def reused_address(case):
     host = add_host(case)
-    set_policy(case, of_set("second"), ingress=[])
     server = case.stack.enter_context(case.cluster.internet.socket(socket.SOCK_DGRAM))
     server.bind((INTERNET, 7002))
     addresses = []
     for name, is_open in (("first", True), ("second", False), ("third", True)):
+        set_policy(case, of_set(name), ingress=[{}] if is_open else [])
         case.start(cocoonset(name))
         (guest,) = guests(case, name)
         addresses.append(guest.address)

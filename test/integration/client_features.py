@@ -262,6 +262,7 @@ def forks_and_images(case):
         alone = stack.enter_context(create(IMAGE, cpu=1, memory="1Gi", secrets=["keys"], **options))
         expect("a sandbox of an image", alone.shell("echo $A").text, "secret\n")
         expect("its policy", case.cocoonset(alone.name)["spec"]["snapshotPolicy"], "until-deleted")
+        expect("it denies ingress", case.cocoonset(alone.name)["spec"].get("denyIngress"), True)
         raised(ConditionError, "SourceNotFound", create, IMAGE, secrets=["absent"], **options)
         raised(ConditionError, "GuestFailed", create, "https://refused.invalid/image", **options)
         expect("the list", {item.name for item in sandboxes(**user.access)}, {box.name, fork.name, alone.name})

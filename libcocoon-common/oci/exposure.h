@@ -16,9 +16,8 @@
     "encryption.mode=Encrypt, or accept that anyone can read the guests' memory with registry.open=true"
 
 /* Reads a small artifact without a login, and pushes it first if it is absent. It stays in the registry.
- * *ret_is_open is written only on success. Any error means that the probe is unclear; err must not be NULL. Bounded by
- * CC_EXPOSURE_PROBE_MS.
- */
+ * *ret_is_open is written only on success. Any error means that the probe is unclear; err must not be NULL.
+ * Bounded by CC_EXPOSURE_PROBE_MS. */
 CC_YIELDS CC_MUST_USE int cc_exposure_probe(const struct cc_registry *registry, bool *ret_is_open, struct cc_err *err);
 
 #endif

@@ -1,6 +1,6 @@
 /* Shared by the files of the HTTP registry: registry_fetch.c (one request, redirects, retries, errors), registry_auth.c
  * (ping, challenges, sessions), registry_token.c (bearer tokens), registry_upload.c (blobs up), registry_download.c
- * (blobs down), registry_throttle.c (waits) and http_registry.c (the operations). */
+ * (blobs down), registry_throttle.c (waits), registry_stranger.c (no login) and http_registry.c (the operations). */
 #ifndef CC_OCI_HTTP_REGISTRY_INTERNAL_H
 #define CC_OCI_HTTP_REGISTRY_INTERNAL_H
 
@@ -88,8 +88,8 @@ CC_YIELDS int cc_registry_status_error(const struct cc_http_registry *registry, 
 /* True when both URLs name the same scheme, host and port. */
 bool cc_registry_same_origin(const char *a, const char *b);
 /* Resolves a Location or Link of `from` and checks it: no clear text after https, none outside loopback unless the
- * base says http://, no private or loopback address
- * literal that is not the registry itself, unless a setting allows private networks (contract/05 11.2). */
+ * base says http://, no private or loopback address literal that is not the registry itself, unless a setting allows
+ * private networks (contract/05 11.2). */
 CC_MUST_USE int cc_registry_resolve(const struct cc_http_registry *registry, const char *from, const char *location,
                                     struct cc_arena *arena, const char **ret, struct cc_err *err);
 /* The same for the token server, which gets our credentials: the setting does not apply (contract/05 11.6). */

@@ -10,12 +10,15 @@
 #include "meta/last_copy.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "reboots.h"
 #include "scenarios.h"
 #include "store/gate.h"
 #include "support/node/fake_host_internal.h"
+#include "support/node/fake_images.h"
 
 #define SOON_MS 8000
 #define LIFTED_MS (OP_GATE_RETRY_MS + SOON_MS)
+#define LABELS_MS 30000
 #define AWAY_MS 300000
 #define COPY_INTERVAL_MS INT64_C(120000)
 #define IMAGE(name) "{'spec':{'agent':{'image':'" name "'}}}"
@@ -120,6 +123,22 @@ CC_YIELDS static void lost_host(struct sim_world *world) {
     end(world);
 }
 
+CC_YIELDS static void reboot(struct sim_world *world) {
+    world->hosts[0]->platform = SIM_BOOTS_DISKS;
+    fake_image_push(world->image_source, SIM_PLAIN_IMAGE, CC_TAG_LATEST, CC_MERGE_PLAIN, "files");
+    sim_sleep(world, LABELS_MS);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = SIM_PLAIN_IMAGE, .policy = "never"});
+    story_settle(world);
+    open_registry(world);
+    sim_user_reboot(world, "a", NULL);
+    story_settle(world);
+    const struct fake_vm *vm = fake_vm_find(world->hosts[0], sim_ledger_of_pod(world, "a-0")->name);
+
+    expect(world, vm && vm->has_booted_disk, "the guest has booted its disk");
+    end(world);
+}
+
 static bool runs_image(const struct sim_world *world, const char *image) {
     return cc_text_equal(sim_annotation(sim_pod(world, "a-0"), CC_KEY_IMAGE), image);
 }
@@ -209,6 +228,7 @@ SIM_SCENARIOS = {
     {"open-registry-unclear", "an unclear probe blocks nothing, and is repeated", 1, unclear},
     {"open-registry-existing", "existing guests pause, resume, move and are replaced", 2, existing_guests},
     {"open-registry-lost-host", "a guest without a state is failed over", 2, lost_host},
+    {"open-registry-disk-boot", "a guest is rebooted", 1, reboot},
     {"open-registry-edited", "an edit of the image waits, and keeps the guest", 1, edited_image},
     {"open-registry-snapshots", "a rollback goes on, and a fork waits", 1, snapshots},
     {"pool-open-registry", "a claim waits, although its pool has a guest", 1, pool},

@@ -88,6 +88,8 @@ START_TEST(reference__base) {
     static const char *const bad[] = {
         "https://reg.example/p",
         "oci://",
+        "http://",
+        "http://https://reg.example",
         "oci://oci://reg.example",
         " ",
         "registry/p",
@@ -151,6 +153,11 @@ START_TEST(reference__base_as_people_paste_it) {
     ck_assert_int_eq(cc_registry_base_parse("localhost:5000/", &arena, &base, NULL), 0);
     ck_assert_str_eq(base.host, "localhost:5000");
     ck_assert_str_eq(base.path, "");
+    ck_assert(!base.is_plain_http);
+    ck_assert_int_eq(cc_registry_base_parse(" HTTP://10.0.0.5:5000/p/", &arena, &base, NULL), 0);
+    ck_assert_str_eq(base.host, "10.0.0.5:5000");
+    ck_assert_str_eq(base.path, "p");
+    ck_assert(base.is_plain_http);
 }
 END_TEST
 

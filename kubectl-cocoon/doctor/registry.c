@@ -27,10 +27,11 @@ struct probe {
 
 /* --- steps -------------------------------------------------------------------------------------------------------- */
 
-/* The operator asks this about each new VM, whose repository does not exist yet. */
+/* The operator asks this about each new VM, whose repository does not exist yet. Only for this tag does the client
+ * get past Quay's 401. */
 CC_YIELDS static int look_up_missing_tag(struct probe *probe, struct cc_err *err) {
     bool is_present = false;
-    int rc = cc_registry_has_tag(probe->registry, KC_DOCTOR_REPOSITORY, probe->tag, &is_present, err);
+    int rc = cc_registry_has_tag(probe->registry, KC_DOCTOR_REPOSITORY, CC_TAG_HIBERNATE, &is_present, err);
 
     return rc == 0 && is_present ? cc_err_set(err, CC_PROTOCOL, "it reports a tag that was never pushed") : rc;
 }

@@ -92,8 +92,7 @@ CC_YIELDS static void unclear(struct sim_world *world) {
 
 /* story_settle fails unless every guest is back, and the ledger checks their memory. */
 CC_YIELDS static void existing_guests(struct sim_world *world) {
-    story_create(world,
-                 &(struct sim_set_spec){.replicas = 1, .has_toolbox = true, .releases = true, .policy = "never"});
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .has_toolbox = true, .policy = "never"});
     open_registry(world);
     suspend(world, true);
     suspend(world, false);

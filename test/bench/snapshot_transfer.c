@@ -163,7 +163,8 @@ static void run(void *arg) {
     struct job *job = arg;
     struct cc_http_registry *registry = NULL;
     struct cc_err err = {0};
-    const struct cc_http_registry_options options = {.base = {job->words[2], ""}, .user_agent = "snapshot-bench"};
+    const struct cc_http_registry_options options = {.base = {job->words[2], "", false},
+                                                     .user_agent = "snapshot-bench"};
     job->rc = cc_http_registry_new(cc_loop_current(), &options, &registry, &err);
     if (job->rc == 0) {
         struct cc_registry port = cc_http_registry_port(registry);

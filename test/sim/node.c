@@ -194,7 +194,7 @@ static void open_images(struct sim_node_core *core) {
         .runtime = daemon->runtime,
         .disks = fake_disks_port(daemon->world->hosts[daemon->index], (char)('a' + daemon->index % 2)),
         .sources = {vk_snapshots_registry(core->snapshots) ? &daemon->registry : NULL,
-                    {"own.example", ""},
+                    {"own.example", "", false},
                     fake_registries(daemon->world->image_source),
                     {0}},
         .merger = sim_plain_images_merger(daemon),

@@ -67,13 +67,13 @@ static void grant(struct node *node, const char *items) {
 
 static void open_node(struct node *node, char salt) {
     *node = (struct node){.host = fake_host_new(1), .merger.salt = salt};
-    node->options =
-        (struct vk_images_options){.runtime = fake_host_runtime(node->host),
-                                   .sources = {&own_port, {"own.example", "cocoon"}, fake_registries(source), {0}},
-                                   .merger = fake_merger_port(&node->merger, "1"),
-                                   .spool.directory = spool,
-                                   .runtime_disk.directory = spool,
-                                   .journal = {load, store, node}};
+    node->options = (struct vk_images_options){
+        .runtime = fake_host_runtime(node->host),
+        .sources = {&own_port, {"own.example", "cocoon", false}, fake_registries(source), {0}},
+        .merger = fake_merger_port(&node->merger, "1"),
+        .spool.directory = spool,
+        .runtime_disk.directory = spool,
+        .journal = {load, store, node}};
     grant(node, "ns=own.example/cocoon");
 }
 

@@ -133,7 +133,7 @@ static void run_case(void *arg) {
     server = real_registry_start_caching();
     scene_open(&scene, 1, 50);
     const struct cc_http_registry_options options = {
-        .base = {real_registry_host(server), ""}, .getenv = no_environment, .retry_wait_ms = 1};
+        .base = {real_registry_host(server), "", false}, .getenv = no_environment, .retry_wait_ms = 1};
     CHECK_OK(cc_http_registry_new(cc_loop_current(), &options, &registry, &err));
     scene.port = cc_http_registry_port(registry);
     push_whole(&scene);
@@ -185,7 +185,8 @@ static void run_exchange(void *index) {
     const struct exchange *exchange = &exchanges[*(int *)index];
     struct fake_http *fake = fake_http_start(&(struct fake_http_script){.handle = respond, .ctx = index});
     char *host cc_cleanup(cc_free_p) = cc_xasprintf("127.0.0.1:%d", fake_http_port(fake));
-    const struct cc_http_registry_options options = {.base = {host, ""}, .getenv = no_environment, .retry_wait_ms = 1};
+    const struct cc_http_registry_options options = {
+        .base = {host, "", false}, .getenv = no_environment, .retry_wait_ms = 1};
     struct cc_http_registry *registry;
     struct cc_err failure = {0};
     char digest[CC_DIGEST_BYTES];

@@ -292,7 +292,7 @@ START_TEST(docker_config__names_of_docker_hub) {
 END_TEST
 
 START_TEST(docker_config__docker_hub_as_the_base) {
-    const struct cc_http_registry_options options = {.base = {"docker.io", "acme/snapshots"}};
+    const struct cc_http_registry_options options = {.base = {"docker.io", "acme/snapshots", false}};
     struct cc_http_registry *registry = NULL;
 
     ck_assert_int_eq(cc_http_registry_new(NULL, &options, &registry, &err), CC_INVALID);

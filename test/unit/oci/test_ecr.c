@@ -96,7 +96,7 @@ static void set_static_keys(struct scene *scene) {
 
 static int open_registry(struct scene *scene, struct cc_err *err) {
     const struct cc_http_registry_options options = {
-        .base = {scene->host, "p"}, .getenv = scene_getenv, .getenv_ctx = scene, .retry_wait_ms = 2};
+        .base = {scene->host, "p", false}, .getenv = scene_getenv, .getenv_ctx = scene, .retry_wait_ms = 2};
     return cc_http_registry_new(cc_loop_current(), &options, &scene->registry, err);
 }
 

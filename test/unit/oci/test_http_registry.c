@@ -105,7 +105,7 @@ static const char *scene_getenv(void *ctx, const char *name) {
 }
 
 static void open_registry(struct scene *scene) {
-    const struct cc_http_registry_options options = {.base = {scene->host, "p/r"},
+    const struct cc_http_registry_options options = {.base = {scene->host, "p/r", false},
                                                      .user_agent = "test/1",
                                                      .getenv = scene_getenv,
                                                      .getenv_ctx = scene,

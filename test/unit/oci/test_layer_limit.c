@@ -155,7 +155,7 @@ static void limit_is_learned(struct scene *scene CC_UNUSED) {
     struct cc_http_registry *registry;
     char host[64];
     snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(server));
-    const struct cc_http_registry_options options = {.base = {host, ""}, .getenv = no_environment};
+    const struct cc_http_registry_options options = {.base = {host, "", false}, .getenv = no_environment};
     CHECK_OK(cc_http_registry_new(cc_loop_current(), &options, &registry, &err));
     const struct cc_registry port = cc_http_registry_port(registry);
     ck_assert_uint_eq(limit_after_refusal(&port, "a", 500), 0);

@@ -180,7 +180,7 @@ static void real_collection(void *arg CC_UNUSED) {
     struct cc_http_registry *registry = NULL;
     scene_open(&scene, 1, 200);
     struct collecting port = {.server = real_registry_start(true), .writes_left = -1};
-    const struct cc_http_registry_options options = {.base = {real_registry_host(port.server), "p/r"},
+    const struct cc_http_registry_options options = {.base = {real_registry_host(port.server), "p/r", false},
                                                      .user_agent = "test/1",
                                                      .getenv = no_environment,
                                                      .retry_wait_ms = 2};

@@ -36,7 +36,7 @@ static const char *no_environment(void *ctx CC_UNUSED, const char *name CC_UNUSE
 static void scene_open(struct scene *scene, bool deletes_enabled) {
     scene->server = real_registry_start(deletes_enabled);
     const struct cc_http_registry_options options = {
-        .base = {real_registry_host(scene->server), "p/r"}, .user_agent = "test/1", .getenv = no_environment};
+        .base = {real_registry_host(scene->server), "p/r", false}, .user_agent = "test/1", .getenv = no_environment};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &scene->registry, NULL), 0);
     scene->port = cc_http_registry_port(scene->registry);
     snprintf(scene->spool, sizeof scene->spool, "/tmp/cc-spool-test.XXXXXX");

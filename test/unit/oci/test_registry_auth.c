@@ -75,7 +75,7 @@ static void asks(void *arg CC_UNUSED) {
     bool present = true;
     snprintf(host, sizeof host, "reg.localhost:%d", cc_http_server_port(scene.secure));
     const struct cc_http_registry_options options = {
-        .base = {host, ""}, .getenv = scene_getenv, .getenv_ctx = &scene, .retry_wait_ms = 2};
+        .base = {host, "", false}, .getenv = scene_getenv, .getenv_ctx = &scene, .retry_wait_ms = 2};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &registry, &err), 0);
     struct cc_registry port = cc_http_registry_port(registry);
     int rc = port.ops->has_manifest(port.ctx, "vm", "a", &present, NULL, NULL, &err);
@@ -116,7 +116,7 @@ static void probes_at_once(void *arg CC_UNUSED) {
     struct cc_http_registry *registry;
     struct fake_http *server = fake_http_start(&(struct fake_http_script){.handle = count_pings, .ctx = &pings});
     snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(server));
-    const struct cc_http_registry_options options = {.base = {host, ""}};
+    const struct cc_http_registry_options options = {.base = {host, "", false}};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &registry, NULL), 0);
     struct cc_registry port = cc_http_registry_port(registry);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(callers); i++)

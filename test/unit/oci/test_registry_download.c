@@ -76,7 +76,7 @@ static void scene_open(struct scene *scene) {
     scene->server = fake_http_start(&(struct fake_http_script){.handle = answer, .ctx = scene});
     snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(scene->server));
     const struct cc_http_registry_options options = {
-        .base = {host, "p/r"}, .user_agent = "test/1", .getenv = no_environment, .retry_wait_ms = 2};
+        .base = {host, "p/r", false}, .user_agent = "test/1", .getenv = no_environment, .retry_wait_ms = 2};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &scene->registry, NULL), 0);
     scene->port = cc_http_registry_port(scene->registry);
     scene->blob = cc_xmalloc(BLOB_BYTES);

@@ -55,7 +55,7 @@ static void upload(void *arg) {
     bool was_read = false, is_done = false;
     struct cc_err err = {0};
     snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(server));
-    const struct cc_http_registry_options options = {.base = {host, ""}};
+    const struct cc_http_registry_options options = {.base = {host, "", false}};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &registry, &err), 0);
     struct cc_registry port = cc_http_registry_port(registry);
     struct cc_fiber *ticker = cc_fiber_start(cc_loop_current(), "tick", tick, &is_done);
@@ -113,7 +113,7 @@ static void upload_too_large(void *arg CC_UNUSED) {
     bool was_read = false;
     struct cc_err blob = {0}, manifest = {0};
     snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(server));
-    const struct cc_http_registry_options options = {.base = {host, ""}};
+    const struct cc_http_registry_options options = {.base = {host, "", false}};
     ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &registry, NULL), 0);
     struct cc_registry port = cc_http_registry_port(registry);
     const struct cc_reader body = {read_one, &was_read};

@@ -189,6 +189,7 @@ static int store_image_journal(void *ctx, const json_t *document, struct cc_err 
 }
 
 static void open_images(struct sim_node_core *core) {
+    static struct cc_image_grant given = {.base = {.host = "own.example", .path = ""}};
     struct sim_daemon *daemon = core->daemon;
     const struct vk_images_options options = {
         .runtime = daemon->runtime,
@@ -196,7 +197,7 @@ static void open_images(struct sim_node_core *core) {
         .sources = {vk_snapshots_registry(core->snapshots) ? &daemon->registry : NULL,
                     {"own.example", "", false},
                     fake_registries(daemon->world->image_source),
-                    {0}},
+                    {&given, 1}},
         .merger = sim_plain_images_merger(daemon),
         .spool.directory = daemon->spool,
         .runtime_disk.directory = daemon->spool,

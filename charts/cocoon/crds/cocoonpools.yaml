@@ -314,7 +314,8 @@ spec:
                                   maxLength: 253
                                   pattern: ^(\*\.)?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$
                                 ports:
-                                  description: The allowed TCP and UDP ports. The default is 443.
+                                  description: The allowed TCP and UDP ports. The default is 443. Port 80 admits only HTTP,
+                                    and 443 only TLS.
                                   type: array
                                   minItems: 1
                                   maxItems: 16

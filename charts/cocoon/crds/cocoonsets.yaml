@@ -371,7 +371,7 @@ spec:
                           pattern: '^(\*\.)?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$'
                         ports:
                           description: >-
-                            The allowed TCP and UDP ports. The default is 443.
+                            The allowed TCP and UDP ports. The default is 443. Port 80 admits only HTTP, and 443 only TLS.
                           type: array
                           minItems: 1
                           maxItems: 16

@@ -124,13 +124,13 @@ static void render_scripts(bool is_enforced, char *ret[3]) {
     add_guest(&model, "open", 8);
     guest->pod = pod_in("team");
     guest->ticket = (struct vk_ticket){.pod = pod_in("team"), .number = 1, .is_admitted = true};
-    model.can_check_names = true; /* without a queue, for which nft has another expression */
+    model.can_check_names = is_enforced; /* without a queue, for which nft has another expression */
     model.can_write_packets = vk_nft_can_write_packets(fds[0]) && !is_enforced;
     ret[0] = vk_render(&model, script, (struct cc_mono){0});
     ck_assert(cc_text_contains(ret[0], "tcp dport 20000-29999"));
     ck_assert(cc_text_contains(ret[0], "tcp window set") == model.can_write_packets);
     ck_assert(cc_text_contains(ret[0], "redirect to :843"));
-    ck_assert(cc_text_contains(ret[0], "ct label set"));
+    ck_assert(cc_text_contains(ret[0], "ct label set") == is_enforced);
     model.is_gate_closed = false;
     vk_model_set_hosts(&model, ranges(0xCB007101, 2, 1));
     vk_domains_add(&guest->domains, (struct vk_resolved){0x05060709, 80}, (struct cc_mono){0}, 200000);

@@ -1,4 +1,5 @@
 """Two sites that share an address on the lab's internet, as on a CDN, for HTTP and HTTPS."""
+import socket
 import subprocess
 
 from credential_lab import Lab
@@ -28,6 +29,7 @@ class SharedSite(Site):
         super().__init__(*arguments)
 
     def _serve(self, connection, client):
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # for the handshake too
         if self.context:
             super()._serve(connection, client)
         else:

@@ -91,7 +91,7 @@ def hellos(case):
     expect("what the server saw", lab.seen(), {API})
     for part in (f'"{UNLISTED}": spec.egress.domains does not list it with port 443', "has no server name", "UDP"):
         await_denial(case, part)
-    expect("the neighbour without a list", lab.guest("open").ask(UNLISTED), OK)
+    expect("the neighbour without a list", lab.guest("open").ask(UNLISTED, lab.shared), OK)
 
 
 def is_reset(connection):
@@ -254,6 +254,7 @@ def real_clients(case):
     lab, guest = start(case)
     folder, roots = pathlib.Path(case.stack.enter_context(tempfile.TemporaryDirectory())), lab.cluster.authority.roots
     lab.add_repository(folder)
+    lab.cluster.dns.zone[API] = [lab.shared]  # for the guest without a list
     (folder / "resolv.conf").write_text(f"nameserver {RESOLVER}\n")
     (folder / "hosts").write_text(f"{lab.shared} {UNLISTED}\n")
 

@@ -31,17 +31,12 @@ struct vk_name_checks {
     _Alignas(struct nlmsghdr) uint8_t buffer[VK_QUEUE_MESSAGE_BYTES];
 };
 
-/* Conntrack finds an entry by the ends of either direction. The redirect has changed only those of the guest's. */
-static struct vk_ends as_tracked(struct vk_ends ends) {
-    return ends.destination_port == VK_PROXY_PORT ? vk_ends_reversed(ends) : ends;
-}
-
 CC_NO_YIELD static int read_label(void *checks, struct vk_ends ends, struct vk_label *ret) {
-    return vk_conntrack_read_label(((struct vk_name_checks *)checks)->label_fd, as_tracked(ends), ret);
+    return vk_conntrack_read_label(((struct vk_name_checks *)checks)->label_fd, ends, ret);
 }
 
 CC_NO_YIELD static int write_label(void *checks, struct vk_ends ends, struct vk_label label) {
-    return vk_conntrack_write_label(((struct vk_name_checks *)checks)->label_fd, as_tracked(ends), label);
+    return vk_conntrack_write_label(((struct vk_name_checks *)checks)->label_fd, ends, label);
 }
 
 /* NULL if the guest has left, or has lost its list. */

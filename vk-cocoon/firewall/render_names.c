@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <netinet/ip.h>
 
-#include "firewall/proxied.h"
 #include "firewall/render.h"
 #include "names/label.h"
 
@@ -100,13 +99,25 @@ static void render_replies(struct vk_render *render) {
     chain(render, "names_reply", NULL);
 }
 
-/* Both chains see the addresses and ports that the proxy sees. */
+/* Both chains are on the guest's side of the redirect, because a reset leaves a bridge without passing NAT. Linux
+ * rejects before routing since 5.11, and the proxy needs 5.12. */
 static void render_proxied(struct vk_render *render) {
-    VK_RULE(render, "ip saddr @listed tcp dport %d ct status dnat goto names_segment", VK_PROXY_PORT);
-    chain(render, "names_to_proxy", "type filter hook input priority 103");
-    VK_RULE(render, "ip daddr @listed ct direction reply ct label %d th sport %d goto names_reply", VK_LABEL_WATCHED,
-            VK_PROXY_PORT);
-    chain(render, "names_from_proxy", "type filter hook output priority -119");
+    VK_RULE(render, "ip saddr @listed meta priority %x:%x goto names_segment", VK_HALVES(VK_STAMP_TO_PROXY));
+    chain(render, "names_to_proxy", "type filter hook prerouting priority -118");
+
+    VK_RULE(render, "ct label %d accept", VK_LABEL_RELEASED);
+    VK_RULE(render, "tcp flags rst accept");
+    VK_RULE(render, "ip daddr @listed ct direction reply ct status dnat ct label %d th sport %d goto names_queued",
+            VK_LABEL_WATCHED, VK_HTTPS_PORT);
+    chain(render, "names_from_proxy", "type filter hook postrouting priority 101");
+}
+
+static bool has_proxied(const struct vk_model *model) {
+    VK_EACH_GUEST (guest, model) {
+        if (guest->ticket.is_admitted)
+            return true;
+    }
+    return false;
 }
 
 static bool has_lists(const struct vk_model *model) {
@@ -126,7 +137,7 @@ void vk_render_names(struct vk_render *render) {
         render_queues(render);
         render_requests(render);
         render_replies(render);
-        if (vk_model_needs_proxy_rules(render->model))
+        if (has_proxied(render->model))
             render_proxied(render);
         VK_RULE(render,
                 "ip daddr @listed ct direction reply ct label %d meta l4proto tcp th sport { %d, %d } goto names_reply",

@@ -16,11 +16,6 @@ struct vk_tracked_flow {
     struct vk_flow flow;
 };
 
-/* Any other port is that of the credential proxy. */
-static uint16_t port_of(struct vk_ends ends) {
-    return ends.destination_port == VK_HTTP_PORT ? VK_HTTP_PORT : VK_HTTPS_PORT;
-}
-
 static void take_out(struct vk_flows *flows, struct vk_tracked_flow *tracked) {
     /* NOLINTNEXTLINE(clang-analyzer-*): the analyzer cannot follow the links of uthash */
     HASH_DEL(flows->table, tracked);
@@ -62,7 +57,7 @@ static struct vk_tracked_flow *take_flow(struct vk_flows *flows, struct vk_ends 
         return NULL;
     tracked = CC_NEW(struct vk_tracked_flow);
     tracked->ends = ends;
-    vk_flow_resume(&tracked->flow, port_of(ends), label);
+    vk_flow_resume(&tracked->flow, ends.destination_port, label);
     tracked->stored = vk_flow_label(&tracked->flow);
     return tracked;
 }
@@ -80,10 +75,10 @@ static bool store_label(const struct vk_flows *flows, struct vk_tracked_flow *tr
 }
 
 static void describe(struct vk_ends ends, struct vk_judgement judgement, char ret[VK_DENIAL_BYTES]) {
-    uint16_t port = port_of(ends);
-    char server[INET_ADDRSTRLEN] = "a public host";
+    uint16_t port = ends.destination_port;
+    char server[INET_ADDRSTRLEN];
 
-    if (judgement.problem && port == ends.destination_port)
+    if (judgement.problem)
         inet_ntop(AF_INET, &(uint32_t){htonl(ends.destination)}, server, sizeof server);
     if (judgement.unlisted_name)
         snprintf(ret, VK_DENIAL_BYTES,

@@ -19,11 +19,12 @@ static void chain(struct vk_render *render, const char *name, const char *hook) 
     vk_render_chain(render, VK_TABLE_INET, name, hook);
 }
 
-/* A datagram is queued only for its Warning. It then passes these rules again, and finds the limit used up. */
+/* A datagram is queued only for its Warning. It then passes these rules again, and finds the limit used up.
+ * The chain must not lead to a reject, which the kernel forbids after routing. */
 static void render_queue(struct vk_render *render, const struct vk_firewall_guest *guest) {
     const char *name = cc_arena_printf(&render->arena, "names_%" PRIu64, guest->id);
 
-    VK_RULE(render, "meta l4proto udp limit rate over 1/second burst 1 packets goto names_refused");
+    VK_RULE(render, "meta l4proto udp limit rate over 1/second burst 1 packets return");
     VK_RULE(render, "limit rate over %d/second burst %d packets drop", PACKETS_PER_SECOND, PACKET_BURST);
     VK_RULE(render, "queue to %u", guest->queue);
     chain(render, name, NULL);
@@ -82,7 +83,8 @@ static void render_requests(struct vk_render *render) {
     VK_RULE(render, "drop");
     chain(render, "names_segment", NULL);
 
-    VK_RULE(render, "meta l4proto udp goto names_queued");
+    VK_RULE(render, "meta l4proto udp ip saddr vmap @" QUEUES);
+    VK_RULE(render, "meta l4proto udp goto names_refused");
     VK_RULE(render, "ct direction reply accept");
     /* The agent could not find the entry of a connection that has both DNAT and masquerading. */
     VK_RULE(render, "ct status dnat goto names_refused");

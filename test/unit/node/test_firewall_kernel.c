@@ -169,6 +169,25 @@ START_TEST(batch__installs_what_nft_does) {
 }
 END_TEST
 
+START_TEST(batch__installs_the_queue_of_a_guest_with_a_credential) {
+    const struct vk_guest_network_options settings = {.mode = VK_GUEST_NETWORK_ENFORCE};
+    struct vk_model model cc_cleanup(vk_model_done) = {
+        .settings = &settings, .agent_ports = {10250, 9091, 12501}, .can_check_names = true};
+    struct vk_firewall_guest *guest = add_guest(&model, "listed", 7);
+    struct vk_script *script = vk_script_new();
+
+    vk_model_set_hosts(&model, NULL);
+    vk_domains_set_list(&guest->domains, guest->name, "{}");
+    guest->queue = 1;
+    guest->ticket = (struct vk_ticket){.pod = pod_in("team"), .number = 1, .is_admitted = true};
+    char *text cc_cleanup(cc_free_p) = vk_render(&model, script, (struct cc_mono){0});
+
+    ck_assert(cc_text_contains(text, "queue to 1") && cc_text_contains(text, "names_from_proxy"));
+    apply(text);
+    vk_script_free(script);
+}
+END_TEST
+
 START_TEST(batch__an_error_applies_nothing) {
     static const struct {
         const char *rule;
@@ -266,6 +285,7 @@ int main(void) {
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, batch__installs_what_nft_does, 0, 2);
+    tcase_add_test(tests, batch__installs_the_queue_of_a_guest_with_a_credential);
     tcase_add_test(tests, batch__an_error_applies_nothing);
     tcase_add_test(tests, unused__only_addresses_without_a_connection);
     suite_add_tcase(suite, tests);

@@ -19,6 +19,7 @@
 #define SOON_MS 8000
 #define LIFTED_MS (OP_GATE_RETRY_MS + SOON_MS)
 #define LABELS_MS 30000
+#define SLOW_READ_MS 4000 /* a probe has two reads, and the create of a pod one */
 #define AWAY_MS 300000
 #define COPY_INTERVAL_MS INT64_C(120000)
 #define IMAGE(name) "{'spec':{'agent':{'image':'" name "'}}}"
@@ -70,8 +71,10 @@ CC_YIELDS static void new_guest(struct sim_world *world) {
     create(world, "a", NULL);
     sim_sleep(world, SOON_MS);
     expect(world, !sim_pod(world, "a-0") && says_open(sim_set(world, "a"), "Reconciling"), "a new set waits");
+    leader->slow_registry_ms = SLOW_READ_MS;
     sim_daemon_kill(leader, "while the registry is open");
     sim_sleep(world, AWAY_MS);
+    leader->slow_registry_ms = 0;
     expect(world, !sim_pod(world, "a-0"), "a restart lets no guest through");
     close_registry(world);
     expect(world, sim_pod(world, "a-0"), "the guest starts soon after the registry is closed");
@@ -82,6 +85,7 @@ CC_YIELDS static void unclear(struct sim_world *world) {
     world->registry_access = SIM_ACCESS_UNCLEAR;
     sim_daemon_kill(&world->operators[0], "before a probe that fails");
     story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_sleep(world, OP_GATE_RETRY_MS / 2); /* between two periodic probes */
     world->registry_access = SIM_ACCESS_OPEN;
     create(world, "b", NULL);
     sim_sleep(world, SOON_MS);

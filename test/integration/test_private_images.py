@@ -55,16 +55,16 @@ def second_namespace(case):
 
 def the_cli_gets_no_login(case):
     """The node has no boot layer, and the simulated CLI contacts no registry."""
-    stranger, folder, image = Stranger(case), case.cluster.dir / "logins", "registry.example/team/app:1"
+    stranger, folder, image = Stranger(case), case.cluster.dir / "logins", "ghcr.io/cocoonstack/cocoon/private:1"
     folder.mkdir()
     (folder / "config.json").write_text('{"auths": {}}')
     cli = folder / "cocoon"
     cli.write_text(CLI.format(sim=case.cluster.build / "cocoon-sim"))
     cli.chmod(0o755)
-    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(folder), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}=registry.example")
+    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(folder), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}=ghcr.io")
     case.start(cocoonset(agent={"image": image}))
     stranger.create("tag", {"image": image})
-    stranger.await_refusal("tag", f"{stranger.namespace}=registry.example/team/app")
+    stranger.await_refusal("tag", f"{stranger.namespace}=ghcr.io/cocoonstack/cocoon/private")
     expect("VMs", list(node.vms()), [case.vm_name()])
 
 

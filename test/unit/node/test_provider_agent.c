@@ -336,7 +336,7 @@ END_TEST
 
 static struct {
     size_t call;
-    bool is_wake, is_after, has_crashed;
+    bool is_wake, is_after, has_crashed, is_restore;
 } crash;
 
 static void drive(void *bench) {
@@ -345,15 +345,7 @@ static void drive(void *bench) {
               "the daemon may crash in it");
 }
 
-static void crash_once(struct provider_bench *bench) {
-    prepare(bench, 0);
-    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, FORK_POD);
-    if (crash.is_wake) {
-        provider_bench_drive(bench, 1000);
-        hibernate(bench);
-        provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
-        guest.forks = 0;
-    }
+static void drive_through_crash(struct provider_bench *bench) {
     bench->die_at = bench->calls + crash.call;
     bench->die_after = crash.is_after;
     bench->victim = cc_fiber_start(bench->loop, "pod controller", drive, bench);
@@ -365,6 +357,18 @@ static void crash_once(struct provider_bench *bench) {
     provider_bench_restart(bench);
     provider_bench_drive(bench, 5000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+}
+
+static void crash_once(struct provider_bench *bench) {
+    prepare(bench, 0);
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, FORK_POD);
+    if (crash.is_wake) {
+        provider_bench_drive(bench, 1000);
+        hibernate(bench);
+        provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+        guest.forks = 0;
+    }
+    drive_through_crash(bench);
     ck_assert_msg(crash.is_wake ? guest.forks == 0 && guest.resumes > 0 : guest.forks > 0, "call %zu", crash.call);
 }
 
@@ -380,6 +384,35 @@ START_TEST(agent__origin_survives_a_crash_at_every_call) {
 }
 END_TEST
 
+/* The pod has no mark, so a restore is due to the snapshot alone. */
+static void crash_in_first_create(struct provider_bench *bench) {
+    prepare(bench, 0);
+    if (crash.is_restore) {
+        provider_bench_make(bench, "demo-0", RUN_POD);
+        expect_after(bench, 100, "ready");
+        hibernate(bench);
+        fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+        provider_bench_restart(bench);
+        guest.locks = 0;
+    }
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
+    drive_through_crash(bench);
+    ck_assert_msg((guest.locks == 0) == crash.is_restore, "call %zu", crash.call);
+}
+
+START_TEST(agent__only_a_boot_is_locked_after_a_crash_at_every_call) {
+    crash.is_wake = false;
+    crash.is_restore = _i / 2;
+    crash.is_after = _i % 2;
+    crash.call = 0;
+    do {
+        crash.call++;
+        provider_bench_run(NULL, crash_in_first_create);
+    } while (crash.has_crashed);
+    ck_assert_uint_gt(crash.call, 5);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("provider agent");
     TCase *tcase = tcase_create("agent");
@@ -387,6 +420,7 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, agent__case, 0, (int)CC_ARRAY_LENGTH(CASES));
     tcase_add_loop_test(tcase, agent__origin_survives_a_crash_at_every_call, 0, 4);
+    tcase_add_loop_test(tcase, agent__only_a_boot_is_locked_after_a_crash_at_every_call, 0, 4);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -75,17 +75,29 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
     return VK_SETUP_UNKNOWN;
 }
 
+static bool locks_by_default(const struct cc_pod *pod) {
+    return vk_guest_type_of(pod, NULL) == &vk_linux_guest && cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_LOCK_ROOT));
+}
+
 void vk_guest_note_boot(struct vk_entry *entry, const struct cc_pod *pod) {
-    if (vk_guest_type_of(pod, NULL) == &vk_linux_guest && cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_LOCK_ROOT)))
+    if (locks_by_default(pod))
         vk_guest_set_new(entry);
 }
 
+static bool shows_no_guest(const struct cc_pod *pod) {
+    return !vk_pod_has_id(pod) && !vk_pod_has_run(pod) && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE);
+}
+
+bool vk_guest_would_seem_new(const struct cc_pod *pod) {
+    return shows_no_guest(pod) && boots_its_image(pod) && locks_by_default(pod) &&
+           cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_GUEST_AGENT));
+}
+
 void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod) {
-    if (vk_guest_type_of(pod, NULL)->control != VK_CONTROL_FULL || vk_pod_is_untouched(pod) || vk_pod_has_id(pod) ||
-        vk_pod_has_run(pod) || cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE))
+    if (vk_guest_type_of(pod, NULL)->control != VK_CONTROL_FULL || vk_pod_is_untouched(pod) || !shows_no_guest(pod))
         return;
-    if (boots_its_image(pod))
-        vk_guest_note_boot(entry, pod);
-    else
+    if (vk_guest_would_seem_new(pod))
+        vk_guest_set_new(entry);
+    else if (!boots_its_image(pod))
         vk_guest_set_needs_identity(entry, true);
 }

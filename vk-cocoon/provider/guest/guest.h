@@ -23,5 +23,7 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
 void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod);
 /* The guest has booted from its image. If it is Linux and lockRootPassword is absent, its first setup locks root. */
 void vk_guest_note_boot(struct vk_entry *entry, const struct cc_pod *pod);
+/* Whether vk_guest_note_found would take a VM of this pod for a fresh boot, and so lock root. */
+bool vk_guest_would_seem_new(const struct cc_pod *pod);
 
 #endif

@@ -244,6 +244,17 @@ static int check_boot_is_wanted(struct vk_op *op, struct cc_err *err) {
     return defer_boot(err);
 }
 
+/* After a crash, the VM of an unmarked restore would look like a fresh boot, and lose its root password. */
+static int record_restore(struct vk_op *op, struct cc_err *err) {
+    if (!vk_guest_would_seem_new(op->pod))
+        return 0;
+    vk_guest_set_restored(op->entry);
+    if (vk_lifecycle_rewrite(op->entry) != VK_WRITE_FAILED)
+        return 0;
+    return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not restored before its pod's lifecycle state is written",
+                      op->spec.vm_name);
+}
+
 static int bring_up(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {0};
     bool is_hibernated = false;
@@ -255,6 +266,8 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
     if (is_hibernated)
         return stay_hibernated(op, err);
     if (!work.is_restore && check_boot_is_wanted(op, err) != 0)
+        return err->code;
+    if (work.is_restore && record_restore(op, err) != 0)
         return err->code;
     return vk_bring_up(op, &work, err) == 0 ? succeed(op, false)
                                             : fail(op, "CreateBringUpFailed", work.is_restore, err);

@@ -101,6 +101,11 @@ enum vk_write vk_lifecycle_flush(struct vk_entry *entry) {
     return vk_lifecycle_is_pending(entry) ? VK_WRITE_FAILED : entry->published.result;
 }
 
+enum vk_write vk_lifecycle_rewrite(struct vk_entry *entry) {
+    entry->published.serial = 0;
+    return vk_lifecycle_flush(entry);
+}
+
 void vk_lifecycle_set_progress(struct vk_entry *entry, const char *message) {
     vk_text_replace(&entry->published.progress, message);
     entry->published.progress_serial = entry->intent.serial;

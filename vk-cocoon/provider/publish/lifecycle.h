@@ -8,6 +8,8 @@
 /* Writes the present phase unless that has been done. `ready` is written only after a status that shows it. What fails
  * is repeated by publish/refresh.h. */
 CC_YIELDS enum vk_write vk_lifecycle_flush(struct vk_entry *entry);
+/* Likewise, but also if the phase has been written, for the sake of state/guest_facts.h. */
+CC_YIELDS enum vk_write vk_lifecycle_rewrite(struct vk_entry *entry);
 bool vk_lifecycle_is_pending(const struct vk_entry *entry);
 /* Replaces the message of the present phase from the next flush on. */
 void vk_lifecycle_set_progress(struct vk_entry *entry, const char *message);

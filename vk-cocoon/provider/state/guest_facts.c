@@ -9,6 +9,7 @@
 
 #define AGENT_ABSENT "absent"
 #define AGENT_AWAITED "awaited"
+#define AGENT_UNKNOWN "unknown"
 #define IDENTITY_INHERITED "inherited"
 
 bool vk_guest_lacks_agent(const struct vk_entry *entry) {
@@ -31,7 +32,12 @@ void vk_guest_set_new(struct vk_entry *entry) {
 
 void vk_guest_end_new(struct vk_entry *entry, bool has_responded) {
     if (vk_guest_is_new(entry))
-        vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, has_responded ? "present" : "unknown");
+        vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, has_responded ? "present" : AGENT_UNKNOWN);
+}
+
+void vk_guest_set_restored(struct vk_entry *entry) {
+    if (!*vk_entry_annotation(entry, CC_KEY_GUEST_AGENT))
+        vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, AGENT_UNKNOWN);
 }
 
 bool vk_guest_needs_identity(const struct vk_entry *entry) {

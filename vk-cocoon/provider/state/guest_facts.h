@@ -20,6 +20,8 @@ bool vk_guest_is_new(const struct vk_entry *entry);
 void vk_guest_set_new(struct vk_entry *entry);
 /* Does nothing for a guest that is not new. */
 void vk_guest_end_new(struct vk_entry *entry, bool has_responded);
+/* It comes from a snapshot. Records that it is not new, unless the snapshot has said more. */
+void vk_guest_set_restored(struct vk_entry *entry);
 bool vk_guest_needs_identity(const struct vk_entry *entry);
 /* Also withdraws a confirmation. */
 void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs);

@@ -76,7 +76,7 @@ crds:
   upgrade: true
 
 upgrade:
-  # true: the upgrade from 0.7.0 proceeds although sets or pools name images, networks or addresses that node.allowed lacks.
+  # true: the upgrade from 0.7.0 proceeds although guests would lose private ranges, or images, networks or addresses that node.allowed lacks.
   acceptNewLimits: false
 
 operator:

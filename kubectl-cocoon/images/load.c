@@ -30,12 +30,12 @@ static const char *without_prefix(const char *name, const char *prefix) {
     return cc_text_starts_with(name, prefix) ? name + strlen(prefix) : name;
 }
 
-/* The folder of the registry that decides who can boot the image, with a slash at its end. In the app's arena. */
-CC_YIELDS static int folder_of(struct kc_app *app, const char **ret, struct cc_err *err) {
+/* The namespace that may boot the image, in the app's arena; NULL = all. */
+CC_YIELDS static int owner_of(struct kc_app *app, const char **ret, struct cc_err *err) {
     const char *namespace = app->arguments.namespace;
     struct cc_kube_config *config = NULL;
 
-    *ret = CC_IMAGES_SHARED "/";
+    *ret = NULL;
     if (app->arguments.is_shared)
         return 0;
     if (!namespace) {
@@ -48,7 +48,7 @@ CC_YIELDS static int folder_of(struct kc_app *app, const char **ret, struct cc_e
     }
     if (!cc_name_is_dns1123_subdomain(namespace))
         return cc_err_set(err, CC_INVALID, "\"%s\" is not the name of a namespace; give -n NAMESPACE", namespace);
-    *ret = cc_arena_printf(&app->arena, CC_IMAGES_OF_NAMESPACES "/%s/", namespace);
+    *ret = namespace;
     return 0;
 }
 
@@ -56,15 +56,16 @@ CC_YIELDS static int folder_of(struct kc_app *app, const char **ret, struct cc_e
 CC_YIELDS static int set_name(struct kc_app *app, struct target *target, const char *name, bool is_chosen,
                               struct cc_err *err) {
     struct cc_arena *arena = &app->arena;
-    const char *folder = "";
+    const char *owner = NULL;
     const char *prefix =
         cc_arena_printf(arena, "%s/%s%s", target->base.host, target->base.path, *target->base.path ? "/" : "");
     bool is_full = cc_text_starts_with(name, prefix);
+    bool needs_place = !is_full || app->arguments.is_shared || app->arguments.namespace;
 
-    if (is_full && is_chosen && (app->arguments.is_shared || app->arguments.namespace))
+    if (is_full && is_chosen && needs_place)
         return cc_err_set(err, CC_INVALID, "%s names its place in the registry; leave out its base, or -n and --shared",
                           name);
-    if ((!is_full || app->arguments.is_shared || app->arguments.namespace) && folder_of(app, &folder, err) != 0)
+    if (needs_place && owner_of(app, &owner, err) != 0)
         return err->code;
     name = without_prefix(name, prefix);
     if (!is_chosen && has_host(name))
@@ -83,7 +84,8 @@ CC_YIELDS static int set_name(struct kc_app *app, struct target *target, const c
             err, CC_INVALID,
             "the repository %s is reserved for snapshots and prepared images; give another name after the source",
             target->repository);
-    target->repository = cc_arena_printf(arena, "%s%s", folder, target->repository);
+    if (needs_place)
+        target->repository = cc_image_place(&target->base, owner, target->repository, arena);
     target->reference = cc_arena_printf(arena, "%s%s:%s", prefix, target->repository, target->tag);
     return 0;
 }

@@ -7,9 +7,6 @@
 
 #define CC_IMAGE_GRANTS_VARIABLE "VK_ALLOWED_IMAGE_REGISTRIES"
 #define CC_IMAGE_GRANTS_VALUE "node.allowed.imageRegistries"
-/* Below the snapshot registry: namespaces/NAMESPACE/NAME belongs to that namespace, and shared/NAME to all. */
-#define CC_IMAGES_OF_NAMESPACES "namespaces"
-#define CC_IMAGES_SHARED "shared"
 
 struct cc_image_grant {
     const char *namespace; /* NULL = all */
@@ -23,8 +20,15 @@ struct cc_image_grants {
 CC_MUST_USE int cc_image_grants_parse(const char *text, struct cc_arena *arena, struct cc_image_grants *ret,
                                       struct cc_err *err);
 
-/* repository: relative to the snapshot registry. Whether it has the form namespaces/NAMESPACE/NAME. */
-bool cc_image_has_owner(const char *repository);
+/* The repository below the snapshot registry `own` that belongs to the namespace, or with NULL to all:
+ * namespaces/NAMESPACE/NAME or shared/NAME. Docker Hub has no folders, so there every slash is an underscore, which no
+ * namespace contains. In the arena. */
+const char *cc_image_place(const struct cc_registry_base *own, const char *namespace, const char *name,
+                           struct cc_arena *arena);
+/* repository: relative to the snapshot registry. Whether it is the place of some namespace's image. */
+bool cc_image_has_owner(const struct cc_registry_base *own, const char *repository);
+/* Whether it lies in Docker Hub's library/, as does every name without a slash. */
+bool cc_image_is_official(const struct cc_image_ref *ref);
 /* own: the snapshot registry; NULL = none. Docker Hub's official images are public, and given to all so that its login
  * raises their rate limit. An item above namespaces/ does not cover the images there. */
 bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,

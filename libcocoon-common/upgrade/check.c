@@ -66,6 +66,7 @@ CC_YIELDS static int check_limits(const struct cc_kube *kube, const struct cc_up
     if (uses.is_cut)
         cc_upgrade_warn(findings, "the sets and pools name too many images, networks or addresses to check them all");
     cc_upgrade_check_networks(upgrade, &uses, findings);
+    cc_upgrade_check_baseline(upgrade, findings);
     cc_upgrade_check_images(upgrade, &uses, findings);
     return 0;
 }

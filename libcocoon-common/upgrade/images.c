@@ -18,16 +18,23 @@ struct check {
     const struct cc_registry_base *own; /* NULL = no snapshot registry */
     const struct cc_registry *registry; /* NULL also if it cannot be read */
     json_t *plain_hosts;                /* {HOST: whether it needs http://} */
+    json_t *without_login;              /* {"NAMESPACE NAME": true}: not given, and this process has no login for it */
     struct cc_upgrade_list list;
-    size_t unknown; /* images that could not be checked */
+    struct cc_strlist closed_plain_hosts; /* which respond only in plain HTTP, and need a login that this process has */
+    struct cc_strlist unknown;            /* "NAMESPACE NAME" of the images that could not be checked */
 };
 
 struct use {
     struct check *check;
-    const char *namespace;
+    const char *namespace, *key; /* key: "NAMESPACE NAME" */
     struct cc_image_ref ref;
     bool is_plain_http;
 };
+
+static void add_once(struct cc_strlist *list, const char *text, struct cc_arena *arena) {
+    if (!cc_strlist_has(list, text))
+        cc_strlist_add(list, arena, cc_arena_strdup(arena, text));
+}
 
 static void add_item(const struct use *use, bool needs_http) {
     struct check *check = use->check;
@@ -36,8 +43,7 @@ static void add_item(const struct use *use, bool needs_http) {
         needs_http ? cc_arena_printf(arena, "%s=http://%s/%s", use->namespace, use->ref.host, use->ref.repository)
                    : cc_image_grant_for(use->namespace, &use->ref, arena);
 
-    if (!cc_strlist_has(&check->list.missing, item))
-        cc_strlist_add(&check->list.missing, arena, item);
+    add_once(&check->list.missing, item, arena);
 }
 
 /* 0, NOT_FOUND, DENIED, or another error of the registry. */
@@ -100,7 +106,11 @@ CC_YIELDS static bool lacks_scheme(const struct use *use) {
 
 /* Whether the image needs the login. Returns false if that stays unknown. */
 CC_YIELDS static bool check_elsewhere(struct use *use) {
-    int rc = has_login(&use->ref) && !lacks_scheme(use) ? head_elsewhere(use, CC_LOGINS_NONE) : 0;
+    if (!has_login(&use->ref)) {
+        cc_json_set_new(use->check->without_login, use->key, json_true());
+        return true;
+    }
+    int rc = lacks_scheme(use) ? 0 : head_elsewhere(use, CC_LOGINS_NONE);
 
     if (rc == CC_NOT_FOUND || rc == CC_DENIED) {
         rc = head_elsewhere(use, CC_LOGINS_ALL);
@@ -125,7 +135,7 @@ CC_YIELDS static bool check_access(struct use *use, struct cc_arena *arena) {
     if (!repository)
         return check_elsewhere(use);
     /* The remedy never offers another namespace's own image. */
-    if (cc_image_has_owner(repository))
+    if (cc_image_has_owner(check->own, repository))
         return true;
     int rc = check->registry ? head(check->registry, repository, use->ref.reference) : CC_UNAVAILABLE;
 
@@ -134,16 +144,23 @@ CC_YIELDS static bool check_access(struct use *use, struct cc_arena *arena) {
     return !is_unclear(rc);
 }
 
-/* Returns false if the result stays unknown. */
-CC_YIELDS static bool check_scheme(struct use *use, struct cc_arena *arena CC_UNUSED) {
+/* Sends no login, since a failure of HTTPS is no permission to use plain HTTP. Returns false if the result stays
+ * unknown, as for an image that is not public: a host may have a login that this process lacks. */
+CC_YIELDS static bool check_anonymously(struct use *use, struct cc_arena *arena CC_UNUSED) {
+    struct check *check = use->check;
+
     if (!lacks_scheme(use))
-        return true;
+        return !json_object_get(check->without_login, use->key) || head_elsewhere(use, CC_LOGINS_NONE) == 0;
     use->is_plain_http = true;
-    int rc = head_elsewhere(use, CC_LOGINS_ALL);
+    int rc = head_elsewhere(use, CC_LOGINS_NONE);
 
     if (rc == 0)
         add_item(use, true);
-    return !is_unclear(rc);
+    else if (is_unclear(rc) || !has_login(&use->ref))
+        return false;
+    else
+        add_once(&check->closed_plain_hosts, use->ref.host, check->upgrade->arena);
+    return true;
 }
 
 typedef CC_YIELDS bool (*check_fn)(struct use *use, struct cc_arena *arena);
@@ -157,12 +174,14 @@ CC_YIELDS static void check_each(struct check *check, json_t *images, check_fn r
     json_object_foreach (images, namespace, names) {
         json_object_foreach (names, name, unused) {
             struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-            struct use use = {.check = check, .namespace = namespace};
+            struct use use = {
+                .check = check, .namespace = namespace, .key = cc_arena_printf(&arena, "%s %s", namespace, name)};
 
             if (cc_image_ref_parse(name, &arena, &use.ref, NULL) != 0)
                 continue;
             use.is_plain_http = cc_image_host_is_plain(&check->grants, check->own, use.ref.host);
-            check->unknown += !cc_mono_is_before(cc_now_mono(), end) || !run(&use, &arena);
+            if (!cc_mono_is_before(cc_now_mono(), end) || !run(&use, &arena))
+                add_once(&check->unknown, use.key, check->upgrade->arena);
         }
     }
 }
@@ -174,11 +193,43 @@ CC_YIELDS static bool is_readable(const struct cc_registry *registry) {
     return rc == 0 || rc == CC_NOT_FOUND;
 }
 
+static const char *first_of(const struct cc_strlist *list, struct cc_arena *arena) {
+    const char *text = "";
+
+    for (size_t i = 0; i < list->count && i < CC_UPGRADE_NAMES_MAX; i++)
+        text = cc_arena_printf(arena, "%s%s%s", text, i ? ", " : "", list->items[i]);
+    if (list->count > CC_UPGRADE_NAMES_MAX)
+        text = cc_arena_printf(arena, "%s and %zu more", text, list->count - CC_UPGRADE_NAMES_MAX);
+    return text;
+}
+
+static void report(const struct check *check, json_t *findings) {
+    const struct cc_upgrade *upgrade = check->upgrade;
+    struct cc_arena *arena = upgrade->arena;
+
+    cc_upgrade_report_list(upgrade, &check->list, findings);
+    if (check->closed_plain_hosts.count > 0)
+        cc_upgrade_refuse(upgrade, findings,
+                          cc_arena_printf(arena,
+                                          "no new guest would boot from these registries, which need a login and "
+                                          "respond only in plain HTTP: %s",
+                                          first_of(&check->closed_plain_hosts, arena)),
+                          "give them TLS. Or accept that their logins travel in plain HTTP: add an item "
+                          "NAMESPACE=http://HOST/PATH for each to " CC_IMAGE_GRANTS_VALUE ", and check again");
+    if (check->unknown.count > 0)
+        cc_upgrade_warn(findings, cc_arena_printf(arena,
+                                                  "it is unknown whether these namespaces may boot these images, since "
+                                                  "the check got no clear response or had no login: %s",
+                                                  first_of(&check->unknown, arena)));
+}
+
 void cc_upgrade_check_images(const struct cc_upgrade *upgrade, const struct cc_upgrade_uses *uses, json_t *findings) {
     json_t *plain_hosts cc_cleanup(cc_json_decref_p) = json_object();
+    json_t *without_login cc_cleanup(cc_json_decref_p) = json_object();
     struct check check = {
         .upgrade = upgrade,
         .plain_hosts = plain_hosts,
+        .without_login = without_login,
         .list = {.value = CC_IMAGE_GRANTS_VALUE,
                  .variable = CC_IMAGE_GRANTS_VARIABLE,
                  .harm = "no new guest would boot from images in use that are private, or served without TLS"}};
@@ -204,13 +255,7 @@ void cc_upgrade_check_images(const struct cc_upgrade *upgrade, const struct cc_u
     }
     /* The hosts that only a tenant has chosen come last, so that they cannot use up the time of the others. */
     check_each(&check, uses->of[CC_USE_IMAGE], check_access);
-    check_each(&check, uses->of[CC_USE_IMAGE], check_scheme);
+    check_each(&check, uses->of[CC_USE_IMAGE], check_anonymously);
     cc_http_registry_free(client);
-    cc_upgrade_report_list(upgrade, &check.list, findings);
-    if (check.unknown > 0)
-        cc_upgrade_warn(
-            findings,
-            cc_arena_printf(upgrade->arena,
-                            "%zu checks of images in use got no clear response from a registry, or had no login for it",
-                            check.unknown));
+    report(&check, findings);
 }

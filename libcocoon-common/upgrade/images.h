@@ -8,9 +8,8 @@
 #define CC_UPGRADE_IMAGES_MS 90000   /* for all other requests; the rest is not checked, with a warning */
 
 /* Appends the findings, as upgrade/limits.h describes them. It uses the logins and the CA of this process's
- * environment, and reads no manifest or layer. It asks the snapshot registry, hosts for which it has a login, and
- * private addresses as in oci/plain_http.h. A remedy names only images that exist, so a tenant cannot suggest a whole
- * path. */
+ * environment, and reads no manifest or layer. A login travels in plain HTTP only to loopback, or where an address says
+ * http://. A remedy names only images that exist, so a tenant cannot suggest a whole path. */
 CC_YIELDS void cc_upgrade_check_images(const struct cc_upgrade *upgrade, const struct cc_upgrade_uses *uses,
                                        json_t *findings);
 

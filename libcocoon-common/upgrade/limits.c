@@ -4,10 +4,14 @@
 
 #include "base/json.h"
 #include "base/text.h"
-#include "policy/addresses.h"
+#include "policy/allowance.h"
 
 #define FORMAT(...) cc_arena_printf(upgrade->arena, __VA_ARGS__)
 #define OR_ACCEPT "To proceed without that, set " CC_UPGRADE_ACCEPT_VALUE "=true"
+#define AT_EACH_AGENT "when you upgrade each agent, and not before, since one of 0.7.0 may not start with such items"
+#define CLIENTS_HARM                                                                                                   \
+    "a guest would admit only its own namespace, the ports of spec.service and what a NetworkPolicy names"
+#define CLIENTS_REMEDY "write a NetworkPolicy for the guests' other clients, such as an ingress controller"
 
 static void add(json_t *findings, const char *message, const char *remedy, bool is_warning) {
     cc_json_append_new(findings,
@@ -16,6 +20,13 @@ static void add(json_t *findings, const char *message, const char *remedy, bool 
 
 void cc_upgrade_warn(json_t *findings, const char *message) {
     add(findings, message, "compare the sets and pools with node.allowed yourself, as the changelog describes", true);
+}
+
+void cc_upgrade_refuse(const struct cc_upgrade *upgrade, json_t *findings, const char *message, const char *remedy) {
+    if (upgrade->wanted.agent)
+        add(findings, message, FORMAT("%s. " OR_ACCEPT, remedy), false);
+    else
+        add(findings, message, FORMAT("%s. Do that " AT_EACH_AGENT, remedy), true);
 }
 
 void cc_upgrade_report_list(const struct cc_upgrade *upgrade, const struct cc_upgrade_list *list, json_t *findings) {
@@ -28,16 +39,11 @@ void cc_upgrade_report_list(const struct cc_upgrade *upgrade, const struct cc_up
         items = FORMAT("%s%s%s", items, *items ? "," : "", list->missing.items[i]);
     if (count > CC_UPGRADE_ITEMS_MAX)
         rest = FORMAT(", and check again for %zu more", count - CC_UPGRADE_ITEMS_MAX);
-    if (upgrade->wanted.agent)
-        add(findings, list->harm,
-            FORMAT("tenants chose these names, so leave out what they must not have, and set %s={%s}%s. " OR_ACCEPT,
-                   list->value, items, rest),
-            false);
-    else
-        add(findings, list->harm,
-            FORMAT("tenants chose these names, so leave out what they must not have, and add to the agents' %s: %s%s",
-                   list->variable, items, rest),
-            true);
+    const char *step = upgrade->wanted.agent ? FORMAT("set %s={%s}", list->value, items)
+                                             : FORMAT("add to the agents' %s: %s", list->variable, items);
+
+    cc_upgrade_refuse(upgrade, findings, list->harm,
+                      FORMAT("tenants chose these names, so leave out what they must not have, and %s%s", step, rest));
 }
 
 static struct cc_strlist items_of(const struct cc_upgrade *upgrade, const json_t *agent, const char *variable) {
@@ -132,4 +138,51 @@ void cc_upgrade_check_networks(const struct cc_upgrade *upgrade, const struct cc
     check_list(upgrade, networks, uses->of[CC_USE_NETWORK], cc_text_equal,
                cc_text_equal(network, "auto") ? "cocoon-dhcp" : network, findings);
     check_hosts(upgrade, findings);
+}
+
+static bool opens_for_all(const struct cc_allowances *allowed, const char *cidr) {
+    struct cc_address_range range;
+
+    if (cc_cidr_parse(cidr, &range) != CC_CIDR_IPV4)
+        return false;
+    for (size_t i = 0; i < allowed->count; i++) {
+        const struct cc_allowance *item = &allowed->items[i];
+
+        if (item->kind == CC_ALLOW_RANGE && !item->from && item->port == 0 && item->range.first <= range.first &&
+            item->range.last >= range.last)
+            return true;
+    }
+    return false;
+}
+
+void cc_upgrade_check_baseline(const struct cc_upgrade *upgrade, json_t *findings) {
+    static const char *const private_ranges[] = {"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"};
+    const struct cc_strlist before = items_of(upgrade, upgrade->installed.agent, "VK_GUEST_ALLOW");
+    const struct cc_strlist after = items_of(upgrade, upgrade->wanted.agent, "VK_GUEST_ALLOW");
+    const char *wanted = cc_upgrade_setting(upgrade->wanted.agent, "VK_GUEST_ALLOW"), *missing = "";
+    struct cc_allowances allowed = {0};
+
+    if (!cc_text_equal(cc_upgrade_setting(upgrade->wanted.manager, "REQUIRE_GUEST_FIREWALL"), "true"))
+        return;
+    cc_ignore(cc_allowances_parse(wanted, upgrade->arena, &allowed, NULL), "a malformed list opens nothing");
+    /* A `--set` of the ranges replaces the stored list. check_hosts judges its wide entries. */
+    for (size_t i = 0; i < before.count; i++)
+        if (!is_wide_range(before.items[i]) && !cc_strlist_has(&after, before.items[i]))
+            missing = FORMAT("%s,%s", missing, before.items[i]);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(private_ranges); i++)
+        if (!opens_for_all(&allowed, private_ranges[i]))
+            missing = FORMAT("%s,%s", missing, private_ranges[i]);
+    if (!*missing) {
+        add(findings, CLIENTS_HARM, CLIENTS_REMEDY, true);
+        return;
+    }
+    const char *step = upgrade->wanted.agent
+                           ? FORMAT("set node.guestNetwork.allow={%s%s}", wanted, *wanted ? missing : missing + 1)
+                           : FORMAT("add %s to the agents' VK_GUEST_ALLOW", missing + 1);
+
+    cc_upgrade_refuse(upgrade, findings,
+                      FORMAT("guests would lose what they reach in %s, such as databases and other namespaces' pods, "
+                             "and " CLIENTS_HARM,
+                             missing + 1),
+                      FORMAT(CLIENTS_REMEDY ", and %s, which you can narrow later as the changelog describes", step));
 }

@@ -55,7 +55,7 @@ void cc_upgrade_check_registry(const json_t *installed, const json_t *wanted, js
                cc_arena_printf(
                    &arena, "the registry %s responds only in plain HTTP, so no guest could be saved or resumed", name),
                cc_arena_printf(&arena, "give it TLS, or set registry.url=http://%s", name));
-        base.is_plain_http = true;
+        return; /* the probe sends the login, and whoever disturbs HTTPS may be what responds */
     }
     if (needs_login(wanted) && !is_gated_already(installed, url) && is_open(base))
         refuse(refusals,

@@ -57,7 +57,7 @@ class Story(Walk):
             return self.machine.get("node", self.machine.nodes[0].name)["status"]["nodeInfo"]["kubeletVersion"]
         before, old = (self.pids(), self.set_up()), version()
         self.write_values()  # the changelog's steps for a registry without TLS and a login
-        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--wait")
+        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set=upgrade.acceptNewLimits=true", "--wait")
         self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
         wait("the new agent", PATIENCE, lambda: version() != old)
         self.scenario.check_running()

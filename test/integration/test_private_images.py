@@ -16,6 +16,7 @@ from test_named_snapshots import await_restore, snapshots, take
 # As the real CLI, it has the host's logins for a pull.
 CLI = """#!/bin/sh
 [ "$1 $2" != "image pull" ] || grep -qs auths "$DOCKER_CONFIG/config.json" || {{ echo "Error: UNAUTHORIZED" >&2; exit 1; }}
+[ "$1 $2" != "image pull" ] || echo "$3 ${{HTTP_PROXY:--}} ${{NO_PROXY:--}}" >> "$0.pulls"
 exec {sim} "$@"
 """
 
@@ -61,11 +62,16 @@ def the_cli_gets_no_login(case):
     cli = folder / "cocoon"
     cli.write_text(CLI.format(sim=case.cluster.build / "cocoon-sim"))
     cli.chmod(0o755)
-    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(folder), VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}=ghcr.io")
+    node = case.add_node(VK_COCOON_BIN=str(cli), DOCKER_CONFIG=str(folder), HTTP_PROXY="", NO_PROXY="*",
+                         VK_ALLOWED_IMAGE_REGISTRIES=f"{case.namespace}=ghcr.io,10.78.1.1,http://10.78.1.2")
     case.start(cocoonset(agent={"image": image}))
     stranger.create("tag", {"image": image})
     stranger.await_refusal("tag", f"{stranger.namespace}=ghcr.io/cocoonstack/cocoon/private")
     expect("VMs", list(node.vms()), [case.vm_name()])
+    for name, host in (("tls", "10.78.1.1"), ("plain", "10.78.1.2")):
+        case.apply(cocoonset(name, agent={"image": f"{host}/cocoonstack/cocoon/app:1"}))
+    wait("the pulls", PATIENCE, lambda: {"10.78.1.1/cocoonstack/cocoon/app:1 http://127.0.0.1:0 -", "10.78.1.2/cocoonstack/cocoon/app:1 - *"}
+         <= set((folder / "cocoon.pulls").read_text().splitlines()))
 
 
 def guests_outlast_their_item(case):

@@ -32,6 +32,9 @@ NAMES = {"Deployment": "cocoon-operator", "DaemonSet": "vk-cocoon", "Secret": "c
 GROUP = "cocoonset.cocoonstack.io/v1"
 BY_HAND = "hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}"
 
+RANGES = "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10"
+KEEP_RANGES = f"--set=node.guestNetwork.allow={{{RANGES}}}"
+
 
 def output_of(*words):
     return subprocess.check_output(words, cwd=REPO, text=True).strip()
@@ -83,13 +86,13 @@ class Fleet(ApiCluster):
                               env=dict(self.env, KUBECONFIG=str(folder / "kubeconfig")), capture_output=True, text=True)
 
     def upgrade(self, values, *remedies):
-        """Runs the hook as Argo CD does, without lookup. It and doctor must give exactly these remedies."""
-        text, objects = self.render(CHART, "--set=crds.upgrade=false", *([f"--set={values}"] if values else []))
+        """Runs the hook as Argo CD does, without lookup. It and doctor must refuse with exactly these remedies."""
+        text, objects = self.render(CHART, "--set=crds.upgrade=false", KEEP_RANGES, *([f"--set={values}"] if values else []))
         if not self.api.get(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{HOOK}"):
             self.apply(*(objects[kind, HOOK] for kind in ("ServiceAccount", "ClusterRole", "ClusterRoleBinding")))
         hook = self.run_hook(objects["Job", HOOK]["spec"]["template"]["spec"]["containers"][0], objects["ConfigMap", HOOK]["data"])
         found = re.findall(r"Remedy: (.*)", hook.stderr)
-        expect(f"the hook's status and refusals with {values!r}: {hook.stderr}", (hook.returncode, len(found)),
+        expect(f"the hook's status and refusals with {values!r}: {hook.stderr}", (hook.returncode, hook.stderr.count("Refused: ")),
                (3 if remedies else 0, len(remedies)))
         for remedy in remedies:
             expect_in("the hook's output", remedy, hook.stderr)
@@ -106,7 +109,7 @@ class Fleet(ApiCluster):
     def helm_with_hook(self, *words):
         """Runs Helm and plays the kubelet for one pod of its Job. Returns Helm's status, and the pod's output."""
         pods = f"/api/v1/namespaces/{SYSTEM}/pods"
-        job, rest = ("cocoon-rollback-crds", ("-n", SYSTEM)) if words[0] == "rollback" else (HOOK, (CHART, *COMMON, "--disable-openapi-validation"))
+        job, rest = ("cocoon-rollback-crds", ("-n", SYSTEM)) if words[0] == "rollback" else (HOOK, (CHART, *COMMON, KEEP_RANGES, "--disable-openapi-validation"))
         with subprocess.Popen([self.helm, *words, *rest, "--timeout=90s"], env=self.env,
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as helm:
             pod = wait("the hook's pod", 90, lambda: next(iter(
@@ -213,8 +216,11 @@ def registry_access(fleet):
     subprocess.run(["ip", "address", "add", "10.77.0.1", "dev", "lo"], check=True)
     front = Front(fleet, None)
     front.registry, url = Anonymous(front), f"10.77.0.1:{front.server_port}/snapshots"
+    seen, handle = [], front.registry.handle
+    front.registry.handle = lambda request: seen.append((request.path, request.headers.get("Authorization"))) or handle(request)
     fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
-    fleet.upgrade(f"registry.url={url}", f"set registry.url=http://{url}", "registry.open=true")
+    fleet.upgrade(f"registry.url={url}", f"set registry.url=http://{url}")
+    expect("requests in plain HTTP after HTTPS has failed", set(seen), {("/v2/", None)})
     fleet.upgrade(f"registry.url=http://{url}", "registry.open=true")
     fleet.upgrade(f"registry.url=http://{url},registry.open=true")
     fleet.upgrade(f"registry.url=http://{url},encryption.mode=Encrypt")
@@ -251,24 +257,38 @@ def new_limits(fleet):
             create("c", f"hostile{number}", {"image": image, "network": "x},other=$(id)"})
         values = f"registry.url={own.host}/c"
         fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{values}")
-        images = f"b={own.host}/c/app,a={own.host}/c/app,a=http://{other.host}/team/tool"
+        images = f"b={own.host}/c/app,a={own.host}/c/app"
         remedies = ["node.allowed.staticIPs={a=192.0.2.7}", "node.allowed.networks={a=lab}", f"node.allowed.imageRegistries={{{images}}}"]
-        fleet.upgrade(values, *remedies)
+        fleet.upgrade(values, *remedies, f"only in plain HTTP: {other.host}")
+        log = (other.dir / "log").read_text()
+        expect("requests with the login, apart from the push", [line for line in log.splitlines() if "auth.user.name" in line and "skopeo" not in line], [])
+        remedies[2] = f"node.allowed.imageRegistries={{{images},a=http://{other.host}/team/tool}}"
         fleet.upgrade(",".join([values, *remedies]))
         fleet.upgrade(f"{values},node.allowed.staticIPs={{192.0.2.0/24}},node.allowed.networks={{b=lab}},"
                       f"node.allowed.imageRegistries={{{own.host},z=http://{other.host}}}",
                       "networks={b=lab,a=lab}", f"{other.host},a={other.host}/team/tool}}")
         fleet.upgrade(f"{values},upgrade.acceptNewLimits=true")
         fleet.env["DOCKER_AUTH_CONFIG"] = "{}"
-        doctor = fleet.doctor(fleet.render(CHART, f"--set={values},{remedies[0]},{remedies[1]}")[0])
+        doctor = fleet.doctor(fleet.render(CHART, KEEP_RANGES, f"--set={values},{remedies[0]},{remedies[1]}",
+                                           f"--set=node.allowed.imageRegistries={{z=http://{other.host}}}")[0])
+        expect_in("the images of which doctor knows nothing", f"a {other.host}/team/tool:1", doctor.stdout)
         expect("doctor without a login", (doctor.returncode, "had no login" in doctor.stdout), (0, True))
         fleet.uninstall("DaemonSet")
         fleet.api.must("POST", INSTALLED["DaemonSet"], fleet.render(CHART, f"--set={values}")[1]["DaemonSet", "vk-cocoon"])
         fleet.upgrade(values)  # a later upgrade
     allow = "node.guestNetwork.allow={192.0.2.0/24:53"
     fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{allow}}}")
-    fleet.upgrade(allow + ",10.0.0.0/8}", "add `hosts[:PORT]`")
-    fleet.upgrade(allow + ",192.0.2.1:53}")
+    fleet.upgrade(f"{allow},{RANGES}}}", "add `hosts[:PORT]`")
+    fleet.upgrade(f"{allow},{RANGES},192.0.2.1:53}}")
+
+
+def baseline(fleet):
+    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
+    fleet.upgrade("node.guestNetwork.allow={10.20.0.5:5432}", f"set node.guestNetwork.allow={{10.20.0.5:5432,{RANGES}}}")
+    fleet.upgrade("node.guestNetwork.allow=null", f"set node.guestNetwork.allow={{{RANGES}}}")
+    fleet.upgrade("node.guestNetwork.allow=null,upgrade.acceptNewLimits=true")
+    fleet.upgrade("node.guestNetwork.allow=null,node.guestNetwork.mode=Audit")
+    expect_in("the warning", "write a NetworkPolicy", fleet.upgrade(""))
 
 
 def tenants_and_rights(fleet):
@@ -282,7 +302,7 @@ def tenants_and_rights(fleet):
             "resourceAttributes": {"verb": verb, "resource": resource, "name": name, "namespace": AGENTS,
                                    "group": "apiextensions.k8s.io" if verb == "create" else ""}}})
         expect(f"with crds.upgrade=false, the hook may {verb} {resource}", review["status"]["allowed"], False)
-    text = fleet.render(CHART, "--include-crds")[0]
+    text = fleet.render(CHART, KEEP_RANGES, "--include-crds")[0]
     expect("doctor's status for a file that was saved on Windows", fleet.doctor("\ufeff" + text.replace("\n", "\r\n")).returncode, 0)
     report = json.loads(fleet.doctor(text, "--as=jane", "-ojson").stdout)
     expect("a check without the rights", (report["healthy"], "not checked" in report["checks"][0]["message"]), (False, True))
@@ -291,7 +311,7 @@ def tenants_and_rights(fleet):
 
 def main():
     chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, registry_access,
-                     new_limits, tenants_and_rights])
+                     new_limits, baseline, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     fleet, results = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release"), Results()

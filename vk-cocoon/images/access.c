@@ -39,6 +39,7 @@ int vk_image_admit(const struct vk_image_sources *sources, struct vk_image_cache
     const char *full_name = cc_image_ref_format(&ref, arena);
 
     ret->is_given = cc_image_is_given(&sources->grants, own, namespace, &ref);
+    ret->is_official = cc_image_is_official(&ref);
     ret->is_own = own && cc_image_own_repository(&ref, own);
     ret->remedy = cc_arena_printf(
         arena, "an administrator can add %s to " CC_IMAGE_GRANTS_VALUE " (" CC_IMAGE_GRANTS_VARIABLE ")",

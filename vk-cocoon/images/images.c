@@ -9,6 +9,7 @@
 #include "images/build.h"
 #include "images/space.h"
 #include "obs/log.h"
+#include "oci/plain_http.h"
 #include "snapshots/gate.h"
 
 /* A push waits so long for a lost image, with its guest stopped. After that, one of its retries finds the result. */
@@ -332,8 +333,9 @@ CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image
     int rc =
         vk_image_admit(&images->options.sources, &images->cache, namespace, image, force, arena, &request.access, err);
 
-    *ret = (struct vk_run_image){
-        .name = access->name, .remedy = access->is_given ? NULL : access->remedy, .is_given = access->is_given};
+    *ret = (struct vk_run_image){.name = access->name,
+                                 .remedy = access->is_given ? NULL : access->remedy,
+                                 .is_given = access->is_given && !access->is_official};
     if (!images->options.merger.merge && (rc == 0 || rc == CC_INVALID)) {
         ret->name = name_for_runtime(images, access, arena);
         return 0;
@@ -349,7 +351,7 @@ CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image
     const char *known = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, access->key, arena);
 
     ret->name = cc_text_or(known, access->name);
-    ret->was_pulled = known && (access->is_given || is_public_copy(images, known));
+    ret->was_pulled = known && (ret->is_given || is_public_copy(images, known));
     return rc == 0 && !known ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
 }
 
@@ -456,6 +458,18 @@ CC_YIELDS static int pull(void *ctx, const struct vk_image_pull *request, struct
     return rc;
 }
 
+static bool needs_tls_guard(void *ctx, const char *name) {
+    const struct vk_image_sources *sources = &((struct vk_images *)ctx)->options.sources;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_image_ref ref;
+
+    /* The runtime may accept a name that we do not. */
+    if (cc_image_ref_parse(name, &arena, &ref, NULL) != 0)
+        return true;
+    return cc_registry_invites_fallback(ref.host) &&
+           !cc_image_host_is_plain(&sources->grants, sources->own ? &sources->own_base : NULL, ref.host);
+}
+
 static const char *progress(void *images, const char *image, struct cc_arena *arena) {
     return vk_image_progress(((struct vk_images *)images)->tasks, image, arena);
 }
@@ -505,6 +519,7 @@ struct vk_image_preparer vk_images_port(struct vk_images *images) {
                                       .confirm = confirm,
                                       .store_disk = store_disk,
                                       .pull = pull,
+                                      .needs_tls_guard = needs_tls_guard,
                                       .keep = keep,
                                       .remove_unused = remove_unused,
                                       .progress = progress,

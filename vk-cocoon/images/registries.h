@@ -12,6 +12,7 @@ struct vk_image_access {
     const char *namespace; /* whose items of the list open addresses; NULL = those of all */
     const char *remedy;    /* how an administrator gives it to the namespace */
     bool is_given;         /* the host's logins may be used */
+    bool is_official;      /* the runtime may read such a name as a digest, or as the local name of anybody's image */
     bool is_own;           /* it lies in the snapshot registry */
 };
 

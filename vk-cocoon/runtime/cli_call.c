@@ -46,6 +46,25 @@ static void hide_logins(struct cc_process_options *options, struct cc_arena *are
         vk_cli_set_variable(options, variables[i], arena);
 }
 
+static bool has_variable(const struct cc_process_options *options, const char *prefix) {
+    for (const char *const *at = options->env ? options->env : (const char *const *)environ; *at; at++)
+        if (cc_text_starts_with(*at, prefix) && (*at)[strlen(prefix)] != '\0')
+            return true;
+    return false;
+}
+
+/* The CLI has no switch against its fallback, so plain HTTP gets a proxy at a port on which nothing can listen.
+ * NO_PROXY would bypass that. It usually lists such an internal registry, so HTTPS is direct where it was set. */
+static void block_plain_http(struct cc_process_options *options, struct cc_arena *arena) {
+    static const char *const direct[] = {"NO_PROXY=", "no_proxy=", "HTTPS_PROXY=", "https_proxy="};
+    bool has_exceptions = has_variable(options, "NO_PROXY=") || has_variable(options, "no_proxy=");
+
+    for (size_t i = 0; has_exceptions && i < CC_ARRAY_LENGTH(direct); i++)
+        vk_cli_set_variable(options, direct[i], arena);
+    vk_cli_set_variable(options, "HTTP_PROXY=http://127.0.0.1:0", arena);
+    vk_cli_set_variable(options, "http_proxy=http://127.0.0.1:0", arena);
+}
+
 int vk_cli_options(struct vk_cocoon_cli *cli, struct vk_cli_call *call, struct cc_process_options *ret,
                    struct cc_err *err) {
     *ret = (struct cc_process_options){.argv = vk_arguments_vector(&call->arguments, cli->binary)};
@@ -58,6 +77,8 @@ int vk_cli_options(struct vk_cocoon_cli *cli, struct vk_cli_call *call, struct c
     }
     if (call->is_anonymous)
         hide_logins(ret, &call->arena);
+    if (call->is_tls_only)
+        block_plain_http(ret, &call->arena);
     return 0;
 }
 

@@ -45,6 +45,7 @@ struct vk_cli_call {
     struct cc_buf out;                /* stdout, or both streams when combined */
     struct cc_buf error;              /* stderr, unused when combined */
     bool is_anonymous;                /* set before the run: the child finds no registry login */
+    bool is_tls_only;                 /* likewise: its requests in plain HTTP fail, except to loopback */
     bool has_ended;                   /* by itself: not killed, and not given up */
     const struct vk_cli_claim *claim; /* set before a combined run: the child is never killed */
 };

@@ -74,6 +74,7 @@ int vk_cli_image_pull(void *ctx, const char *ref, unsigned flags, struct cc_err 
 
     vk_cli_call_init(&call, "image pull", ref);
     call.is_anonymous = flags & VK_PULL_ANONYMOUS;
+    call.is_tls_only = flags & VK_PULL_TLS_ONLY;
     int rc = vk_arguments_image_pull(&call.arguments, ref, flags & VK_PULL_FORCED, err);
     return rc == 0 ? vk_cli_run_combined(ctx, &call, err) : rc;
 }

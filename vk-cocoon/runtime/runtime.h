@@ -64,6 +64,7 @@ bool vk_vm_is_macos(const struct vk_vm *vm);
 enum {
     VK_PULL_FORCED = 1,
     VK_PULL_ANONYMOUS = 2, /* without the host's logins */
+    VK_PULL_TLS_ONLY = 4,  /* no request in plain HTTP leaves the host */
 };
 
 struct vk_vm_list {

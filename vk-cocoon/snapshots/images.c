@@ -73,8 +73,15 @@ static void free_ensure(void *arg) {
     free(ensure);
 }
 
+static bool needs_tls_guard(const struct vk_snapshots *snapshots, const char *image) {
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
+
+    return preparer && preparer->needs_tls_guard && !is_url(image) && preparer->needs_tls_guard(preparer->ctx, image);
+}
+
 static int pull_image(const struct ensure *ensure, struct cc_err *err) {
-    int rc = bring((struct arrival){ensure->snapshots, ensure->image, .flags = ensure->flags}, err);
+    unsigned flags = ensure->flags | (needs_tls_guard(ensure->snapshots, ensure->image) ? VK_PULL_TLS_ONLY : 0U);
+    int rc = bring((struct arrival){ensure->snapshots, ensure->image, .flags = flags}, err);
 
     if (rc == 0)
         remember_boot_name(ensure->snapshots, ensure->key, ensure->image);
@@ -183,6 +190,10 @@ int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots, const struct 
         rc = runtime->ops->image_present(runtime->ctx, record->image_digest, &present, err);
     if (rc == 0 && !present)
         rc = vk_snapshots_ensure_run_image(snapshots, record->image, 0, &arena, &name, err);
+    /* A stored guest may have come from a registry without TLS, which gets no login. */
+    if (rc == CC_IO && needs_tls_guard(snapshots, record->image) &&
+        bring((struct arrival){snapshots, record->image, .flags = VK_PULL_ANONYMOUS}, &(struct cc_err){0}) == 0)
+        rc = 0;
     return rc == 0 ? 0 : (cc_err_wrap(err, "ensure snapshot base image %s", record->image), rc);
 }
 

@@ -21,7 +21,7 @@ struct vk_image_pull {
 struct vk_run_image {
     const char *name;   /* a prepared image that is durable and on this host, or else a name for the runtime to pull */
     const char *remedy; /* for a pull that fails without the logins; NULL = none */
-    bool is_given;      /* to the namespace; otherwise the runtime must pull it without the host's logins */
+    bool is_given;      /* false: the runtime pulls it without the host's logins, and only such a copy serves */
     bool was_pulled;    /* the namespace may boot the host's copy of that name, if there is one */
 };
 
@@ -43,6 +43,9 @@ struct vk_image_preparer {
     /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced,
      * or is anonymous while the copy may have come with a login. */
     CC_YIELDS int (*pull)(void *ctx, const struct vk_image_pull *pull, struct cc_err *err);
+    /* Whether the runtime would try that name's registry in plain HTTP, although no address says http://. May be NULL.
+     */
+    bool (*needs_tls_guard)(void *ctx, const char *name);
     /* A snapshot in the registry needs this pulled image, whose source may change. So the host's copy stays for good.
      */
     CC_YIELDS void (*keep)(void *ctx, const char *name);

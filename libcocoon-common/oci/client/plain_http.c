@@ -1,6 +1,11 @@
 #include "oci/plain_http.h"
 
+#include "base/text.h"
 #include "oci/http_registry_internal.h"
+
+bool cc_registry_invites_fallback(const char *host) {
+    return cc_registry_host_is_private(host) || cc_text_ends_with(host, ".local") || cc_text_contains(host, ".local:");
+}
 
 CC_YIELDS static bool responds(const char *host, bool is_plain_http) {
     const struct cc_http_registry_options options = {.base = {host, "", is_plain_http}};

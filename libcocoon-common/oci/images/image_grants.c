@@ -5,7 +5,8 @@
 #include "base/text.h"
 
 #define NAMESPACE_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
-#define OWNED CC_IMAGES_OF_NAMESPACES "/"
+#define OWNED "namespaces"
+#define SHARED "shared"
 
 static bool parse_item(const char *item, struct cc_arena *arena, struct cc_image_grant *ret) {
     size_t length = strspn(item, NAMESPACE_CHARACTERS);
@@ -30,12 +31,36 @@ int cc_image_grants_parse(const char *text, struct cc_arena *arena, struct cc_im
     return 0;
 }
 
-bool cc_image_has_owner(const char *repository) {
-    return cc_text_starts_with(repository, OWNED) && strchr(repository + strlen(OWNED), '/');
+static char separator_of(const struct cc_registry_base *own) {
+    return cc_registry_host_equal(own->host, CC_DOCKER_HUB_INDEX) ? '_' : '/';
 }
 
-static bool is_below(const char *repository, const char *top) {
-    return cc_text_starts_with(repository, top) && repository[strlen(top)] == '/';
+const char *cc_image_place(const struct cc_registry_base *own, const char *namespace, const char *name,
+                           struct cc_arena *arena) {
+    char *place = cc_arena_strdup(arena, namespace ? cc_arena_printf(arena, OWNED "/%s/%s", namespace, name)
+                                                   : cc_arena_printf(arena, SHARED "/%s", name));
+    char separator = separator_of(own);
+
+    for (char *at = strchr(place, '/'); at; at = strchr(at + 1, '/'))
+        *at = separator;
+    return place;
+}
+
+/* What follows the folder; NULL if the repository is not in it. */
+static const char *below(const char *repository, const char *folder, char separator) {
+    size_t length = strlen(folder);
+
+    return cc_text_starts_with(repository, folder) && repository[length] == separator ? repository + length + 1 : NULL;
+}
+
+bool cc_image_has_owner(const struct cc_registry_base *own, const char *repository) {
+    const char *rest = below(repository, OWNED, separator_of(own));
+
+    return rest && strchr(rest, separator_of(own));
+}
+
+bool cc_image_is_official(const struct cc_image_ref *ref) {
+    return cc_is_docker_hub(ref->host) && below(ref->repository, "library", '/');
 }
 
 static bool applies(const struct cc_image_grant *item, const char *namespace) {
@@ -45,12 +70,11 @@ static bool applies(const struct cc_image_grant *item, const char *namespace) {
 bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,
                        const struct cc_image_ref *ref) {
     const char *relative = own ? cc_image_ref_below(ref, own) : NULL;
-    bool has_owner = relative && cc_image_has_owner(relative);
+    bool has_owner = relative && cc_image_has_owner(own, relative);
 
-    if (has_owner && is_below(relative + strlen(OWNED), namespace))
+    if (has_owner && below(relative + strlen(OWNED "/"), namespace, separator_of(own)))
         return true;
-    if (relative ? is_below(relative, CC_IMAGES_SHARED)
-                 : cc_is_docker_hub(ref->host) && is_below(ref->repository, "library"))
+    if (relative ? below(relative, SHARED, separator_of(own)) != NULL : cc_image_is_official(ref))
         return true;
     for (size_t i = 0; i < grants->count; i++) {
         const char *rest = cc_image_ref_below(ref, &grants->items[i].base);

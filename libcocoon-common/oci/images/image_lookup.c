@@ -25,12 +25,12 @@ int cc_image_look_up(const struct cc_registry *registry, const struct cc_registr
                      struct cc_arena *arena, struct cc_image_ref *ref, struct cc_err *err) {
     if (!ref->relative || is_of_vm(ref->relative))
         return 0;
-    if (cc_image_has_owner(ref->relative)) {
+    if (cc_image_has_owner(own, ref->relative)) {
         move_below(ref, own, ref->relative, arena);
         return 0;
     }
-    const char *places[] = {cc_arena_printf(arena, CC_IMAGES_OF_NAMESPACES "/%s/%s", namespace, ref->relative),
-                            cc_arena_printf(arena, CC_IMAGES_SHARED "/%s", ref->relative), ref->relative};
+    const char *places[] = {cc_image_place(own, namespace, ref->relative, arena),
+                            cc_image_place(own, NULL, ref->relative, arena), ref->relative};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(places); i++) {
         bool is_present = false;

@@ -150,7 +150,7 @@ def upgrade_to_plain():
     before, guest = [host.vms() for host in vm_hosts()], Guest("app")
     sh("make images host-image install-plugin")
     push_images()
-    sh(f"helm upgrade {INSTALL} --reset-values --timeout={4 * PATIENCE}s")
+    sh(f"helm upgrade {INSTALL} --reset-values --set upgrade.acceptNewLimits=true --timeout={4 * PATIENCE}s")
     await_rollout()
     for host in vm_hosts():
         until(f"{host.name} enforces", lambda host=host: any(

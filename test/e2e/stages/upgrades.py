@@ -163,7 +163,8 @@ def dropped_from_prepared():
     def pods():
         return {pod["metadata"]["uid"] for pod in get("pods", "-n", "cocoon-node")["items"]}
     guest, values, before = Guest.of_readme(), stored_values(), pods()
-    sh(upgrade_with(values, "hosts.prepare", "hosts.runtime", "node.guestNetwork", "activator"))
+    network = [f"node.guestNetwork.{key}" for key in values["node"]["guestNetwork"] if key != "allow"]  # the changelog has added that
+    sh(upgrade_with(values, "hosts.prepare", "hosts.runtime", *network, "activator"))
     expect("the hosts' pods", pods(), before)
     guest.expect_kept()
     for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu"),

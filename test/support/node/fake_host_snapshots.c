@@ -91,6 +91,8 @@ static int image_pull(void *ctx, const char *ref, unsigned flags, struct cc_err 
         return rc;
     if ((flags & VK_PULL_ANONYMOUS) && strstr(ref, "/private/"))
         return cc_err_set(err, CC_IO, "cocoon image pull %s: UNAUTHORIZED", ref);
+    if ((flags & VK_PULL_TLS_ONLY) && strstr(ref, ":80/"))
+        return cc_err_set(err, CC_IO, "cocoon image pull %s: server gave HTTP response to HTTPS client", ref);
     fake_host_add_image(host, ref, NULL);
     return fake_call_end(host, &call, err);
 }

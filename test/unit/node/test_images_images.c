@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "images/space.h"
 #include "obs/log.h"
+#include "oci/media_types.h"
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
 #include "support/node/fake_disks.h"
@@ -698,7 +699,60 @@ static void the_snapshot_registry_gives_only_what_was_given(void) {
     ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT), 0);
 }
 
+/* The fake runtime's registries at port 80 have no TLS. */
+static void the_runtime_sends_a_login_in_plain_http_only_where_listed(void) {
+    const char *const names[] = {"10.0.0.1:80/private/app", "r.local:80/private/app"};
+
+    take_down(source, CC_REGISTRY_GET_MANIFEST);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
+        grant(&a, names[i]);
+        ck_assert(!boot(&a, names[i], false) && resume(&a, names[i]) != 0 && !fake_host_has_image(a.host, names[i]));
+        grant(&a, cc_arena_printf(&arena, "http://%s", names[i]));
+        ck_assert_pstr_eq(boot(&a, names[i], false), names[i]);
+    }
+    grant(&a, "10.0.0.2");
+    ck_assert_pstr_eq(boot(&a, "10.0.0.2/private/app", false), "10.0.0.2/private/app");
+    ck_assert_ptr_null(boot(&a, "10.0.0.3:80/app", false));
+    ck_assert_int_eq(resume(&a, "10.0.0.3:80/app"), 0);
+}
+
+static void a_local_name_or_digest_gives_no_copy(void) {
+    const char *const names[] = {CC_EMPTY_JSON_DIGEST, "44136fa355b3", "theirs:1"};
+
+    a.options.runtime_disk.reserve_bytes = INT64_MAX / 4;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++)
+        fake_host_add_image(a.host, names[i], NULL);
+    for (int has_merger = 1; has_merger >= 0; has_merger--) {
+        a.options.merger = has_merger ? a.options.merger : (struct vk_merger){0};
+        grant(&a, "other=docker.io");
+        for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
+            ck_assert_msg(!boot(&a, names[i], false) && !boot_in(&a, "other", names[i], false), "%s", names[i]);
+            ck_assert_int_eq(resume(&a, names[i]), 0);
+        }
+    }
+}
+
+static void places_at_docker_hub_have_no_folders(void) {
+    const struct cc_registry_base hub = {"docker.io", "acme", false};
+
+    a.options.sources.own_base = hub;
+    grant(&a, "docker.io/acme");
+    ck_assert_str_eq(cc_image_place(&hub, "ns", "team/app", &arena), "namespaces_ns_team_app");
+    fake_image_push(own, "namespaces_ns_team_app", "1", CC_MERGE_PLAIN, "mine");
+    fake_image_push(own, cc_image_place(&hub, NULL, "common", &arena), "1", CC_MERGE_PLAIN, "ours");
+    ck_assert(is_durable(boot(&a, "team/app:1", false)));
+    expect_refusal(&a, "namespaces_ns_team_app:1", "other=docker.io/acme/namespaces_ns_team_app ");
+    expect_refusal(&a, "docker.io/acme/namespaces_ns_team_app:1", "other=docker.io/acme/namespaces_ns_team_app ");
+    grant(&a, "");
+    ck_assert(is_durable(boot_in(&a, "other", "common:1", false)));
+    ck_assert(is_durable(boot(&a, "docker.io/acme/namespaces_ns_team_app:1", false)));
+    ck_assert_ptr_null(boot_in(&a, "n", "docker.io/acme/namespaces_ns_team_app:1", false));
+}
+
 static void (*const tests[])(void) = {
+    the_runtime_sends_a_login_in_plain_http_only_where_listed,
+    a_local_name_or_digest_gives_no_copy,
+    places_at_docker_hub_have_no_folders,
     a_prepared_private_image_stays_with_its_namespace,
     a_copy_of_a_manifest_gives_no_layers,
     a_guest_keeps_an_image_that_was_taken_back,

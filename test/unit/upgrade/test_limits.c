@@ -71,11 +71,49 @@ START_TEST(limits__one_namespace_leaves_room_for_others) {
 }
 END_TEST
 
+#define RANGES "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10"
+
+static const struct {
+    const char *enforces, *before, *after; /* after NULL: the agents are not the chart's */
+    const char *part;
+    bool is_refused;
+} baselines[] = {
+    {"true", "", "", "node.guestNetwork.allow={" RANGES "}", true},
+    {"true", "hosts", "hosts", "={hosts," RANGES "}", true},
+    {"true", "", "a=10.0.0.0/8,172.16.0.0/12:443,192.168.0.0/17", "/17," RANGES "}", true},
+    {"true", "192.0.2.1:53", RANGES, "={" RANGES ",192.0.2.1:53}", true},
+    {"true", "", RANGES, "write a NetworkPolicy", false},
+    {"true", "", "0.0.0.0/0", "write a NetworkPolicy", false},
+    {"true", "", NULL, "when you upgrade each agent", false},
+    {"false", "", "", "[]", false},
+};
+
+static json_t *container_with(const char *name, const char *value) {
+    return value ? json_pack("{s[{ss ss}]}", "env", "name", name, "value", value) : NULL;
+}
+
+START_TEST(limits__baseline) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *manager cc_cleanup(cc_json_decref_p) = container_with("REQUIRE_GUEST_FIREWALL", baselines[_i].enforces);
+    json_t *before cc_cleanup(cc_json_decref_p) = container_with("VK_GUEST_ALLOW", baselines[_i].before);
+    json_t *after cc_cleanup(cc_json_decref_p) = container_with("VK_GUEST_ALLOW", baselines[_i].after);
+    json_t *findings cc_cleanup(cc_json_decref_p) = json_array();
+
+    cc_upgrade_check_baseline(
+        &(struct cc_upgrade){.arena = &arena, .installed.agent = before, .wanted = {manager, after}}, findings);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(findings);
+
+    ck_assert_msg(strstr(text, baselines[_i].part), "%s", text);
+    ck_assert_msg(cc_text_contains(text, "\"warning\":false") == baselines[_i].is_refused, "%s", text);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("upgrade_limits");
     TCase *cases = tcase_create("upgrade_limits");
 
     tcase_add_loop_test(cases, limits__remedies, 0, CC_ARRAY_LENGTH(rows));
+    tcase_add_loop_test(cases, limits__baseline, 0, CC_ARRAY_LENGTH(baselines));
     tcase_add_test(cases, limits__one_namespace_leaves_room_for_others);
     suite_add_tcase(suite, cases);
 

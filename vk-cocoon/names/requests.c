@@ -54,6 +54,20 @@ static void read_header_line(struct vk_requests *requests, const char *line, siz
     }
 }
 
+/* A server may switch to any protocol that is offered, and others, such as h2c and TLS, can name further hosts. */
+static bool offers_only_websocket(const struct cc_http_server_request_headers *headers) {
+    bool offers = false;
+
+    for (size_t i = 0; i < headers->count; i++) {
+        if (!cc_text_equal_fold(headers->items[i].name, "Upgrade"))
+            continue;
+        if (!cc_text_equal_fold(headers->items[i].value, "websocket"))
+            return false;
+        offers = true;
+    }
+    return offers;
+}
+
 static void end_head(struct vk_requests *requests, struct vk_reading *reading) {
     struct cc_http_head head cc_cleanup(cc_http_head_done);
     struct cc_http_refusal refusal;
@@ -64,7 +78,7 @@ static void end_head(struct vk_requests *requests, struct vk_reading *reading) {
     else if (!cc_http_head_field(&head.headers, "Host"))
         reading->problem = "its HTTP request has no Host header";
     if (requests->count++ == 0)
-        requests->begins_websocket = cc_text_equal_fold(cc_http_head_field(&head.headers, "Upgrade"), "websocket");
+        requests->begins_websocket = offers_only_websocket(&head.headers);
     requests->body_left = (uint64_t)head.content_length;
     requests->is_chunked = head.is_chunked;
     requests->chunked = (struct cc_http_chunked){0};
@@ -96,8 +110,10 @@ static struct vk_reading read_head(struct vk_requests *requests, const char *byt
         size_t start = requests->line_start;
 
         requests->line_start = head->len;
-        (start == 0 ? read_request_line : read_header_line)(requests, head->data + start, head->len - start - 2,
-                                                            &reading);
+        if (start == 0)
+            read_request_line(requests, head->data, head->len - 2, &reading);
+        else
+            read_header_line(requests, head->data + start, head->len - start - 2, &reading);
     }
     return reading;
 }

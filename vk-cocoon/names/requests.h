@@ -12,7 +12,7 @@
 /* Zeroed storage is at the start of a request. */
 struct vk_requests {
     uint32_t count;        /* of complete heads */
-    bool begins_websocket; /* the first request asks for it */
+    bool begins_websocket; /* the first request asks for it, and for no other protocol */
     uint64_t body_left;    /* of a body with a Content-Length */
     struct cc_buf head;    /* the part that has been read */
 

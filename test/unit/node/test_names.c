@@ -259,6 +259,9 @@ static const struct {
     {"GET / HTTP/1.1\n", "well-formed"},
     {"PRI * HTTP/2.0\r\n", "well-formed"},
     {POST " b.example\r\n", "well-formed"},
+    {POST "Upgrade: websocket\r\n ,h2c\r\n", "well-formed"},
+    {POST "Upgrade: websocket\r\nUpgrade : h2c\r\n", "well-formed"},
+    {POST "Upgrade: websocket\r\nAccept: x\rUpgrade: h2c\r\n\r\n", "cannot be checked"},
     {POST "Host : b.example\r\n", "well-formed"},
     {"\x16\3\1", "well-formed"},
     {"GET / HTTP/1.0\r\n\r\n", "no Host"},
@@ -300,19 +303,34 @@ START_TEST(names__a_head_cannot_end_with_the_stream) {
 }
 END_TEST
 
+static const struct {
+    const char *before, *protocol, *status;
+    bool is_released;
+} upgrades[] = {
+    {"", "websocket", "101", true},
+    {"", "WebSocket\r\nupgrade: websocket", "101", true},
+    {"", "websocket", "400", false},
+    {GET(LISTED), "websocket", "101", false},
+    {"", "h2c", "101", false},
+    {"", "websocket\r\nUpgrade: h2c", "101", false},
+    {"", "websocket\r\nAccept: */*\r\nUPGRADE:TLS/1.2", "101", false},
+    {"", "h2c\r\nUpgrade: websocket", "101", false},
+    {"", "websocket, h2c", "101", false},
+    {"", "h2c,websocket", "101", false},
+    {"", "websocket\r\nUpgrade: websocket h2c", "101", false},
+};
+
 START_TEST(names__only_an_accepted_websocket_is_released) {
-    static const struct {
-        const char *before, *protocol, *status;
-    } cases[] = {
-        {"", "websocket", "101"}, {"", "websocket", "400"}, {"", "h2c", "101"}, {GET(LISTED), "websocket", "101"}};
     struct bytes stream = text(cc_arena_printf(&arena, "%s" POST "Connection: Upgrade\r\nUpgrade: %s\r\n\r\n",
-                                               cases[_i].before, cases[_i].protocol));
+                                               upgrades[_i].before, upgrades[_i].protocol));
 
     connect_to(80);
     ck_assert_int_eq(send_at(0, stream), VK_PASS);
     reply(stream.count, BYTES(""));
-    reply(stream.count, text(cc_arena_printf(&arena, "HTTP/1.1 %s -\r\n\r\n", cases[_i].status)));
-    ck_assert_int_eq(send_at(stream.count, BYTES("\x81\x01.")), _i == 0 ? VK_PASS : VK_REFUSE);
+    reply(stream.count, text(cc_arena_printf(&arena, "HTTP/1.1 %s -\r\n\r\n", upgrades[_i].status)));
+    ck_assert_int_eq(has(VK_LABEL_RELEASED), upgrades[_i].is_released);
+    ck_assert_int_eq(send_at(stream.count, BYTES("PRI * HTTP/2.0\r\n")),
+                     upgrades[_i].is_released ? VK_PASS : VK_REFUSE);
 }
 END_TEST
 
@@ -364,7 +382,7 @@ int main(void) {
     tcase_add_loop_test(tcase, names__requests, 0, CC_ARRAY_LENGTH(requests));
     tcase_add_test(tcase, names__the_label_carries_a_connection_between_requests);
     tcase_add_test(tcase, names__a_head_cannot_end_with_the_stream);
-    tcase_add_loop_test(tcase, names__only_an_accepted_websocket_is_released, 0, 4);
+    tcase_add_loop_test(tcase, names__only_an_accepted_websocket_is_released, 0, CC_ARRAY_LENGTH(upgrades));
     tcase_add_test(tcase, names__nothing_passes_without_its_label);
     tcase_add_test(tcase, names__memory_is_bounded);
     suite_add_tcase(suite, tcase);

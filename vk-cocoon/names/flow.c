@@ -14,9 +14,10 @@
 #define KEPT_LIMIT_BYTES (VK_FLOW_KEPT_BYTES + (size_t)4 * UINT16_MAX)
 #define SWITCHING "HTTP/1.1 101"
 
-/* `kept` is a row of these, each followed by its bytes, in ascending order. */
+/* Consecutive bytes of the stream. In `kept`, they end where those of the next span begin. */
 struct span {
-    uint32_t sequence, count;
+    uint32_t sequence;
+    uint32_t position; /* how many bytes were kept before them; it may wrap */
 };
 
 static int32_t distance(uint32_t from, uint32_t to) {
@@ -48,57 +49,93 @@ void vk_flow_resume(struct vk_flow *flow, uint16_t port, struct vk_label label) 
 
 void vk_flow_done(struct vk_flow *flow) {
     cc_buf_done(&flow->kept);
+    cc_buf_done(&flow->spans);
     if (is_http(flow))
         vk_requests_done(&flow->requests);
 }
 
 /* --- the bytes that the server has not acknowledged --------------------------------------------------------------- */
 
-static void keep(struct vk_flow *flow, uint32_t sequence, const uint8_t *bytes, size_t count) {
-    if (count == 0)
-        return;
-    if (flow->kept.limit == 0)
-        cc_buf_init(&flow->kept, KEPT_LIMIT_BYTES);
-    cc_buf_append(&flow->kept, &(struct span){sequence, (uint32_t)count}, sizeof(struct span));
-    cc_buf_append(&flow->kept, bytes, count);
-    cc_assert(!flow->kept.overflown);
+static size_t span_count(const struct vk_flow *flow) {
+    return flow->spans.len / sizeof(struct span);
 }
 
-static struct span span_at(const struct vk_flow *flow, size_t at) {
+static struct span span_at(const struct vk_flow *flow, size_t index) {
     struct span span;
 
-    memcpy(&span, flow->kept.data + at, sizeof span);
+    memcpy(&span, flow->spans.data + index * sizeof span, sizeof span);
     return span;
 }
 
-static bool equals_kept(const struct vk_flow *flow, const struct vk_packet *packet) {
-    for (size_t at = 0; at < flow->kept.len;) {
-        struct span span = span_at(flow, at);
-        int64_t offset = distance(packet->sequence, span.sequence), first = offset > 0 ? offset : 0;
-        int64_t end = offset + span.count < (int64_t)packet->count ? offset + span.count : (int64_t)packet->count;
+/* In `kept`. The index may be span_count. */
+static size_t offset_of(const struct vk_flow *flow, size_t index) {
+    return index < span_count(flow) ? span_at(flow, index).position - flow->kept_position : flow->kept.len;
+}
 
-        at += sizeof span;
-        if (first < end &&
-            memcmp(packet->data + first, flow->kept.data + at + (first - offset), (size_t)(end - first)) != 0)
+static uint32_t end_of(const struct vk_flow *flow, size_t index) {
+    return span_at(flow, index).sequence + (uint32_t)(offset_of(flow, index + 1) - offset_of(flow, index));
+}
+
+/* The first span that has bytes from `sequence` on, or span_count. A guest can have thousands, so it bisects. */
+static size_t find_span(const struct vk_flow *flow, uint32_t sequence) {
+    size_t low = 0, high = span_count(flow);
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (distance(end_of(flow, middle), sequence) >= 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void keep(struct vk_flow *flow, uint32_t sequence, const uint8_t *bytes, size_t count) {
+    struct span span = {sequence, flow->kept_position + (uint32_t)flow->kept.len};
+
+    if (count == 0)
+        return;
+    if (flow->kept.limit == 0) {
+        cc_buf_init(&flow->kept, KEPT_LIMIT_BYTES);
+        cc_buf_init(&flow->spans, KEPT_LIMIT_BYTES);
+    }
+    cc_buf_append(&flow->spans, &span, sizeof span);
+    cc_buf_append(&flow->kept, bytes, count);
+    cc_assert(!flow->kept.overflown && !flow->spans.overflown);
+}
+
+/* It visits only the spans that the packet overlaps, so its work is bounded by the packet's own length. */
+static bool equals_kept(const struct vk_flow *flow, const struct vk_packet *packet) {
+    int64_t count = (int64_t)packet->count;
+
+    for (size_t i = find_span(flow, packet->sequence); i < span_count(flow); i++) {
+        int64_t start = distance(packet->sequence, span_at(flow, i).sequence), first = start > 0 ? start : 0;
+        int64_t end = distance(packet->sequence, end_of(flow, i));
+
+        if (first >= count)
+            break;
+        if (memcmp(packet->data + first, flow->kept.data + offset_of(flow, i) + (first - start),
+                   (size_t)((end < count ? end : count) - first)) != 0)
             return false;
-        at += span.count;
     }
     return true;
 }
 
 static void acknowledge(struct vk_flow *flow, uint32_t sequence) {
-    size_t at = 0;
-
     /* A FIN takes one number. */
     if (sequence == flow->next + 1)
         sequence = flow->next;
     if (distance(flow->acknowledged, sequence) <= 0 || distance(sequence, flow->next) < 0)
         return;
     flow->acknowledged = sequence;
-    while (at < flow->kept.len && distance(span_at(flow, at).sequence + span_at(flow, at).count, sequence) >= 0)
-        at += sizeof(struct span) + span_at(flow, at).count;
-    if (at > 0)
-        cc_buf_consume(&flow->kept, at);
+    size_t spans = find_span(flow, sequence), bytes = offset_of(flow, spans);
+
+    if (spans == 0)
+        return;
+    cc_buf_consume(&flow->spans, spans * sizeof(struct span));
+    cc_buf_consume(&flow->kept, bytes);
+    flow->kept_position += (uint32_t)bytes;
 }
 
 /* --- the guest's segments ----------------------------------------------------------------------------------------- */
@@ -175,7 +212,7 @@ struct vk_judgement vk_flow_request(struct vk_flow *flow, const struct vk_packet
 
     if (!flow->is_accepted || old < 0 || old > OLD_MAX ||
         (has_new &&
-         (flow->kept.len >= VK_FLOW_KEPT_BYTES || distance(flow->acknowledged, flow->next) >= IN_FLIGHT_MAX)))
+         (flow->kept.len + flow->spans.len >= VK_FLOW_KEPT_BYTES || distance(flow->acknowledged, flow->next) >= IN_FLIGHT_MAX)))
         return (struct vk_judgement){.verdict = VK_DROP};
     /* Not refused: a keepalive may have any byte. */
     if (!equals_kept(flow, packet))
@@ -254,5 +291,5 @@ bool vk_flow_is_needed(const struct vk_flow *flow) {
 }
 
 size_t vk_flow_bytes(const struct vk_flow *flow) {
-    return flow->kept.capacity + (is_http(flow) ? flow->requests.head.capacity : 0);
+    return flow->kept.capacity + flow->spans.capacity + (is_http(flow) ? flow->requests.head.capacity : 0);
 }

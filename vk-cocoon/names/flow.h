@@ -24,7 +24,8 @@ struct vk_flow {
     uint32_t reply_start;                            /* the server's */
     uint8_t reply[VK_FLOW_REPLY_BYTES];
     size_t reply_bytes;
-    struct cc_buf kept;
+    struct cc_buf kept, spans; /* unacknowledged bytes, and where in the stream they belong, in ascending order */
+    uint32_t kept_position;    /* that of the first span */
     union {
         struct vk_hello hello;
         struct vk_requests requests;

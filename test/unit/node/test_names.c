@@ -297,6 +297,34 @@ START_TEST(names__the_label_carries_a_connection_between_requests) {
 }
 END_TEST
 
+/* Each chunk leaves a span. After each acknowledgement, any later byte but the chunks' data is still held to. */
+START_TEST(names__each_of_thousands_of_spans_is_compared) {
+    enum { CHUNKS = 4000, CHUNK_BYTES = 6, DATA_AT = 3 };
+    struct bytes head = BYTES(POST "Transfer-Encoding: chunked\r\n\r\n");
+    struct bytes body = {cc_arena_alloc(&arena, (size_t)CHUNKS * CHUNK_BYTES), (size_t)CHUNKS * CHUNK_BYTES};
+
+    for (size_t at = 0; at < body.count; at++)
+        ((char *)body.data)[at] = "1\r\n.\r\n"[at % CHUNK_BYTES];
+    connect_to(80);
+    ck_assert_int_eq(send_at(0, join(head, body)), VK_PASS);
+    for (size_t acknowledged = 0; acknowledged < body.count; acknowledged += body.count / 2 + 1) {
+        size_t wrong = 0;
+
+        reply(head.count + acknowledged, BYTES(""));
+        for (size_t at = acknowledged; at < body.count; at++) {
+            wrong += send_at(head.count + at, BYTES("x")) != (at % CHUNK_BYTES == DATA_AT ? VK_PASS : VK_DROP);
+            wrong += send_at(head.count + at, part(body, at, at + 1)) != VK_PASS;
+        }
+        ck_assert_uint_eq(wrong, 0);
+        ck_assert_int_eq(send_at(head.count, body), VK_PASS);
+        ck_assert_int_eq(send_at(head.count, join(part(body, 0, body.count - 1), BYTES("x"))), VK_DROP);
+    }
+    ck_assert_int_eq(send_at(head.count + body.count, BYTES("0\r\n\r\n")), VK_PASS);
+    reply(head.count + body.count + 5, BYTES(""));
+    ck_assert(has(VK_LABEL_SETTLED));
+}
+END_TEST
+
 START_TEST(names__a_head_cannot_end_with_the_stream) {
     connect_to(80);
     ck_assert_int_eq(send_flags(0, BYTES("GET / HTTP/1.1\r\nHost: b.example"), TH_ACK | TH_FIN), VK_REFUSE);
@@ -381,6 +409,7 @@ int main(void) {
     tcase_add_test(tcase, names__the_stream_begins_where_the_server_says);
     tcase_add_loop_test(tcase, names__requests, 0, CC_ARRAY_LENGTH(requests));
     tcase_add_test(tcase, names__the_label_carries_a_connection_between_requests);
+    tcase_add_test(tcase, names__each_of_thousands_of_spans_is_compared);
     tcase_add_test(tcase, names__a_head_cannot_end_with_the_stream);
     tcase_add_loop_test(tcase, names__only_an_accepted_websocket_is_released, 0, CC_ARRAY_LENGTH(upgrades));
     tcase_add_test(tcase, names__nothing_passes_without_its_label);

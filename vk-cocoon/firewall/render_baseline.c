@@ -110,10 +110,10 @@ static void write_unselected(struct vk_render *render, const struct cc_baseline 
     VK_RULE(render, "%s", denial(render, CC_INGRESS));
 }
 
-typedef CC_NO_YIELD void (*write_fn)(struct vk_render *render, const struct cc_baseline *baseline);
+typedef CC_NO_YIELD void (*write_baseline_fn)(struct vk_render *render, const struct cc_baseline *baseline);
 
 /* key: equal for the guests that share the chain. */
-static const char *render_once(struct vk_render *render, const char *prefix, const char *key, write_fn write,
+static const char *render_once(struct vk_render *render, const char *prefix, const char *key, write_baseline_fn write_rules,
                                const struct cc_baseline *baseline) {
     struct vk_rendered_chain *chain = NULL;
     char name[VK_OBJECT_NAME_BYTES];
@@ -125,7 +125,7 @@ static const char *render_once(struct vk_render *render, const char *prefix, con
     chain = CC_ARENA_NEW(&render->arena, struct vk_rendered_chain);
     memcpy(chain->name, name, sizeof name);
     HASH_ADD_STR(render->baselines, name, chain);
-    write(render, baseline);
+    write_rules(render, baseline);
     vk_render_chain(render, VK_TABLE_INET, name, NULL);
     return chain->name;
 }

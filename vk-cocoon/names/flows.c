@@ -53,7 +53,7 @@ static struct vk_tracked_flow *take_flow(struct vk_flows *flows, struct vk_ends 
         take_out(flows, tracked);
         return tracked;
     }
-    if (!is_opening && flows->store.read(flows->store.ctx, ends, &label) != 0)
+    if (!is_opening && flows->store.read_label(flows->store.ctx, ends, &label) != 0)
         return NULL;
     tracked = CC_NEW(struct vk_tracked_flow);
     tracked->ends = ends;
@@ -68,7 +68,7 @@ static bool store_label(const struct vk_flows *flows, struct vk_tracked_flow *tr
 
     if (!is_opening && memcmp(&label, &tracked->stored, sizeof label) == 0)
         return true;
-    int rc = flows->store.write(flows->store.ctx, tracked->ends, label);
+    int rc = flows->store.write_label(flows->store.ctx, tracked->ends, label);
 
     tracked->stored = label;
     return rc == 0 || (is_opening && rc == CC_NOT_FOUND);

@@ -11,8 +11,8 @@
 
 /* The kernel's labels. ends: from the guest to the server. NOT_FOUND: the connection is not tracked, or not yet. */
 struct vk_label_store {
-    CC_NO_YIELD int (*read)(void *ctx, struct vk_ends ends, struct vk_label *ret);
-    CC_NO_YIELD int (*write)(void *ctx, struct vk_ends ends, struct vk_label label);
+    CC_NO_YIELD int (*read_label)(void *ctx, struct vk_ends ends, struct vk_label *ret);
+    CC_NO_YIELD int (*write_label)(void *ctx, struct vk_ends ends, struct vk_label label);
     void *ctx;
 };
 

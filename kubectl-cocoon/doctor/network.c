@@ -21,6 +21,11 @@ static void report_node(struct kc_doctor *doctor, const char *name, const json_t
     const char *remedy = "Enforce and spec.egress need the kernel modules nf_tables, "
                          "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release";
 
+    if (has(condition, "reason", CC_GUEST_NETWORK_NO_NAME_CHECK)) {
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, "load those modules; the node tries again by itself",
+                      "Node %s: %s", name, cc_text_or(cc_json_text(condition, "message"), "it cannot check names"));
+        return;
+    }
     if (has(condition, "reason", CC_GUEST_NETWORK_OFF))
         remedy = "set " MODE " to Enforce";
     kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, remedy, "Node %s cannot isolate its guests: %s", name,

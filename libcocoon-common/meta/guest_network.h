@@ -41,5 +41,8 @@
 #define CC_GUEST_NETWORK_OFF "Off"
 #define CC_GUEST_NETWORK_AUDIT "Audit"
 #define CC_GUEST_NETWORK_ENFORCE "Enforce"
+/* All rules are in force, but some guests with a domain list have ports 80 and 443 closed. The Node keeps its label, or
+ * one tenant's list would keep all stored guests from resuming there. */
+#define CC_GUEST_NETWORK_NO_NAME_CHECK "NameCheckUnavailable"
 
 #endif

@@ -48,6 +48,8 @@ struct vk_firewall {
     int64_t retry_delay_ms;
     /* With the first the tables are outdated; with the others they are current but do not suffice. */
     struct vk_firewall_problem table_problem, host_problem, dns_problem;
+    /* Its guests are cut off rather than unfiltered, so it keeps none from starting or resuming. */
+    struct vk_firewall_problem names_problem;
 };
 
 /* Asks for an update. */

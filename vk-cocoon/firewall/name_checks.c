@@ -9,6 +9,7 @@
 #include "firewall/conntrack.h"
 #include "firewall/nft.h"
 #include "firewall/queue.h"
+#include "firewall/report.h"
 #include "names/flows.h"
 
 #define OPEN_ATTEMPTS 64
@@ -132,16 +133,6 @@ static int give_queue(struct vk_firewall *firewall, struct vk_firewall_guest *gu
     return 0;
 }
 
-static void warn(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest, const struct cc_err *err) {
-    char *message cc_cleanup(cc_free_p) =
-        cc_xasprintf("denied ports 80 and 443, because the node cannot check names: %s; its kernel needs the modules "
-                     "nfnetlink_queue, nft_compat, xt_NFQUEUE and nft_reject_inet, and CONFIG_NF_CONNTRACK_LABELS",
-                     err->msg);
-
-    VK_EACH_BINDING (binding, guest)
-        firewall->options.on_denied(firewall->options.ctx, binding->address, message);
-}
-
 static void release(struct check *check) {
     free(cc_take(check->guest));
     vk_flows_done(&check->flows);
@@ -149,6 +140,7 @@ static void release(struct check *check) {
 
 void vk_name_checks_update(struct vk_firewall *firewall) {
     struct cc_err err = {0};
+    int rc = 0;
 
     if (!firewall->checks) {
         firewall->checks = CC_NEW(struct vk_name_checks);
@@ -162,9 +154,17 @@ void vk_name_checks_update(struct vk_firewall *firewall) {
     VK_EACH_GUEST (guest, &firewall->model) {
         if (!guest->domains.list)
             guest->queue = 0;
-        else if (guest->queue == 0 && (err.code != 0 || give_queue(firewall, guest, &err) != 0))
-            warn(firewall, guest, &err);
+        else if (guest->queue == 0 && rc == 0)
+            rc = give_queue(firewall, guest, &err);
     }
+    if (rc == 0) {
+        firewall->names_problem.reason = NULL;
+        return;
+    }
+    cc_err_wrap(&err, "ports 80 and 443 are closed to guests with a domain list, because the node cannot check names");
+    vk_problem_set(&firewall->names_problem, CC_GUEST_NETWORK_NO_NAME_CHECK, err.msg,
+                   "its kernel needs the modules nfnetlink_queue, nft_compat, xt_NFQUEUE and nft_reject_inet, and "
+                   "CONFIG_NF_CONNTRACK_LABELS");
 }
 
 /* into: NULL only counts. */

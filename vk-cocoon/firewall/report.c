@@ -54,6 +54,10 @@ static const char *failure_of(const struct vk_firewall *firewall, const struct v
     return NULL;
 }
 
+static bool lacks_name_check(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
+    return firewall->names_problem.reason && guest->domains.list && guest->queue == 0;
+}
+
 struct vk_enforcement vk_report_enforcement(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
     bool is_sealed = vk_model_is_sealed(&firewall->model, guest), is_selected = vk_model_is_selected(guest);
     const char *failure = is_sealed ? failure_of(firewall, guest) : NULL;
@@ -64,10 +68,12 @@ struct vk_enforcement vk_report_enforcement(const struct vk_firewall *firewall, 
         return (struct vk_enforcement){VK_ENFORCEMENT_FAILED, failure};
     if (!is_selected && !guest->domains.list)
         return (struct vk_enforcement){VK_ENFORCEMENT_NOT_NEEDED, NULL};
-    if (is_selected && !vk_model_enforces(&firewall->model))
+    if (is_selected && !vk_model_enforces(&firewall->model) && !lacks_name_check(firewall, guest))
         return (struct vk_enforcement){VK_ENFORCEMENT_AUDIT, AUDIT_MESSAGE};
     if (guest->policy == CC_POLICY_PARTIAL)
         return (struct vk_enforcement){VK_ENFORCEMENT_PENDING, "the node is still listing the peers that are allowed"};
+    if (lacks_name_check(firewall, guest))
+        return (struct vk_enforcement){VK_ENFORCEMENT_CUT_OFF, firewall->names_problem.message};
     return (struct vk_enforcement){VK_ENFORCEMENT_ON, NULL};
 }
 
@@ -91,6 +97,8 @@ static void report_node(const struct vk_firewall *firewall) {
         options->on_status(options->ctx, false, problem->reason, problem->message);
     else if (cc_policy_source_state(firewall->source) == CC_POLICY_FORBIDDEN)
         options->on_status(options->ctx, false, vk_problem_forbidden.reason, vk_problem_forbidden.message);
+    else if (firewall->names_problem.reason)
+        options->on_status(options->ctx, false, firewall->names_problem.reason, firewall->names_problem.message);
     else if (vk_model_enforces(&firewall->model))
         options->on_status(options->ctx, true, CC_GUEST_NETWORK_ENFORCE,
                            cc_mono_is_before(cc_now_mono(), firewall->bypass_report_until) ? BYPASS_MESSAGE
@@ -128,7 +136,8 @@ static void report_proxy_clients(const struct vk_firewall *firewall) {
 static enum vk_enforcement_state judge_list(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
     if (firewall->table_problem.reason)
         return firewall->table_problem.is_temporary ? VK_ENFORCEMENT_UNKNOWN : VK_ENFORCEMENT_FAILED;
-    if (guest && guest->domains.list && (guest->has_stale_connections || failure_of(firewall, guest)))
+    if (guest && guest->domains.list && 
+        (guest->has_stale_connections || failure_of(firewall, guest) || lacks_name_check(firewall, guest)))
         return VK_ENFORCEMENT_FAILED;
     return VK_ENFORCEMENT_ON;
 }
@@ -172,7 +181,7 @@ void vk_report_changes(struct vk_firewall *firewall) {
         if (now.state == guest->reported)
             continue;
         guest->reported = now.state;
-        if (now.state == VK_ENFORCEMENT_FAILED)
+        if (now.state == VK_ENFORCEMENT_FAILED || now.state == VK_ENFORCEMENT_CUT_OFF)
             warn(firewall, guest->pod, "NetworkPolicyNotEnforced", now.message);
         if (guest->attached_vm && firewall->on_change)
             firewall->on_change(firewall->change_ctx, guest->pod);

@@ -13,6 +13,7 @@ enum vk_enforcement_state {
     VK_ENFORCEMENT_AUDIT,
     VK_ENFORCEMENT_PENDING,
     VK_ENFORCEMENT_FAILED,
+    VK_ENFORCEMENT_CUT_OFF, /* the node denies some of what the rules allow. The guest may run */
 };
 struct vk_enforcement {
     enum vk_enforcement_state state;

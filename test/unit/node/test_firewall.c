@@ -4,7 +4,11 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "firewall/name_checks.h"
 #include "firewall/render.h"
+#include "firewall/report.h"
+#include "support/fake_kube.h"
+#include "support/fiber_test.h"
 
 #define FIRST 0x0A000002U
 #define SECOND 0x0A000003U
@@ -78,6 +82,50 @@ START_TEST(render__a_shared_chain_goes_with_its_last_guest) {
 }
 END_TEST
 
+static void note_status(void *ret, bool is_ready, const char *reason, const char *message CC_UNUSED) {
+    *(const char **)ret = is_ready ? "ready" : reason;
+}
+
+static void ignore_clients(void *ctx CC_UNUSED, const struct vk_proxy_client *clients CC_UNUSED,
+                           size_t count CC_UNUSED) {}
+
+/* Without a socket, the probe fails as on a kernel without the modules. */
+static void a_host_without_the_name_check_says_so(void *arg CC_UNUSED) {
+    struct fake_kube *server = fake_kube_new(cc_loop_current());
+    struct cc_kube kube = {.transport = fake_kube_transport(server)};
+    const char *status = NULL;
+    struct vk_firewall firewall = {
+        .model = model,
+        .nft_fd = -1,
+        .options = {.on_status = note_status, .on_proxy_clients = ignore_clients, .ctx = &status},
+        .source = cc_policy_source_new(cc_loop_current(), &(struct cc_policy_source_options){.kube = &kube})};
+    struct vk_firewall_guest *listed = vk_model_find(&model, "listed"), *plain = vk_model_find(&model, "plain");
+
+    vk_domains_set_list(&listed->domains, listed->name, "{}");
+    vk_name_checks_update(&firewall);
+    vk_report_changes(&firewall);
+    ck_assert_str_eq(status, CC_GUEST_NETWORK_NO_NAME_CHECK);
+    ck_assert_int_eq(vk_report_enforcement(&firewall, listed).state, VK_ENFORCEMENT_CUT_OFF);
+    ck_assert(cc_text_contains(vk_report_enforcement(&firewall, listed).message, "nfnetlink_queue"));
+    ck_assert_int_eq(vk_report_enforcement(&firewall, plain).state, VK_ENFORCEMENT_ON);
+    ck_assert_msg(!vk_problem_of(&firewall, listed), "a stored guest would not resume");
+
+    vk_domains_set_list(&listed->domains, listed->name, NULL);
+    vk_name_checks_update(&firewall);
+    vk_report_changes(&firewall);
+    ck_assert_str_eq(status, "ready");
+    vk_name_checks_free(&firewall);
+    cc_policy_source_free(firewall.source);
+    fake_kube_free(server);
+}
+
+START_TEST(report__a_host_without_the_name_check_says_so) {
+    add_isolated("listed", 7, FIRST);
+    add_isolated("plain", 8, SECOND);
+    cc_test_run_virtual(a_host_without_the_name_check_says_so, NULL);
+}
+END_TEST
+
 START_TEST(model__an_address_belongs_to_its_newest_binding) {
     struct vk_firewall_guest *old = add_isolated("a", 7, FIRST), *new = add_isolated("b", 8, FIRST);
 
@@ -145,6 +193,7 @@ int main(void) {
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, render__only_differences_are_written);
     tcase_add_test(tests, render__a_shared_chain_goes_with_its_last_guest);
+    tcase_add_test(tests, report__a_host_without_the_name_check_says_so);
     tcase_add_test(tests, model__an_address_belongs_to_its_newest_binding);
     tcase_add_test(tests, domains__only_a_narrower_list_discards_addresses);
     tcase_add_test(tests, domains__addresses_are_limited_until_they_expire);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "meta/guest_network.h"
 #include "meta/credentials.h"
 #include "base/text.h"
 #include "node/lease.h"
@@ -110,6 +111,17 @@ START_TEST(node_object__equal_objects_need_no_patch) {
     /* By value: the server may write 131072Mi. */
     cc_json_set_text(json_object_get(json_object_get(node, "status"), "capacity"), "memory", "131072Mi");
     ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, LATER));
+    json_decref(node);
+}
+END_TEST
+
+START_TEST(node_object__a_missing_name_check_keeps_the_label) {
+    struct vk_node_identity id = identity();
+    struct vk_capacity amounts = capacity();
+    id.firewall = &(struct vk_node_condition){"False", _i ? CC_GUEST_NETWORK_NO_NAME_CHECK : "DNSUnavailable", ""};
+    json_t *node = stored(&id, &amounts);
+    ck_assert_pstr_eq(cc_json_text(cc_json_path(node, "metadata", "labels", NULL), CC_KEY_GUEST_FIREWALL),
+                      _i ? "true" : NULL);
     json_decref(node);
 }
 END_TEST
@@ -311,6 +323,7 @@ int main(void) {
     TCase *tests = tcase_create("node_object");
     tcase_add_test(tests, node_object__registration_carries_the_whole_table);
     tcase_add_test(tests, node_object__equal_objects_need_no_patch);
+    tcase_add_loop_test(tests, node_object__a_missing_name_check_keeps_the_label, 0, 2);
     tcase_add_test(tests, node_object__credentials_need_the_firewall);
     tcase_add_test(tests, node_object__the_host_is_named_in_one_write_with_the_version);
     tcase_add_test(tests, node_object__heartbeat_keeps_transition_times);

@@ -6,7 +6,8 @@
 static const char *const reasons[] = {[VK_ENFORCEMENT_ON] = "Enforced",
                                       [VK_ENFORCEMENT_AUDIT] = CC_GUEST_NETWORK_AUDIT,
                                       [VK_ENFORCEMENT_PENDING] = "Pending",
-                                      [VK_ENFORCEMENT_FAILED] = "NotEnforced"};
+                                      [VK_ENFORCEMENT_FAILED] = "NotEnforced",
+                                      [VK_ENFORCEMENT_CUT_OFF] = "NotEnforced"};
 
 json_t *vk_enforcement_patch(struct vk_enforcement enforcement, const struct cc_pod *server, struct cc_wall now) {
     const struct cc_condition wanted = {.type = CC_POD_CONDITION_NETWORK_POLICY,

@@ -50,7 +50,7 @@ hosts:
   directory: /var/lib/cocoon-host
   mtu: 1400                   # the guests' MTU, at least 50 below that of the nodes. A change waits until no guest exists
   # The IPv4 ranges of all nodes. The tunnel ignores other addresses that a kubelet reports; empty: any address.
-  # node.approveCertificates needs it. Leave out the address of a load balancer in front of the API server.
+  # Guests treat them as private. node.approveCertificates needs it. Leave out the address of a load balancer in front of the API server.
   nodeCIDRs: []
   podCIDRs: []                # the IPv4 ranges of all ordinary pods; see nodeCIDRs
   # The nodes whose pods reach guests. It must include the VM hosts and the activator's nodes.

@@ -102,6 +102,19 @@ def egress(case):
     expect_no_failed_update(host, far_host)
 
 
+def public_cluster_ranges(case):
+    """The lab's internet stands for a node, and then for a pod, with a public address."""
+    host = add_host(case, VK_GUEST_NODE_CIDRS=f"{INTERNET}/31")
+    case.start(cocoonset())
+    paths = [(guest, INTERNET, 80) for guest in guests(case, "demo")]
+    expect_paths([(host.machine, INTERNET, 80)], paths)
+    await_event(case, "OutboundDenied", f"add {INTERNET}:80")
+    restart(host, VK_GUEST_NODE_CIDRS="", VK_GUEST_POD_CIDRS=f"{INTERNET}/31", VK_GUEST_ALLOW=f"{INTERNET}:80")
+    expect_paths(paths)
+    restart(host, VK_GUEST_ALLOW="")
+    wait("the pods' range is closed", PATIENCE, lambda: not paths[0][0].reaches(INTERNET, 80))
+
+
 def ingress(case):
     host, far_host = add_host(case), add_host(case)
     case.start(cocoonset(nodeName=host.name, service=SERVICE), cocoonset("plain", nodeName=far_host.name))
@@ -166,4 +179,4 @@ def a_scan_is_bounded(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([egress, ingress, pools, a_scan_is_bounded], cluster_class=CompanyCluster))
+    sys.exit(run_suite([egress, public_cluster_ranges, ingress, pools, a_scan_is_bounded], cluster_class=CompanyCluster))

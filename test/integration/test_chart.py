@@ -341,6 +341,14 @@ class Suite:
              "VK_GUEST_METADATA_CIDRS": "192.0.2.0/24", "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local",
              "VK_GUEST_DNS_PORT": "12553"}, ["--enforce-network-policy", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
 
+    def test_the_agent_gets_the_ranges_of_nodes_and_pods(self):
+        def rendered(ranges):
+            text = helm("template", "c", CHART, "--no-hooks", f"--set=registry.url=none,{ranges}").stdout
+            return dict(re.findall(r'name: VK_GUEST_(NODE|POD)_CIDRS, value: "(.*)"', text))
+        expect("both", rendered("hosts.nodeCIDRs={192.0.2.0/24,10.0.0.0/8},hosts.podCIDRs={198.51.100.0/24}"),
+               {"NODE": "192.0.2.0/24,10.0.0.0/8", "POD": "198.51.100.0/24"})
+        expect("all addresses", rendered("hosts.nodeCIDRs={0.0.0.0/0}"), {})
+
     def test_credentials_follow_the_environment_namespaces(self):
         def rendered(*settings):
             text = helm("template", "c", CHART, "-n", "own", "--set", ",".join(("registry.url=none", *settings))).stdout

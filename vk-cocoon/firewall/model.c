@@ -128,6 +128,8 @@ void vk_model_set_hosts(struct vk_model *model, const struct cc_addresses *take_
         cc_addresses_add(&private, take_hosts->ranges[i].first, take_hosts->ranges[i].last);
     add_destinations(&private, &model->settings->metadata);
     add_destinations(&private, &model->settings->guest_ranges);
+    add_destinations(&private, &model->settings->node_ranges);
+    add_destinations(&private, &model->settings->pod_ranges);
     cc_addresses_unref(model->hosts);
     cc_addresses_unref(model->private);
     model->hosts = take_hosts;

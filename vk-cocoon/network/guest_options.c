@@ -83,6 +83,8 @@ static int read_lists(const struct reader *reader, struct vk_guest_network_optio
         struct vk_destinations *ret;
     } lists[] = {
         {"VK_GUEST_CIDRS", &RANGES, &options->guest_ranges},
+        {"VK_GUEST_NODE_CIDRS", &RANGES, &options->node_ranges},
+        {"VK_GUEST_POD_CIDRS", &RANGES, &options->pod_ranges},
         {"VK_GUEST_METADATA_CIDRS", &RANGES, &options->metadata},
         {"VK_GUEST_DNS_UPSTREAMS", &SERVERS, &options->dns_upstreams},
         {"VK_GUEST_CLUSTER_DNS", &SERVERS, &options->cluster_dns},

@@ -30,6 +30,8 @@ struct vk_guest_network_options {
     enum vk_guest_network_mode mode; /* VK_GUEST_NETWORK; Enforce by default */
     /* VK_GUEST_CIDRS: where the guests of all hosts have their addresses; not empty with Enforce. No ports. */
     struct vk_destinations guest_ranges;
+    /* VK_GUEST_NODE_CIDRS and VK_GUEST_POD_CIDRS: the cluster's addresses, which count as private. No ports. */
+    struct vk_destinations node_ranges, pod_ranges;
     /* The clouds' metadata addresses, and those of VK_GUEST_METADATA_CIDRS. No ports. */
     struct vk_destinations metadata;
     /* VK_GUEST_ALLOW, and port 53 of the guests' name servers. They open neither the agents' ports nor a policy. */

@@ -19,6 +19,12 @@
 {{- with include "cocoon.guestNetwork.cidrs" . }}
 - {name: VK_GUEST_CIDRS, value: {{ quote . }}}
 {{- end }}
+{{- /* A range of all addresses says nothing of the cluster, and would close the internet. */}}
+{{- range $key, $name := dict "nodeCIDRs" "VK_GUEST_NODE_CIDRS" "podCIDRs" "VK_GUEST_POD_CIDRS" }}
+{{- with without (get $.Values.hosts $key | default list) "0.0.0.0/0" }}
+- {name: {{ $name }}, value: {{ join "," . | quote }}}
+{{- end }}
+{{- end }}
 {{- range $key, $name := dict "clusterDNS" "VK_GUEST_CLUSTER_DNS" "clusterDomain" "VK_GUEST_CLUSTER_DOMAIN" "dnsPort" "VK_GUEST_DNS_PORT" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ . | quote }}}

@@ -31,13 +31,20 @@ static void decode_boot_snapshot(const json_t *warm_spec, struct cc_cocoonpool *
     pool->is_snapshot_optional = true;
 }
 
-/* Without denyIngress, a warm guest admits nothing, and a claimed one only if the template has a Service. This is no
- * part of the hash, so the claim also closes a warm set that an earlier release has created. */
+/* Without denyIngress, a warm guest admits nothing, and a claimed one only the ports of its Service. This is no part of
+ * the hash, so an upgrade replaces no warm set. The claim states the field, because its set may be of an earlier
+ * template. */
 static void close_by_default(json_t *warm, json_t *claimed) {
+    json_t *service = cc_json_member(claimed, "service");
+
+    if (cc_json_bool(warm, "denyIngress"))
+        cc_json_set_bool(claimed, "denyIngress", true);
     if (cc_json_member(warm, "denyIngress"))
         return;
     cc_json_set_bool(warm, "denyIngress", true);
-    cc_json_set_bool(claimed, "denyIngress", !cc_json_member(claimed, "service"));
+    cc_json_set_bool(claimed, "denyIngress", !service);
+    if (json_is_object(service) && !cc_json_member(service, "exclusive"))
+        cc_json_set_bool(service, "exclusive", true);
 }
 
 static void decode_template(const json_t *template, struct cc_cocoonpool *pool) {

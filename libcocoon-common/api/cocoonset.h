@@ -167,6 +167,7 @@ struct cc_service_port {
 struct cc_service {
     struct cc_service_port *ports; /* of the spec */
     size_t port_count;
+    bool is_exclusive;
     const char *message;          /* of the status */
     struct cc_wall holding_since; /* likewise; not set = connections go straight to the guest */
     bool has_status;

@@ -111,4 +111,5 @@ void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struc
                                     cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};
     decode_service(cc_json_path(spec, "service", "ports", NULL), cc_json_member(status, "service"), arena,
                    &set->service);
+    set->service.is_exclusive = cc_json_bool(cc_json_member(spec, "service"), "exclusive");
 }

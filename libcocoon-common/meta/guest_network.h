@@ -11,6 +11,9 @@
 #define CC_KEY_DENY_INGRESS "cocoonset.cocoonstack.io/deny-ingress"
 #define CC_DENY_INGRESS_ALL "all"
 #define CC_DENY_INGRESS_OTHER_SETS "other-sets" /* the guests of its own set are admitted */
+/* A label, "true", of the pods of a set with spec.service.exclusive, by the operator. Their baseline admits their set
+ * in place of their namespace. It is no value of the label above, for which a node of 0.7.0 would close the Service. */
+#define CC_KEY_EXCLUSIVE_SERVICE "cocoonset.cocoonstack.io/exclusive-service"
 
 /* A label, "true", of Nodes that can install rules, in Audit mode too. Pods that need rules select it. */
 #define CC_KEY_GUEST_FIREWALL "cocoonstack.io/guest-firewall"

@@ -74,6 +74,7 @@ void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_too
     cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_PORTS, cc_text_or(ports_of(set, toolbox), no_ports));
     cc_pod_egress_metadata(set, egress_of(set, toolbox), present, metadata);
     cc_pod_metadata_put(metadata, present, "labels", CC_KEY_DENY_INGRESS, denied_ingress_of(set));
+    cc_pod_metadata_put(metadata, present, "labels", CC_KEY_EXCLUSIVE_SERVICE, set->service.is_exclusive ? "true" : "");
 }
 
 /* For Services and the cluster's network plugin, which do not read the annotation. */

@@ -2,6 +2,8 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/keys.h"
 
 struct cc_cached_namespace {
     char *name;
@@ -107,12 +109,35 @@ static void compile_activator(const struct cc_baseline_inputs *inputs, const cha
     cc_rule_list_add(&ret->exempt[CC_EGRESS], (struct cc_rule){inputs->activators, CC_IP_TCP, 1, UINT16_MAX});
 }
 
+/* The set's name if the pod is a guest with an exclusive Service, or NULL. Only the operator writes these labels. */
+static const char *exclusive_set_of(const struct cc_peer *pod) {
+    return pod->is_guest && pod->labels && cc_strmap_has(pod->labels, CC_KEY_EXCLUSIVE_SERVICE)
+               ? cc_strmap_text(pod->labels, CC_KEY_SET_NAME)
+               : NULL;
+}
+
+static const struct cc_addresses *guests_of_set(const struct cc_inventory *inventory, const char *name,
+                                                const char *set) {
+    const struct cc_inventory_namespace *namespace = cc_inventory_namespace(inventory, name);
+    struct cc_address_builder builder = {0};
+
+    for (const struct cc_inventory_entry *at = namespace ? namespace->owners : NULL; at; at = at->next_owner) {
+        const struct cc_peer *other = cc_peer_of(at->object);
+
+        if (exclusive_set_of(other) && cc_text_equal(exclusive_set_of(other), set))
+            cc_addresses_add(&builder, other->address, other->address);
+    }
+    return cc_addresses_finish(&builder);
+}
+
 void cc_baseline_compile(struct cc_baseline_cache *cache, const struct cc_baseline_inputs *inputs,
-                         const char *namespace, struct cc_baseline *ret) {
+                         const struct cc_peer *guest, struct cc_baseline *ret) {
+    const char *namespace = guest->base.meta.namespace, *set = exclusive_set_of(guest);
     const struct cc_addresses *everyone cc_cleanup(cc_addresses_unref_p) =
         addresses_of((struct cc_address_range){0, UINT32_MAX});
 
     *ret = (struct cc_baseline){.same_namespace = cc_addresses_ref(pods_of(cache, inputs->inventory, namespace))};
+    ret->neighbours = set ? guests_of_set(inputs->inventory, namespace, set) : cc_addresses_ref(ret->same_namespace);
     for (size_t i = 0; i < inputs->allowed->count; i++) {
         const struct cc_allowance *entry = &inputs->allowed->items[i];
 

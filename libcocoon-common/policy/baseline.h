@@ -22,6 +22,6 @@ struct cc_baseline_inputs {
 };
 /* The caller calls cc_baseline_done. */
 void cc_baseline_compile(struct cc_baseline_cache *cache, const struct cc_baseline_inputs *inputs,
-                         const char *namespace, struct cc_baseline *ret);
+                         const struct cc_peer *guest, struct cc_baseline *ret);
 
 #endif

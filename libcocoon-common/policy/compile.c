@@ -227,7 +227,7 @@ void cc_policy_compile(struct cc_policy_compiler *compiler, const struct cc_peer
     if (compiler->isolates_namespaces) {
         struct cc_baseline_inputs inputs = {compiler->inventory, &compiler->allowed, job.activators, served_set(&job)};
 
-        cc_baseline_compile(&compiler->baselines, &inputs, pod->base.meta.namespace, &ret->baseline);
+        cc_baseline_compile(&compiler->baselines, &inputs, pod, &ret->baseline);
     }
     cc_addresses_unref(job.activators);
     cc_applicable_done(&job.policies);

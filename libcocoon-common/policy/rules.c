@@ -84,6 +84,7 @@ bool cc_rules_allow(const struct cc_pod_rules *rules, enum cc_direction directio
 static bool is_same_baseline(const struct cc_baseline *a, const struct cc_baseline *b) {
     return !a->same_namespace == !b->same_namespace &&
            cc_addresses_compare(a->same_namespace, b->same_namespace) == 0 &&
+           cc_addresses_compare(a->neighbours, b->neighbours) == 0 &&
            cc_rule_list_equal(&a->closed_egress, &b->closed_egress) &&
            cc_rule_list_equal(&a->exempt[CC_INGRESS], &b->exempt[CC_INGRESS]) &&
            cc_rule_list_equal(&a->exempt[CC_EGRESS], &b->exempt[CC_EGRESS]) &&
@@ -101,6 +102,7 @@ bool cc_pod_rules_equal(const struct cc_pod_rules *a, const struct cc_pod_rules 
 void cc_baseline_done(struct cc_baseline *baseline) {
     cc_rule_list_done(&baseline->closed_egress);
     cc_addresses_unref(baseline->same_namespace);
+    cc_addresses_unref(baseline->neighbours);
     for (size_t i = 0; i < CC_DIRECTIONS; i++)
         cc_rule_list_done(&baseline->exempt[i]);
     cc_rule_list_done(&baseline->ranges);

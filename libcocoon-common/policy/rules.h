@@ -37,7 +37,7 @@ struct cc_direction_rules {
     struct cc_rule_list allowed;
 };
 
-/* The upper limit of a guest, which policies narrow. All but `service` is the same for the guests of a namespace. */
+/* The upper limit of a guest, which policies narrow. All but the last two are the same for the guests of a namespace. */
 struct cc_baseline {
     struct cc_rule_list closed_egress;         /* the activator's other ports; nothing below opens them */
     const struct cc_addresses *same_namespace; /* its pods and guests */
@@ -45,6 +45,7 @@ struct cc_baseline {
     struct cc_rule_list exempt[CC_DIRECTIONS];
     struct cc_rule_list ranges;  /* egress that the administrator allows to private addresses other than guests' */
     struct cc_rule_list service; /* ingress to the ports of its Service */
+    const struct cc_addresses *neighbours; /* ingress to all ports: its namespace, or only its set */
 };
 void cc_baseline_done(struct cc_baseline *baseline); /* leaves it zeroed */
 

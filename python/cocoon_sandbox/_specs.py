@@ -218,6 +218,8 @@ def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels
     whole = with_credentials(with_fields(own, more), credentials(secrets))
     if not whole.get("service"):
         whole = {"denyIngress": True, **whole}
+    elif "denyIngress" not in whole:
+        whole = {**whole, "service": {"exclusive": True, **whole["service"]}}
     if domains is not None and "egress" in (more or {}):
         raise ValueError("domains and the egress of spec say the same; pass only one of them")
     return whole

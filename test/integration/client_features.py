@@ -263,6 +263,9 @@ def forks_and_images(case):
         expect("a sandbox of an image", alone.shell("echo $A").text, "secret\n")
         expect("its policy", case.cocoonset(alone.name)["spec"]["snapshotPolicy"], "until-deleted")
         expect("it denies ingress", case.cocoonset(alone.name)["spec"].get("denyIngress"), True)
+        with create(IMAGE, **{**options, "spec": {**options["spec"], "service": {"ports": [{"port": 80}]}}}) as served:
+            spec = case.cocoonset(served.name)["spec"]
+            expect("one with a Service admits only its ports", (spec.get("denyIngress"), spec["service"].get("exclusive")), (None, True))
         raised(ConditionError, "SourceNotFound", create, IMAGE, secrets=["absent"], **options)
         raised(ConditionError, "GuestFailed", create, "https://refused.invalid/image", **options)
         expect("the list", {item.name for item in sandboxes(**user.access)}, {box.name, fork.name, alone.name})

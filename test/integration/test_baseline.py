@@ -160,6 +160,23 @@ def pools(case):
     expect_paths(closed)
 
 
+def a_pool_with_a_service(case):
+    """A set without the field has the same port on the same host, and must not share the claimed guest's rules."""
+    add_host(case)
+    pool = cocoonpool(case)
+    pool["spec"]["template"]["spec"]["service"] = SERVICE
+    fill_pool(case, pool)
+    (guest,), pod = guests(case, *case.set_history.latest), case.cluster.add_pod(case.namespace, "client")
+    case.start(cocoonset(service=SERVICE))
+    (plain,) = guests(case, "demo")
+    serve(case, guest, plain)
+    case.apply(cocoonclaim("one"))
+    await_claim(case, "one")
+    expect_paths([(pod, guest.address, SERVED), (plain, guest.address, SERVED), (pod, plain.address, PORT), (guest, plain.address, PORT)],
+                 [(pod, guest.address, PORT), (plain, guest.address, PORT)])
+    await_event(case, "InboundDenied", pod.address, "spec.service.exclusive")
+
+
 def a_scan_is_bounded(case):
     """In Audit, where the events come before any denial. Another guest's event is not crowded out."""
     host = add_host(case, VK_GUEST_NETWORK="Audit")
@@ -179,4 +196,4 @@ def a_scan_is_bounded(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([egress, public_cluster_ranges, ingress, pools, a_scan_is_bounded], cluster_class=CompanyCluster))
+    sys.exit(run_suite([egress, public_cluster_ranges, ingress, pools, a_pool_with_a_service, a_scan_is_bounded], cluster_class=CompanyCluster))

@@ -111,6 +111,15 @@ static const char *cause_of_egress(const struct question *question) {
     return NULL;
 }
 
+static const char *cause_without_policy(const struct cc_baseline *baseline, struct vk_flow flow) {
+    if (cc_addresses_contain(baseline->neighbours, flow.peer) || matches(&baseline->service, flow))
+        return NULL;
+    if (cc_addresses_contain(baseline->same_namespace, flow.peer))
+        return "the set has spec.service.exclusive; add the port to spec.service, name the sender in a NetworkPolicy, "
+               "or set that field to false";
+    return "it is outside this namespace; name it in a NetworkPolicy, or add the port to spec.service";
+}
+
 static const char *cause_of_ingress(const struct question *question) {
     const struct cc_pod_rules *rules = &question->guest->rules;
     struct vk_flow flow = question->flow;
@@ -119,10 +128,7 @@ static const char *cause_of_ingress(const struct question *question) {
         return for_administrator(question, "it is not a guest of this namespace",
                                  cc_arena_printf(question->arena, "NAME=namespace/%s", question->namespace));
     if (!rules->directions[CC_INGRESS].is_isolated)
-        return cc_addresses_contain(rules->baseline.same_namespace, flow.peer) ||
-                       matches(&rules->baseline.service, flow)
-                   ? NULL
-                   : "it is outside this namespace; name it in a NetworkPolicy, or add the port to spec.service";
+        return cause_without_policy(&rules->baseline, flow);
     if (matches(&rules->directions[CC_INGRESS].allowed, flow))
         return NULL;
     if (*cc_strmap_text(&question->guest->pod->base.meta.labels, CC_KEY_DENY_INGRESS))

@@ -2,6 +2,7 @@
  * are named after the namespace, so that a new pod changes their rules and not the elements of all its neighbours. */
 #include "base/text.h"
 #include "firewall/render.h"
+#include "meta/keys.h"
 #include "policy/holding_ports.h"
 
 static const char *denial(struct vk_render *render, enum cc_direction direction) {
@@ -104,7 +105,7 @@ static void write_ingress(struct vk_render *render, const struct cc_baseline *ba
 }
 
 static void write_unselected(struct vk_render *render, const struct cc_baseline *baseline) {
-    VK_RULE(render, "ip saddr %s return", vk_render_addresses(render, baseline->same_namespace));
+    VK_RULE(render, "ip saddr %s return", vk_render_addresses(render, baseline->neighbours));
     for (size_t i = 0; i < baseline->service.count; i++)
         VK_RULE(render, "tcp dport %u return", baseline->service.items[i].first_port);
     VK_RULE(render, "%s", denial(render, CC_INGRESS));
@@ -142,6 +143,10 @@ struct vk_baseline_chains vk_render_baseline(struct vk_render *render, const str
     chains.namespace[CC_EGRESS] = render_once(render, "egress", key, write_egress, baseline);
     if (guest->rules.directions[CC_INGRESS].is_isolated)
         return chains;
+    const struct cc_strmap *labels = &guest->pod->base.meta.labels;
+
+    if (cc_strmap_has(labels, CC_KEY_EXCLUSIVE_SERVICE))
+        key = cc_arena_printf(&render->arena, "%s/%s", key, cc_strmap_text(labels, CC_KEY_SET_NAME));
     for (size_t i = 0; i < baseline->service.count; i++)
         key = cc_arena_printf(&render->arena, "%s:%u", key, baseline->service.items[i].first_port);
     chains.unselected = render_once(render, "admits", key, write_unselected, baseline);

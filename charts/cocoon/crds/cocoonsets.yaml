@@ -406,6 +406,11 @@ spec:
                 required:
                 - ports
                 properties:
+                  exclusive:
+                    description: >-
+                      The set's guests admit their namespace only at these ports. A pool's sets have it unless the
+                      template sets it or denyIngress. See docs/reference/guest-network.md#denying-ingress.
+                    type: boolean
                   ports:
                     description: >-
                       Its TCP ports.

@@ -169,6 +169,8 @@ static void guests_deny_ingress_unless_the_template_says_otherwise(void) {
     claim("served", "");
     pass_ms(2000);
     ck_assert(*set_of("served") && !denies_ingress(set_of("served")));
+    ck_assert(cc_json_bool(cc_json_path(fake_kube_get(t.api, SETS, "ns", set_of("served")), "spec", "service", NULL),
+                           "exclusive"));
     claim("narrowed", ",'denyIngress':true");
     pass_ms(2000);
     ck_assert(denies_ingress(set_of("narrowed")));

@@ -3,6 +3,8 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/keys.h"
 #include "policy/compile.h"
 #include "policy/connection.h"
 #include "support/api_objects.h"
@@ -332,6 +334,29 @@ START_TEST(compile__allowances) {
 }
 END_TEST
 
+#define EXCLUSIVE(set) "'" CC_KEY_SET_NAME "':'" set "','" CC_KEY_EXCLUSIVE_SERVICE "':'true'"
+
+START_TEST(compile__an_exclusive_service_leaves_only_the_set_as_neighbours) {
+    const struct cc_connection_checks checks = {.isolates_namespaces = true};
+    const struct cc_baseline *baseline = &rules.baseline;
+
+    compile(true);
+    ck_assert(cc_addresses_contain(baseline->neighbours, ADDRESS(DB)));
+    web = cc_peer_of(put_pod("a", WEB, EXCLUSIVE("web") ",'" CC_KEY_ROLE "':'main'", true, 80));
+    put_pod("a", DB, EXCLUSIVE("db"), true, 81);
+    put_pod("a", 10, EXCLUSIVE("web"), true, 80);
+    put_pod("a", 11, EXCLUSIVE("web"), false, 80);
+    put_pod("b", 12, EXCLUSIVE("web"), true, 80);
+    compile(true);
+    ck_assert(cc_addresses_contain(baseline->neighbours, ADDRESS(10)));
+    ck_assert(!cc_addresses_contain(baseline->neighbours, ADDRESS(DB)) &&
+              !cc_addresses_contain(baseline->neighbours, ADDRESS(11)) &&
+              !cc_addresses_contain(baseline->neighbours, ADDRESS(12)));
+    ck_assert(matches(&baseline->service, DB, 8080) && !matches(&baseline->service, DB, 80));
+    ck_assert_int_eq(cc_connection_check(&inventory, &checks, ADDRESS(DB), web, 8080, NULL), 0);
+}
+END_TEST
+
 static void on_stale(void *ctx CC_UNUSED, const char *name CC_UNUSED) {}
 
 static void on_change(void *compiler, enum cc_inventory_kind kind, const struct cc_object *object) {
@@ -405,6 +430,7 @@ int main(void) {
     tcase_add_test(tests, compile__the_activator_reaches_only_target_ports);
     tcase_add_test(tests, compile__no_policy_relaxes_the_baseline);
     tcase_add_test(tests, compile__the_baseline_has_ordinary_pods_and_the_service);
+    tcase_add_test(tests, compile__an_exclusive_service_leaves_only_the_set_as_neighbours);
     tcase_add_loop_test(tests, compile__allowances, 0, CC_ARRAY_LENGTH(allowances));
     tcase_add_loop_test(tests, compile__follows_changes_of_labels_and_policies, CC_APPLICABLE_REMEMBERED_MAX - 1,
                         CC_APPLICABLE_REMEMBERED_MAX + 1);

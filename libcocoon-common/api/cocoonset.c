@@ -149,6 +149,13 @@ static struct cc_reboot_status decode_reboot_status(const json_t *json, struct c
                                      .is_synced = cc_json_bool(json, "synced")};
 }
 
+/* A claim takes the pool's place as the owner. */
+static bool is_warm(const struct cc_cocoonset *set) {
+    const struct cc_owner_reference *owner = cc_object_controller(&set->base.meta);
+
+    return owner && cc_text_equal(owner->kind, "CocoonPool");
+}
+
 static int decode_members(const json_t *json, struct cc_cocoonset *set, struct cc_err *err) {
     struct cc_arena *arena = &set->base.arena;
     const json_t *spec;
@@ -167,6 +174,9 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
     }
     if (rc < 0)
         return rc;
+    /* A pool's default, which also holds for the warm sets that it made without the field. An edit would fail them. */
+    if (is_warm(set) && !cc_json_member(spec, "denyIngress"))
+        set->denies_ingress = true;
     cc_cocoonset_status_decode(cc_json_member(json, "status"), arena, &set->status);
     cc_restore_status_decode(cc_json_path(json, "status", "fromSnapshot", NULL), arena, &set->origin_status);
     cc_restore_status_decode(cc_json_path(json, "status", "restore", NULL), arena, &set->restore_status);

@@ -10,6 +10,7 @@ from cases import PATIENCE, cocoonset, run_suite  # noqa: E402
 from claims import await_claim, cocoonclaim, cocoonpool, fill_pool  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from network_lab import INTERNET, LabCluster, add_machine  # noqa: E402
+from old_releases import OLDEST_SUPPORTED, run_by  # noqa: E402
 from scenario import expect  # noqa: E402
 from test_network import add_host, expect_no_failed_update, expect_paths, guests, listen, other_namespace, set_policy  # noqa: E402
 
@@ -158,6 +159,20 @@ def pools(case):
     await_event(case, "InboundDenied", pod.address, "spec.denyIngress")
     set_policy(case, ingress=[{"from": [{"podSelector": {}}]}])
     expect_paths(closed)
+
+
+def a_warm_guest_of_the_last_release(case):
+    add_host(case)
+    with run_by(case, case.cluster.operator, OLDEST_SUPPORTED):
+        fill_pool(case, cocoonpool(case))
+        (name,), pod = case.set_history.latest, case.cluster.add_pod(case.namespace, "client")
+        (guest,), before = guests(case, name), case.boot_ids()
+        serve(case, guest)
+        expect_paths([(pod, guest.address, PORT)])
+    wait("the warm guest is closed", PATIENCE, lambda: not pod.reaches(guest.address, PORT))
+    case.apply(cocoonclaim("one"))
+    await_claim(case, "one")
+    expect("the claim has that guest", (case.cocoonset(name)["spec"].get("denyIngress"), case.boot_ids()[f"{name}-0"]), (True, before[f"{name}-0"]))
 
 
 def a_pool_with_a_service(case):

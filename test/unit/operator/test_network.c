@@ -173,6 +173,34 @@ START_TEST(network__a_static_toolbox_is_not_called_restricted) {
 }
 END_TEST
 
+static const struct {
+    const char *owner, *more, *denied, *exclusive;
+} INGRESS[] = {
+    {"CocoonPool", "", CC_DENY_INGRESS_ALL, NULL},
+    {"CocoonPool", ",'denyIngress':false", NULL, NULL},
+    {"CocoonClaim", "", NULL, NULL},
+    {"CocoonClaim", ",'service':{'ports':[{'port':80}]}", NULL, NULL},
+    {"CocoonClaim", ",'service':{'ports':[{'port':80}],'exclusive':true}", NULL, "true"},
+};
+
+/* The pod exists already, as that of a warm set of 0.7.0 does. */
+START_TEST(network__a_running_pod_gets_its_labels_for_ingress) {
+    char *text cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'metadata':{'namespace':'ns','name':'demo','ownerReferences':[{'kind':'%s','name':'o',"
+                     "'uid':'u','controller':true}]},'spec':{'agent':{'image':'i'}%s}}",
+                     INGRESS[_i].owner, INGRESS[_i].more);
+    json_t *json cc_cleanup(cc_json_decref_p) = api_json(text), *patch cc_cleanup(cc_json_decref_p) = json_object();
+    const struct cc_cocoonset *set = api_set_of(json);
+    const struct cc_pod *pod = pod_of(PLAIN, 0, (struct guest){"ready", NULL});
+
+    cc_pod_network_metadata(set, NULL, &pod->base.meta, patch);
+    ck_assert_pstr_eq(cc_json_text(cc_json_member(patch, "labels"), CC_KEY_DENY_INGRESS), INGRESS[_i].denied);
+    ck_assert_pstr_eq(cc_json_text(cc_json_member(patch, "labels"), CC_KEY_EXCLUSIVE_SERVICE), INGRESS[_i].exclusive);
+    cc_pod_unref(pod);
+    api_set_free(set);
+}
+END_TEST
+
 START_TEST(network__removed_ports_do_not_return_from_the_container) {
     const struct cc_cocoonset *set = api_set("ns", "demo", 1, PORTS), *edited = api_set("ns", "demo", 2, PLAIN);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -318,6 +346,7 @@ int main(void) {
     tcase_add_loop_test(tcase, network__condition, 0, CC_ARRAY_LENGTH(ROWS));
     tcase_add_loop_test(tcase, network__a_new_report_causes_a_reconcile, 0, 2);
     tcase_add_test(tcase, network__a_static_toolbox_is_not_called_restricted);
+    tcase_add_loop_test(tcase, network__a_running_pod_gets_its_labels_for_ingress, 0, CC_ARRAY_LENGTH(INGRESS));
     tcase_add_test(tcase, network__removed_ports_do_not_return_from_the_container);
     tcase_add_loop_test(tcase, network__a_malformed_port_has_no_name, 0, CC_ARRAY_LENGTH(BAD_PORTS));
     tcase_add_loop_test(tcase, network__credentials, 0, CC_ARRAY_LENGTH(CREDENTIALS));

@@ -321,6 +321,8 @@ SUITES = [
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', RELEASE, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
     Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', RELEASE, 1200, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/s",
           (*VMS, UNIT_TESTS), "vms"),
+    Suite("baseline-upgrade", "test/integration/test_baseline.py a_warm_guest_of_the_last_release", RELEASE, 40, f"{OP}pool/", CLUSTER,
+          "firewall"),
     Suite("names-clients", "test/integration/test_names.py real_clients with_a_credential connections_of_the_last_release", RELEASE, 90,
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', RELEASE, 2400,

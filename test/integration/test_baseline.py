@@ -162,8 +162,7 @@ def pools(case):
 
 
 def a_warm_guest_of_the_last_release(case):
-    add_host(case)
-    with run_by(case, case.cluster.operator, OLDEST_SUPPORTED):
+    with run_by(case, add_host(case), OLDEST_SUPPORTED):
         fill_pool(case, cocoonpool(case))
         (name,), pod = case.set_history.latest, case.cluster.add_pod(case.namespace, "client")
         (guest,), before = guests(case, name), case.boot_ids()
@@ -211,4 +210,5 @@ def a_scan_is_bounded(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([egress, public_cluster_ranges, ingress, pools, a_pool_with_a_service, a_scan_is_bounded], cluster_class=CompanyCluster))
+    sys.exit(run_suite([egress, public_cluster_ranges, ingress, pools, a_pool_with_a_service, a_scan_is_bounded],
+                       [a_warm_guest_of_the_last_release], cluster_class=CompanyCluster, on_request=[a_warm_guest_of_the_last_release]))

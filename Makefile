@@ -41,7 +41,7 @@ export WERROR
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 # Objects do not name the checkout's folder, so all clones share the compiler cache.
-CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS) "-fdebug-prefix-map=$$PWD=."
+CFLAGS   := -std=gnu23 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS) "-fdebug-prefix-map=$$PWD=."
 LDFLAGS  := -pthread
 LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
 	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
@@ -59,7 +59,7 @@ CFLAGS  += -O1 -DCC_VALGRIND
 else ifeq ($(VARIANT),callgraph)
 CFLAGS  += -O0 -fcallgraph-info=su
 else ifeq ($(VARIANT),fuzz)
-CC      := clang
+CC      := clang-22
 CFLAGS  += -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -DCC_ASAN
 LDFLAGS += -fsanitize=fuzzer,address,undefined
 else
@@ -403,7 +403,7 @@ sim-mutants-sample: ## SAMPLE mutants (12), chosen by BASE=seed
 .PHONY: sim sim-check sim-conformance sim-crash-points sim-determinism sim-mutants sim-mutants-check sim-mutants-sample
 .PHONY: bench format unit-build
 format: ## formats every C file
-	@git ls-files '*.c' '*.h' | xargs clang-format -i
+	@git ls-files '*.c' '*.h' | xargs clang-format-22 -i
 unit-build: $(UNIT_TESTS) $(FUZZ_TESTS)
 # Every source compiled, nothing linked: for the warnings of another compiler.
 objects: $(call objects,$(foreach sources,$(filter %_SOURCES,$(.VARIABLES)),$($(sources))) $(wildcard test/fuzz/*.c))

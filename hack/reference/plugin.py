@@ -67,7 +67,7 @@ def read_help() -> tuple[Topic, list[Topic]]:
     """The overview, and the commands in its order."""
     with tempfile.TemporaryDirectory() as folder:
         program = pathlib.Path(folder) / "help"
-        subprocess.run([*shlex.split(os.environ.get("CC", "gcc")), "-std=gnu11", "-D_GNU_SOURCE", "-Ikubectl-cocoon",
+        subprocess.run([*shlex.split(os.environ.get("CC", "gcc")), "-std=gnu23", "-D_GNU_SOURCE", "-Ikubectl-cocoon",
                         "-Ilibcocoon-common", "-o", program, "kubectl-cocoon/args/usage.c", "kubectl-cocoon/args/details.c",
                         "-xc", "-"], input=PRINTER, text=True, cwd=ROOT, check=True)
         topics = [parse(text) for text in subprocess.check_output([program], text=True).split("\0")[:-1]]

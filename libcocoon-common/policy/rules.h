@@ -37,7 +37,7 @@ struct cc_direction_rules {
     struct cc_rule_list allowed;
 };
 
-/* The upper limit of a guest, which policies narrow. All but the last two are the same for the guests of a namespace. */
+/* The upper limit of a guest, which policies narrow. Only the last two differ within a namespace. */
 struct cc_baseline {
     struct cc_rule_list closed_egress;         /* the activator's other ports; nothing below opens them */
     const struct cc_addresses *same_namespace; /* its pods and guests */

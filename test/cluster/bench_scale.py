@@ -216,7 +216,7 @@ def restart(cluster):
 def probe(cluster):
     """The library that takes the times of latency(): see there."""
     library = cluster.dir / "latency_probe.so"
-    subprocess.run(["cc", "-std=gnu11", "-D_GNU_SOURCE", "-O2", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", library,
+    subprocess.run(["cc", "-std=gnu23", "-D_GNU_SOURCE", "-O2", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", library,
                     REPO / "test/cluster/latency_probe.c"], check=True)
     return library
 

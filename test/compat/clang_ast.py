@@ -11,7 +11,7 @@ from typing import Any
 
 Node = dict[str, Any]
 LIBRARY = "libcocoon-common"
-CLANG = ["clang", "-std=gnu11", "-D_GNU_SOURCE", '-DCC_VERSION=""', "-isystem", "/usr/include/uthash"]
+CLANG = ["clang-22", "-std=gnu23", "-D_GNU_SOURCE", '-DCC_VERSION=""', "-isystem", "/usr/include/uthash"]
 # Only for speed: clang leaves precompiled declarations out of its dump, and they would be most of it.
 SYSTEM_HEADERS = """arpa/inet.h curl/curl.h dirent.h errno.h fcntl.h inttypes.h jansson.h netdb.h openssl/ssl.h pthread.h
     signal.h stdatomic.h stdio.h stdlib.h string.h sys/stat.h sys/wait.h time.h unistd.h""".split()

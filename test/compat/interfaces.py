@@ -61,8 +61,8 @@ def check(interface: str, released: dict[str, Path], tree: Path) -> None:
 
 
 def require_tools(interface: str) -> None:
-    if interface == "flags" and not shutil.which("clang"):
-        raise Skipped("clang is not installed; run hack/deps lint")
+    if interface == "flags" and not shutil.which("clang-22"):
+        raise Skipped("clang-22 is not installed; run hack/deps lint")
 
 
 def main() -> int:

@@ -3,7 +3,7 @@
 GUEST_SOURCES := $(sort $(wildcard vk-cocoon/programs/guest/*.c vk-cocoon/programs/guest/*/*.c))
 GUEST_PROGRAM := $(BUILD)/cocoon-guest
 GUEST_LIB     := $(BUILD)/libguest.a
-GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Ivk-cocoon/programs/guest $(WARNINGS) -Wconversion -O2 \
+GUEST_CFLAGS  := -std=gnu23 -D_GNU_SOURCE -Ivk-cocoon/programs/guest $(WARNINGS) -Wconversion -O2 \
 	-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE
 
 # Some distributions have no static libraries. The daemons still build there.

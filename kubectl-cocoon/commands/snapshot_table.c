@@ -1,5 +1,6 @@
 #include "commands/snapshot_table.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -73,7 +74,7 @@ static json_t *row_of(const struct cc_cocoonsnapshot *snapshot) {
     cc_json_set_text_nonempty(row, "tag", status->tag);
     set_time(row, "creationTimestamp", meta->creation);
     if (snapshot->ttl_seconds >= 0 && cc_wall_is_set(status->finished) &&
-        !__builtin_add_overflow(status->finished.ns, snapshot->ttl_seconds * CC_NS_PER_S, &expiry.ns))
+        !ckd_add(&expiry.ns, status->finished.ns, snapshot->ttl_seconds * CC_NS_PER_S))
         set_time(row, "expirationTime", expiry);
     if (cc_cocoonsnapshot_is_ready(snapshot))
         set_sizes(row, status);

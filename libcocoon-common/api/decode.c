@@ -41,7 +41,7 @@ static const char *const SHARED_WORDS[] = {
 
 /* The words by open addressing. Every text of every pod is looked for here, and most places are empty. */
 #define WORD_PLACES 1024
-_Static_assert(CC_ARRAY_LENGTH(SHARED_WORDS) < WORD_PLACES / 4, "a search has to end soon");
+static_assert(CC_ARRAY_LENGTH(SHARED_WORDS) < WORD_PLACES / 4, "a search has to end soon");
 static const char *word_places[WORD_PLACES];
 
 /* Where that text is, or would be. */

@@ -13,7 +13,7 @@
 #define REPLACEMENT "\xef\xbf\xbd"
 #define ESCAPE_BYTES ((size_t)6) /* backslash, 'u' and four digits */
 
-_Static_assert(CC_JSON_DEPTH_MAX <= 64, "one bit of `arrays` for each level");
+static_assert(CC_JSON_DEPTH_MAX <= 64, "one bit of `arrays` for each level");
 
 struct nesting {
     size_t depth;

@@ -1,6 +1,7 @@
 #include "base/text.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
@@ -94,11 +95,10 @@ bool cc_parse_int64(const char *text, int64_t min, int64_t max, int64_t *ret) {
     for (; *text; text++) {
         if (*text < '0' || *text > '9')
             return false;
-        if (__builtin_mul_overflow(value, (int64_t)10, &value) ||
-            __builtin_sub_overflow(value, (int64_t)(*text - '0'), &value))
+        if (ckd_mul(&value, value, (int64_t)10) || ckd_sub(&value, value, (int64_t)(*text - '0')))
             return false;
     }
-    if (!negative && __builtin_sub_overflow((int64_t)0, value, &value))
+    if (!negative && ckd_sub(&value, (int64_t)0, value))
         return false;
     if (value < min || value > max)
         return false;

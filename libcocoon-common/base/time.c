@@ -1,5 +1,6 @@
 #include "base/time.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -8,14 +9,14 @@
 
 struct cc_mono cc_mono_add_ms(struct cc_mono time, int64_t ms) {
     int64_t delta, sum;
-    if (__builtin_mul_overflow(ms, CC_NS_PER_MS, &delta) || __builtin_add_overflow(time.ns, delta, &sum))
+    if (ckd_mul(&delta, ms, CC_NS_PER_MS) || ckd_add(&sum, time.ns, delta))
         return (struct cc_mono){ms < 0 ? INT64_MIN : INT64_MAX};
     return (struct cc_mono){sum};
 }
 
 int64_t cc_mono_diff_ms(struct cc_mono a, struct cc_mono b) {
     int64_t delta;
-    if (__builtin_sub_overflow(a.ns, b.ns, &delta))
+    if (ckd_sub(&delta, a.ns, b.ns))
         delta = a.ns > b.ns ? INT64_MAX : INT64_MIN;
     int64_t ms = delta / CC_NS_PER_MS;
     return delta % CC_NS_PER_MS < 0 ? ms - 1 : ms;
@@ -96,7 +97,7 @@ bool cc_rfc3339_parse(const char *text, struct cc_wall *ret) {
     if (!zone_parse(rest, &zone))
         return false;
     int64_t seconds = days_from_civil(year, month, day) * 86400 + hour * 3600 + minute * 60 + second - zone;
-    if (__builtin_mul_overflow(seconds, CC_NS_PER_S, &ns) || __builtin_add_overflow(ns, fraction, &ns))
+    if (ckd_mul(&ns, seconds, CC_NS_PER_S) || ckd_add(&ns, ns, fraction))
         ns = seconds < 0 ? INT64_MIN : INT64_MAX;
     ret->ns = ns;
     return true;

@@ -61,8 +61,8 @@ struct cc_reconcile_result {
     bool requeue;             /* rate limited */
     int64_t requeue_after_ms; /* > 0: forget the failures and run again then */
 };
-typedef CC_YIELDS int (*cc_reconcile_fn)(void *ctx, const char *key, struct cc_reconcile_result *ret,
-                                         struct cc_err *err);
+typedef
+    CC_YIELDS int (*cc_reconcile_fn)(void *ctx, const char *key, struct cc_reconcile_result *ret, struct cc_err *err);
 
 struct cc_controller_options {
     const char *name; /* "cocoonset" */

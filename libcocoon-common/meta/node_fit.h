@@ -23,7 +23,7 @@ struct cc_need {
     struct cc_request {
         const char *resource;
         int64_t amount;
-    } * requests;
+    } *requests;
     size_t request_count;
 };
 struct cc_need cc_need_of_pod(const json_t *pod, const char *platform, struct cc_arena *arena);

@@ -23,7 +23,7 @@ struct cc_ustar_header {
     char prefix[155];
     char unused[12];
 };
-_Static_assert(sizeof(struct cc_ustar_header) == 512, "one block");
+static_assert(sizeof(struct cc_ustar_header) == 512, "one block");
 
 #define CC_TAR_OCTAL_SIZE_MAX INT64_C(077777777777) /* 8 GiB - 1 */
 #define CC_PAX_SPARSE_MAP "COCOON.sparse.map"

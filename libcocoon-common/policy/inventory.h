@@ -36,8 +36,8 @@ struct cc_inventory_namespace {
 
 /* Called for the old and for the new version of an object whose change can affect rules, and for a pod that gains or
  * loses its address to another. It may read the inventory. */
-typedef CC_NO_YIELD void (*cc_inventory_change_fn)(void *ctx, enum cc_inventory_kind kind,
-                                                   const struct cc_object *object);
+typedef
+    CC_NO_YIELD void (*cc_inventory_change_fn)(void *ctx, enum cc_inventory_kind kind, const struct cc_object *object);
 
 /* Zeroed storage is an empty inventory. Its owner may set the callback. */
 struct cc_inventory {

@@ -4,10 +4,10 @@
 
 #include <stdio.h>
 
-__typeof__(print_json) __real_print_json, __wrap_print_json;
-__typeof__(archive_export) __real_archive_export, __wrap_archive_export;
-__typeof__(archive_import) __real_archive_import, __wrap_archive_import;
-__typeof__(sync_path) __wrap_sync_path;
+typeof(print_json) __real_print_json, __wrap_print_json;
+typeof(archive_export) __real_archive_export, __wrap_archive_export;
+typeof(archive_import) __real_archive_import, __wrap_archive_import;
+typeof(sync_path) __wrap_sync_path;
 
 void __wrap_print_json(const json_t *value) {
     fault_leave();

@@ -47,7 +47,7 @@ static struct state {
     uint64_t mark;
     bool is_working;
     struct file files[AREA_COUNT][FILES_MAX];
-} * state;
+} *state;
 
 static uint64_t chunk[CHUNK_BYTES / 8] __attribute__((aligned(PAGE_BYTES)));
 static uint64_t chooser;

@@ -1,6 +1,7 @@
 /* Two times, one a line: what was read is written so that it reads as the same time, and texts order as times do.
  * Each line is also read as a duration. */
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,7 +33,7 @@ static bool check(const char *text, struct cc_wall *ret) {
         fuzz_require(cc_rfc3339_parse(buffer, &again));
         /* Rounded down to the unit of the form. */
         int64_t rest = (ret->ns % steps[i] + steps[i]) % steps[i], rounded;
-        fuzz_require(again.ns == (__builtin_sub_overflow(ret->ns, rest, &rounded) ? INT64_MIN : rounded));
+        fuzz_require(again.ns == (ckd_sub(&rounded, ret->ns, rest) ? INT64_MIN : rounded));
     }
     return true;
 }

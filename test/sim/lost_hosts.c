@@ -18,7 +18,7 @@
 const char *sim_host_name(size_t host) {
     static const char *const names[] = {"host-0", "host-1", "host-2", "host-3"};
 
-    _Static_assert(CC_ARRAY_LENGTH(names) == SIM_NODES_MAX, "a name for each host");
+    static_assert(CC_ARRAY_LENGTH(names) == SIM_NODES_MAX, "a name for each host");
     return names[host];
 }
 

@@ -188,7 +188,7 @@ static bool may_be_failing_over(const struct sim_world *world, const struct sim_
 
 void sim_packs_tick(struct sim_world *world) {
     struct sim_random *draw = &world->packs_random;
-    int64_t(*tally)[2] = world->result->tally.actions;
+    int64_t (*tally)[2] = world->result->tally.actions;
 
     if (!world->collects_garbage || !world->faults_on || sim_random_below(draw, MEAN_TICKS_BETWEEN_EVENTS) != 0)
         return;

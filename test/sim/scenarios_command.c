@@ -7,7 +7,9 @@
 #define ID_WORD 6
 #define STARTS_MAX 16
 
-static struct { uint64_t memory, id; } starts[STARTS_MAX];
+static struct {
+    uint64_t memory, id;
+} starts[STARTS_MAX];
 static size_t start_count;
 
 /* start_count when there is none. */

@@ -785,7 +785,7 @@ static struct fake_answer invalid_options(const char *policy) {
     return invalid(&route, "propagationPolicy", "FieldValueNotSupported", why);
 }
 
-static struct fake_answer delete (struct fake_kube *kube, struct fake_route *route, const json_t *options) {
+static struct fake_answer delete(struct fake_kube *kube, struct fake_route *route, const json_t *options) {
     struct fake_object *object = fake_store_find(kube, route->resource, route->namespace, route->name);
     const json_t *preconditions = cc_json_member(options, "preconditions");
     const char *uid = cc_json_text(preconditions, "uid");
@@ -876,6 +876,6 @@ struct fake_answer fake_api_handle(struct fake_kube *kube, const char *method, c
     if (strcmp(method, "PATCH") == 0 && named)
         return patch(kube, mutable_route, content_type, body);
     if (strcmp(method, "DELETE") == 0 && named)
-        return delete (kube, mutable_route, body);
+        return delete(kube, mutable_route, body);
     return fake_api_status(405, NULL, "the server does not allow this method on the requested resource");
 }

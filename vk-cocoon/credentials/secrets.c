@@ -149,7 +149,7 @@ static struct secret_namespace *find_or_add_namespace(struct vk_secrets *secrets
     struct secret_namespace *namespace = secrets->namespaces;
 
     while (namespace && !cc_text_equal(namespace->name, name))
-    namespace = namespace->next;
+        namespace = namespace->next;
     if (namespace)
         return namespace;
     namespace = CC_NEW(struct secret_namespace);

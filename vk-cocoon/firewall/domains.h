@@ -19,7 +19,7 @@ struct vk_domains {
     struct vk_domain_address {
         struct vk_resolved target;
         struct cc_mono expires, resolved;
-    } * addresses;
+    } *addresses;
     size_t count;
     uint64_t version; /* of the addresses */
 };

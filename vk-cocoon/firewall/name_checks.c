@@ -29,7 +29,7 @@ struct vk_name_checks {
     struct check *first;
     uint16_t next_number;
     int label_fd; /* -1 = not open */
-    _Alignas(struct nlmsghdr) uint8_t buffer[VK_QUEUE_MESSAGE_BYTES];
+    alignas(struct nlmsghdr) uint8_t buffer[VK_QUEUE_MESSAGE_BYTES];
 };
 
 CC_NO_YIELD static int read_label(void *checks, struct vk_ends ends, struct vk_label *ret) {

@@ -54,7 +54,7 @@ struct vk_render {
     const char *agent_ports, *private;
 };
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
-#define VK_HALVES(stamp) (stamp) >> 16, (stamp)&0xffff
+#define VK_HALVES(stamp) (stamp) >> 16, (stamp) & 0xffff
 #define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", VK_HALVES(stamp))
 #define VK_CHAIN_TO_PROXY "to_proxy"
 #define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"

@@ -114,8 +114,8 @@ static void write_unselected(struct vk_render *render, const struct cc_baseline 
 typedef CC_NO_YIELD void (*write_baseline_fn)(struct vk_render *render, const struct cc_baseline *baseline);
 
 /* key: equal for the guests that share the chain. */
-static const char *render_once(struct vk_render *render, const char *prefix, const char *key, write_baseline_fn write_rules,
-                               const struct cc_baseline *baseline) {
+static const char *render_once(struct vk_render *render, const char *prefix, const char *key,
+                               write_baseline_fn write_rules, const struct cc_baseline *baseline) {
     struct vk_rendered_chain *chain = NULL;
     char name[VK_OBJECT_NAME_BYTES];
 

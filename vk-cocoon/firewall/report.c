@@ -136,7 +136,7 @@ static void report_proxy_clients(const struct vk_firewall *firewall) {
 static enum vk_enforcement_state judge_list(const struct vk_firewall *firewall, const struct vk_firewall_guest *guest) {
     if (firewall->table_problem.reason)
         return firewall->table_problem.is_temporary ? VK_ENFORCEMENT_UNKNOWN : VK_ENFORCEMENT_FAILED;
-    if (guest && guest->domains.list && 
+    if (guest && guest->domains.list &&
         (guest->has_stale_connections || failure_of(firewall, guest) || lacks_name_check(firewall, guest)))
         return VK_ENFORCEMENT_FAILED;
     return VK_ENFORCEMENT_ON;

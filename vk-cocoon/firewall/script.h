@@ -10,7 +10,7 @@
 
 #define VK_TABLE_NAME "cocoon"
 #define VK_DOTTED "%u.%u.%u.%u"
-#define VK_OCTETS(address) (address) >> 24, (address) >> 16 & 255, (address) >> 8 & 255, (address)&255
+#define VK_OCTETS(address) (address) >> 24, (address) >> 16 & 255, (address) >> 8 & 255, (address) & 255
 enum vk_table { VK_TABLE_BRIDGE, VK_TABLE_INET };
 
 struct vk_script;

@@ -211,8 +211,8 @@ struct vk_judgement vk_flow_request(struct vk_flow *flow, const struct vk_packet
     bool has_new = old < (int64_t)packet->count;
 
     if (!flow->is_accepted || old < 0 || old > OLD_MAX ||
-        (has_new &&
-         (flow->kept.len + flow->spans.len >= VK_FLOW_KEPT_BYTES || distance(flow->acknowledged, flow->next) >= IN_FLIGHT_MAX)))
+        (has_new && (flow->kept.len + flow->spans.len >= VK_FLOW_KEPT_BYTES ||
+                     distance(flow->acknowledged, flow->next) >= IN_FLIGHT_MAX)))
         return (struct vk_judgement){.verdict = VK_DROP};
     /* Not refused: a keepalive may have any byte. */
     if (!equals_kept(flow, packet))

@@ -6,7 +6,7 @@
 
 #include "base/codec.h"
 
-_Static_assert(BYTE_ORDER == LITTLE_ENDIAN, "struct vk_label has the kernel's layout only in this order");
+static_assert(BYTE_ORDER == LITTLE_ENDIAN, "struct vk_label has the kernel's layout only in this order");
 
 uint32_t vk_label_entry(const struct cc_egress_domain *domain, uint16_t port) {
     char text[CC_EGRESS_NAME_BYTES_MAX + sizeof "*.:65535"];

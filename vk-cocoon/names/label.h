@@ -17,7 +17,7 @@ enum vk_label_bit {
     VK_LABEL_RELEASED,     /* nothing more is checked */
     VK_LABEL_REFUSED,      /* the rules reset it */
 };
-#define VK_LABEL_FLAG(bit) (UINT32_C(1) << ((bit)-VK_LABEL_WATCHED))
+#define VK_LABEL_FLAG(bit) (UINT32_C(1) << ((bit) - VK_LABEL_WATCHED))
 
 enum { VK_NO_ENTRY, VK_SEVERAL_ENTRIES };
 

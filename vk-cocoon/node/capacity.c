@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <sched.h>
+#include <stdckdint.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/statfs.h>
@@ -254,7 +255,7 @@ static int64_t shared_amount(const struct vk_host_facts *host, const struct vk_r
     int64_t stated = cc_amount_of(item->name, item->capacity), actual = host->memory_bytes;
     if (cc_text_equal(item->name, "cpu"))
         actual = host->cpus * 1000;
-    else if (!is_memory && __builtin_mul_overflow(host->hugepages_total, host->hugepage_bytes, &actual))
+    else if (!is_memory && ckd_mul(&actual, host->hugepages_total, host->hugepage_bytes))
         actual = 0;
     return reserved(stated > actual ? stated : actual, is_memory ? VK_SYSTEM_MEMORY_PERCENT : 0);
 }

@@ -86,7 +86,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && (cc_text_equal(identity->firewall->status, "True") ||
- cc_text_equal(identity->firewall->reason, CC_GUEST_NETWORK_NO_NAME_CHECK)))
+                               cc_text_equal(identity->firewall->reason, CC_GUEST_NETWORK_NO_NAME_CHECK)))
         cc_json_set_text(labels, CC_KEY_GUEST_FIREWALL, "true");
     if (identity->adds_credentials && *identity->adds_credentials && cc_json_member(labels, CC_KEY_GUEST_FIREWALL))
         cc_json_set_text(labels, CC_KEY_EGRESS_CREDENTIALS, "true");

@@ -44,7 +44,8 @@ struct vk_node_identity {
     int kubelet_port;
     enum cc_encryption_mode encryption;
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
-    /* Condition GuestFirewallReady, and a label while the rules are in force. Borrowed likewise; NULL or no status = neither. */
+    /* Condition GuestFirewallReady, and a label while the rules are in force. Borrowed likewise; NULL or no status =
+     * neither. */
     const struct vk_node_condition *firewall;
     const struct vk_node_condition *host;     /* condition VMHostReady, likewise */
     const struct vk_node_condition *shutdown; /* condition VMShutdownProtected, likewise */

@@ -47,7 +47,7 @@ static const struct requirement {
     {"snapshot", "export", "-o", VK_FEATURE_GUESTS},
     {"snapshot", "import", "--name", VK_FEATURE_GUESTS},
 };
-_Static_assert(CC_ARRAY_LENGTH(requirements) <= 64, "each row is a bit of a uint64_t");
+static_assert(CC_ARRAY_LENGTH(requirements) <= 64, "each row is a bit of a uint64_t");
 
 /* What users notice without a feature. Those that are not listed have a full substitute. */
 static const struct {

@@ -88,7 +88,7 @@ struct vk_snapshot_list {
     struct {
         const char *id, *name;
         int64_t created_unix_s; /* 0 unknown */
-    } * items;
+    } *items;
     size_t count;
 };
 void vk_snapshot_list_done(struct vk_snapshot_list *list);

@@ -1,5 +1,6 @@
 #include "oci/snapshot_copy.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 #include "base/alloc.h"
@@ -40,7 +41,7 @@ int cc_snapshot_examine(const struct cc_registry *registry, const char *reposito
     if (!cc_rfc3339_parse(cc_strmap_text(&manifest->annotations, CC_ANNOTATION_SAVED), &ret->created))
         cc_ignore(cc_rfc3339_parse(config.created_at, &ret->created), "it stays unset");
     for (size_t i = 0; i < manifest->layer_count; i++)
-        if (__builtin_add_overflow(ret->stored_bytes, manifest->layers[i].size, &ret->stored_bytes))
+        if (ckd_add(&ret->stored_bytes, ret->stored_bytes, manifest->layers[i].size))
             return cc_err_set(err, CC_PROTOCOL, "the sizes of the layers are not plausible");
     if (!cc_parse_int64(cc_strmap_text(&manifest->annotations, CC_ANNOTATION_UPLOADED_BYTES), 0, INT64_MAX,
                         &ret->uploaded_bytes))

@@ -1,4 +1,5 @@
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
@@ -123,7 +124,7 @@ static int plan_pieces(struct planner *planner, const struct cc_descriptor *laye
 static int check_sum(const struct cc_pull_file *file, struct cc_err *err) {
     int64_t sum = 0;
     for (size_t i = 0; i < file->piece_count; i++)
-        if (__builtin_add_overflow(sum, file->pieces[i].size, &sum))
+        if (ckd_add(&sum, sum, file->pieces[i].size))
             return cc_err_set(err, CC_PROTOCOL, "its chunks are larger than a file can be");
     if (sum != file->size)
         return cc_err_set(err, CC_PROTOCOL, "reconstructed to %" PRId64 " bytes, want %" PRId64, sum, file->size);

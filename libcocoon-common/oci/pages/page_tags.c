@@ -16,7 +16,7 @@
 struct header {
     uint8_t secret[CC_CIPHER_KEY_BYTES], checksum[CC_SHA256_BYTES];
 };
-_Static_assert(sizeof(struct header) == CC_PAGE_TAGS_HEADER_BYTES, "the header has no padding");
+static_assert(sizeof(struct header) == CC_PAGE_TAGS_HEADER_BYTES, "the header has no padding");
 
 /* Without the checksum, a file that a crash has filled with zeros would have a secret that a guest can guess. */
 static bool read_header(int fd, struct header *ret) {

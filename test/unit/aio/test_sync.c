@@ -464,8 +464,7 @@ struct caller {
     struct cc_err err;
 };
 
-#define NO_ERROR                                                                                                       \
-    { .code = 0 }
+#define NO_ERROR {.code = 0}
 
 static int runs_of_flights, freed_arguments;
 

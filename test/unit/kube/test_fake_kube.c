@@ -114,8 +114,8 @@ static bool exists(const struct cc_kube_resource *resource, const char *name) {
     return rc == 0;
 }
 
-static int delete (const struct cc_kube_resource *resource, const char *name, const char *uid, int64_t grace_s,
-                   struct cc_err *err) {
+static int delete(const struct cc_kube_resource *resource, const char *name, const char *uid, int64_t grace_s,
+                  struct cc_err *err) {
     struct cc_kube_ref ref = ref_of(resource, name, NULL);
     struct cc_kube_delete_options options = {.uid = uid, .grace_s = grace_s};
 
@@ -125,7 +125,7 @@ static int delete (const struct cc_kube_resource *resource, const char *name, co
 static void delete_ok(const struct cc_kube_resource *resource, const char *name, int64_t grace_s) {
     struct cc_err err = {0};
 
-    ck_assert_msg(delete (resource, name, NULL, grace_s, &err) == 0, "%s", err.msg);
+    ck_assert_msg(delete(resource, name, NULL, grace_s, &err) == 0, "%s", err.msg);
 }
 
 static const char *meta(const json_t *object, const char *key) {
@@ -265,7 +265,7 @@ static void updates(void) {
     ck_assert(err.uid_mismatch);
     json_decref(map);
     delete_ok(&maps, "u1", -1);
-    ck_assert_int_eq(delete (&maps, "u1", NULL, -1, &err), CC_NOT_FOUND);
+    ck_assert_int_eq(delete(&maps, "u1", NULL, -1, &err), CC_NOT_FOUND);
 }
 
 static void deletes_gracefully(void) {
@@ -274,9 +274,9 @@ static void deletes_gracefully(void) {
     char *uid = strdup(meta(pod, "uid"));
 
     json_decref(pod);
-    ck_assert_int_eq(delete (&pods, "d1", "00000000-0000-4000-8000-0000000000ff", 0, &err), CC_CONFLICT);
+    ck_assert_int_eq(delete(&pods, "d1", "00000000-0000-4000-8000-0000000000ff", 0, &err), CC_CONFLICT);
     ck_assert(err.uid_mismatch);
-    ck_assert_int_eq(delete (&pods, "d1", uid, -1, &err), 0);
+    ck_assert_int_eq(delete(&pods, "d1", uid, -1, &err), 0);
     pod = get(&pods, "d1");
     ck_assert_int_eq(cc_json_int(json_object_get(pod, "metadata"), "deletionGracePeriodSeconds", -1), 30);
     ck_assert_ptr_nonnull(meta(pod, "deletionTimestamp"));
@@ -290,7 +290,7 @@ static void deletes_gracefully(void) {
     ck_assert_int_eq(cc_json_int(json_object_get(same, "metadata"), "deletionGracePeriodSeconds", -1), 5);
     json_decref(same);
     json_decref(pod);
-    ck_assert_int_eq(delete (&pods, "d1", uid, 0, &err), 0);
+    ck_assert_int_eq(delete(&pods, "d1", uid, 0, &err), 0);
     ck_assert(!exists(&pods, "d1"));
     free(uid);
 

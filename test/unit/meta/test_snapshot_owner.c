@@ -5,10 +5,9 @@
 #include "meta/snapshot_owner.h"
 
 #define WHO(cluster_id, name, set_name, shared, adopted)                                                               \
-    { .cluster = (cluster_id), .namespace = (name), .set = (set_name), .shared_with = (shared), .adopts = (adopted) }
+    {.cluster = (cluster_id), .namespace = (name), .set = (set_name), .shared_with = (shared), .adopts = (adopted)}
 #define OWNER(shared, adopted) WHO("a", "ns", "demo", shared, adopted)
-#define TENANT(name, ...)                                                                                              \
-    { .cluster = "a", .namespace = (name), .set = "demo", __VA_ARGS__ }
+#define TENANT(name, ...) {.cluster = "a", .namespace = (name), .set = "demo", __VA_ARGS__}
 #define OLD TENANT("ns", .namespace_uids = "old,older", .tokens = "secret,other")
 #define SHARES TENANT("ns", .shared_with = "x,y", .shared_uids = "{\"x\":\"cba06b5736faf67e\"}") /* of "old" */
 #define EARLIER "earlier namespace", "earlier namespace"

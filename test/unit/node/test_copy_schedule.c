@@ -32,14 +32,11 @@ START_TEST(need__follows_the_ages) {
 }
 END_TEST
 
-#define WAITS(namespace, minutes)                                                                                      \
-    { namespace, 10 * HOUR, (minutes)*MINUTE, false, true, false, 0 }
+#define WAITS(namespace, minutes) {namespace, 10 * HOUR, (minutes) * MINUTE, false, true, false, 0}
 #define SERVED(namespace, minutes, turn_minutes)                                                                       \
-    { namespace, 10 * HOUR, (minutes)*MINUTE, false, true, false, (turn_minutes)*MINUTE }
-#define BLOCKED(namespace, minutes)                                                                                    \
-    { namespace, 10 * HOUR, (minutes)*MINUTE, false, false, false, 0 }
-#define COPYING(namespace)                                                                                             \
-    { namespace, 10 * HOUR, 2 * HOUR, false, false, true, 0 }
+    {namespace, 10 * HOUR, (minutes) * MINUTE, false, true, false, (turn_minutes) * MINUTE}
+#define BLOCKED(namespace, minutes) {namespace, 10 * HOUR, (minutes) * MINUTE, false, false, false, 0}
+#define COPYING(namespace) {namespace, 10 * HOUR, 2 * HOUR, false, false, true, 0}
 
 static const struct {
     const char *what;

@@ -93,7 +93,7 @@ static void put_file(const struct machine *machine, const char *path, const char
 
 #define POD(name, namespace, status)                                                                                   \
     "{'metadata':{'name':'" name "','namespace':'" namespace "','uid':'uid-" name "'},"                                \
-                                                             "'spec':{'containers':[{'name':'agent'}]}" status "}"
+    "'spec':{'containers':[{'name':'agent'}]}" status "}"
 
 static void machine_open(struct machine *machine) {
     *machine = (struct machine){.folder = "/tmp/test-figures-XXXXXX"};

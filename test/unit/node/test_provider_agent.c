@@ -14,7 +14,7 @@
 #define LOCKED_POD RUN_POD "," CC_KEY_LOCK_ROOT "=true"
 #define POOLED "," CC_KEY_POOLED "=" CC_POOLED_AHEAD
 #define NO_AGENT 1
-#define MINUTES_MS(count) ((int64_t)(count)*60000)
+#define MINUTES_MS(count) ((int64_t)(count) * 60000)
 
 static struct {
     int exit_code;

@@ -183,7 +183,7 @@ START_TEST(guard__stories) {
                                                    .download_cost = download_cost};
     static const struct vk_guard_ops guard = {applies, has_excess, is_limited, check};
 
-    host = (__typeof__(host)){0};
+    host = (typeof(host)){0};
     provider_bench_run(&(struct provider_bench_options){.disk_space = {&space, NULL}, .guard = {&guard, NULL}},
                        STORIES[_i]);
 }

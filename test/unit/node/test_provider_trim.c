@@ -12,7 +12,9 @@
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define PLAIN_IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
 
-static struct { int trims, exit_code; } guest;
+static struct {
+    int trims, exit_code;
+} guest;
 
 static int run_in_guest(void *host, const char *vm_name CC_UNUSED, const char *const *argv, size_t argc,
                         struct cc_buf *output CC_UNUSED) {

@@ -245,8 +245,7 @@ SCENE_TEST(http_registry__manifest_urls) {
  * ----------------------------------------------------------------------------------------------------- */
 
 #define BEARER "Bearer realm=\"http://127.0.0.1:{port}/token\",service=\"reg.example\""
-#define PING_BEARER                                                                                                    \
-    { "GET", "/v2/", .status = 401, .header = "WWW-Authenticate", .value = BEARER, .times = 1 }
+#define PING_BEARER {"GET", "/v2/", .status = 401, .header = "WWW-Authenticate", .value = BEARER, .times = 1}
 
 SCENE_TEST(http_registry__no_challenge_no_token) {
     bool present;
@@ -332,8 +331,7 @@ SCENE_TEST(http_registry__a_401_renews_the_token_once) {
 }
 
 #define TOKEN_FOR(actions) "GET /token?scope=repository%3Ap%2Fr%2Fvk-demo-web-0%3A" actions "&service=reg.example\n"
-#define TOKEN_RULE                                                                                                     \
-    { "GET", "/token", .status = 200, .body = "{\"token\":\"T\"}" }
+#define TOKEN_RULE {"GET", "/token", .status = 200, .body = "{\"token\":\"T\"}"}
 
 SCENE_TEST(http_registry__a_401_for_a_new_repository_is_asked_again_with_push_scope) {
 #define HEAD "HEAD /v2/" R "/manifests/hibernate\n"

@@ -48,7 +48,7 @@ static int64_t push_and_compare(struct scene *scene) {
 
 static void random_history(void *arg) {
     struct scene scene;
-    scene_open(&scene, (uint64_t) * (int *)arg, 200);
+    scene_open(&scene, (uint64_t)*(int *)arg, 200);
     ck_assert_int_lt(push_and_compare(&scene), 150 * (int64_t)CC_PAGE_BYTES);
     for (int round = 0; round < 12; round++) {
         paged_guest_edit(&scene.guest);

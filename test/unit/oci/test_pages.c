@@ -31,7 +31,7 @@ static void expect_compact(struct scene *scene) {
 
 static void random_history(void *arg) {
     struct scene scene;
-    scene_open(&scene, (uint64_t) * (int *)arg, 500);
+    scene_open(&scene, (uint64_t)*(int *)arg, 500);
     for (int round = 0; round < 12; round++) {
         hibernate(&scene);
         cc_memory_registry_collect(scene.store);

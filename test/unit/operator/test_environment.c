@@ -18,8 +18,7 @@
 #define EXPANDS SPEC(",'expandEnv':true,'env':[{'name':'A','value':'1'}]")
 #define WINDOWS SPEC(",'os':'windows','envFrom':[{'secretRef':{'name':'s'}}]")
 #define REPORT(reason, vm) "{\"reason\":\"" reason "\",\"message\":\"why\",\"vmID\":\"" vm "\"}"
-#define GOOD                                                                                                           \
-    { "ready", REPORT("Delivered", "VM") }
+#define GOOD {"ready", REPORT("Delivered", "VM")}
 
 struct agent {
     const char *state, *report; /* state NULL: there is no pod */

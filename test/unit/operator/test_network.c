@@ -91,8 +91,7 @@ END_TEST
 
 #define WITH_KEY(name)                                                                                                 \
     "{'agent':{'image':'i'},'egress':{'domains':[{'name':'a','credential':{'secretName':'" name "'}}]}}"
-#define REPORT(is, why)                                                                                                \
-    { .type = CC_POD_CONDITION_CREDENTIALS, .status = (is), .reason = (why), .message = "why" }
+#define REPORT(is, why) {.type = CC_POD_CONDITION_CREDENTIALS, .status = (is), .reason = (why), .message = "why"}
 static const struct {
     const char *spec, *state;
     struct cc_condition of_pod;

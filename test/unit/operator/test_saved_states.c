@@ -6,7 +6,7 @@
 #define STATES_MAX 4
 
 /* A state's name is its tag. A base is named "base" unless a capture has written it. */
-#define STATE(of, name, vm, seconds) .kind = (of), .tag = (name), .vm_id = (vm), .saved = {(seconds)*CC_NS_PER_S}
+#define STATE(of, name, vm, seconds) .kind = (of), .tag = (name), .vm_id = (vm), .saved = {(seconds) * CC_NS_PER_S}
 #define CHECKPOINT(n, vm, seconds) STATE(OP_STATE_CHECKPOINT, "c" #n, vm, seconds), .number = (n)
 #define USER(name, vm, seconds) STATE(OP_STATE_USER_SNAPSHOT, name, vm, seconds)
 #define BASE(vm, seconds) STATE(OP_STATE_BASE, "base", vm, seconds)

@@ -320,8 +320,8 @@ static void check_refusals(void *arg CC_UNUSED) {
 }
 
 #define WORKLOAD(kind, namespace, rest)                                                                                \
-    "{'apiVersion':'apps/v1','kind':'" kind                                                                            \
-    "','metadata':{'name':'w','namespace':'" namespace "','labels':{'app.kubernetes.io/part-of':'cocoon'}}," rest "}"
+    "{'apiVersion':'apps/v1','kind':'" kind "','metadata':{'name':'w','namespace':'" namespace                         \
+    "','labels':{'app.kubernetes.io/part-of':'cocoon'}}," rest "}"
 #define IS_TRUE(type) "'status':{'conditions':[{'type':'" type "','status':'True','message':'by policy'}]}"
 #define LACKS_A_POD "'status':{'desiredNumberScheduled':3,'currentNumberScheduled':2}"
 static const char *const refusals[][2] = {

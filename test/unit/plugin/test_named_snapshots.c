@@ -36,11 +36,10 @@ struct step {
     const char *plural, *name, *patch;
 };
 #define RESTORE(members)                                                                                               \
-    { "cocoonsets", "demo", "{'status':{'restore':{'snapshotName':'s','requestID':'ID'," members "}}}" }
-#define ORIGIN(set, members)                                                                                           \
-    { "cocoonsets", set, "{'status':{'fromSnapshot':{'snapshotName':'s'," members "}}}" }
+    {"cocoonsets", "demo", "{'status':{'restore':{'snapshotName':'s','requestID':'ID'," members "}}}"}
+#define ORIGIN(set, members) {"cocoonsets", set, "{'status':{'fromSnapshot':{'snapshotName':'s'," members "}}}"}
 #define PHASE(set, generation, phase)                                                                                  \
-    { "cocoonsets", set, "{'status':{'observedGeneration':" generation ",'phase':'" phase "'}}" }
+    {"cocoonsets", set, "{'status':{'observedGeneration':" generation ",'phase':'" phase "'}}"}
 
 static struct world {
     struct cc_loop *loop;

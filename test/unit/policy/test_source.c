@@ -19,7 +19,9 @@ static struct fake_kube *server;
 static struct cc_kube kube;
 static struct cc_policy_source *source;
 static struct cc_pod_rules rules;
-static struct changes { bool a, b, shared; } changed;
+static struct changes {
+    bool a, b, shared;
+} changed;
 
 static void on_change(void *ctx CC_UNUSED, const char *key) {
     changed.a |= cc_text_equal(key, "a");

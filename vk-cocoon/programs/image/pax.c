@@ -13,7 +13,7 @@ struct header {
     char name[100], mode[8], uid[8], gid[8], size[12], mtime[12], checksum[8], type, target[100];
     char magic[6], version[2], owner_names[64], major[8], minor[8], unused[167];
 };
-_Static_assert(sizeof(struct header) == CI_TAR_BLOCK_BYTES, "a ustar header is one block");
+static_assert(sizeof(struct header) == CI_TAR_BLOCK_BYTES, "a ustar header is one block");
 
 #define FIELD(name) (name), sizeof(name)
 

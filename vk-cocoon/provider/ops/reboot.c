@@ -19,7 +19,7 @@
 #define PAUSE_MS 1000
 #define SYNC_ATTEMPTS 3
 
-_Static_assert(VK_SYNC_AGAIN_MS + VK_FREEZE_PERIOD_MS < VK_FREEZE_MS, "the first extension must begin in time");
+static_assert(VK_SYNC_AGAIN_MS + VK_FREEZE_PERIOD_MS < VK_FREEZE_MS, "the first extension must begin in time");
 
 CC_YIELDS static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err *err) {
     return vk_patch_pod(entry, NULL, patch, NULL, err);

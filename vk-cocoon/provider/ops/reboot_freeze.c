@@ -6,7 +6,7 @@
 
 #define EXIT_NOT_SYNCED 1
 
-_Static_assert(VK_FREEZE_PERIOD_MS + VK_FREEZE_CALL_MS < VK_FREEZE_MS, "a sync in time must arrive within the freeze");
+static_assert(VK_FREEZE_PERIOD_MS + VK_FREEZE_CALL_MS < VK_FREEZE_MS, "a sync in time must arrive within the freeze");
 
 /* The runtime has the same exit code for a VM that the save has stopped meanwhile. */
 CC_YIELDS static bool sync_fails(struct vk_op *op) {

@@ -17,7 +17,7 @@ struct header {
     uint8_t mode[8], uid[8], gid[8], size[12], modified[12], checksum[8];
     char type, target[100], magic[8], accounts_and_device[80], prefix[155], unused[12];
 };
-_Static_assert(sizeof(struct header) == BLOCK_BYTES, "a header is one block");
+static_assert(sizeof(struct header) == BLOCK_BYTES, "a header is one block");
 static const char ZEROS[2 * BLOCK_BYTES];
 
 static uint64_t checksum_of(struct header header) {

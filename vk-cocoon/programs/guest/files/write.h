@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define CG_KEEP_MODE ((mode_t)-1) /* that of the old file, or else 0644 */
+#define CG_KEEP_MODE ((mode_t) - 1) /* that of the old file, or else 0644 */
 #define CG_TO_THE_END UINT64_MAX
 
 /* ENODATA if the input ends early. It prints nothing. */

@@ -49,7 +49,7 @@ static uint16_t checksum(const struct iphdr *header) {
     for (size_t i = 0; i < sizeof words / sizeof *words; i++)
         sum += words[i];
     sum = (sum & 0xffff) + (sum >> 16);
-    return (uint16_t) ~(sum + (sum >> 16));
+    return (uint16_t)~(sum + (sum >> 16));
 }
 
 static uint8_t *put_option(uint8_t *to, uint8_t code, const void *value, uint8_t bytes) {

@@ -12,7 +12,7 @@ struct __attribute__((packed)) header {
     uint64_t value;
     uint32_t bytes;
 };
-_Static_assert(sizeof(struct header) == CG_PACKET_HEADER_BYTES, "the header has no padding");
+static_assert(sizeof(struct header) == CG_PACKET_HEADER_BYTES, "the header has no padding");
 
 enum cg_take cg_packet_take(struct cg_buffer *from, struct cg_packet *ret) {
     const char *start = cg_buffer_at(from, from->begin);

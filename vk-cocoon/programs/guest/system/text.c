@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,8 +79,8 @@ bool cg_parse_number(const char *text, uint64_t most, uint64_t *ret) {
     uint64_t number = 0;
 
     do {
-        if (*text < '0' || *text > '9' || __builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, *text - '0', &number) || number > most)
+        if (*text < '0' || *text > '9' || ckd_mul(&number, number, 10) || ckd_add(&number, number, *text - '0') ||
+            number > most)
             return false;
     } while (*++text);
     *ret = number;

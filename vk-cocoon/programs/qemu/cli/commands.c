@@ -13,10 +13,7 @@
 #include "cli/vm_hibernate.h"
 #include "host/util.h"
 
-#define FORMAT                                                                                                         \
-    &(const struct flag) {                                                                                             \
-        "--format", "string", "json", "-o"                                                                             \
-    }
+#define FORMAT &(const struct flag){"--format", "string", "json", "-o"}
 
 static const struct verb common_verbs[] = {
     {"image", "inspect", "IMAGE", "Print the record of an image", image_inspect, {0}},

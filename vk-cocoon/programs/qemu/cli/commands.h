@@ -19,18 +19,9 @@ struct verb {
     const struct flag *flags[FLAGS_MAX];
 };
 
-#define SWITCH(name, help)                                                                                             \
-    &(const struct flag) {                                                                                             \
-        name, NULL, help, NULL                                                                                         \
-    }
-#define OPTION(name, type, help)                                                                                       \
-    &(const struct flag) {                                                                                             \
-        name, type, help, NULL                                                                                         \
-    }
-#define OUTPUT                                                                                                         \
-    &(const struct flag) {                                                                                             \
-        "--output", "string", "json prints the result", "-o"                                                           \
-    }
+#define SWITCH(name, help) &(const struct flag){name, NULL, help, NULL}
+#define OPTION(name, type, help) &(const struct flag){name, type, help, NULL}
+#define OUTPUT &(const struct flag){"--output", "string", "json prints the result", "-o"}
 #define SNAPSHOT_FLAGS                                                                                                 \
     OPTION("--description", "string", "text kept with the snapshot"), OPTION("--name", "string", "name of the snapshot")
 

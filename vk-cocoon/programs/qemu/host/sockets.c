@@ -47,7 +47,7 @@ void socket_set_timeout(int fd, int seconds) {
 }
 
 bool socket_send(int fd, void *bytes, size_t count, const int *passed, size_t passed_count) {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(SOCKET_PASSED_MAX * sizeof *passed)] = {0};
+    alignas(struct cmsghdr) char control[CMSG_SPACE(SOCKET_PASSED_MAX * sizeof *passed)] = {0};
     struct msghdr message = {.msg_iov = &(struct iovec){bytes, count}, .msg_iovlen = 1};
     size_t passed_bytes = passed_count * sizeof *passed;
     if (passed_count > 0) {

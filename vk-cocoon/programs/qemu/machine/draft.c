@@ -12,7 +12,7 @@
 #include "machine/space.h"
 
 #define CHUNK_PAGES (CHUNK_BYTES / PAGE_BYTES)
-_Static_assert(CHUNK_PAGES == 64, "a word has one bit for each page of a chunk");
+static_assert(CHUNK_PAGES == 64, "a word has one bit for each page of a chunk");
 
 struct draft_chunk {
     uint64_t used;    /* the pages that may hold data; all others are zero in the file */

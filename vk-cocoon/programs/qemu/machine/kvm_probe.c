@@ -46,7 +46,7 @@ static bool fails_to_emulate(int cpu) {
 }
 
 bool kvm_only_interprets(void) {
-    static _Alignas(PAGE_BYTES) uint8_t memory[PAGE_BYTES] = {0xD9, 0xE8, 0xE6, 0xF4}; /* fld1; out 0xF4, al */
+    static alignas(PAGE_BYTES) uint8_t memory[PAGE_BYTES] = {0xD9, 0xE8, 0xE6, 0xF4}; /* fld1; out 0xF4, al */
     const struct kvm_userspace_memory_region region = {.memory_size = PAGE_BYTES, .userspace_addr = (uintptr_t)memory};
     int device cc_cleanup(cc_fd_close_p) = open("/dev/kvm", O_RDWR | O_CLOEXEC);
     int machine cc_cleanup(cc_fd_close_p) = device < 0 ? -1 : ioctl(device, KVM_CREATE_VM, 0);

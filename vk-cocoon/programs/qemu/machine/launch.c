@@ -49,7 +49,7 @@
 #define TAP_FD 11
 #define BASE_FD 13
 #define LIBRARY_FD 14
-_Static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
+static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
 
 /* A bzImage has the size of its setup code, counted in sectors after the first, and its signature at these offsets. */
 #define SETUP_SECTORS_OFFSET 0x1F1
@@ -209,15 +209,14 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
         add(&command, "-incoming", "defer");
     struct child child = {
         .words = command.words,
-        .files =
-            {-1, -1,
-             messages, [MEMORY_FD] = facts->memory, [DISK_FD] = disk.top, [LAYER_FD] = layer_open(config, LAYER_DISK),
-             [KERNEL_FD] = open_kernel(config, &facts->hardware), [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
-             [MONITOR_FD] = socket_listen(directory, MONITOR_SOCKET),
-             [SERIAL_FD] = socket_listen(directory, SERIAL_SOCKET), [PORT_FD] = socket_listen(directory, PORT_SOCKET),
-             [TAP_FD] = nic ? network_connect(nic) : -1,
-             [REMAP_LISTENER_FD] = facts->library >= 0 ? socket_listen(directory, REMAP_SOCKET) : -1,
-             [BASE_FD] = disk.base, [LIBRARY_FD] = facts->library},
+        .files = {-1, -1, messages, [MEMORY_FD] = facts->memory, [DISK_FD] = disk.top,
+                  [LAYER_FD] = layer_open(config, LAYER_DISK), [KERNEL_FD] = open_kernel(config, &facts->hardware),
+                  [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
+                  [MONITOR_FD] = socket_listen(directory, MONITOR_SOCKET),
+                  [SERIAL_FD] = socket_listen(directory, SERIAL_SOCKET),
+                  [PORT_FD] = socket_listen(directory, PORT_SOCKET), [TAP_FD] = nic ? network_connect(nic) : -1,
+                  [REMAP_LISTENER_FD] = facts->library >= 0 ? socket_listen(directory, REMAP_SOCKET) : -1,
+                  [BASE_FD] = disk.base, [LIBRARY_FD] = facts->library},
         .file_count = LIBRARY_FD + 1,
         .preload = facts->library >= 0 ? JAIL_PATH(LIBRARY_FD) : NULL,
         .uses_kvm = platform_uses_kvm(vm),

@@ -33,7 +33,7 @@ struct header {
     uint64_t snapshots_offset, incompatible_features, compatible_features, autoclear_features;
     uint32_t refcount_order, header_bytes;
 };
-_Static_assert(sizeof(struct header) == 104, "the header of version 3 has no padding");
+static_assert(sizeof(struct header) == 104, "the header of version 3 has no padding");
 
 static int64_t l1_entries_of(int64_t disk_bytes) {
     return howmany(disk_bytes, ENTRIES * CLUSTER);

@@ -176,7 +176,7 @@ uint8_t *ram_scan(struct ram ram, int base, int memory) {
     return done == ram.bytes ? cc_take(states) : NULL;
 }
 
-static bool transfer(__typeof__(process_vm_readv) *call, struct ram ram, int64_t offset, void *bytes, size_t count) {
+static bool transfer(typeof(process_vm_readv) *call, struct ram ram, int64_t offset, void *bytes, size_t count) {
     const struct iovec own = {bytes, count};
     const struct iovec other = {(void *)(ram.address + offset), count}; /* NOLINT(performance-no-int-to-ptr) */
     errno = EFAULT;                                                     /* of a short transfer */

@@ -68,7 +68,7 @@ int madvise(void *address, size_t bytes, int advice) {
 }
 
 static bool receive_request(int connection, struct remap_request *request, int passed[PASSED]) {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(PASSED * sizeof(int))];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(PASSED * sizeof(int))];
     struct msghdr message = {.msg_iov = &(struct iovec){request, sizeof *request},
                              .msg_iovlen = 1,
                              .msg_control = control,
@@ -89,7 +89,7 @@ static void serve_tracking(int connection, struct remap_request request) {
     struct uffdio_api api = {.api = UFFD_API, .features = ASYNCHRONOUS_PROTECTION};
     struct uffdio_register range = {.range = {request.address, request.bytes}, .mode = UFFDIO_REGISTER_MODE_WP};
     struct remap_tracking response = {(uintptr_t)is_freed};
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = {0};
     struct msghdr message = {.msg_iov = &(struct iovec){&response, sizeof response},
                              .msg_iovlen = 1,
                              .msg_control = control,

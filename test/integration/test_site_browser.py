@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The site of hack/build-site in Chromium, which can resolve no host. Screenshots go to build/site/screenshots."""
 import functools
 import http.server

@@ -338,9 +338,9 @@ credentials-check: ## keys that hosts add to HTTPS requests, and the manual's re
 kvm-check: ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM; ONLY=resources, snapshots, cpu-model, refused-cpu, nic, hardware, two-vcpus, upgrade, tracking or oracle
 	@VARIANT=release test/run kvm $(ONLY)
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"
-	@python3 test/cluster/demo.py env
+	@hack/with-python python3 test/cluster/demo.py env
 demo-stop: ## ends what `make demo KEEP=1` left
-	@python3 test/cluster/demo.py stop
+	@hack/with-python python3 test/cluster/demo.py stop
 
 # --- tests -------------------------------------------------------------------------------------------------------------
 .PHONY: quick

@@ -8,7 +8,7 @@ import shutil
 import time
 from collections.abc import Callable
 
-from . import pool, resident
+from . import pool
 from .commands import NETWORK_VARIABLES, REPO, Failure, run, say, succeeds
 from .data import Data, read
 
@@ -19,7 +19,7 @@ SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common",
            "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py",
            "packaging/local/portable.py",
            "hack/e2b-server", "hack/python-e2b", "hack/python-env", "python/e2b.lock", "python/pyproject.toml",
-           "hack/default-image", "packaging/interpreter")
+           ".python-version", "hack/default-image", "packaging/interpreter")
 # Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "POOL-image"; and the digest of the
 # "sources". Absent means installed.
 Parts = dict[str, str]
@@ -55,11 +55,6 @@ def _kernel() -> Parts:
 def _kubernetes() -> Parts:
     folder = run(REPO / "hack/kube", "build")
     return {name: f"{folder}/{name}" for name in KUBERNETES} | {"helm": run(REPO / "hack/kube", "helm")}
-
-
-def e2b_version(sources: str) -> str:
-    """That server's compiled modules also depend on the system's Python."""
-    return f"{sources} {os.path.realpath(resident.SYSTEM_PYTHON)}"
 
 
 def _e2b_server(folder: str) -> Parts:
@@ -122,7 +117,7 @@ def missing_parts(data: Data, folder: str, image: str, wants_e2b: bool = False, 
         jobs["Kubernetes"] = _kubernetes
     if not data.state.default_image and (image == pool.DEFAULT or not (image or data.state.has_pool)):
         jobs["the default image"] = lambda: {"image": run(*as_root(), REPO / "hack/default-image")}
-    if wants_e2b and read(data.e2b / "version") != e2b_version(sources):
+    if wants_e2b and read(data.e2b / "version") != sources:
         jobs["the server for E2B's SDKs"] = lambda: _e2b_server(folder)
         jobs["the images for E2B's SDKs"] = _e2b_images
     run(*as_root(), "true")  # asks for the password before several jobs do

@@ -15,6 +15,11 @@ SERVER = "cocoon-sandbox-e2b"
 USER = 65529  # neither Debian nor systemd allocates it; `nobody` is shared with programs that could read the secret
 ACCOUNT, PORTS_ROLE, KEY_NAME = "cocoon-e2b", "cocoon-e2b-ports", "local"
 APPLY = ("apply", "--server-side", "--force-conflicts", "--validate=false", "-f", "-")
+# The copy of Python must look for neither its libraries nor the CAs in the folder of the original.
+WRAPPER = """#!/bin/sh
+export LD_LIBRARY_PATH={server}/python/lib SSL_CERT_FILE="${{SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}}"
+exec {server}/python/bin/python3 -I -S {server} "$@"
+"""
 
 
 def key_file(data: Data) -> pathlib.Path:
@@ -46,9 +51,10 @@ def _install(data: Data, parts: build.Parts) -> None:
         (data.e2b / "version").unlink(missing_ok=True)
         shutil.rmtree(data.e2b / "server", ignore_errors=True)
         run("cp", "-rT", "--no-preserve=mode", parts["e2b"], data.e2b / "server")
+        (data.e2b / "server/python/bin/python3").chmod(0o755)
         run("sync", "--file-system", data.root)
-        write(data.e2b / "version", build.e2b_version(parts["sources"]), 0o644)
-    write(data.bin / SERVER, f'#!/bin/sh\nexec {resident.SYSTEM_PYTHON} -I -S {data.e2b}/server "$@"\n', 0o755)
+        write(data.e2b / "version", parts["sources"], 0o644)
+    write(data.bin / SERVER, WRAPPER.format(server=data.e2b / "server"), 0o755)
     run("ln", "-sfT", data.bin / SERVER, data.client / "bin" / SERVER)
 
 

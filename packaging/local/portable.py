@@ -3,7 +3,6 @@ machine itself, on the user's files, and without sudo."""
 import pathlib
 import re
 import shutil
-import sysconfig
 
 from .commands import run
 
@@ -33,11 +32,12 @@ def program(folder: pathlib.Path, source: pathlib.Path, wrapper: pathlib.Path, f
 
 def python(folder: pathlib.Path, source: pathlib.Path) -> pathlib.Path:
     """Returns the copy, whose prefix is `folder`."""
-    modules, copy = pathlib.Path(sysconfig.get_path("stdlib")), folder / "bin" / source.name
+    modules = pathlib.Path(run(source, "-I", "-c", "import sysconfig; print(sysconfig.get_path('stdlib'))"))
+    copy = folder / "bin" / source.name
     program(folder, source, copy)
     (folder / "bin/python3").symlink_to(source.name)
-    shutil.copytree(modules, folder / "lib" / modules.name, ignore=shutil.ignore_patterns("config-*"), ignore_dangling_symlinks=True)
-    shutil.copytree("/usr/share/python-wheels", folder / "lib" / modules.name / "ensurepip/_bundled")
+    shutil.copytree(modules, folder / "lib" / modules.name, ignore=shutil.ignore_patterns("config-*", "site-packages"),
+                    ignore_dangling_symlinks=True)
     for name in FOR_WHEELS:
         shutil.copy(LIBRARIES / name, folder / "lib")
     _copy_libraries(folder, *modules.glob("lib-dynload/*.so"), *(LIBRARIES / name for name in FOR_WHEELS))

@@ -13,8 +13,9 @@ SYSTEM_PYTHON = "/usr/bin/python3"
 
 @functools.cache
 def python() -> str:
-    """The user's own Python may be in a home directory, so it serves only where the system's is too old."""
-    is_usable = succeeds(SYSTEM_PYTHON, "-I", "-S", "-c", "import sys; sys.exit(sys.version_info < (3, 10))")
+    """The user's own Python may be in a home directory, so it serves only where the system's is too old. This package
+    therefore keeps to what Debian 12's Python has."""
+    is_usable = succeeds(SYSTEM_PYTHON, "-I", "-S", "-c", "import sys; sys.exit(sys.version_info < (3, 11))")
     return SYSTEM_PYTHON if is_usable else os.path.realpath(sys.executable)
 
 

@@ -1,6 +1,6 @@
 """The test's own installation of `make up` on this machine, which it uses only as a user does.
 
-test/run may have started the test in the Debian 13 root, where Python has only its standard library. Commands leave that
+test/run may have started the test in the Debian 13 root, whose Python lacks the client. Commands leave that
 root, since a user's shell is outside it. Of the machine's folders, the test itself sees /proc, /sys, /run and the checkout."""
 import json
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The scripts that meet a new machine first: hack/preflight on described systems, and the downloads of hack/kube from a
+"""The scripts that meet a new machine first: hack/python, hack/preflight on described systems, and the downloads of hack/kube from a
 server on loopback. Also hack/debian_packages.py, with a stand-in for mmdebstrap, and the times and settings that `make up` reads. They need no cluster. Arguments are those of unittest.
 
 `make first-machine` tests hack/deps, with the real apt."""
@@ -63,6 +63,33 @@ class Scratch(unittest.TestCase):
         return done
 
 
+class ProjectPython(Scratch):
+    TOOLS = Scratch.TOOLS + " find ln"
+    REAL, VERSION = os.path.realpath(sys.executable), (REPO / ".python-version").read_text().strip()
+
+    def find(self, status, *parts):
+        return self.call([REPO / "hack/python"], status, *parts).stdout.strip()
+
+    def test_the_path_or_the_machine_has_it(self):
+        self.program("bin/python3", "exit 1")
+        self.find(1, f"Python {self.VERSION} is missing", "install uv")
+        self.env["COCOON_MACHINE_PYTHON"] = self.REAL
+        self.assertEqual(self.find(0), self.REAL)
+        self.env["COCOON_MACHINE_PYTHON"] = "/nonexistent"
+        (self.root / f"bin/python{self.VERSION}").symlink_to(self.REAL)
+        self.assertEqual(self.find(0), self.REAL)
+
+    def test_it_is_fetched_once(self):
+        for name, folder in (("uv", "$6/cpython"), ("conda", "$5")):
+            self.env["XDG_CACHE_HOME"] = f"{self.root}/{name}"
+            self.program(f"bin/{name}", "exit 1")
+            self.find(1, f"{name} cannot fetch")
+            self.program(f"bin/{name}", f"mkdir -p {folder}/bin; ln -s {self.REAL} {folder}/bin/python{self.VERSION}")
+            self.assertEqual(self.find(0, "fetching"), self.REAL)
+            self.program(f"bin/{name}", "exit 1")
+            self.assertEqual(self.find(0), self.REAL)
+
+
 class Preflight(Scratch):
     def setUp(self):
         super().setUp()
@@ -74,6 +101,8 @@ class Preflight(Scratch):
         self.program("bin/id", "echo 1000")
         self.program("bin/sudo", "exit 1")
         self.program("bin/df", "echo 9000 /")
+        self.program("bin/gcc")
+        self.program("bin/python3", "echo /opt/bin/python3")
 
     def check(self, status, *parts, purpose="up"):
         return self.call([REPO / "hack/preflight", purpose, self.root], status, *parts).stderr
@@ -89,6 +118,29 @@ class Preflight(Scratch):
         for release in ("ID=fedora\nVERSION_ID=42", "ID=ubuntu\nVERSION_ID=26.04", "ID=debian", ""):
             self.write("etc/os-release", release)
             self.check(0, "continuing")
+
+    def test_compiler(self):
+        self.program("bin/gcc", '[ "$1" = -dumpversion ] && echo 12')
+        for purpose in ("up", "check"):
+            self.check(1, "gcc 12 is too old for C23", "GCC 16", purpose=purpose)
+        self.check(0, purpose="up-in-root")
+        (self.root / "bin/gcc").unlink()
+        self.check(0)
+        self.write("etc/os-release", "ID=debian\nVERSION_ID=12")
+        self.check(1, "gcc is missing", "GCC 16")
+        self.program("bin/gcc-16")
+        self.env["CC"] = "gcc-16 -m64"
+        self.check(0)
+
+    def test_python(self):
+        self.program("bin/python3", "echo /usr/bin/python3")
+        self.check(0)
+        self.check(1, "outside /usr", purpose="up-in-root")
+        self.program("bin/python3", '[ "$1" = -V ] && echo Python 3.11.2')
+        for purpose in ("up", "check"):
+            self.check(1, "is missing, and python3 is 3.11.2", "install uv", purpose=purpose)
+        self.program("bin/uv", "exit 1")
+        self.check(0, purpose="up-in-root")
 
     def test_architecture(self):
         self.uname(machine="aarch64")
@@ -202,7 +254,7 @@ class Downloads(Scratch):
         self.addCleanup(self.server.shutdown)
         url = f"http://127.0.0.1:{self.server.server_port}"
         self.env |= {"KUBE_RELEASES_URL": url, "HELM_RELEASES_URL": url, "KUBE_VERSION": "1.30.1"}
-        self.program("bin/go", '[ "$1" = version ] && echo go1.26.0')  # it fails to compile
+        self.program("bin/go", '[ "$1" = version ] && echo go1.27.0')  # it fails to compile
         for name in self.PROGRAMS:
             content = self.write(f"{self.FOLDER}/{name}", f"#!/bin/sh\necho {name}\n").read_bytes()
             self.write(f"{self.FOLDER}/{name}.sha256", hashlib.sha256(content).hexdigest())

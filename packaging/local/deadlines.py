@@ -16,10 +16,11 @@ LATEST = 2 ** 33  # in 2242; the operator's times end soon after
 
 
 def _seconds(text: str | None) -> int:
-    """0 if the time is absent, malformed or out of range. In Python 3.10, fromisoformat() rejects a final Z."""
+    """0 if the time is absent, malformed or out of range."""
     whole = re.sub(r"\.\d+", "", (text or "").upper())
     try:
-        seconds = int(datetime.datetime.strptime(whole, "%Y-%m-%dT%H:%M:%S%z").timestamp())
+        moment = datetime.datetime.strptime(whole, "%Y-%m-%dT%H:%M:%S%z")
+        seconds = int(moment.timestamp()) if moment.tzinfo else 0  # %z also matches nothing
     except (ValueError, OverflowError):
         return 0
     return seconds if 0 < seconds < LATEST else 0

@@ -23,21 +23,21 @@ jobs:
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    # Debian 12 with git and make. Other versions of clang format the code differently.
-    container: buildpack-deps:bookworm
+    # Debian 13 with git, make and the project's Python.
+    container: python:3.15-trixie
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # for the comparison with the releases
           persist-credentials: false
       - run: make lint
-      - run: test/compat/interfaces.py
+      - run: hack/with-python test/compat/interfaces.py
 
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: buildpack-deps:bookworm
+      image: python:3.15-trixie
       # For namespaces, the runner's /dev/kvm and kernel modules, and temporary files outside overlayfs.
       options: --privileged --init --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp
     steps:
@@ -70,6 +70,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       # The test needs 20 GiB, and some runners have only 14.
       - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - run: test/run hardware readme large fork restart save times
@@ -93,6 +96,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: actions/download-artifact@v7
         with:
           name: snapshot

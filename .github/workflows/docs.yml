@@ -15,13 +15,19 @@ concurrency:
 jobs:
   # It runs downloaded packages, so it has no right to publish.
   build:
-    runs-on: ubuntu-24.04 # it has Python with PyYAML, gcc and npm
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # for the pages that releases name
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: hack/check-docs
       - run: hack/build-site
       - uses: actions/upload-pages-artifact@v4

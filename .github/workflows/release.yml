@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: buildpack-deps:bookworm
+      image: python:3.15-trixie # its Python uses Debian's libraries, whose licences and sources are recorded
       options: --privileged # buildah needs namespaces and mounts
     env:
       # The runner's user owns the checkout, and the steps run as root.

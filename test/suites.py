@@ -120,7 +120,7 @@ SUITES = [
     integration("hibernation", QUICK, 30, f"{OP}hibernation/ {VK}provider/ops/", ""),
     integration("claims", QUICK, 25, f"{POOLS} {ADMISSION}"),
     integration("egress", QUICK, 25, FIREWALL, needs="firewall"),
-    integration("tooling", QUICK, 5, f"hack/preflight hack/kube hack/deps {MAKE_UP}", prepare=(PACKAGES,), needs=""),
+    integration("tooling", QUICK, 5, f"hack/preflight hack/python hack/kube hack/deps {MAKE_UP}", prepare=(PACKAGES,), needs=""),
     integration("debian-root", QUICK, 5, f"hack/in-root hack/root/ Makefile {MAKE_UP}", prepare=(PACKAGES,)),
     integration("table", QUICK, 5, "test/ hack/checks/ hack/help Makefile", prepare=(), needs=""),
 
@@ -137,8 +137,6 @@ SUITES = [
             "namespaces") for name, check, seconds in (("features", CI, 80), ("forks", CI, 350), ("faults", RELEASE, 240))),
     Suite("upgrade-last", f"CC_OBSERVED_LOG= FROM_RELEASE={LAST_RELEASE} python3 test/compat/upgrade_test.py", CI, 110,
           f"{LIB}api/ {LIB}meta/ {CHART}crds/ {VK}provider/recovery/", CLUSTER, "firewall"),
-    Suite("e2b-python3.13", "test/integration/test_e2b.py --python3.13 everyday_guest_calls port_urls", CI, 100, E2B,
-          (*CLUSTER, CLIENTS), "namespaces"),
     Suite("fuzz-changed", f'hack/fuzz-changed "${{TIDY_SINCE-HEAD}}" BASE={SEED} FUZZ_S=${{CI_FUZZ_S:-3}}', CI, 60,
           f"{DAEMONS} {PLUGIN} test/fuzz/", (PACKAGES,), slots=ALL_SLOTS, extra_seconds=HOUR),
 
@@ -245,7 +243,7 @@ SUITES = [
     integration("lost-vms", SLOW, 90, f"{OP}snapshot/lost {VK}provider/host/set_aside"),
     integration("month", SLOW, 300, f"{OP}cocoonset/ {POOLS}"),
     integration("pre-copy", SLOW, 90, f"{VK}snapshots/ {VK}provider/ops/"),
-    integration("python-env", SLOW, 30, "hack/python-env", prepare=(PACKAGES,), needs=""),
+    integration("python-env", SLOW, 30, "hack/python-env hack/python", prepare=(PACKAGES,), needs=""),
     integration("registries", SLOW, 240, f"{LIB}oci/"),
     integration("registry-limits", SLOW, 240, TRANSFERS),
 
@@ -267,7 +265,6 @@ SUITES = [
     Suite("policy-conformance", 'test/network-policy/conformance.py "$@"', RELEASE, 600, f"{LIB}policy/ test/network-policy/",
           (*CLUSTER, f"{MAKE} build/$VARIANT/policy-verdicts"), "firewall", ("CYCLONUS_CASES",)),
     Suite("e2b-all", 'test/e2b/run.py "$@"', RELEASE, 600, f"{E2B} {BUILDER} test/e2b/programs/", E2B_PROGRAMS, "vms"),
-    Suite("e2b-all-python3.13", 'test/e2b/run.py --python3.13 "$@"', RELEASE, 600, "", E2B_PROGRAMS, "vms"),
     integration("site-browser", RELEASE, 60, "hack/build-site hack/site/", prepare=("hack/deps browser", "hack/build-site"), needs=""),
     Suite("cells", 'test/e2b/cells.py "$@"', RELEASE, 300, CELLS, VMS, "vms"),
     Suite("credentials-stalls", "STALLS=1 hack/run-unit build/$VARIANT node/test_credentials_proxy", RELEASE, 120, f"{VK}credentials/",

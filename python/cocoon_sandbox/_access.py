@@ -14,7 +14,6 @@ from urllib.parse import unquote, urlsplit
 import urllib3
 import yaml
 from kubernetes import client, config
-from urllib3.response import HTTPHeaderDict  # type: ignore[attr-defined]
 
 from ._errors import Error
 from ._kubeconfig import Kubeconfig, Selection
@@ -31,7 +30,7 @@ class _Client(client.ApiClient):
         send = pool.urlopen
 
         def urlopen(method: str, url: str, headers: Any, **options: Any) -> Any:
-            headers = HTTPHeaderDict(headers)
+            headers = urllib3.HTTPHeaderDict(headers)
             for name, value in selection.impersonation:
                 headers.add(name, value.encode().decode("latin-1"))
             return send(method, url, headers=headers, **options)

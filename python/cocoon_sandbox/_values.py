@@ -71,7 +71,7 @@ def moment(name: str, value: Moment) -> datetime.datetime:
     """A duration counts from now."""
     if isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d", value):
         try:
-            value = datetime.datetime.fromisoformat(re.sub("[Zz]$", "+00:00", value))
+            value = datetime.datetime.fromisoformat(re.sub("z$", "Z", value))
         except ValueError:
             raise _refusal(name, value, 'a time such as "2030-01-31T18:00:00Z"') from None
     if isinstance(value, datetime.datetime):

@@ -6,6 +6,7 @@ import lzma
 import os
 import tarfile
 import tracemalloc
+from compression import zstd
 from unittest import mock
 
 from cases_build_client import folder_with
@@ -70,6 +71,8 @@ def archives_are_bounded(case):
     raised(BuildError, "a unpacks to more than", packed, gzip.compress(header("a", size=1 << 40)))
     with mock.patch("cocoon_sandbox._build.context.space_in", return_value=10 << 20):
         raised(BuildError, "more than 10485760 bytes; free space", packed, lzma.compress(tar_of([entry("a", bytes(6 << 20))] * 2), preset=0))
+    raised(BuildError, "a unpacks to more than", packed, zstd.compress(header("a", size=1 << 40)))
+    raised(BuildError, "a cannot be unpacked", packed, zstd.compress(tar_of([entry("a", os.urandom(1_000_000))]))[:500_000])
     whole = lzma.compress(tar_of([entry("a", os.urandom(100_000))]))
     for data in (whole[:50_000], whole[:50_000] + bytes(1000) + whole[51_000:]):
         raised(BuildError, "a cannot be unpacked", packed, data)

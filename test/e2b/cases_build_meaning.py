@@ -3,7 +3,6 @@ import errno
 import gzip
 import os
 import secrets
-import sys
 
 import cocoon_sandbox
 import e2b
@@ -66,8 +65,6 @@ def stages_are_planned(case):
                         ("FROM a\nCOPY --link a /", "line 2: --link"), ("FROM a\nRUN --mount=type=ssh true", "ssh is absent"),
                         ("FROM a\nRUN --mount=type=tmpfs,dst=/a,size=1m true", "size of a tmpfs")):
         expect_in("the warning", words, "".join(plan(text).warnings))
-    if sys.version_info < (3, 14):
-        raised(BuildError, "line 2 of the Dockerfile: ADD: a.zst has the compression Zstandard", plan, "FROM a\nADD a.zst /")
     expect("an archive that is to stay packed", plan("FROM a\nCOPY a.zst /\nADD --unpack=false a.zst /").warnings, [])
     triggering = Context(folder, folder / "Dockerfile"), {"a": Image(has_triggers=True)}
     raised(BuildError, "line 1 of the Dockerfile: FROM: the ONBUILD instructions of a", Recipe, "FROM a", {}, *triggering)

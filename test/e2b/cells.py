@@ -28,7 +28,7 @@ def python_with_mcp():
 
 
 def python_with_smolagents():
-    return subprocess.check_output([REPO / "hack/python-env", "smolagents", "smolagents[e2b]==1.26.0"], text=True).strip() + "/python"
+    return subprocess.check_output([REPO / "hack/python-env", "smolagents", "smolagents[e2b]==1.26.2"], text=True).strip() + "/python"
 
 
 IS_REAL = "--real" in sys.argv

@@ -22,7 +22,6 @@ import tempfile
 import types
 
 sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration")]
-from case_runner import Skipped, skip_suite  # noqa: E402
 from cases import PATIENCE, expect, run_suite  # noqa: E402
 from claims import cocoonpool, fill_pool  # noqa: E402
 from cluster import REPO, Daemon, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
@@ -33,8 +32,6 @@ from real_guests import kubelet_access  # noqa: E402
 from tenants import SYSTEM, Account, TenantCluster, User, render  # noqa: E402
 
 DOMAIN = "e2b.test"
-ON_3_13 = "--python3.13"
-UNAVAILABLE = 77  # exit status of hack/python-e2b
 PROGRAM = [sys.executable, "-m", "cocoon_sandbox.integrations.e2b"]
 
 
@@ -70,21 +67,10 @@ def certificate(name):
     return pathlib.Path(os.environ["SSL_CERT_FILE"]).with_name(name)
 
 
-def chosen_python():
-    try:
-        return python_of("python3.13") if ON_3_13 in sys.argv else python_of()
-    except subprocess.CalledProcessError as error:
-        if error.returncode != UNAVAILABLE:
-            raise
-    sys.exit(skip_suite("the E2B cases on Python 3.13", Skipped(
-        "no python3.13 with venv is on the PATH, and no micromamba, mamba or conda could install one")))
-
-
 def enter(sdks=(), real=False):
-    """Runs this program again with the Python of hack/python-e2b, in network and mount namespaces of its own.
-    The argument --python3.13 chooses that version, for both the cases and the server."""
+    """Runs this program again with the Python of hack/python-e2b, in network and mount namespaces of its own."""
     if "CLUSTER_NAMESPACE" not in os.environ:
-        chosen_python()
+        python_of()
         for sdk in sdks:
             python_of(sdk)
         if real:
@@ -93,11 +79,8 @@ def enter(sdks=(), real=False):
     if "HARNESS_MOUNTS" not in os.environ:
         kept = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"
                 and not name.startswith("E2B_") and not name.lower().endswith("_proxy")}
-        os.execvpe("unshare", ["unshare", "--mount", chosen_python(), *sys.argv],
+        os.execvpe("unshare", ["unshare", "--mount", python_of(), *sys.argv],
                    dict(kept, HARNESS_MOUNTS="1", PYTHONPATH=str(REPO / "python")))
-    if ON_3_13 in sys.argv:
-        sys.argv.remove(ON_3_13)
-        expect("the version of Python", sys.version_info[:2], (3, 13))
     expect("routes out of the namespace", subprocess.check_output(["ip", "route"]), b"")
     folder = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-e2b-"))
     atexit.register(shutil.rmtree, folder)

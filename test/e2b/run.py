@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""run.py [--real] [--python3.13] [CASE...]: the cases of the E2B-compatible server, on simulated or real guests.
+"""run.py [--real] [CASE...]: the cases of the E2B-compatible server, on simulated or real guests.
 
 Each module cases_*.py may have these lists: CASES run side by side on simulated guests, ALONE after them one by one,
 and REAL on real guests. QUICK has those of CASES that test/integration/test_e2b.py runs."""

@@ -96,7 +96,8 @@ def write(name, content):
 
 
 def prepare():
-    for name, words in (("ca", ["-addext", "subjectAltName=IP:127.0.0.1,DNS:api.test"]), ("bob", ["-CA", "pki/ca.crt", "-CAkey", "pki/ca.key"])):
+    for name, words in (("ca", ["-addext", "subjectAltName=IP:127.0.0.1,DNS:api.test", "-addext", "keyUsage=digitalSignature,keyCertSign"]),
+                        ("bob", ["-CA", "pki/ca.crt", "-CAkey", "pki/ca.key", "-addext", "basicConstraints=CA:FALSE"])):
         os.makedirs("pki", exist_ok=True)
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
                         "-keyout", f"pki/{name}.key", "-out", f"pki/{name}.crt", *words], check=True, capture_output=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""test_e2b.py [--python3.13] [CASE...]: a short selection of the cases in test/e2b, with the newest SDK.
+"""test_e2b.py [CASE...]: a short selection of the cases in test/e2b, with the newest SDK.
 test/e2b/run.py runs all of them."""
 import pathlib
 import sys

@@ -137,7 +137,9 @@ def a_repeated_source():
 
 
 def a_large_header():
-    expect(MEMORY, "ADD a /", {"a": gzip.compress(header("a", tarfile.GNUTYPE_LONGNAME, 1 << 33))})
+    start = gzip.compress(header("a", tarfile.GNUTYPE_LONGNAME, 1 << 33))
+    expect(MEMORY, "ADD a /", {"a": start + gzip.compress(b"a" * (16 << 20)) * 64}, seconds=BUDGET_SECONDS)
+    expect(PLANNED, "ADD a /", {"a": start})  # without the name it is no archive, and tarfile reserves nothing
 
 
 def the_timeout_covers_planning():

@@ -163,7 +163,7 @@ def pull(image, into):
     for layer in layers:
         with urllib.request.urlopen(f"{base}/blobs/{layer['digest']}", timeout=60) as response, \
                 tarfile.open(fileobj=response, mode="r|*") as archive:
-            archive.extractall(into)
+            archive.extractall(into, filter="fully_trusted")  # an image has absolute links
 
 
 def programs_start(root, programs):

@@ -118,9 +118,6 @@ class Context:
                 raise ValueError(f"{pattern} is not in {self._root}, or .dockerignore excludes it")
         return found
 
-    def is_unreadable_archive(self, name: str) -> bool:
-        return unpacking.is_unreadable(self._root / name)
-
     def pack(self, sources: Sequence[str], unpacks: bool, target: pathlib.Path, omit: Omit) -> str:
         """Writes an archive for steps.from_archive(). A source that is a link is followed. `omit` is called for each
         file that is left out, or loses its extended attributes.

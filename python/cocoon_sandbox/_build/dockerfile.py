@@ -224,9 +224,6 @@ class Recipe:
                 self._warn(instruction, "this also copies the empty directories that a guest adds, such as /var/lib/docker")
         else:
             origin, sources = None, self._context.sources(patterns)
-        for source in filter(self._context.is_unreadable_archive, sources if unpacks else ()):
-            raise ValueError(f"{source} has the compression Zstandard, which needs a client with Python 3.14; use gzip or "
-                             "xz, or COPY it and unpack it with RUN")
         is_mounted = instruction.name == "RUN"
         name = hashlib.sha256(ascii([origin, sources, unpacks, is_mounted]).encode()).hexdigest()
         self.archives.setdefault(name, Archive(f"line {instruction.start_line} of the Dockerfile: {instruction.name}",

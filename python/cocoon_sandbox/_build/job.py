@@ -36,7 +36,7 @@ class Job:
             from .planner import Planner
             from .stages import Stages
         except ModuleNotFoundError as error:
-            raise Unsupported(f"build: {error}; install cocoon-sandbox[build], which needs Python 3.11") from None
+            raise Unsupported(f"build: {error}; install cocoon-sandbox[build]") from None
         self._planner = Planner(directory, dockerfile, arguments, target, deadline)
         self._draft = self._planner.plan({})
         self._stages = functools.partial(Stages, plan_for=self._planner.plan, plan=self._draft)

@@ -2,7 +2,6 @@
 import bz2
 import contextlib
 import gzip
-import importlib
 import lzma
 import pathlib
 import posixpath
@@ -10,33 +9,35 @@ import shlex
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from typing import IO, Any, BinaryIO, cast
 
 from . import budget
 from .plan import Omit
 from .steps import own_link
 
-_ZSTANDARD = b"\x28\xb5\x2f\xfd"
 _NAMES_AT_ONCE = 20  # so many names fit into one command line
-_DAMAGE: tuple[type[Exception], ...] = (tarfile.TarError, EOFError, zlib.error, lzma.LZMAError, OSError)
-_OPENERS: dict[bytes, Callable[[BinaryIO], Any]] = {b"\x1f\x8b\x08": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open}
-with contextlib.suppress(ImportError):  # before Python 3.14
-    _zstd = importlib.import_module("compression.zstd")
-    _OPENERS[_ZSTANDARD], _DAMAGE = _zstd.open, (*_DAMAGE, _zstd.ZstdError)
+_DAMAGE: tuple[type[Exception], ...] = (tarfile.TarError, EOFError, zlib.error, lzma.LZMAError, zstd.ZstdError, OSError)
+_OPENERS: dict[bytes, Callable[[BinaryIO], Any]] = {
+    b"\x1f\x8b\x08": gzip.open, b"BZh": bz2.open, b"\xfd7zXZ\0": lzma.open, b"\x28\xb5\x2f\xfd": zstd.open}
 
 
-def _start_of(path: pathlib.Path) -> bytes:
-    if not path.is_file():
-        return b""
-    with open(path, "rb") as file:
-        return file.read(8)
+class _SmallReads:
+    """A decompressor reads ahead. Damage that it found with the first entry would make an archive pass for another file."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file, self.seek, self.seekable = file, file.seek, file.seekable
+
+    def read(self, size: int) -> bytes:
+        return self._file.read(min(size, 8192))
 
 
 def _entries(packed: BinaryIO) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | None]]:
     start = packed.read(8)
     packed.seek(0)
-    opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), contextlib.nullcontext)
-    with opener(packed) as file, tarfile.TarFile(fileobj=file) as archive:
+    opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), None)
+    opened = opener(cast(BinaryIO, _SmallReads(packed))) if opener else contextlib.nullcontext(packed)
+    with opened as file, tarfile.TarFile(fileobj=file) as archive:
         while entry := archive.next():
             yield entry, archive.extractfile(entry) if entry.isfile() else None
             cast(Any, archive).members.clear()
@@ -52,10 +53,6 @@ def is_archive(path: pathlib.Path) -> bool:
             return any(_entries(packed))
     except _DAMAGE:
         return False
-
-
-def is_unreadable(path: pathlib.Path) -> bool:
-    return _start_of(path).startswith(_ZSTANDARD) and _ZSTANDARD not in _OPENERS
 
 
 def _confined(name: str) -> str:

@@ -45,5 +45,5 @@ def virtual_environment():
     """It has the client's dependencies, and in wheels/ what pip needs to build the client."""
     folder = pathlib.Path(run("hack/python-client")).parents[1]
     if not any(folder.glob("wheels/flit_core*")):
-        run(folder / "bin/pip", "-q", "download", "-d", folder / "wheels", "flit_core>=3.11,<5")
+        run(folder / "bin/pip", "-q", "download", "-d", folder / "wheels", "flit_core>=4.2,<5")
     return folder

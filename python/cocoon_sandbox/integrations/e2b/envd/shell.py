@@ -84,7 +84,7 @@ class TimeLimit:
             await asyncio.shield(self._task)
 
     async def _hand_over(self, pid: int) -> None:
-        with contextlib.suppress(asyncio.TimeoutError):
+        with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._is_due.wait(), HANDOVER_SECONDS)
         self._is_due.set()
         steps, first = divmod(max(self._caller.deadline.left(), 0), 2)

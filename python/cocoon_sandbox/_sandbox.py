@@ -394,7 +394,9 @@ def create(image: str | None = None, *, cpu: float | str | None = None, memory: 
            sessions: bool | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
            snapshot: str | None = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
-    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
+    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The sandbox admits no connection over
+    the network but at the ports of its `service`, unless that spec has a false `denyIngress`.
+    The other options are those of claim().
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
     reaches only these domains and those of `domains` or `spec`.

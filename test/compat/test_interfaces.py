@@ -108,7 +108,7 @@ def reports_its_breaks(interface: str, release: Path, copy: Path) -> None:
     finally:
         for name, text in originals.items():
             (copy / name).write_text(text)
-    is_reported = wanted and len(lines) == len(wanted) and all(map(str.startswith, lines, sorted(wanted)))
+    is_reported = wanted and len(lines) == len(wanted) and all(map(str.startswith, lines, sorted(wanted), strict=True))
     assert is_reported, "\n".join(["expected:", *sorted(wanted), "got:", *lines])
 
 

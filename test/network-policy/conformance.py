@@ -51,7 +51,7 @@ def title_of(step):
 
 
 def both_directions(probe):
-    return "".join(map(min, probe["ingress"], probe["egress"]))
+    return "".join(map(min, probe["ingress"], probe["egress"], strict=True))
 
 
 def rules(_case):

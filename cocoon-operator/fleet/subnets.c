@@ -57,6 +57,7 @@ static void give(const struct plan *plan, struct slot *slot, struct cc_host_entr
     if (slot->owner)
         slot->owner->subnet = 0;
     slot->owner = entry;
+    // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): a range has at least one slot
     entry->subnet = plan->range.first + (uint32_t)(slot - plan->slots) * CC_HOST_SUBNET_SIZE;
 }
 

@@ -40,8 +40,11 @@ void cc_rebuild_parse(const char *text, struct cc_arena *arena, struct cc_rebuil
     *ret = (struct cc_rebuild_history){0};
     if (cc_text_is_empty(text) || cc_json_parse(text, strlen(text), CC_RECORD_BYTES_MAX, &object, NULL) < 0)
         return;
-    if (json_object_size(object) > 0)
-        ret->items = CC_ARENA_ARRAY(arena, struct cc_rebuild_entry, capacity_for(json_object_size(object)));
+    if (json_object_size(object) == 0) {
+        json_decref(object);
+        return;
+    }
+    ret->items = CC_ARENA_ARRAY(arena, struct cc_rebuild_entry, capacity_for(json_object_size(object)));
     json_object_foreach (object, pod_name, value) {
         struct cc_rebuild_entry *entry = &ret->items[ret->count];
         if (!json_is_object(value))

@@ -165,7 +165,7 @@ static pid_t find_init(const json_t *vm, const char *root) {
 
 CC_NORETURN static void become_program(const char *root, int count, char **words, bool has_stdin) {
     char **argv = memcpy(cc_xcalloc((size_t)count + 1, sizeof *argv), words, (size_t)count * sizeof *argv);
-    must(chroot(root), root);
+    must(chroot(root), root); // NOLINT(clang-analyzer-unix.Chroot): must() only checks the result
     must(chdir("/"), root);
     for (int capability = 0; prctl(PR_CAPBSET_READ, capability) >= 0; capability++)
         must(prctl(PR_CAPBSET_DROP, capability), "drop capabilities");

@@ -71,5 +71,5 @@ int main(void) {
         }
         print_step(step);
     }
-    return 0;
+    return 0; // NOLINT(clang-analyzer-unix.Malloc): cc_cleanup frees the line
 }

@@ -29,6 +29,7 @@ static int fill_address(const char *path, int *folder, struct sockaddr_un *ret, 
     *folder = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (*folder < 0)
         return cc_err_errno(err, errno, "open %s", directory);
+    // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): without a slash, no directory was opened
     snprintf(ret->sun_path, sizeof ret->sun_path, "/proc/self/fd/%d/%.60s", *folder, slash + 1);
     return 0;
 }

@@ -2,6 +2,7 @@
 
 #include "api/cocoonclaim.h"
 #include "base/alloc.h"
+#include "base/assert.h"
 #include "base/quantity.h"
 #include "base/text.h"
 #include "cocoonset/memory/late_writes.h"
@@ -204,6 +205,7 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     if (seeds.message)
         return advance(pass, progress, has_begun || is_lost ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason,
                        seeds.message, err);
+    cc_assert(seeds.snapshot || has_begun);
     /* A set that starts from a snapshot of its own name brings a stored guest back. */
     if (!has_begun && !cc_text_equal(seeds.snapshot->status.set_name, op_pass_set_name(pass)) &&
         op_new_guest_is_refused(pass))

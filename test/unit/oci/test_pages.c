@@ -181,6 +181,7 @@ static size_t visit_cache(const struct scene *scene, time_t age_s, bool damages)
     DIR *directory = opendir(scene->cache_directory);
     const struct timespec times[2] = {{time(NULL) - age_s, 0}, {time(NULL) - age_s, 0}};
     size_t count = 0;
+    ck_assert_ptr_nonnull(directory);
     for (const struct dirent *entry; (entry = readdir(directory));) {
         int fd cc_cleanup(cc_fd_close_p) = openat(dirfd(directory), entry->d_name, O_RDWR | O_CLOEXEC);
         count += fd >= 0;

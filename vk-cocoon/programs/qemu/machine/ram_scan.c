@@ -49,7 +49,7 @@ static bool next_mapping(FILE *maps, struct mapping *ret) {
     char *line cc_cleanup(cc_free_p) = NULL;
     size_t capacity = 0;
     if (!maps || getline(&line, &capacity, maps) < 0)
-        return false;
+        return false; // NOLINT(clang-analyzer-unix.Malloc): cc_cleanup frees the line
     char *rest = line;
     ret->begin = take_hex(&rest, "-");
     ret->end = take_hex(&rest, " ");

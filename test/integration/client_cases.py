@@ -121,7 +121,7 @@ def package(_):
     expect("its version", importlib.metadata.version("cocoon-sandbox"),
            yaml.safe_load((REPO / "charts/cocoon/Chart.yaml").read_text())["appVersion"])
     needed = next(item for item in importlib.metadata.requires("cocoon-sandbox") if item.startswith("kubernetes"))
-    expect("releases that send no token", sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])
+    expect("it excludes 32.0.0 and 36.0.0, which send no token", int(re.search(r">=(\d+)", needed)[1]) > 36, True)
     expect_in("its README", 'with claim("python")', importlib.metadata.metadata("cocoon-sandbox")["Description"])
     expect("the blocking calls are those of aio", subprocess.call([REPO / "hack/python-blocking", "--check"]), 0)
     rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/conditions.md").read_text(), re.M)

@@ -38,7 +38,8 @@ SERVER = """import signal, time
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 try:
     print("started", flush=True)
-    time.sleep(120)
+    for _ in range(1200):  # a signal that arrives just before a sleep is handled only after it
+        time.sleep(0.1)
 except KeyboardInterrupt:
     time.sleep(1.5)  # a second signal would end it here
     print("stopped")

@@ -24,9 +24,10 @@ END_REBOOT = 'case.api.merge(f"{case.sets}/{box.set_name}/status", {"status": {"
 CORRECTED = {"0.7.0": {
     # A transfer gives files the present time.
     "client_features.py": [('.st_mtime), (0o700, 5))', '.st_mtime > 5), (0o700, True))')],
-    # The client needs a `kubernetes` that is newer than the two broken releases.
+    # The client needs a `kubernetes` that is newer than the two broken releases. RegistryOpen is a new error.
     "client_cases.py": [(r'sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])',
-                         r'int(re.search(r">=(\d+)", needed)[1]) > 36, True)')],
+                         r'int(re.search(r">=(\d+)", needed)[1]) > 36, True)'),
+                        ("_objects.ERROR_REASONS, set(", '_objects.ERROR_REASONS - {"RegistryOpen"}, set(')],
     # attach() needs no label.
     "client_mistakes.py": [(
         'label = str(raised(SandboxGone, "give it the label", attach, alone.name, **user.access)).split("label ")[1]',

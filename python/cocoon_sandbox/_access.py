@@ -5,6 +5,7 @@ import functools
 import ipaddress
 import os
 import pathlib
+import ssl
 import threading
 import urllib.request
 from collections.abc import Iterator, Sequence
@@ -21,6 +22,15 @@ from ._kubeconfig import Kubeconfig, Selection
 POD_ACCOUNT = pathlib.Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
+def _tls_context(settings: client.Configuration) -> ssl.SSLContext:
+    """It verifies the chain and the name. Like kubectl, it accepts a cluster's CA without `keyUsage` or key identifiers."""
+    context = urllib3.util.create_urllib3_context(cert_reqs=ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if not settings.ssl_ca_cert:
+        context.load_default_certs()
+    return context
+
+
 class _Client(client.ApiClient):
     """It adds the headers of impersonation to each request of its pool. They may repeat, which `default_headers` cannot."""
 
@@ -28,6 +38,7 @@ class _Client(client.ApiClient):
         super().__init__(settings)
         self.selection, pool = selection, self.rest_client.pool_manager
         send = pool.urlopen
+        pool.connection_pool_kw["ssl_context"] = _tls_context(settings)
 
         def urlopen(method: str, url: str, headers: Any, **options: Any) -> Any:
             headers = urllib3.HTTPHeaderDict(headers)

@@ -96,7 +96,7 @@ def write(name, content):
 
 
 def prepare():
-    for name, words in (("ca", ["-addext", "subjectAltName=IP:127.0.0.1,DNS:api.test", "-addext", "keyUsage=digitalSignature,keyCertSign"]),
+    for name, words in (("ca", ["-addext", "subjectAltName=IP:127.0.0.1,DNS:api.test"]),
                         ("bob", ["-CA", "pki/ca.crt", "-CAkey", "pki/ca.key", "-addext", "basicConstraints=CA:FALSE"])):
         os.makedirs("pki", exist_ok=True)
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",

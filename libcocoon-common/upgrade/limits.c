@@ -140,11 +140,7 @@ void cc_upgrade_check_networks(const struct cc_upgrade *upgrade, const struct cc
     check_hosts(upgrade, findings);
 }
 
-static bool opens_for_all(const struct cc_allowances *allowed, const char *cidr) {
-    struct cc_address_range range;
-
-    if (cc_cidr_parse(cidr, &range) != CC_CIDR_IPV4)
-        return false;
+static bool opens_for_all(const struct cc_allowances *allowed, struct cc_address_range range) {
     for (size_t i = 0; i < allowed->count; i++) {
         const struct cc_allowance *item = &allowed->items[i];
 
@@ -155,23 +151,47 @@ static bool opens_for_all(const struct cc_allowances *allowed, const char *cidr)
     return false;
 }
 
-void cc_upgrade_check_baseline(const struct cc_upgrade *upgrade, json_t *findings) {
+/* Adds the ranges that the baseline closes and `allowed` does not open to `missing`, each after a comma. */
+static const char *add_closed(const struct cc_upgrade *upgrade, struct cc_allowances allowed, const char *missing) {
     static const char *const private_ranges[] = {"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"};
+    const struct cc_strlist nodes = items_of(upgrade, upgrade->wanted.agent, "VK_GUEST_NODE_CIDRS");
+    const struct cc_strlist pods = items_of(upgrade, upgrade->wanted.agent, "VK_GUEST_POD_CIDRS");
+    struct cc_strlist closed = {0};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(private_ranges); i++)
+        cc_strlist_add(&closed, upgrade->arena, private_ranges[i]);
+    for (size_t i = 0; i < nodes.count + pods.count; i++)
+        cc_strlist_add(&closed, upgrade->arena, i < nodes.count ? nodes.items[i] : pods.items[i - nodes.count]);
+    for (size_t i = 0; i < closed.count; i++) {
+        struct cc_allowance item = {.kind = CC_ALLOW_RANGE};
+
+        if (cc_cidr_parse(closed.items[i], &item.range) != CC_CIDR_IPV4 || opens_for_all(&allowed, item.range))
+            continue;
+        missing = FORMAT("%s,%s", missing, closed.items[i]);
+        cc_allowances_add(&allowed, upgrade->arena, item);
+    }
+    return missing;
+}
+
+void cc_upgrade_check_baseline(const struct cc_upgrade *upgrade, json_t *findings) {
     const struct cc_strlist before = items_of(upgrade, upgrade->installed.agent, "VK_GUEST_ALLOW");
     const struct cc_strlist after = items_of(upgrade, upgrade->wanted.agent, "VK_GUEST_ALLOW");
     const char *wanted = cc_upgrade_setting(upgrade->wanted.agent, "VK_GUEST_ALLOW"), *missing = "";
     struct cc_allowances allowed = {0};
+    struct cc_err err = {0};
 
     if (!cc_text_equal(cc_upgrade_setting(upgrade->wanted.manager, "REQUIRE_GUEST_FIREWALL"), "true"))
         return;
-    cc_ignore(cc_allowances_parse(wanted, upgrade->arena, &allowed, NULL), "a malformed list opens nothing");
+    if (cc_allowances_parse(wanted, upgrade->arena, &allowed, &err) != 0) {
+        add(findings, FORMAT("no node agent would start, because node.guestNetwork.allow is wrong: %s", err.msg),
+            "correct it", false);
+        return;
+    }
     /* A `--set` of the ranges replaces the stored list. check_hosts judges its wide entries. */
     for (size_t i = 0; i < before.count; i++)
         if (!is_wide_range(before.items[i]) && !cc_strlist_has(&after, before.items[i]))
             missing = FORMAT("%s,%s", missing, before.items[i]);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(private_ranges); i++)
-        if (!opens_for_all(&allowed, private_ranges[i]))
-            missing = FORMAT("%s,%s", missing, private_ranges[i]);
+    missing = add_closed(upgrade, allowed, missing);
     if (!*missing) {
         add(findings, CLIENTS_HARM, CLIENTS_REMEDY, true);
         return;

@@ -171,6 +171,7 @@ class Suite:
                                ("hosts.prepare=false", "need node.guestNetwork.cidrs"), ("node.enabled=false", "need node.guestNetwork.cidrs"),
                                ("node.approveCertificates=true", "needs hosts.nodeCIDRs"),
                                ("node.guestNetwork.allow={10.0.0.256}", "/node/guestNetwork/allow"),
+                               ("node.guestNetwork.allow={10.0.0.5:65536}", "/node/guestNetwork/allow"),
                                ("operator.image.digest=sha256:1", "/operator/image/digest")):
             error = self.rejected(setting, *ok, "--set", setting)
             if words not in error:

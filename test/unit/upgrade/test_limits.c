@@ -77,15 +77,20 @@ static const struct {
     const char *enforces, *before, *after; /* after NULL: the agents are not the chart's */
     const char *part;
     bool is_refused;
+    const char *nodes;
 } baselines[] = {
-    {"true", "", "", "node.guestNetwork.allow={" RANGES "}", true},
-    {"true", "hosts", "hosts", "={hosts," RANGES "}", true},
-    {"true", "", "a=10.0.0.0/8,172.16.0.0/12:443,192.168.0.0/17", "/17," RANGES "}", true},
-    {"true", "192.0.2.1:53", RANGES, "={" RANGES ",192.0.2.1:53}", true},
-    {"true", "", RANGES, "write a NetworkPolicy", false},
-    {"true", "", "0.0.0.0/0", "write a NetworkPolicy", false},
-    {"true", "", NULL, "when you upgrade each agent", false},
-    {"false", "", "", "[]", false},
+    {"true", "", "", "node.guestNetwork.allow={" RANGES "}", true, ""},
+    {"true", "hosts", "hosts", "={hosts," RANGES "}", true, ""},
+    {"true", "", "a=10.0.0.0/8,172.16.0.0/12:443,192.168.0.0/17", "/17," RANGES "}", true, ""},
+    {"true", "192.0.2.1:53", RANGES, "={" RANGES ",192.0.2.1:53}", true, ""},
+    {"true", "", RANGES, "write a NetworkPolicy", false, ""},
+    {"true", "", "0.0.0.0/0", "write a NetworkPolicy", false, ""},
+    {"true", "", NULL, "when you upgrade each agent", false, ""},
+    {"true", "", RANGES, "={" RANGES ",203.0.113.0/24}", true, "10.1.0.0/16,203.0.113.0/24"},
+    {"true", "", "", "={" RANGES "}", true, "10.1.0.0/16"},
+    {"true", "", RANGES ",203.0.113.0/24", "write a NetworkPolicy", false, "203.0.113.0/24"},
+    {"true", "", RANGES ",10.0.0.5:99999", "no node agent would start", true, ""},
+    {"false", "", "", "[]", false, ""},
 };
 
 static json_t *container_with(const char *name, const char *value) {
@@ -99,6 +104,9 @@ START_TEST(limits__baseline) {
     json_t *after cc_cleanup(cc_json_decref_p) = container_with("VK_GUEST_ALLOW", baselines[_i].after);
     json_t *findings cc_cleanup(cc_json_decref_p) = json_array();
 
+    if (after)
+        cc_json_append_new(json_object_get(after, "env"),
+                           json_pack("{ss ss}", "name", "VK_GUEST_NODE_CIDRS", "value", baselines[_i].nodes));
     cc_upgrade_check_baseline(
         &(struct cc_upgrade){.arena = &arena, .installed.agent = before, .wanted = {manager, after}}, findings);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(findings);

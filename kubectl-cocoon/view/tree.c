@@ -378,6 +378,15 @@ static const char *released_waits_for(const struct cc_cocoonset_status *status, 
     return "the set to be woken";
 }
 
+static const char *absent_waits_for(const struct cc_cocoonset *set, const char *role) {
+    const struct cc_condition *waiting =
+        cc_condition_find(set->status.conditions, set->status.condition_count, "Reconciling");
+
+    if (waiting && cc_text_equal(waiting->status, "True") && cc_text_equal(waiting->reason, CC_REASON_REGISTRY_OPEN))
+        return "the registry to require a login";
+    return cc_text_equal(role, CC_ROLE_MAIN) ? "the operator to create it" : "the main agent to be ready";
+}
+
 /* A pod that the spec asks for. */
 static void add_wanted(struct builder *builder, const struct cc_cocoonset *set, const char *name, const char *role) {
     const struct cc_pod *pod = take_pod(builder, set, name);
@@ -392,9 +401,7 @@ static void add_wanted(struct builder *builder, const struct cc_cocoonset *set, 
     line->role = role;
     line->state = is_suspended ? "released" : "absent";
     line->ready = "no";
-    line->waits_for = is_suspended                        ? released_waits_for(&set->status, name)
-                      : cc_text_equal(role, CC_ROLE_MAIN) ? "the operator to create it"
-                                                          : "the main agent to be ready";
+    line->waits_for = is_suspended ? released_waits_for(&set->status, name) : absent_waits_for(set, role);
 }
 
 static int compare_toolboxes(const void *a, const void *b) {

@@ -130,7 +130,7 @@ def ingress(case):
     to_others = [(client, *target) for client in outsiders for target in ((served.address, PORT), (plain.address, SERVED))]
     strangers = [(stranger, guest.address, port) for guest in (served, plain) for port in (SERVED, PORT)]
     expect_paths(always + neighbours + to_service, to_others + strangers)
-    await_event(case, "InboundDenied", f"denied TCP from {foreign.address} to port {PORT}", "NetworkPolicy", "spec.service")
+    await_event(case, "InboundDenied", f"denied TCP from {foreign.address} to port {PORT}", "NetworkPolicy", "all other clients", "spec.service")
 
     def allow(node):
         restart(node, VK_GUEST_ALLOW=f"{other.namespace}=namespace/{case.namespace}")

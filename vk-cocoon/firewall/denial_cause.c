@@ -1,6 +1,7 @@
 #include "firewall/denial_cause.h"
 
 #include "base/text.h"
+#include "meta/keys.h"
 
 #define DNS_PORT 53
 #define ALLOW "an administrator can add %s%s to node.guestNetwork.allow"
@@ -111,13 +112,20 @@ static const char *cause_of_egress(const struct question *question) {
     return NULL;
 }
 
-static const char *cause_without_policy(const struct cc_baseline *baseline, struct vk_flow flow) {
+/* A Service has only TCP ports of the main agent. */
+static const char *cause_without_policy(const struct question *question) {
+    const struct cc_baseline *baseline = &question->guest->rules.baseline;
+    const char *role = cc_strmap_text(&question->guest->pod->base.meta.labels, CC_KEY_ROLE);
+    struct vk_flow flow = question->flow;
+
     if (cc_addresses_contain(baseline->neighbours, flow.peer) || matches(&baseline->service, flow))
         return NULL;
-    if (cc_addresses_contain(baseline->same_namespace, flow.peer))
-        return "the set has spec.service.exclusive; add the port to spec.service, name the sender in a NetworkPolicy, "
-               "or set that field to false";
-    return "it is outside this namespace; name it in a NetworkPolicy, or add the port to spec.service";
+    return cc_arena_printf(
+        question->arena, "%s%s name it in a NetworkPolicy, which must then name all other clients too",
+        cc_addresses_contain(baseline->same_namespace, flow.peer)
+            ? "the set has spec.service.exclusive; set that field to false, or"
+            : "it is outside this namespace;",
+        flow.protocol == CC_IP_TCP && cc_text_equal(role, CC_ROLE_MAIN) ? " add the port to spec.service, or" : "");
 }
 
 static const char *cause_of_ingress(const struct question *question) {
@@ -128,7 +136,7 @@ static const char *cause_of_ingress(const struct question *question) {
         return for_administrator(question, "it is not a guest of this namespace",
                                  cc_arena_printf(question->arena, "NAME=namespace/%s", question->namespace));
     if (!rules->directions[CC_INGRESS].is_isolated)
-        return cause_without_policy(&rules->baseline, flow);
+        return cause_without_policy(question);
     if (matches(&rules->directions[CC_INGRESS].allowed, flow))
         return NULL;
     if (*cc_strmap_text(&question->guest->pod->base.meta.labels, CC_KEY_DENY_INGRESS))

@@ -108,7 +108,7 @@ static CC_YIELDS int ping_or_wait(struct cc_http_registry *registry, bool *ret_a
 }
 
 /* A registry without TLS nearly always has a private address or a port of its own. For others the hint would mislead.
- */
+ * An item with the host alone would give all its private images to every namespace. */
 static void suggest_plain_http(const struct cc_http_registry *registry, struct cc_err *err) {
     if (!err || err->code != CC_UNAVAILABLE || err->status != 0 || !cc_text_equal(registry->scheme, "https") ||
         !(strchr(registry->host, ':') || cc_registry_host_is_private(registry->host)))
@@ -116,10 +116,10 @@ static void suggest_plain_http(const struct cc_http_registry *registry, struct c
     size_t length = strlen(err->msg);
 
     snprintf(err->msg + length, sizeof err->msg - length,
-             "; if it serves only plain HTTP, an administrator must %s http://%s",
-             registry->is_untrusted ? "list it in the chart's node.allowed.imageRegistries as"
-                                    : "begin registry.url (OCI_REGISTRY) with",
-             registry->host);
+             "; if it serves only plain HTTP, an administrator must %shttp://%s%s",
+             registry->is_untrusted ? "list it in the chart's node.allowed.imageRegistries as NAMESPACE="
+                                    : "begin registry.url (OCI_REGISTRY) with ",
+             registry->host, registry->is_untrusted ? "/REPOSITORY" : "");
 }
 
 int cc_registry_ping(struct cc_http_registry *registry, struct cc_err *err) {

@@ -229,6 +229,18 @@ END_TEST
     "{'type':'" type "','status':'" status "','reason':'" reason "','message':'" message                               \
     "','observedGeneration':" generation "}"
 
+START_TEST(tree__an_absent_pod_waits_for_an_open_registry) {
+    struct fixture f;
+
+    start(&f);
+    add_set(&f, "{'metadata':{'name':'demo','namespace':'prod','generation':3},'spec':{'agent':{'replicas':1}},"
+                "'status':{'conditions':[" CONDITION("Reconciling", "True", "RegistryOpen", "open", "3") "]}}");
+    build(&f);
+    ck_assert_str_eq(f.lines.items[2].waits_for, "the registry to require a login");
+    end(&f);
+}
+END_TEST
+
 START_TEST(tree__a_condition_says_what_a_set_waits_for) {
     static const char *const rows[][2] = {
         {CONDITION("Reconciling", "True", "PodUnschedulable", "no capacity", "3"), "no capacity"},
@@ -378,6 +390,7 @@ int main(void) {
     tcase_add_test(tests, tree__what_a_pod_waits_for);
     tcase_add_test(tests, tree__a_pod_that_a_hibernation_holds);
     tcase_add_test(tests, tree__what_a_set_waits_for);
+    tcase_add_test(tests, tree__an_absent_pod_waits_for_an_open_registry);
     tcase_add_test(tests, tree__a_condition_says_what_a_set_waits_for);
     tcase_add_test(tests, tree__as_json);
     tcase_add_loop_test(tests, tree__idle_time_and_expiry, 0, CC_ARRAY_LENGTH(timed_sets));

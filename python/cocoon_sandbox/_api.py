@@ -8,7 +8,7 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 import urllib3
-from kubernetes import client
+from kubernetes.client import ApiClient
 
 from . import _limits
 from ._access import access_of
@@ -109,13 +109,13 @@ def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
 class Api:
     """A path is `plural` or `plural/name` of Cocoon's API group, or of OTHER_GROUPS."""
 
-    def __init__(self, api_client: client.ApiClient | None, namespace: str | None) -> None:
+    def __init__(self, api_client: ApiClient | None, namespace: str | None) -> None:
         self.access = access_of(api_client)
         self.namespace = object_name("namespace", self.access.namespace if namespace is None else namespace)
         self.server: str = self.client.configuration.host.rstrip("/")
 
     @property
-    def client(self) -> client.ApiClient:
+    def client(self) -> ApiClient:
         return self.access.client
 
     def headers(self) -> dict[str, str]:

@@ -1,5 +1,7 @@
 #include "cocoonset/pass/egress_confirmation.h"
 
+#include <stdlib.h>
+
 #include "api/conditions.h"
 #include "base/text.h"
 #include "cocoonset/pass/late_creates.h"
@@ -13,12 +15,13 @@ static struct cc_condition condition_of(const char *status, const char *reason, 
         .type = CC_SET_CONDITION_EGRESS_CONFIRMED, .status = status, .reason = reason, .message = message};
 }
 
-static bool was_confirmed(const struct op_pass *pass) {
+/* The generation that the stored status confirms; 0 = none. */
+static int64_t confirmed_generation(const struct op_pass *pass) {
     const struct cc_cocoonset_status *status = &pass->set->status;
     const struct cc_condition *condition =
         cc_condition_find(status->conditions, status->condition_count, CC_SET_CONDITION_EGRESS_CONFIRMED);
 
-    return condition && cc_text_equal(condition->status, "True") && condition->observed_generation == pass->generation;
+    return condition && cc_text_equal(condition->status, "True") ? condition->observed_generation : 0;
 }
 
 CC_YIELDS static bool may_cache_lack_pods(struct op_pass *pass) {
@@ -31,15 +34,31 @@ CC_YIELDS static bool may_cache_lack_pods(struct op_pass *pass) {
     return may_lack;
 }
 
+/* An earlier spec may have had more pods. The watch has shown those if it has reached a pod that confirms the new list,
+ * but that pod's version may also be the response to a write. */
+static bool may_hide_surplus(const struct op_pass *pass) {
+    for (size_t i = 0; i < pass->pods.count && pass->generation > 1; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+        int64_t list_generation = strtoll(cc_pod_annotation(pod, CC_KEY_EGRESS_GENERATION), NULL, 10);
+
+        if (op_network_confirmation_of(pass->set, pod).state != OP_CONFIRMED)
+            return false;
+        if (confirmed_generation(pass) < list_generation &&
+            !cc_cache_has_reached(pass->controller->options.pods, pod->base.meta.resource_version))
+            return true;
+    }
+    return false;
+}
+
 /* A pod with an earlier list may be missing from the cache, or its create may still take effect. So a missing pod
  * counts as unconfirmed, unless the set is suspended and both are ruled out. */
 CC_YIELDS static bool lacks_pods(struct op_pass *pass, const struct cc_cocoonset_status *status) {
-    bool is_new_list = !was_confirmed(pass);
+    bool is_new_list = confirmed_generation(pass) != pass->generation;
 
     if (is_new_list && op_late_create_is_on_its_way(pass))
         return true;
     if (pass->pods.count >= (size_t)status->desired_agents + (size_t)status->desired_toolboxes)
-        return false;
+        return is_new_list && may_hide_surplus(pass) && may_cache_lack_pods(pass);
     if (!cc_cocoonset_is_suspended(pass->set) || !cc_text_equal(status->phase, OP_PHASE_SUSPENDED))
         return true;
     return is_new_list && (op_late_create_may_come_from_old_leader(pass) || may_cache_lack_pods(pass));

@@ -13,6 +13,14 @@ void vk_save_time_note_base(struct vk_entry *entry, const struct cc_strmap *anno
         entry->capture.latest_save = saved;
 }
 
+void vk_save_time_note_leftover(struct vk_provider *provider, int64_t created_unix_s) {
+    struct vk_entry *entry, *next;
+
+    HASH_ITER (hh, provider->entries, entry, next)
+        if (entry->vm && created_unix_s > entry->capture.latest_save.ns / CC_NS_PER_S)
+            entry->capture.latest_save.ns = created_unix_s * CC_NS_PER_S;
+}
+
 void vk_save_time_annotate(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations) {
     struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
     struct cc_wall saved = op->saved, *latest = &op->entry->capture.latest_save;

@@ -11,6 +11,7 @@
 #include "provider/host/local_snapshots.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/tenants.h"
+#include "provider/ops/save_time.h"
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
 #include "snapshots/incremental.h"
@@ -217,6 +218,8 @@ void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char
         base[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
     if (!cc_text_starts_with(base, OWN_PREFIX) || vk_snapshot_is_used(provider, base))
         return;
+    if (vk_name_is_pulled(base))
+        vk_save_time_note_leftover(provider, created_unix_s);
     if (is_import || vk_name_is_pulled(base) || strchr(base, ':')) {
         remove_one(provider, name);
         return;

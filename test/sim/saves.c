@@ -146,6 +146,13 @@ void sim_saves_note_birth(const struct sim_world *world, struct sim_vm *vm, uint
 bool sim_saves_rest(struct sim_world *world, char *buffer, size_t bytes) {
     sim_saves_observe(world);
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        /* The rule is checked before a removal, which may then fail and leave the guest running. */
+        for (size_t host = 0; host < world->node_count; host++) {
+            const struct fake_vm *live = sim_ledger_guest_on(world, host, vm);
+
+            if (live && vk_vm_is_running(live->record))
+                settle(world, vm->saves, live->memory);
+        }
         for (size_t i = 0; i < vm->saves->count; i++) {
             if (is_in_registry(world, vm, vm->saves->owed[i], true))
                 continue;

@@ -108,3 +108,5 @@ def _listen(connect: Callable[[], Session], local_port: int) -> Iterator[int]:
         finally:
             stopper.send(b"\0")
             thread.join()
+            with contextlib.suppress(OSError):  # a forked process would keep the port open with its copy of the socket
+                listener.shutdown(socket.SHUT_RDWR)

@@ -116,9 +116,9 @@ static void suggest_plain_http(const struct cc_http_registry *registry, struct c
     size_t length = strlen(err->msg);
 
     snprintf(err->msg + length, sizeof err->msg - length,
-             "; if it serves only plain HTTP, an administrator must %shttp://%s%s",
-             registry->is_untrusted ? "list it in the chart's node.allowed.imageRegistries as NAMESPACE="
-                                    : "begin registry.url (OCI_REGISTRY) with ",
+             "; if it serves only plain HTTP, an administrator must %s%s%s",
+             registry->is_untrusted ? "list it in the chart's node.allowed.imageRegistries as NAMESPACE=http://"
+                                    : "begin registry.url (OCI_REGISTRY) with http://",
              registry->host, registry->is_untrusted ? "/REPOSITORY" : "");
 }
 

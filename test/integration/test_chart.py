@@ -64,6 +64,7 @@ UNUSED = {
 }
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
+            "app.kubernetes.io/version",  # of the agents' DaemonSet, which only administrators can write
             "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/memory-pressure",
             "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",

@@ -65,7 +65,8 @@ def hand_over(case):
     expect("what a claim adds, on an unclaimed set", added.keys() & warm["spec"].keys(), set())
     status = take(case, "one")
     expect("the status", (status["setName"], status["warm"], status["podIP"]), (name, True, case.pods()[name + "-0"]["status"]["podIP"]))
-    expect("on the claimed set", {key: case.cocoonset(name)["spec"][key] for key in added}, added)
+    expect("on the claimed set", {key: case.cocoonset(name)["spec"][key] for key in added},
+           {**added, "service": {"exclusive": True, **added["service"]}})
     wait("its Service", PATIENCE, lambda: case.api.get(f"{case.core}/services/{name}"))
     wait("the refill", PATIENCE, lambda: sets_of(case, "CocoonPool"))
     case.edit(name, suspend=True)

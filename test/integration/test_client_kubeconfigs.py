@@ -78,6 +78,7 @@ def serve(has_tls=True):
     if has_tls:
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile="pki/ca.crt")
         tls.verify_mode = ssl.CERT_OPTIONAL
+        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # an API server accepts a CA without keyUsage
         tls.load_cert_chain("pki/ca.crt", "pki/ca.key")
         server.socket = tls.wrap_socket(server.socket, server_side=True)
     threading.Thread(target=server.serve_forever, daemon=True).start()

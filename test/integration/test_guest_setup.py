@@ -64,7 +64,7 @@ def unit(number, rest="\nDNS=10.9.9.9"):
 
 
 def links():
-    return {path.name: read(path / "address") for path in Path("/sys/class/net").glob("e*")}
+    return {name: read(f"/sys/class/net/{name}/address") for name in os.listdir("/sys/class/net") if name.startswith("e")}
 
 
 def plug(**numbers):
@@ -118,7 +118,8 @@ def identity():
 
 
 def etc():
-    return {str(path): read(path) for path in Path("/etc").rglob("*") if path.is_file()}
+    paths = (folder / name for folder, _, names in Path("/etc").walk() for name in names)  # glob would import a module
+    return {str(path): read(path) for path in paths if path.is_file()}
 
 
 def cli_replaces_the_id():

@@ -294,7 +294,7 @@ def emulation(case):
     await_findings(case, node, refusal)
     wait("the operator's taint", PATIENCE, lambda: "cocoonstack.io/vm-host-not-ready" in [
         taint["key"] for taint in case.api.must("GET", f"/api/v1/nodes/{node.agent.name}")["spec"]["taints"]])
-    case.apply(cocoonset(nodePool=node.name))
+    case.apply(cocoonset(nodePool=node.name, checkpoints={"interval": "1h"}))  # or doctor would warn of its missing copies
     case.await_warning("FailedScheduling")
     case.kubectl("create", "rolebinding", "admin", "--clusterrole=admin", f"--serviceaccount={case.namespace}:default")
     for account in ((case.namespace, "default"), (AGENTS, "vk-cocoon", node.name), (AGENTS, "vk-cocoon"), (AGENTS, "cocoon-host")):

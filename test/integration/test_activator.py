@@ -5,7 +5,6 @@ import contextlib
 import datetime
 import functools
 import json
-import os
 import pathlib
 import signal
 import socket
@@ -17,7 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from activators import SYSTEM, ActivatorCluster, endpoints_of, read_boot_id, send_request, slices_path  # noqa: E402
 from api import Api  # noqa: E402
 from cases import PATIENCE, SET, History, cocoonset, expect_in, run_suite  # noqa: E402
-from cluster import Mismatch, enter_namespace, families, wait  # noqa: E402
+from cluster import Mismatch, enter_namespace, families, log_observed, wait  # noqa: E402
 from scenario import expect  # noqa: E402
 from test_chart import OPERATOR, USED_FOR_SERVICES, audit_flags  # noqa: E402
 
@@ -137,9 +136,7 @@ def many_connections_cause_one_wake(case):
     case.expect_kept(guests)
     activator = case.cluster.activators[0]
     expect("first bytes are measured", activator.metric("first_byte_seconds_count") >= 200, True)
-    if os.environ.get("CC_OBSERVED_LOG"):
-        with open(os.environ["CC_OBSERVED_LOG"], "a", encoding="utf-8") as log:
-            log.write("".join(f"metric operator {family}\n" for family in families(activator.metrics())))
+    log_observed(f"metric operator {family}" for family in families(activator.metrics()))
 
 
 @undisturbed
@@ -341,6 +338,7 @@ def denials_are_reported(case):
     wait("the Warning is counted", PATIENCE, lambda: [
         event["count"] for event in case.api.must("GET", f"{case.core}/events")["items"]
         if event["reason"] == "InboundDenied" and "spec.denyIngress" in event["message"]] == [10], 0.2)
+    log_observed(["event operator Warning InboundDenied"])
 
 
 @undisturbed

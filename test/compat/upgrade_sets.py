@@ -38,6 +38,8 @@ def resume(case, *names):
 def connections(case, timeout=5):
     """Whether they succeed to and from the guests. Each one's client is another guest, since its own host is always admitted."""
     guests = [case.cluster.guest(case.namespace, name) for name, pod in case.pods().items() if is_ready(pod)]
+    for guest in guests:  # resumed guests may have swapped addresses, and simulated ones do not announce theirs
+        guest.ip("neigh flush all")
     return {(guests[number - 1].reaches(guest.address, 8080, timeout=timeout), guest.reaches(INTERNET, 443, timeout=timeout))
             for number, guest in enumerate(guests)}
 

@@ -27,6 +27,11 @@ bool op_pod_may_have_run(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) || cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
 }
 
+bool op_pod_left_without_running(const struct cc_pod *pod) {
+    return !op_pod_may_have_run(pod) &&
+           !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
+}
+
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod) {
     return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE);
 }

@@ -95,8 +95,8 @@ static bool is_needed_by_record(struct op_pass *pass, const struct cc_pod *pod) 
     const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
     struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
     bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
-    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_may_have_run(pod) &&
-           !op_pod_is_behind(pod, memory.id.epoch);
+    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor &&
+           op_pod_left_without_running(pod) && !op_pod_is_behind(pod, memory.id.epoch);
 }
 
 /* A pod that is gone matters until what it showed is stored. */

@@ -49,7 +49,7 @@ static bool observe_departed(struct op_pass *pass) {
     for (size_t i = 0; notes && i < notes->departed_count; i++) {
         const struct cc_pod *pod = notes->departed[i].pod;
         struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
-        if (!op_pod_may_have_run(pod) && !op_pod_is_behind(pod, memory.id.epoch))
+        if (op_pod_left_without_running(pod) && !op_pod_is_behind(pod, memory.id.epoch))
             op_record_put(&pass->memories, pod->base.meta.name, op_memory_after(memory, pod, OP_POD_AT_REST));
     }
     return notes && notes->departed_count > 0;

@@ -19,8 +19,11 @@ CC_NO_YIELD static void warn_of_damage(void *reconcile, const char *message) {
 
 int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                           struct op_stored *stored, struct cc_err *err) {
+    /* The last copy of a guest that its node did not save may be hours old, and no node would repair it. */
+    bool is_last_copy = op_snapshot_is_kind(reconcile->first, CC_KIND_DISCARDED) &&
+                        *op_stored_annotation(stored, OP_ANNOTATION_DISCARDED_BY);
     /* The guest of a first checkpoint or of a restored backup is no longer in :hibernate, so no repair would come. */
-    if (!op_stored_is_unread(stored) || op_snapshot_is_for_fork(reconcile) ||
+    if ((!op_stored_is_unread(stored) && !is_last_copy) || op_snapshot_is_for_fork(reconcile) ||
         (*member->source_digest && !keeps_a_dropped_guest(reconcile)))
         return 0;
     const struct op_repair_watch watch = {.kube = reconcile->options->kube,
@@ -34,11 +37,11 @@ int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct 
                                           .queue = reconcile->queue,
                                           .object = &reconcile->first->base.meta,
                                           .slots = reconcile->read_backs,
-                                          .watch = *member->source_digest ? &watch : NULL};
+                                          .watch = *member->source_digest && !is_last_copy ? &watch : NULL};
     int rc = op_stored_read_back(&read, stored, err);
     if (rc != CC_PROTOCOL)
         return rc;
-    return may_wait_for_repair(reconcile)
+    return !is_last_copy && may_wait_for_repair(reconcile)
                ? cc_err_set(err, rc, "wait for its node to repair the snapshot of %s: %s", member->vm_name, err->msg)
                : cc_snapshot_unusable(err, rc);
 }

@@ -8,6 +8,10 @@
 #include "meta/snapshot_owner.h"
 #include "oci/snapshot_copy.h"
 
+/* Of a discarded guest's manifest that the operator has copied to a tag, from its last copy or instead of a refused
+ * CocoonSnapshot: the UID of the set. */
+#define OP_ANNOTATION_DISCARDED_BY "cocoonstack.snapshot.discarded-by"
+
 /* A manifest as it was read. */
 struct op_stored {
     struct cc_manifest *manifest; /* NULL when absent */

@@ -8,8 +8,6 @@
 
 #define OP_EVENT_SNAPSHOT_KEPT "SnapshotKept"
 #define OP_EVENT_SNAPSHOT_NOT_KEPT "SnapshotNotKept"
-/* Of the manifest under a tag that stands in for a refused CocoonSnapshot: the UID of the set. */
-#define OP_ANNOTATION_DISCARDED_BY "cocoonstack.snapshot.discarded-by"
 
 /* Has a CocoonSnapshot copy that manifest, or a tag if the object is refused. *ret_note: NULL while that is pending,
  * and a reconcile follows its end; else

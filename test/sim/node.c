@@ -189,13 +189,13 @@ static int store_image_journal(void *ctx, const json_t *document, struct cc_err 
 }
 
 static void open_images(struct sim_node_core *core) {
-    static struct cc_image_grant given = {.base = {.host = "own.example", .path = ""}};
+    static struct cc_image_grant given = {.base = {.host = SIM_OWN_REGISTRY, .path = ""}};
     struct sim_daemon *daemon = core->daemon;
     const struct vk_images_options options = {
         .runtime = daemon->runtime,
         .disks = fake_disks_port(daemon->world->hosts[daemon->index], (char)('a' + daemon->index % 2)),
         .sources = {vk_snapshots_registry(core->snapshots) ? &daemon->registry : NULL,
-                    {"own.example", "", false},
+                    {SIM_OWN_REGISTRY, "", false},
                     fake_registries(daemon->world->image_source),
                     {&given, 1}},
         .merger = sim_plain_images_merger(daemon),

@@ -116,6 +116,8 @@ struct vk_merger sim_plain_images_merger(struct sim_daemon *node) {
 const char *sim_source_of_image(const struct sim_world *world, const char *image) {
     struct vk_prepared prepared;
 
+    if (cc_text_starts_with(image, SIM_OWN_REGISTRY "/"))
+        return image + strlen(SIM_OWN_REGISTRY "/");
     return vk_prepared_parse(image, &prepared)
                ? cc_text_or(cc_json_text(world->plain_images->sources, prepared.digest), image)
                : image;

@@ -11,6 +11,7 @@ void sim_plain_images_free(struct sim_world *world);
 CC_YIELDS void sim_plain_images_run(void *arg);
 /* Zeroed if the nodes of this run prepare nothing. */
 struct vk_merger sim_plain_images_merger(struct sim_daemon *node);
+#define SIM_OWN_REGISTRY "own.example" /* a node puts it before the names of images that it finds there */
 /* The name that users know a VM's image by; borrowed from the world or the argument. */
 const char *sim_source_of_image(const struct sim_world *world, const char *image);
 

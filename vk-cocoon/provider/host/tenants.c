@@ -154,7 +154,11 @@ CC_YIELDS static int clear_name(struct vk_provider *provider, const struct cc_po
                           "node %s still has vm %s of an earlier namespace of this name; use another name, or ask an "
                           "administrator to run `cocoon-macos vm rm` on that host",
                           node, name);
-    if (vk_named_get(provider, name))
+    /* The runtime is asked too, because a starting agent accepts its pods before it has indexed the other VMs. */
+    rc = vk_named_get(provider, name) ? 0 : vk_vm_runs(provider, name, &(bool){false}, &cause);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return cc_err_set(err, rc == CC_CANCELED ? CC_CANCELED : CC_UNAVAILABLE, "%s", cause.msg);
+    if (rc == 0)
         return cc_err_set(err, CC_DENIED,
                           "node %s still has vm %s of an earlier namespace of this name; use another name, or ask an "
                           "administrator to annotate that Node with " CC_KEY_SAVE_VMS " or " CC_KEY_DISCARD_VMS,

@@ -171,7 +171,8 @@ def large_contexts_are_no_fault():
     data = random.Random(1).randbytes(1 << 20)
     expect(PLANNED, "COPY . /", {f"{number % 50}/{number}": "a" for number in range(4000)}, seconds=0.1)
     expect(PLANNED, "COPY a /\nCOPY . /", {"a": data * 64}, seconds=0.1)
-    expect(PLANNED, "ADD a /", {"a": bz2.compress(header("a", size=len(data)) + data) * 4}, seconds=0.1)
+    # Small blocks, since time is paid back only between reads, and one large block can take the whole budget.
+    expect(PLANNED, "ADD a /", {"a": bz2.compress(header("a", size=len(data)) + data, 1) * 4}, seconds=0.1)
 
 
 def a_long_dockerignore_is_no_fault():

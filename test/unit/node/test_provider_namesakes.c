@@ -102,6 +102,18 @@ static void annotations_prove_no_namespace(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 77);
 }
 
+static void a_pod_that_awaits_the_agent_gets_no_vm_that_was_left(struct provider_bench *bench) {
+    start_old_guest(bench);
+    provider_bench_stop(bench);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    put_namespace(bench, "ns", "new", "");
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD NEW);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", &err), CC_DENIED);
+    ck_assert_msg(strstr(err.msg, "still has vm"), "%s", err.msg);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 77);
+}
+
 static void a_vm_that_was_left_is_neither_adopted_nor_forked(struct provider_bench *bench) {
     fake_kube_put_text(bench->server, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'n1'}}");
     start_old_guest(bench);
@@ -235,6 +247,7 @@ static const struct {
     {.body = a_copy_stays_beside_a_tag_that_names_no_snapshot_id},
     {the_only_copy_is_kept_and_not_used, {.no_registry = true}},
     {.body = golden_snapshots_go_by_name},
+    {.body = a_pod_that_awaits_the_agent_gets_no_vm_that_was_left},
 };
 
 START_TEST(namesakes__get_nothing) {

@@ -44,7 +44,7 @@ CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 CFLAGS   := -std=gnu23 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS) "-fdebug-prefix-map=$$PWD=."
 LDFLAGS  := -pthread
 LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
-	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
+	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
 CFLAGS  += -O2 -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt
@@ -159,6 +159,7 @@ $(BUILD)/obj/vk-cocoon/runtime/command_calls.o: vk-cocoon/runtime/command.sh
 $(BUILD)/obj/vk-cocoon/shutdown_unit.o: vk-cocoon/shutdown_unit.sh
 $(BUILD)/obj/vk-cocoon/runtime/trust_file.o: vk-cocoon/runtime/trust.sh
 $(BUILD)/obj/vk-cocoon/credentials/proxy_process.o: vk-cocoon/credentials/haproxy.cfg
+$(BUILD)/obj/kubectl-cocoon/commands/sandbox_spec.o: python/cocoon_sandbox/sandbox.json
 $(BUILD)/obj/cocoon-operator/requirements/crds.o: $(wildcard charts/cocoon/crds/*.yaml)
 
 # Only this object knows the version: it is built anew when the commit changes, the others are not.
@@ -218,7 +219,7 @@ $(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
 	$(say) TAR $@
 	$(QUIET)hack/boot-layer $< $@
 
-# Snapshots to a registry and back, for the suite bench-snapshots.
+# Snapshots to a registry and back, for the suite bench-incremental.
 $(SNAPSHOT_BENCH): $(call objects,test/bench/snapshot_transfer.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -229,7 +230,7 @@ $(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LI
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-# mbedTLS alone, for bench_kubelet.
+# libssl alone, for bench_kubelet.
 $(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -353,7 +354,7 @@ check: ## unit tests, tree rules, 60 simulator seeds, the demo, a real VM and a 
 check-long: deps ## the other integration tests; more seeds and sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
 	@hack/check long
-toolchains: deps ## mbedTLS 3.6 and gcc 14 from conda-forge; ONLY=minimums, mbedtls or gcc
+toolchains: deps ## the oldest libraries, and gcc 14 from conda-forge; ONLY=minimums or gcc
 	@hack/check-toolchains $(ONLY)
 check-release: ## all of CI, and the slow suites that it leaves out
 	@.ci/run release
@@ -366,8 +367,9 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 	@hack/run-valgrind build/valgrind
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
-bench: ## the numbers to hold, each with its bar; BENCHES=names limits it
-	@VARIANT=release test/run '$(or $(BENCHES),bench*)'
+USUAL_BENCHES := bench,bench-calls
+bench: ## each call beside its floor, and the daemons' own cost; BENCHES='bench*' runs all benches
+	@VARIANT=release test/run '$(or $(BENCHES),$(USUAL_BENCHES))'
 .PHONY: bench-cost plot-cost
 bench-cost: ## CPU, API requests and memory beside the baseline, and by namespace size; BENCH_COST_PARTS
 	@VARIANT=release test/run bench-cost

@@ -19,7 +19,7 @@
 #define CONNECT_TIMEOUT_MS_DEFAULT 30000
 #define IDLE_CONNECTION_S 90L
 #define BUFFER_BYTES_DEFAULT (16 * 1024)
-#define SEND_BYTES ((size_t)256 * 1024) /* of a streamed body, between the caller's reader and libcurl */
+#define SEND_BYTES ((size_t)512 * 1024) /* of a streamed body, between the caller's reader and libcurl */
 #define HEADERS_USUAL 16
 #define HEADERS_MAX 300
 static const char waker[] = "http client";

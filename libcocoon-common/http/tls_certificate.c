@@ -6,6 +6,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
@@ -156,4 +157,34 @@ bool cc_tls_pair_belongs(const char *certificate, const char *key) {
     BIO_free(certificate_text);
     ERR_clear_error(); /* libcurl's next call on this thread finds no error of ours */
     return belongs;
+}
+
+static bool seconds_of(const ASN1_TIME *time, int64_t *ret_unix_s) {
+    struct tm broken = {0};
+    bool is_valid = ASN1_TIME_to_tm(time, &broken) == 1;
+    *ret_unix_s = (int64_t)timegm(&broken);
+    return is_valid;
+}
+
+int cc_tls_certificate_span(const char *certificate, int64_t *ret_start_unix_s, int64_t *ret_end_unix_s,
+                            struct cc_err *err) {
+    BIO *text = BIO_new_mem_buf(certificate, -1);
+    X509 *parsed = text ? PEM_read_bio_X509(text, NULL, cc_x509_no_password, NULL) : NULL;
+    bool is_read = parsed && seconds_of(X509_get0_notBefore(parsed), ret_start_unix_s) &&
+                   seconds_of(X509_get0_notAfter(parsed), ret_end_unix_s);
+    X509_free(parsed);
+    BIO_free(text);
+    ERR_clear_error();
+    return is_read ? 0 : cc_err_set(err, CC_INVALID, "the certificate is not a readable PEM certificate");
+}
+
+int cc_tls_certificate_end(const char *certificate, int64_t *ret_unix_s, struct cc_err *err) {
+    int64_t start;
+    return cc_tls_certificate_span(certificate, &start, ret_unix_s, err);
+}
+
+void cc_tls_pair_done(struct cc_tls_pair *pair) {
+    free(pair->certificate);
+    free(pair->key);
+    *pair = (struct cc_tls_pair){0};
 }

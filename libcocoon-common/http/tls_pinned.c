@@ -1,19 +1,14 @@
 #include "http/tls_pinned.h"
 
-#include <openssl/err.h>
-#include <openssl/pem.h>
-#include <openssl/ssl.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "aio/fiber.h"
-#include "aio/io.h"
 #include "base/alloc.h"
 #include "base/codec.h"
-#include "base/text.h"
+#include "http/tls_internal.h"
 
 #define FINGERPRINT_DIGITS 43 /* and one byte of padding */
-#define CIPHER_SUITES "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
 struct cc_tls_pinned {
     SSL_CTX *context;
@@ -22,21 +17,6 @@ struct cc_tls_pinned {
     cc_tls_key_check trusts;
     void *ctx;
 };
-
-struct pinned_stream {
-    SSL *ssl;
-    struct cc_tls_peer peer;
-    bool can_write; /* false after an error, or after a record that was sent in part */
-};
-
-/* OpenSSL's error queue belongs to the thread, so all fibers and libcurl share it. It is cleared before each call whose
- * result depends on it, and after each failure. */
-static int take_error(struct cc_err *err, enum cc_code code, const char *what) {
-    const char *reason = ERR_reason_error_string(ERR_peek_error());
-
-    ERR_clear_error();
-    return cc_err_set(err, code, "%s: %s", what, cc_text_or(reason, "the connection was closed"));
-}
 
 bool cc_tls_fingerprint_is_valid(const char *text) {
     size_t digits = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
@@ -68,32 +48,15 @@ static int verify_client(X509_STORE_CTX *store, void *arg) {
     return is_trusted;
 }
 
-static bool load_pair(struct cc_tls_pinned *tls) {
-    BIO *certificate_pem = BIO_new_mem_buf(tls->pair.certificate, -1), *key_pem = BIO_new_mem_buf(tls->pair.key, -1);
-    X509 *certificate = certificate_pem ? PEM_read_bio_X509(certificate_pem, NULL, NULL, NULL) : NULL;
-    EVP_PKEY *key = key_pem ? PEM_read_bio_PrivateKey(key_pem, NULL, NULL, NULL) : NULL;
-
-    if (certificate && key && SSL_CTX_use_cert_and_key(tls->context, certificate, key, NULL, 1) == 1)
-        tls->fingerprint = fingerprint_of(certificate);
-    EVP_PKEY_free(key);
-    X509_free(certificate);
-    BIO_free(key_pem);
-    BIO_free(certificate_pem);
-    return tls->fingerprint != NULL;
-}
-
 static bool configure(struct cc_tls_pinned *tls) {
-    tls->context = SSL_CTX_new(TLS_server_method());
-    if (!tls->context)
+    tls->context = cc_tls_context_new(TLS1_3_VERSION);
+    if (!tls->context || cc_tls_context_use_pair(tls->context, tls->pair.certificate, tls->pair.key, NULL) != 0)
         return false;
     SSL_CTX_set_verify(tls->context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_cert_verify_callback(tls->context, verify_client, tls);
     SSL_CTX_set_max_cert_list(tls->context, CC_TLS_PINNED_CERTIFICATE_BYTES_MAX);
-    SSL_CTX_set_session_cache_mode(tls->context, SSL_SESS_CACHE_OFF);
-    SSL_CTX_set_options(tls->context, SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
-    return SSL_CTX_set_min_proto_version(tls->context, TLS1_3_VERSION) == 1 &&
-           SSL_CTX_set_ciphersuites(tls->context, CIPHER_SUITES) == 1 &&
-           SSL_CTX_set_num_tickets(tls->context, 0) == 1 && load_pair(tls);
+    tls->fingerprint = fingerprint_of(SSL_CTX_get0_certificate(tls->context));
+    return tls->fingerprint != NULL;
 }
 
 int cc_tls_pinned_new(cc_tls_key_check trusts, void *ctx, struct cc_tls_pinned **ret, struct cc_err *err) {
@@ -102,9 +65,8 @@ int cc_tls_pinned_new(cc_tls_key_check trusts, void *ctx, struct cc_tls_pinned *
 
     tls->trusts = trusts;
     tls->ctx = ctx;
-    ERR_clear_error();
     if (rc == 0 && !configure(tls))
-        rc = take_error(err, CC_UNSUPPORTED, "set up TLS 1.3 with an ECDSA P-256 key");
+        rc = cc_err_set(err, CC_UNSUPPORTED, "OpenSSL's configuration rules out TLS 1.3 with an ECDSA P-256 key");
     if (rc == 0)
         *ret = tls;
     else
@@ -129,105 +91,41 @@ const struct cc_tls_pair *cc_tls_pinned_pair(const struct cc_tls_pinned *tls) {
     return &tls->pair;
 }
 
-/* After an OpenSSL call that did not succeed: 0 when it can be repeated. */
-static int await_socket(struct pinned_stream *stream, int result, const char *what, struct cc_err *err) {
-    int reason = SSL_get_error(stream->ssl, result);
-
-    if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)
-        return cc_io_wait(SSL_get_fd(stream->ssl), reason == SSL_ERROR_WANT_READ ? CC_IO_READ : CC_IO_WRITE, err);
-    stream->can_write = false;
-    return take_error(err, reason == SSL_ERROR_SSL ? CC_PROTOCOL : CC_UNAVAILABLE, what);
-}
-
-static void stream_finish(void *arg) {
-    struct pinned_stream *stream = arg;
-
-    if (stream->can_write && SSL_shutdown(stream->ssl) < 0)
-        ERR_clear_error();
-    stream->can_write = false;
-}
-
-static void stream_close(void *arg) {
-    struct pinned_stream *stream = arg;
-
-    stream_finish(stream);
-    SSL_free(stream->ssl);
-    free(stream->peer.common_name);
-    free(stream);
-}
-
-static int handshake(struct pinned_stream *stream, int fd, struct cc_err *err) {
-    CC_DEADLINE_MS(CC_TLS_HANDSHAKE_MS);
-
-    if (!stream->ssl || SSL_set_fd(stream->ssl, fd) != 1)
-        return take_error(err, CC_LIMIT, "TLS handshake");
-    for (;;) {
-        ERR_clear_error();
-        int result = SSL_accept(stream->ssl);
-        if (result == 1)
-            break;
-        int rc = await_socket(stream, result, "TLS handshake", err);
-        if (rc != 0)
-            return rc;
-    }
-    stream->peer.common_name = fingerprint_of(SSL_get0_peer_certificate(stream->ssl));
-    return stream->peer.common_name ? 0 : cc_err_set(err, CC_PROTOCOL, "TLS handshake: the client has no key");
+/* The handshake has failed for every key that is not trusted. */
+static void identify(const SSL *ssl, struct cc_tls_peer *peer) {
+    peer->common_name = fingerprint_of(SSL_get0_peer_certificate(ssl));
+    peer->is_trusted = peer->common_name != NULL;
 }
 
 static int stream_open(void *ctx, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer, struct cc_err *err) {
     const struct cc_tls_pinned *tls = ctx;
-    struct pinned_stream *stream = CC_NEW(struct pinned_stream);
+    const struct cc_tls_peer *peer = NULL;
+    void *stream = NULL;
+    int rc = cc_tls_stream_open(tls->context, identify, fd, &stream, &peer, err);
 
-    stream->ssl = SSL_new(tls->context);
-    int rc = handshake(stream, fd, err);
-    if (rc != 0) {
-        stream_close(stream);
+    if (rc != 0)
         return rc;
+    if (!peer || !peer->is_trusted) {
+        cc_tls_stream_close(stream);
+        return cc_err_set(err, CC_PROTOCOL, "TLS handshake: the client has no key");
     }
-    stream->can_write = true;
-    stream->peer.is_trusted = true;
     *ret_stream = stream;
-    *ret_peer = &stream->peer;
+    *ret_peer = peer;
     return 0;
 }
 
-static int stream_read(void *arg, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
-    struct pinned_stream *stream = arg;
+/* A transfer whose socket never fills must not hold up the other fibers. */
+static int stream_write(void *stream, const void *bytes, size_t count, struct cc_err *err) {
     int rc = cc_yield_if_due(err);
 
-    *ret_count = 0;
-    while (rc == 0) {
-        ERR_clear_error();
-        int result = SSL_read_ex(stream->ssl, bytes, capacity, ret_count);
-        if (result == 1 || SSL_get_error(stream->ssl, result) == SSL_ERROR_ZERO_RETURN)
-            break;
-        rc = await_socket(stream, result, "TLS read", err);
-    }
-    return rc;
-}
-
-static int stream_write(void *arg, const void *bytes, size_t count, struct cc_err *err) {
-    struct pinned_stream *stream = arg;
-    int rc = stream->can_write ? cc_yield_if_due(err) : cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is closed");
-
-    while (rc == 0) {
-        size_t written;
-
-        ERR_clear_error();
-        int result = SSL_write_ex(stream->ssl, bytes, count, &written);
-        if (result == 1)
-            return 0;
-        rc = await_socket(stream, result, "TLS write", err);
-    }
-    stream->can_write = false;
-    return rc;
+    return rc != 0 ? rc : cc_tls_stream_write(stream, bytes, count, err);
 }
 
 struct cc_http_security cc_tls_pinned_port(struct cc_tls_pinned *tls) {
     return (struct cc_http_security){.open = stream_open,
-                                     .read = stream_read,
+                                     .read = cc_tls_stream_read,
                                      .write = stream_write,
-                                     .finish = stream_finish,
-                                     .close = stream_close,
+                                     .finish = cc_tls_stream_finish,
+                                     .close = cc_tls_stream_close,
                                      .ctx = tls};
 }

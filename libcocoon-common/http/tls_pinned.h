@@ -1,6 +1,5 @@
 /* Mutual TLS 1.3 between parties that know each other's public keys. Certificates only carry the keys: no CA, name or
- * date is checked. This is the server side; the client side is cc_http_tls.pinned_key. It uses OpenSSL, because mbedTLS
- * 2.28 has no TLS 1.3 and is too slow for bulk data.
+ * date is checked. This is the server side; the client side is cc_http_tls.pinned_key.
  *
  * A fingerprint is the SHA-256 of a key's DER SubjectPublicKeyInfo, in padded base64. */
 #ifndef CC_HTTP_TLS_PINNED_H
@@ -30,7 +29,7 @@ const char *cc_tls_pinned_fingerprint(const struct cc_tls_pinned *tls);
 const struct cc_tls_pair *cc_tls_pinned_pair(const struct cc_tls_pinned *tls);
 
 /* `open` succeeds only for a client that holds a trusted key, and the peer's common_name is then that key's
- * fingerprint. A handshake takes at most CC_TLS_HANDSHAKE_MS. The process must ignore SIGPIPE. */
+ * fingerprint. A handshake takes at most CC_TLS_HANDSHAKE_MS. */
 struct cc_http_security cc_tls_pinned_port(struct cc_tls_pinned *tls);
 
 bool cc_tls_fingerprint_is_valid(const char *text);

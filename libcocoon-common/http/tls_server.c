@@ -1,185 +1,134 @@
 #include "http/tls_server.h"
 
-#include <errno.h>
-#include <mbedtls/error.h>
+#include <openssl/err.h>
+#include <openssl/x509v3.h>
 #include <string.h>
-#include <sys/random.h>
-#include <time.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
 #include "http/tls_internal.h"
 
+/* Each exec needs a handshake, so the cheapest come first. */
+#define CURVES "X25519:P-256:P-384:P-521"
+
 struct cc_tls_server {
-    struct cc_tls_context *context; /* NULL before the first pair */
+    SSL_CTX *context; /* NULL before the first pair. It is never changed, only replaced */
     char *certificate, *key, *authorities;
 };
 
-int cc_tls_error(struct cc_err *err, enum cc_code code, int mbedtls_code, const char *text) {
-    char what[160];
-    mbedtls_strerror(mbedtls_code, what, sizeof what);
-    return cc_err_set(err, code, "%s: %s", text, what);
+/* NULL for a name that is too long or has a NUL. */
+static char *name_text(const X509_NAME_ENTRY *entry) {
+    const ASN1_STRING *value = X509_NAME_ENTRY_get_data(entry);
+    const char *bytes = (const char *)ASN1_STRING_get0_data(value);
+    size_t count = (size_t)ASN1_STRING_length(value);
+
+    return count > CC_TLS_NAME_BYTES_MAX || memchr(bytes, 0, count) ? NULL : cc_xstrndup(bytes, count);
 }
 
-static int random_bytes(void *ctx, unsigned char *bytes, size_t count) {
-    (void)ctx;
-    while (count > 0) {
-        ssize_t got = getrandom(bytes, count, 0);
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got <= 0)
-            return MBEDTLS_ERR_SSL_INTERNAL_ERROR;
-        bytes += got;
-        count -= (size_t)got;
+static bool take_name(struct cc_tls_peer *peer, const X509_NAME_ENTRY *entry) {
+    int kind = OBJ_obj2nid(X509_NAME_ENTRY_get_object(entry));
+
+    if (kind == NID_commonName) {
+        /* Go takes the last of several common names. */
+        free(peer->common_name);
+        peer->common_name = name_text(entry);
+        return peer->common_name != NULL;
     }
-    return 0;
+    if (kind != NID_organizationName)
+        return true;
+    char *organization = peer->organization_count < CC_TLS_ORGANIZATIONS_MAX ? name_text(entry) : NULL;
+    if (organization)
+        peer->organizations[peer->organization_count++] = organization;
+    return organization != NULL;
 }
 
-/* --- what differs between mbedTLS 2.28 and 3.6 --- */
+/* contract/08 4.3.1 */
+static void identify(const SSL *ssl, struct cc_tls_peer *peer) {
+    const X509_NAME *subject = X509_get_subject_name(SSL_get0_peer_certificate(ssl));
 
-#if MBEDTLS_VERSION_MAJOR >= 3
-/* TLS 1.3 needs the PSA subsystem, and in some builds so do keys and certificates. Repeated calls do nothing. */
-static int start_crypto(struct cc_err *err) {
-    psa_status_t status = psa_crypto_init();
-    return status == PSA_SUCCESS ? 0 : cc_err_set(err, CC_IO, "initializing mbedTLS: PSA error %d", (int)status);
+    peer->is_trusted = SSL_get_verify_result(ssl) == X509_V_OK;
+    peer->organizations = cc_xcalloc(CC_TLS_ORGANIZATIONS_MAX, sizeof *peer->organizations);
+    for (int i = 0; i < X509_NAME_entry_count(subject); i++)
+        if (!take_name(peer, X509_NAME_get_entry(subject, i)))
+            peer->is_trusted = false;
+    if (!peer->common_name)
+        peer->common_name = cc_xstrdup("");
 }
 
-static int parse_key(mbedtls_pk_context *into, const char *key) {
-    return mbedtls_pk_parse_key(into, (const unsigned char *)key, strlen(key) + 1, NULL, 0, random_bytes, NULL);
+/* As for a kubelet, anyExtendedKeyUsage includes clients, and an issuer of version 3 must say that it is a CA. */
+static int judge_certificate(int is_valid, X509_STORE_CTX *store) {
+    X509 *certificate = X509_STORE_CTX_get_current_cert(store);
+
+    if (!is_valid)
+        return X509_STORE_CTX_get_error(store) == X509_V_ERR_INVALID_PURPOSE &&
+               (X509_get_extension_flags(certificate) & EXFLAG_XKUSAGE) &&
+               (X509_get_extended_key_usage(certificate) & XKU_ANYEKU);
+    return X509_STORE_CTX_get_error_depth(store) == 0 ||
+           (X509_get_extension_flags(certificate) & (EXFLAG_CA | EXFLAG_V1));
 }
 
-static int check_pair(const struct cc_tls_context *context) {
-    return mbedtls_pk_check_pair(&context->certificate.pk, &context->key, random_bytes, NULL);
+/* A client with a bad certificate gets a 401 instead of a failed handshake, so the result is only recorded. OpenSSL
+ * still verifies that the client holds the private key. */
+static int verify_client(X509_STORE_CTX *store, void *arg CC_UNUSED) {
+    X509_STORE_CTX_set_verify_cb(store, judge_certificate);
+    X509_STORE_CTX_set_error(store, X509_verify_cert(store) == 1 ? X509_V_OK : X509_V_ERR_CERT_UNTRUSTED);
+    ERR_clear_error();
+    return 1;
 }
 
-static void limit_versions(mbedtls_ssl_config *config) {
-    mbedtls_ssl_conf_min_tls_version(config, MBEDTLS_SSL_VERSION_TLS1_2);
-#if CC_TLS_HAS_1_3
-    /* No pre-shared keys: every connection shows its certificate to the authorities of that moment. */
-    mbedtls_ssl_conf_tls13_key_exchange_modes(config, MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
-#endif
+/* As in Go's certificate pools, one that cannot be read does not spoil the others, and each is a root even if it is not
+ * self-signed. */
+static int use_authorities(SSL_CTX *context, const char *bundle, struct cc_err *err) {
+    X509_STORE *store = SSL_CTX_get_cert_store(context);
+    int unreadable = 0;
+    STACK_OF(X509) *authorities = cc_tls_read_certificates(bundle, &unreadable);
+    int count = sk_X509_num(authorities);
+    int rc = count > 0 ? 0 : cc_err_set(err, CC_INVALID, "the client authorities have no readable PEM certificate");
+
+    for (int i = 0; rc == 0 && i < count; i++)
+        if (X509_STORE_add_cert(store, sk_X509_value(authorities, i)) != 1 ||
+            SSL_CTX_add_client_CA(context, sk_X509_value(authorities, i)) != 1)
+            rc = cc_tls_take_error(err, CC_INVALID, "the client authorities");
+    sk_X509_pop_free(authorities, X509_free);
+    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_cert_verify_callback(context, verify_client, NULL);
+    SSL_CTX_set_max_cert_list(context, CC_TLS_CHAIN_BYTES_MAX);
+    return rc;
 }
 
-/* Its default order begins with X25519 and P-256. */
-static void order_curves(mbedtls_ssl_config *config) {
-    (void)config;
-}
-#else
-static int start_crypto(struct cc_err *err) {
-    (void)err;
-    return 0;
+static void replace(char **text, const char *value) {
+    char *copy = value ? cc_xstrdup(value) : NULL;
+    free(*text);
+    *text = copy;
 }
 
-static int parse_key(mbedtls_pk_context *into, const char *key) {
-    return mbedtls_pk_parse_key(into, (const unsigned char *)key, strlen(key) + 1, NULL, 0);
-}
+/* Changes nothing if it fails. Without a certificate, it only checks and keeps the authorities. */
+static int configure(struct cc_tls_server *tls, const char *certificate, const char *key, const char *authorities,
+                     struct cc_err *err) {
+    SSL_CTX *context = cc_tls_context_new(TLS1_2_VERSION);
 
-static int check_pair(const struct cc_tls_context *context) {
-    return mbedtls_pk_check_pair(&context->certificate.pk, &context->key);
-}
-
-static void limit_versions(mbedtls_ssl_config *config) {
-    mbedtls_ssl_conf_min_version(config, MBEDTLS_SSL_MAJOR_VERSION_3, MBEDTLS_SSL_MINOR_VERSION_3);
-}
-
-/* By default it picks the client's largest curve, P-521, which doubles the cost of a handshake for a 128-bit cipher.
- * The list also limits the keys of client certificates, so it keeps every curve. */
-static void order_curves(mbedtls_ssl_config *config) {
-    static mbedtls_ecp_group_id curves[MBEDTLS_ECP_DP_MAX + 3] = {MBEDTLS_ECP_DP_SECP256R1};
-    size_t count = 1;
-    for (const mbedtls_ecp_group_id *id = mbedtls_ecp_grp_id_list();
-         *id != MBEDTLS_ECP_DP_NONE && count + 1 < CC_ARRAY_LENGTH(curves); id++)
-        if (*id != curves[0])
-            curves[count++] = *id;
-    mbedtls_ssl_conf_curves(config, curves);
-}
-#endif
-
-/* --- the server --- */
-
-void cc_tls_context_unref(struct cc_tls_context *context) {
-    if (!context || --context->references > 0)
-        return;
-    mbedtls_ssl_config_free(&context->config);
-    mbedtls_x509_crt_free(&context->certificate);
-    mbedtls_x509_crt_free(&context->authorities);
-    mbedtls_pk_free(&context->key);
-    free(context);
-}
-
-static int parse_pair(struct cc_tls_context *context, const char *certificate, const char *key, struct cc_err *err) {
-    /* The length of a PEM text includes its NUL. */
-    int rc = mbedtls_x509_crt_parse(&context->certificate, (const unsigned char *)certificate, strlen(certificate) + 1);
-    if (rc != 0)
-        return rc < 0 ? cc_tls_error(err, CC_INVALID, rc, "the serving certificate")
-                      : cc_err_set(err, CC_INVALID, "the serving certificate: %d certificates cannot be read", rc);
-    rc = parse_key(&context->key, key);
-    if (rc != 0)
-        return cc_tls_error(err, CC_INVALID, rc, "the key of the serving certificate");
-    if (check_pair(context) != 0)
-        return cc_err_set(err, CC_INVALID, "the serving certificate and its key do not belong together");
-    return 0;
-}
-
-static int parse_authorities(struct cc_tls_context *context, const char *bundle, struct cc_err *err) {
-    if (cc_text_is_empty(bundle))
-        return 0;
-    /* One that cannot be read does not spoil the others, as with Go's certificate pools. */
-    int rc = mbedtls_x509_crt_parse(&context->authorities, (const unsigned char *)bundle, strlen(bundle) + 1);
-    if (rc < 0 || context->authorities.version == 0)
-        return cc_tls_error(err, CC_INVALID, rc < 0 ? rc : MBEDTLS_ERR_X509_INVALID_FORMAT, "the client authorities");
-    context->has_authorities = true;
-    return 0;
-}
-
-static int configure(struct cc_tls_context *context, struct cc_err *err) {
-    static const int suites[] = {
-#if CC_TLS_HAS_1_3
-        MBEDTLS_TLS1_3_AES_128_GCM_SHA256,
-        MBEDTLS_TLS1_3_AES_256_GCM_SHA384,
-        MBEDTLS_TLS1_3_CHACHA20_POLY1305_SHA256,
-#endif
-        MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-        MBEDTLS_TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-        MBEDTLS_TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
-        MBEDTLS_TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
-        MBEDTLS_TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-        MBEDTLS_TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-        0,
-    };
-    mbedtls_ssl_config *config = &context->config;
-    int rc = mbedtls_ssl_config_defaults(config, MBEDTLS_SSL_IS_SERVER, MBEDTLS_SSL_TRANSPORT_STREAM,
-                                         MBEDTLS_SSL_PRESET_DEFAULT);
-    if (rc == 0)
-        rc = mbedtls_ssl_conf_own_cert(config, &context->certificate, &context->key);
-    if (rc != 0)
-        return cc_tls_error(err, CC_INVALID, rc, "TLS");
-    mbedtls_ssl_conf_rng(config, random_bytes, NULL);
-    limit_versions(config);
-    order_curves(config);
-    mbedtls_ssl_conf_ciphersuites(config, suites);
-    mbedtls_ssl_conf_renegotiation(config, MBEDTLS_SSL_RENEGOTIATION_DISABLED);
-    /* Optional: a client with a bad certificate is refused as 401 by who asks for its names, not by a broken handshake.
-     */
-    mbedtls_ssl_conf_authmode(config, context->has_authorities ? MBEDTLS_SSL_VERIFY_OPTIONAL : MBEDTLS_SSL_VERIFY_NONE);
-    if (context->has_authorities)
-        mbedtls_ssl_conf_ca_chain(config, &context->authorities, NULL);
-    return 0;
-}
-
-static struct cc_tls_context *context_new(const char *certificate, const char *key, const char *authorities,
-                                          struct cc_err *err) {
-    struct cc_tls_context *context = CC_NEW(struct cc_tls_context);
-    context->references = 1;
-    mbedtls_ssl_config_init(&context->config);
-    mbedtls_x509_crt_init(&context->certificate);
-    mbedtls_x509_crt_init(&context->authorities);
-    mbedtls_pk_init(&context->key);
-    if (start_crypto(err) == 0 && parse_pair(context, certificate, key, err) == 0 &&
-        parse_authorities(context, authorities, err) == 0 && configure(context, err) == 0)
-        return context;
-    cc_tls_context_unref(context);
-    return NULL;
+    if (!context || SSL_CTX_set1_groups_list(context, CURVES) != 1) {
+        SSL_CTX_free(context);
+        return cc_tls_take_error(err, CC_INVALID, "set up TLS");
+    }
+    /* HTTP and the sessions mark their own ends. */
+    SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF);
+    int rc = certificate ? cc_tls_context_use_pair(context, certificate, key, err) : 0;
+    if (rc == 0 && !cc_text_is_empty(authorities))
+        rc = use_authorities(context, authorities, err);
+    if (rc == 0 && certificate) {
+        SSL_CTX_free(tls->context);
+        tls->context = context;
+    } else {
+        SSL_CTX_free(context);
+    }
+    if (rc == 0) {
+        replace(&tls->certificate, certificate);
+        replace(&tls->key, key);
+        replace(&tls->authorities, authorities);
+    }
+    return rc;
 }
 
 struct cc_tls_server *cc_tls_server_new(void) {
@@ -189,109 +138,40 @@ struct cc_tls_server *cc_tls_server_new(void) {
 void cc_tls_server_free(struct cc_tls_server *tls) {
     if (!tls)
         return;
-    cc_tls_context_unref(tls->context);
+    SSL_CTX_free(tls->context);
     free(tls->certificate);
     free(tls->key);
     free(tls->authorities);
     free(tls);
 }
 
-static void replace(char **text, const char *value) {
-    char *copy = value ? cc_xstrdup(value) : NULL;
-    free(*text);
-    *text = copy;
-}
-
 int cc_tls_server_set_pair(struct cc_tls_server *tls, const char *certificate, const char *key, struct cc_err *err) {
-    struct cc_err failure = {0};
-    struct cc_tls_context *context = context_new(certificate, key, tls->authorities, &failure);
-    if (!context)
-        return cc_err_set(err, CC_INVALID, "%s", failure.msg);
-    cc_tls_context_unref(tls->context);
-    tls->context = context;
-    replace(&tls->certificate, certificate);
-    replace(&tls->key, key);
-    return 0;
-}
-
-static int check_authorities(const char *bundle, struct cc_err *err) {
-    struct cc_tls_context probe = {0};
-    mbedtls_x509_crt_init(&probe.authorities);
-    int rc = parse_authorities(&probe, bundle, err);
-    mbedtls_x509_crt_free(&probe.authorities);
-    return rc;
+    return configure(tls, certificate, key, tls->authorities, err);
 }
 
 int cc_tls_server_set_client_authorities(struct cc_tls_server *tls, const char *bundle, struct cc_err *err) {
-    int rc = start_crypto(err);
-    if (rc == 0)
-        rc = check_authorities(bundle, err);
-    if (rc != 0)
-        return rc;
-    if (tls->context) {
-        struct cc_err failure = {0};
-        struct cc_tls_context *context = context_new(tls->certificate, tls->key, bundle, &failure);
-        if (!context)
-            return cc_err_set(err, CC_INVALID, "%s", failure.msg);
-        cc_tls_context_unref(tls->context);
-        tls->context = context;
-    }
-    replace(&tls->authorities, bundle);
-    return 0;
+    return configure(tls, tls->certificate, tls->key, bundle, err);
 }
 
-struct cc_tls_context *cc_tls_server_context(struct cc_tls_server *tls) {
-    if (tls->context)
-        tls->context->references++;
+SSL_CTX *cc_tls_server_context(const struct cc_tls_server *tls) {
     return tls->context;
+}
+
+static int stream_open(void *ctx, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer, struct cc_err *err) {
+    const struct cc_tls_server *tls = ctx;
+
+    if (!tls->context)
+        return cc_err_set(err, CC_UNAVAILABLE, "there is no serving certificate");
+    return cc_tls_stream_open(tls->context, identify, fd, ret_stream, ret_peer, err);
 }
 
 struct cc_http_security cc_tls_server_port(struct cc_tls_server *tls) {
     return (struct cc_http_security){
-        .open = cc_tls_stream_open,
+        .open = stream_open,
         .read = cc_tls_stream_read,
         .write = cc_tls_stream_write,
         .finish = cc_tls_stream_finish,
         .close = cc_tls_stream_close,
         .ctx = tls,
     };
-}
-
-static int64_t seconds_of(const mbedtls_x509_time *time) {
-    struct tm broken = {.tm_year = time->year - 1900,
-                        .tm_mon = time->mon - 1,
-                        .tm_mday = time->day,
-                        .tm_hour = time->hour,
-                        .tm_min = time->min,
-                        .tm_sec = time->sec};
-    return (int64_t)timegm(&broken);
-}
-
-int cc_tls_certificate_span(const char *certificate, int64_t *ret_start_unix_s, int64_t *ret_end_unix_s,
-                            struct cc_err *err) {
-    int rc = start_crypto(err);
-    if (rc != 0)
-        return rc;
-    mbedtls_x509_crt parsed;
-    mbedtls_x509_crt_init(&parsed);
-    rc = mbedtls_x509_crt_parse(&parsed, (const unsigned char *)certificate, strlen(certificate) + 1);
-    if (rc < 0 || parsed.version == 0) {
-        mbedtls_x509_crt_free(&parsed);
-        return cc_tls_error(err, CC_INVALID, rc < 0 ? rc : MBEDTLS_ERR_X509_INVALID_FORMAT, "the certificate");
-    }
-    *ret_start_unix_s = seconds_of(&parsed.valid_from);
-    *ret_end_unix_s = seconds_of(&parsed.valid_to);
-    mbedtls_x509_crt_free(&parsed);
-    return 0;
-}
-
-int cc_tls_certificate_end(const char *certificate, int64_t *ret_unix_s, struct cc_err *err) {
-    int64_t start;
-    return cc_tls_certificate_span(certificate, &start, ret_unix_s, err);
-}
-
-void cc_tls_pair_done(struct cc_tls_pair *pair) {
-    free(pair->certificate);
-    free(pair->key);
-    *pair = (struct cc_tls_pair){0};
 }

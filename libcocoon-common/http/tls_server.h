@@ -1,6 +1,5 @@
-/* TLS for the HTTP server, on mbedTLS: TLS 1.2, and with mbedTLS 3.6 also TLS 1.3, with ECDHE and GCM or ChaCha20
- * only (contract/08 4.2), optional client certificates (4.3). The pair and the authorities may be replaced at any time:
- * running connections keep theirs. */
+/* TLS for the HTTP server: TLS 1.2 and 1.3, with ECDHE and GCM or ChaCha20 only (contract/08 4.2), and optional client
+ * certificates (4.3). The pair and the authorities may be replaced at any time: running connections keep theirs. */
 #ifndef CC_HTTP_TLS_SERVER_H
 #define CC_HTTP_TLS_SERVER_H
 
@@ -12,9 +11,10 @@
 #include "base/error.h"
 #include "http/server.h"
 
-#define CC_TLS_HANDSHAKE_MS 30000   /* as for the head of a request: a crowd on a busy host takes its time */
-#define CC_TLS_ORGANIZATIONS_MAX 64 /* of one client certificate; what is beyond does not count */
-#define CC_TLS_NAME_BYTES_MAX 1024  /* of one name; a longer one, or one with a NUL, makes the certificate untrusted */
+#define CC_TLS_HANDSHAKE_MS 30000    /* as for the head of a request: a crowd on a busy host takes its time */
+#define CC_TLS_CHAIN_BYTES_MAX 16384 /* of all certificates that a client sends */
+#define CC_TLS_ORGANIZATIONS_MAX 64  /* of one client certificate; more make it untrusted */
+#define CC_TLS_NAME_BYTES_MAX 1024   /* of one name; a longer one, or one with a NUL, makes the certificate untrusted */
 
 struct cc_tls_server;
 /* Without a pair every handshake fails. */

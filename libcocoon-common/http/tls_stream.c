@@ -1,209 +1,198 @@
-/* One TLS connection: handshake, bytes, and who the client is. */
+/* One TLS connection of a server: its handshake and its bytes. */
 #include <errno.h>
-#include <mbedtls/oid.h>
-#include <string.h>
+#include <openssl/err.h>
+#include <sys/param.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "aio/fiber.h"
 #include "aio/io.h"
 #include "base/alloc.h"
 #include "http/tls_internal.h"
 
+#define ITEMS_WITHOUT_DATA_MAX 64
+
 struct tls_stream {
-    struct cc_tls_context *context;
-    mbedtls_ssl_context ssl;
-    struct cc_tls_peer *peer;
+    SSL *ssl;
+    struct cc_tls_peer peer;
     int fd;
-    bool has_more;  /* another record of the same write follows, and may share a packet with this one */
-    bool is_broken; /* a record was sent in part and given up: nothing may follow it */
+    int items_without_data; /* received records, and handshake messages within them */
+    bool has_more;          /* another record of the same write follows, and may share a packet with this one */
+    bool can_write;         /* false after an error, or after a record that was sent in part */
 };
 
-/* --- who it is ------------------------------------------------------------------------------------------------------
- */
+/* OpenSSL's own socket writer would raise SIGPIPE, and send each record in a packet that wakes the client. */
+static int socket_send(BIO *writer, const char *bytes, int count) {
+    const struct tls_stream *stream = BIO_get_data(writer);
+    int flags = MSG_NOSIGNAL | MSG_DONTWAIT | (stream->has_more ? MSG_MORE : 0);
+    ssize_t sent = TEMP_FAILURE_RETRY(send(stream->fd, bytes, (size_t)count, flags));
 
-/* NULL for a name that we would rather not compare with others. */
-static char *name_text(const mbedtls_x509_buf *value) {
-    if (value->len > CC_TLS_NAME_BYTES_MAX || memchr(value->p, 0, value->len))
-        return NULL;
-    return cc_xstrndup((const char *)value->p, value->len);
+    BIO_clear_retry_flags(writer);
+    if (sent < 0 && errno == EAGAIN)
+        BIO_set_retry_write(writer);
+    return (int)sent;
 }
 
-static bool take_name(struct cc_tls_peer *peer, const mbedtls_x509_name *at) {
-    if (MBEDTLS_OID_CMP(MBEDTLS_OID_AT_CN, &at->oid) == 0) {
-        /* Go takes the last of several common names. */
-        free(peer->common_name);
-        peer->common_name = name_text(&at->val);
-        return peer->common_name != NULL;
+static long socket_control(BIO *writer CC_UNUSED, int command, long number CC_UNUSED, void *pointer CC_UNUSED) {
+    return command == BIO_CTRL_FLUSH;
+}
+
+static bool attach_socket(struct tls_stream *stream) {
+    static BIO_METHOD *method;
+
+    if (!method && (method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "socket writer"))) {
+        BIO_meth_set_write(method, socket_send);
+        BIO_meth_set_ctrl(method, socket_control);
     }
-    if (MBEDTLS_OID_CMP(MBEDTLS_OID_AT_ORGANIZATION, &at->oid) != 0)
-        return true;
-    char *organization = peer->organization_count < CC_TLS_ORGANIZATIONS_MAX ? name_text(&at->val) : NULL;
-    if (organization)
-        peer->organizations[peer->organization_count++] = organization;
-    return organization != NULL;
+    BIO *writer = method ? BIO_new(method) : nullptr;
+
+    if (!writer)
+        return false;
+    BIO_set_data(writer, stream);
+    BIO_set_init(writer, 1);
+    SSL_set0_wbio(stream->ssl, writer);
+    return SSL_set_rfd(stream->ssl, stream->fd) == 1;
 }
 
-struct cc_tls_peer *cc_tls_peer_of(const mbedtls_ssl_context *ssl) {
-    const mbedtls_x509_crt *certificate = mbedtls_ssl_get_peer_cert(ssl);
-    if (!certificate)
-        return NULL;
-    struct cc_tls_peer *peer = CC_NEW(struct cc_tls_peer);
-    peer->is_trusted = mbedtls_ssl_get_verify_result(ssl) == 0;
-    peer->common_name = cc_xstrdup("");
-    peer->organizations = cc_xcalloc(CC_TLS_ORGANIZATIONS_MAX, sizeof *peer->organizations);
-    for (const mbedtls_x509_name *at = &certificate->subject; at; at = at->next)
-        if (at->oid.p && !take_name(peer, at))
-            peer->is_trusted = false;
-    if (!peer->common_name)
-        peer->common_name = cc_xstrdup("");
-    return peer;
-}
+/* After an OpenSSL call that did not succeed: 0 when it can be repeated. */
+static int await_socket(struct tls_stream *stream, int result, const char *what, struct cc_err *err) {
+    int reason = SSL_get_error(stream->ssl, result);
 
-void cc_tls_peer_free(struct cc_tls_peer *peer) {
-    if (!peer)
-        return;
-    for (size_t i = 0; i < peer->organization_count; i++)
-        free(peer->organizations[i]);
-    free(peer->organizations);
-    free(peer->common_name);
-    free(peer);
-}
-
-/* --- bytes ----------------------------------------------------------------------------------------------------------
- */
-
-static int socket_send(void *ctx, const unsigned char *bytes, size_t count) {
-    const struct tls_stream *stream = ctx;
-    ssize_t sent;
-    do
-        sent = send(stream->fd, bytes, count, MSG_NOSIGNAL | MSG_DONTWAIT | (stream->has_more ? MSG_MORE : 0));
-    while (sent < 0 && errno == EINTR);
-    if (sent >= 0)
-        return (int)sent;
-    return errno == EAGAIN || errno == EWOULDBLOCK ? MBEDTLS_ERR_SSL_WANT_WRITE : MBEDTLS_ERR_SSL_CONN_EOF;
-}
-
-static int socket_receive(void *ctx, unsigned char *bytes, size_t count) {
-    const struct tls_stream *stream = ctx;
-    ssize_t got;
-    do
-        got = recv(stream->fd, bytes, count, MSG_DONTWAIT);
-    while (got < 0 && errno == EINTR);
-    if (got >= 0)
-        return (int)got;
-    return errno == EAGAIN || errno == EWOULDBLOCK ? MBEDTLS_ERR_SSL_WANT_READ : MBEDTLS_ERR_SSL_CONN_EOF;
-}
-
-/* Waits for what mbedTLS wants; other codes become an error. */
-static int settle(const struct tls_stream *stream, int rc, const char *what, struct cc_err *err) {
-    if (rc == MBEDTLS_ERR_SSL_WANT_READ)
-        return cc_io_wait(stream->fd, CC_IO_READ, err);
-    if (rc == MBEDTLS_ERR_SSL_WANT_WRITE)
-        return cc_io_wait(stream->fd, CC_IO_WRITE, err);
-    if (rc == MBEDTLS_ERR_SSL_CONN_EOF || rc == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY)
-        return cc_err_set(err, CC_UNAVAILABLE, "%s: the client has closed", what);
-    return cc_tls_error(err, CC_PROTOCOL, rc, what);
+    if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)
+        return cc_io_wait(stream->fd, reason == SSL_ERROR_WANT_READ ? CC_IO_READ : CC_IO_WRITE, err);
+    stream->can_write = false;
+    return cc_tls_take_error(err, reason == SSL_ERROR_SSL ? CC_PROTOCOL : CC_UNAVAILABLE, what);
 }
 
 static int handshake(struct tls_stream *stream, struct cc_err *err) {
     CC_DEADLINE_MS(CC_TLS_HANDSHAKE_MS);
-    int rc = mbedtls_ssl_setup(&stream->ssl, &stream->context->config);
-    if (rc != 0)
-        return cc_tls_error(err, CC_LIMIT, rc, "TLS");
-    mbedtls_ssl_set_bio(&stream->ssl, stream, socket_send, socket_receive, NULL);
-    for (;;) {
-        rc = mbedtls_ssl_handshake(&stream->ssl);
-        if (rc == 0)
-            return 0;
-        rc = settle(stream, rc, "TLS handshake", err);
-        if (rc != 0)
-            return rc;
-        /* Each step of it is arithmetic of a millisecond or more. */
-        rc = cc_yield_if_due(err);
-        if (rc != 0)
-            return rc;
+    int rc = stream->ssl && attach_socket(stream) ? 0 : cc_tls_take_error(err, CC_LIMIT, "TLS handshake");
+
+    while (rc == 0) {
+        ERR_clear_error();
+        int result = SSL_accept(stream->ssl);
+        if (result == 1)
+            break;
+        rc = await_socket(stream, result, "TLS handshake", err);
     }
+    ERR_clear_error(); /* an untrusted certificate need not fail the handshake */
+    return rc;
 }
 
-int cc_tls_stream_open(void *tls, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer, struct cc_err *err) {
-    struct cc_tls_context *context = cc_tls_server_context(tls);
-    if (!context)
-        return cc_err_set(err, CC_UNAVAILABLE, "there is no serving certificate");
+/* OpenSSL answers key updates and refused renegotiations without returning, so a stream of them would stop all fibers.
+ * In TLS 1.2 one record can hold thousands. */
+static void count_item(int is_sent, int version CC_UNUSED, int type, const void *bytes CC_UNUSED,
+                       size_t count CC_UNUSED, SSL *ssl, void *ctx) {
+    struct tls_stream *stream = ctx;
+
+    if (!is_sent && (type == SSL3_RT_HEADER || type == SSL3_RT_HANDSHAKE) &&
+        ++stream->items_without_data > ITEMS_WITHOUT_DATA_MAX)
+        SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
+}
+
+int cc_tls_stream_open(SSL_CTX *context, cc_tls_identify identify, int fd, void **ret_stream,
+                       const struct cc_tls_peer **ret_peer, struct cc_err *err) {
     struct tls_stream *stream = CC_NEW(struct tls_stream);
-    stream->context = context;
+
+    stream->ssl = SSL_new(context);
     stream->fd = fd;
-    mbedtls_ssl_init(&stream->ssl);
     int rc = handshake(stream, err);
     if (rc != 0) {
-        stream->is_broken = true;
         cc_tls_stream_close(stream);
         return rc;
     }
-    stream->peer = cc_tls_peer_of(&stream->ssl);
+    SSL_set_msg_callback(stream->ssl, count_item);
+    SSL_set_msg_callback_arg(stream->ssl, stream);
+    stream->can_write = true;
     *ret_stream = stream;
-    *ret_peer = stream->peer;
+    *ret_peer = nullptr;
+    if (SSL_get0_peer_certificate(stream->ssl)) {
+        identify(stream->ssl, &stream->peer);
+        *ret_peer = &stream->peer;
+    }
     return 0;
 }
 
 int cc_tls_stream_read(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
     struct tls_stream *stream = ctx;
+    int rc = cc_yield_if_due(err);
+
     *ret_count = 0;
-    for (;;) {
-        int rc = cc_yield_if_due(err);
-        if (rc != 0)
-            return rc;
-        int got = mbedtls_ssl_read(&stream->ssl, bytes, capacity);
-        if (got >= 0)
-            return *ret_count = (size_t)got, 0;
-        if (got == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY || got == MBEDTLS_ERR_SSL_CONN_EOF)
-            return 0;
-        rc = settle(stream, got, "TLS", err);
-        if (rc != 0)
-            return rc;
+    while (rc == 0) {
+        ERR_clear_error();
+        int result = SSL_read_ex(stream->ssl, bytes, capacity, ret_count);
+        if (stream->items_without_data > ITEMS_WITHOUT_DATA_MAX) {
+            ERR_clear_error();
+            stream->can_write = false;
+            return cc_err_set(err, CC_PROTOCOL, "TLS read: more than %d records and messages in a row have no data",
+                              ITEMS_WITHOUT_DATA_MAX);
+        }
+        if (result == 1)
+            stream->items_without_data = 0;
+        if (result == 1 || SSL_get_error(stream->ssl, result) == SSL_ERROR_ZERO_RETURN)
+            break;
+        rc = await_socket(stream, result, "TLS read", err);
     }
+    return rc;
+}
+
+static int write_record(struct tls_stream *stream, const char *bytes, size_t count, bool has_more, struct cc_err *err) {
+    int rc = 0;
+
+    while (rc == 0) {
+        size_t written;
+
+        if (!stream->can_write)
+            return cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is closed");
+        ERR_clear_error();
+        stream->has_more = has_more;
+        int result = SSL_write_ex(stream->ssl, bytes, count, &written);
+        stream->has_more = false;
+        if (result == 1)
+            break;
+        rc = await_socket(stream, result, "TLS write", err);
+    }
+    return rc;
 }
 
 int cc_tls_stream_write(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
     struct tls_stream *stream = ctx;
-    const unsigned char *at = bytes;
-    if (stream->is_broken)
-        return cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is broken");
-    while (count > 0) {
-        stream->has_more = count > MBEDTLS_SSL_OUT_CONTENT_LEN;
-        int sent = mbedtls_ssl_write(&stream->ssl, at, count);
-        stream->has_more = false;
-        if (sent >= 0) {
-            at += sent;
-            count -= (size_t)sent;
-            int due = count > 0 ? cc_yield_if_due(err) : 0;
-            if (due != 0)
-                return stream->is_broken = true, due;
-            continue;
-        }
-        int rc = settle(stream, sent, "TLS", err);
-        if (rc != 0)
-            return stream->is_broken = true, rc;
+    int rc = 0;
+
+    for (size_t at = 0; rc == 0 && at < count; at += SSL3_RT_MAX_PLAIN_LENGTH) {
+        size_t part = MIN(count - at, SSL3_RT_MAX_PLAIN_LENGTH);
+
+        rc = at > 0 ? cc_yield_if_due(err) : 0;
+        if (rc == 0)
+            rc = write_record(stream, (const char *)bytes + at, part, at + part < count, err);
     }
-    return 0;
+    if (rc != 0)
+        stream->can_write = false;
+    return rc;
 }
 
 const char *cc_tls_stream_version(const void *ctx) {
     const struct tls_stream *stream = ctx;
-    return mbedtls_ssl_get_version(&stream->ssl);
+
+    return SSL_get_version(stream->ssl);
 }
 
 void cc_tls_stream_finish(void *ctx) {
     struct tls_stream *stream = ctx;
-    if (!stream->is_broken)
-        (void)mbedtls_ssl_close_notify(&stream->ssl);
-    stream->is_broken = true;
+
+    if (stream->can_write && SSL_shutdown(stream->ssl) < 0)
+        ERR_clear_error();
+    stream->can_write = false;
 }
 
 void cc_tls_stream_close(void *ctx) {
     struct tls_stream *stream = ctx;
+
     cc_tls_stream_finish(stream);
-    mbedtls_ssl_free(&stream->ssl);
-    cc_tls_peer_free(stream->peer);
-    cc_tls_context_unref(stream->context);
+    SSL_free(stream->ssl);
+    for (size_t i = 0; i < stream->peer.organization_count; i++)
+        free(stream->peer.organizations[i]);
+    free(stream->peer.organizations);
+    free(stream->peer.common_name);
     free(stream);
 }

@@ -85,8 +85,17 @@ static void end_frame(struct cc_websocket *socket) {
 }
 
 static void unmask(struct cc_websocket *socket, uint8_t *bytes, size_t count) {
-    for (size_t i = 0; i < count; i++)
-        bytes[i] ^= socket->mask[socket->mask_at++ & 3];
+    uint8_t mask[16];
+    size_t done = 0;
+    for (size_t i = 0; i < sizeof mask; i++)
+        mask[i] = socket->mask[(socket->mask_at + i) & 3];
+    /* The compiler turns the inner loop into one instruction. */
+    for (; done + sizeof mask <= count; done += sizeof mask)
+        for (size_t i = 0; i < sizeof mask; i++)
+            bytes[done + i] ^= mask[i];
+    for (size_t i = 0; done + i < count; i++)
+        bytes[done + i] ^= mask[i];
+    socket->mask_at = (socket->mask_at + count) & 3;
 }
 
 static void feed_control(struct cc_websocket *socket, uint8_t *bytes, size_t count, struct cc_websocket_event *ret) {

@@ -17,7 +17,7 @@ KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "ku
 DEBIAN = {"etcd": "etcd-server", "docker-registry": "docker-registry"}
 SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile",
            "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py",
-           "packaging/local/portable.py",
+           "packaging/local/portable.py", "packaging/completions",
            "hack/e2b-server", "hack/python-e2b", "hack/python-env", "python/e2b.lock", "python/pyproject.toml",
            ".python-version", "hack/default-image", "packaging/interpreter")
 # Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "POOL-image"; and the digest of the
@@ -42,7 +42,9 @@ def _sources_digest() -> str:
 
 
 def _compile(folder: str) -> Parts:
-    targets = {name: f"{folder}/{name}" for name in OURS} | {"boot-layer": f"{folder}/boot-layer.tar"}
+    # A pause starts cocoon-qemu a dozen times, and the static program, which hosts get too, starts three times as fast.
+    targets = {name: f"{folder}/{name}" for name in OURS} | {"cocoon-qemu": f"{folder}/cocoon-qemu-static",
+                                                            "boot-layer": f"{folder}/boot-layer.tar"}
     run("make", f"-j{len(os.sched_getaffinity(0))}", *targets.values(), cwd=REPO)
     return {name: str(REPO / target) for name, target in targets.items()}
 

@@ -3,6 +3,7 @@ import filecmp
 import os
 import pathlib
 import shutil
+import tomllib
 
 from . import build, portable
 from .commands import REPO, run
@@ -17,6 +18,15 @@ def _copy(source: str, target: pathlib.Path) -> None:
         os.replace(f"{target}.new", target)
 
 
+def _install_commands(folder: pathlib.Path) -> None:
+    """The package's scripts that are commands of `kubectl cocoon`, as pip would write them."""
+    for name, target in tomllib.loads((REPO / "python/pyproject.toml").read_text())["project"]["scripts"].items():
+        if name.startswith("kubectl-"):
+            module, _, function = target.partition(":")
+            (folder / name).write_text(f"#!{folder}/python3\nfrom {module} import {function}\nraise SystemExit({function}())\n")
+            (folder / name).chmod(0o755)
+
+
 def _install_client(data: Data, python: str) -> None:
     """A virtual environment with the packages of that Python. Its bin/ is what the user's PATH gets."""
     shutil.rmtree(data.client, ignore_errors=True)
@@ -27,6 +37,8 @@ def _install_client(data: Data, python: str) -> None:
     packages = next(data.client.glob("lib/*/site-packages"))
     run("cp", "-rT", "--no-preserve=mode", pathlib.Path(python).parents[1] / packages.relative_to(data.client), packages)
     run("cp", "-r", "--no-preserve=mode", REPO / "python/cocoon_sandbox", packages)
+    _install_commands(data.client / "bin")
+    run("install", REPO / "packaging/completions/kubectl_complete-cocoon", data.client / "bin")
     (data.client / "bin/kubectl").symlink_to(data.bin / "kubectl")
     if data.state.in_root:
         portable.program(copies, data.bin / "kubectl-cocoon", data.client / "bin/kubectl-cocoon")

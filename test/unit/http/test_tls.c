@@ -1,6 +1,8 @@
 /* TLS of the HTTP server: pairs, authorities, identities, limits. contract/08 4.2 and 4.3. */
 #include <check.h>
+#include <netinet/in.h>
 #include <openssl/evp.h>
+#include <openssl/kdf.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
@@ -10,6 +12,7 @@
 #include <unistd.h>
 
 #include "aio/fiber.h"
+#include "aio/io.h"
 #include "aio/process.h"
 #include "base/alloc.h"
 #include "base/file.h"
@@ -136,7 +139,7 @@ static const char *last_version; /* of the latest handshake that succeeded */
 
 static int open_and_note(void *tls, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer,
                          struct cc_err *err) {
-    int rc = cc_tls_stream_open(tls, fd, ret_stream, ret_peer, err);
+    int rc = cc_tls_server_port(tls).open(tls, fd, ret_stream, ret_peer, err);
     if (rc == 0)
         last_version = cc_tls_stream_version(*ret_stream);
     return rc;
@@ -194,8 +197,7 @@ ssize_t send(int fd, const void *bytes, size_t count, int flags) {
 
 static void three_records(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
                           struct cc_http_server_response *response) {
-    /* The third is half full, since a record of TLS 1.3 holds a little less. */
-    static const char bytes[5 * MBEDTLS_SSL_OUT_CONTENT_LEN / 2];
+    static const char bytes[5 * SSL3_RT_MAX_PLAIN_LENGTH / 2];
     struct cc_reader reader;
     struct cc_writer writer;
     ck_assert_int_eq(cc_http_server_upgrade(response, &reader, &writer, NULL), 0);
@@ -375,6 +377,180 @@ START_TEST(tls__looks_at_dates) {
 }
 END_TEST
 
+#define CLIENT_USAGE "extendedKeyUsage=clientAuth"
+#define ANY_USAGE "extendedKeyUsage=anyExtendedKeyUsage"
+#define IS_CA "basicConstraints=critical,CA:TRUE"
+
+/* Writes NAME.crt and NAME.key into the directory. issuer NULL = self-signed. Returns the certificate's text. */
+static char *issue(const char *directory, const char *name, const char *issuer, const char *key,
+                   const char *extension) {
+    char *signer cc_cleanup(cc_free_p) =
+        issuer ? cc_xasprintf("-CA %s.crt -CAkey %s.key", issuer, issuer) : cc_xstrdup("");
+    char *script cc_cleanup(cc_free_p) = cc_xasprintf(
+        "cd %s && n=%s && openssl req -config /dev/null -x509 -nodes -newkey %s -keyout $n.key -out $n.crt "
+        "-subj /CN=$n -addext %s %s 2> /dev/null && cat $n.crt",
+        directory, name, key, extension, signer);
+    return run_program(NULL, (const char *const[]){"/bin/sh", "-c", script, NULL});
+}
+
+static void follows_chains(void *arg CC_UNUSED) {
+    static const char ec[] = "ec -pkeyopt ec_paramgen_curve:P-256";
+    static const char damaged[] = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    char directory[] = "/tmp/test-tls-XXXXXX";
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    char *root cc_cleanup(cc_free_p) = issue(directory, "root", NULL, ec, IS_CA);
+    char *middle cc_cleanup(cc_free_p) = issue(directory, "middle", "root", ec, IS_CA);
+    char *user cc_cleanup(cc_free_p) = issue(directory, "user", "root", ec, CLIENT_USAGE);
+    char *weak cc_cleanup(cc_free_p) = issue(directory, "weak", "root", "rsa:1024", IS_CA);
+    char *signer cc_cleanup(cc_free_p) = issue(directory, "signer", NULL, ec, "keyUsage=keyCertSign");
+    char *any cc_cleanup(cc_free_p) = issue(directory, "any", NULL, ec, IS_CA " -addext " ANY_USAGE);
+    char *bundle cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", damaged, root);
+    const struct {
+        const char *authorities, *issuer, *chain, *extension, *expected;
+    } rows[] = {
+        {root, "root", "", CLIENT_USAGE, "trusted alice"},
+        {bundle, "root", "", CLIENT_USAGE, "trusted alice"},
+        {root, "middle", middle, CLIENT_USAGE, "trusted alice"},
+        {middle, "middle", "", CLIENT_USAGE, "trusted alice"},
+        {root, "middle", "", CLIENT_USAGE, "claimed alice"},
+        {middle, "root", root, CLIENT_USAGE, "claimed alice"},
+        {root, "user", user, CLIENT_USAGE, "claimed alice"},
+        {weak, "weak", "", CLIENT_USAGE, "claimed alice"},
+        {root, "root", "", "extendedKeyUsage=serverAuth", "claimed alice"},
+        {root, "root", "", ANY_USAGE, "trusted alice"},
+        {any, "any", "", CLIENT_USAGE, "trusted alice"},
+        {any, "any", "", "extendedKeyUsage=serverAuth", "claimed alice"},
+        {middle, "root", "", ANY_USAGE, "claimed alice"},
+        {root, "user", user, ANY_USAGE, "claimed alice"},
+        {signer, "signer", "", CLIENT_USAGE, "claimed alice"},
+    };
+    struct scene scene;
+    open_scene(&scene, 0);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char *own cc_cleanup(cc_free_p) = issue(directory, "alice", rows[i].issuer, ec, rows[i].extension);
+        char *shown cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", own, rows[i].chain);
+        char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/alice.key", directory);
+        char *key cc_cleanup(cc_free_p) = read_text(path);
+        ck_assert_int_eq(cc_tls_server_set_client_authorities(scene.tls, rows[i].authorities, NULL), 0);
+        char *text cc_cleanup(cc_free_p) = ask_as(&scene, shown, key, NULL);
+        ck_assert_msg(cc_text_equal(text, rows[i].expected), "row %zu: %s", i, text);
+    }
+    close_scene(&scene);
+    free(run_program(NULL, (const char *const[]){"rm", "-r", directory, NULL}));
+}
+START_TEST(tls__follows_chains) {
+    cc_test_run(follows_chains, NULL);
+}
+END_TEST
+
+/* Repeats a call of the test's own client until its socket lets it through. */
+static int await_client(SSL *ssl, int (*call)(SSL *ssl)) {
+    int result;
+    while ((result = call(ssl)) <= 0 && SSL_get_error(ssl, result) == SSL_ERROR_WANT_READ)
+        ck_assert_int_eq(cc_io_wait(SSL_get_fd(ssl), CC_IO_READ, NULL), 0);
+    return result;
+}
+
+static int read_byte(SSL *ssl) {
+    return SSL_read(ssl, &(char){0}, 1);
+}
+
+/* The client owns its socket. */
+static SSL *connect_client(const struct scene *scene, int version) {
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons((uint16_t)cc_http_server_port(scene->server)),
+                                        .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    ck_assert_int_eq(connect(fd, (const struct sockaddr *)&address, sizeof address), 0);
+    ck_assert_int_eq(BIO_socket_nbio(fd, 1), 1);
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    SSL *ssl = SSL_new(context);
+    SSL_CTX_free(context);
+    ck_assert(SSL_set_fd(ssl, fd) == 1 && BIO_set_close(SSL_get_rbio(ssl), BIO_CLOSE) == 1);
+    ck_assert(SSL_set_max_proto_version(ssl, version) == 1 && SSL_set_cipher_list(ssl, "ECDHE+AES128+AESGCM") == 1);
+    ck_assert_int_eq(await_client(ssl, SSL_connect), 1);
+    return ssl;
+}
+
+/* Sends a request in two parts, each after so many key updates. */
+static bool is_answered_after(const struct scene *scene, int updates) {
+    static const char *const parts[] = {"GET /who HTTP/1.1\r\n", "Host: x\r\n\r\n"};
+    SSL *ssl = connect_client(scene, TLS1_3_VERSION);
+    for (size_t part = 0; part < CC_ARRAY_LENGTH(parts); part++) {
+        for (int i = 0; i < updates; i++)
+            ck_assert(SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 && SSL_do_handshake(ssl) == 1);
+        ck_assert_int_gt(SSL_write(ssl, parts[part], (int)strlen(parts[part])), 0);
+    }
+    bool is_answered = await_client(ssl, read_byte) == 1;
+    SSL_free(ssl);
+    return is_answered;
+}
+
+/* RFC 5246 6.3 for AES-128-GCM: the client's key, the server's, and the client's salt. */
+static void derive_keys(const SSL *ssl, uint8_t keys[static 36]) {
+    uint8_t master[SSL_MAX_MASTER_KEY_LENGTH], seed[13 + 2 * SSL3_RANDOM_SIZE] = "key expansion";
+    SSL_SESSION_get_master_key(SSL_get_session(ssl), master, sizeof master);
+    SSL_get_server_random(ssl, seed + 13, SSL3_RANDOM_SIZE);
+    SSL_get_client_random(ssl, seed + 13 + SSL3_RANDOM_SIZE, SSL3_RANDOM_SIZE);
+    EVP_PKEY_CTX *prf = EVP_PKEY_CTX_new_id(EVP_PKEY_TLS1_PRF, nullptr);
+    ck_assert(EVP_PKEY_derive_init(prf) == 1 && EVP_PKEY_CTX_set_tls1_prf_md(prf, EVP_sha256()) == 1 &&
+              EVP_PKEY_CTX_set1_tls1_prf_secret(prf, master, sizeof master) == 1 &&
+              EVP_PKEY_CTX_add1_tls1_prf_seed(prf, seed, sizeof seed) == 1 &&
+              EVP_PKEY_derive(prf, keys, &(size_t){36}) == 1);
+    EVP_PKEY_CTX_free(prf);
+}
+
+/* OpenSSL's client sends one message in a record, so this seals the record itself, as RFC 5288 describes. */
+static void send_empty_hellos(const SSL *ssl, size_t count) {
+    size_t length = 4 * count, sealed = 8 + length + 16;
+    uint8_t keys[36], nonce[12] = {[11] = 1};
+    const uint8_t covered[] = {[7] = 1, SSL3_RT_HANDSHAKE, 3, 3, (uint8_t)(length >> 8), (uint8_t)length};
+    uint8_t record[13 + SSL3_RT_MAX_PLAIN_LENGTH + 16] = {SSL3_RT_HANDSHAKE, 3,       3, (uint8_t)(sealed >> 8),
+                                                          (uint8_t)sealed,   [12] = 1};
+    uint8_t *body = record + 13;
+    for (size_t i = 0; i < count; i++)
+        body[4 * i] = SSL3_MT_CLIENT_HELLO;
+    derive_keys(ssl, keys);
+    memcpy(nonce, keys + 32, 4);
+    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+    int written;
+    ck_assert(EVP_EncryptInit(cipher, EVP_aes_128_gcm(), keys, nonce) == 1 &&
+              EVP_EncryptUpdate(cipher, nullptr, &written, covered, sizeof covered) == 1 &&
+              EVP_EncryptUpdate(cipher, body, &written, body, (int)length) == 1 &&
+              EVP_EncryptFinal(cipher, body + length, &written) == 1 &&
+              EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, 16, body + length) == 1);
+    EVP_CIPHER_CTX_free(cipher);
+    ck_assert_int_eq(cc_io_write_all(SSL_get_fd(ssl), record, 5 + sealed, nullptr), 0);
+}
+
+/* The alerts that the server sends for so many requests to renegotiate, all in one record. */
+static size_t count_refusals(const struct scene *scene, size_t hellos) {
+    const size_t alert_bytes = 5 + 8 + 2 + 16;
+    SSL *ssl = connect_client(scene, TLS1_2_VERSION);
+    char bytes[4096];
+    size_t total = 0;
+    send_empty_hellos(ssl, hellos);
+    ck_assert_int_eq(shutdown(SSL_get_fd(ssl), SHUT_WR), 0);
+    for (size_t count; cc_io_read(SSL_get_fd(ssl), bytes, sizeof bytes, &count, nullptr) == 0 && count > 0;)
+        total += count;
+    SSL_free(ssl);
+    return total / alert_bytes;
+}
+
+static void limits_messages_without_data(void *arg CC_UNUSED) {
+    struct scene scene;
+    open_scene(&scene, 0);
+    ck_assert(is_answered_after(&scene, 31));
+    ck_assert(!is_answered_after(&scene, 40));
+    ck_assert_uint_ge(count_refusals(&scene, 10), 10);
+    ck_assert_uint_le(count_refusals(&scene, 4096), 64);
+    close_scene(&scene);
+}
+START_TEST(tls__limits_records_without_data) {
+    cc_test_run(limits_messages_without_data, NULL);
+}
+END_TEST
+
 /* Records that are torn, too long, or no handshake: the connection ends, and the next client is served. */
 static void endures_garbage(void *arg) {
     (void)arg;
@@ -488,9 +664,9 @@ static void refuses_weak(void *arg) {
     ck_assert(connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES256-GCM-SHA384"));
     ck_assert(!connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES128-SHA"));
     ck_assert(!connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES128-SHA256"));
-    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_AES_128_GCM_SHA256"), CC_TLS_HAS_1_3);
-    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_AES_256_GCM_SHA384"), CC_TLS_HAS_1_3);
-    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_CHACHA20_POLY1305_SHA256"), CC_TLS_HAS_1_3);
+    ck_assert(connects_with(&scene, "-tls1_3", "TLS_AES_128_GCM_SHA256"));
+    ck_assert(connects_with(&scene, "-tls1_3", "TLS_AES_256_GCM_SHA384"));
+    ck_assert(connects_with(&scene, "-tls1_3", "TLS_CHACHA20_POLY1305_SHA256"));
     ck_assert(!connects_with(&scene, "-tls1_3", "TLS_AES_128_CCM_8_SHA256"));
     close_scene(&scene);
 }
@@ -500,8 +676,6 @@ START_TEST(tls__refuses_weak_offers) {
 END_TEST
 
 /* --- other clients --- */
-
-#define NEWEST_VERSION (CC_TLS_HAS_1_3 ? "TLSv1.3" : "TLSv1.2")
 
 /* One certificate in files, for the server and for its client. */
 struct key_files {
@@ -557,7 +731,7 @@ static void assert_trusted(const char *const *argv, const char *version) {
 }
 
 static void serves_curl(void *is_rsa) {
-    static const char *const rows[][2] = {{"1.2", "TLSv1.2"}, {"1.3", NEWEST_VERSION}};
+    static const char *const rows[][2] = {{"1.2", "TLSv1.2"}, {"1.3", "TLSv1.3"}};
     struct scene scene;
     struct key_files files;
     open_scene(&scene, 0);
@@ -580,38 +754,6 @@ static void serves_curl(void *is_rsa) {
 START_TEST(tls__serves_each_version) {
     bool is_rsa = _i == 1;
     cc_test_run(serves_curl, &is_rsa);
-}
-END_TEST
-
-/* kube-apiserver has the same TLS client as kubectl. */
-static void serves_kubectl(void *is_rsa) {
-    struct scene scene;
-    struct key_files files;
-    open_scene(&scene, 0);
-    use_key_files(&scene, *(bool *)is_rsa, &files);
-    char *url = cc_xasprintf("https://127.0.0.1:%d", cc_http_server_port(scene.server));
-    const char *const argv[] = {getenv("CC_TEST_KUBECTL"),
-                                "--kubeconfig=/dev/null",
-                                "--server",
-                                url,
-                                "--certificate-authority",
-                                files.certificate,
-                                "--client-certificate",
-                                files.certificate,
-                                "--client-key",
-                                files.key,
-                                "get",
-                                "--raw",
-                                "/who",
-                                NULL};
-    assert_trusted(argv, "TLSv1.3");
-    free(url);
-    remove_key_files(&files);
-    close_scene(&scene);
-}
-START_TEST(tls__serves_kubectl_with_1_3) {
-    bool is_rsa = _i == 1;
-    cc_test_run(serves_kubectl, &is_rsa);
 }
 END_TEST
 
@@ -652,6 +794,8 @@ int main(void) {
     tcase_add_test(all, tls__pair_must_fit);
     tcase_add_test(all, tls__identifies_clients);
     tcase_add_test(all, tls__looks_at_dates);
+    tcase_add_test(all, tls__follows_chains);
+    tcase_add_test(all, tls__limits_records_without_data);
     tcase_add_test(all, tls__endures_garbage);
     tcase_add_test(all, tls__replaces_pair);
     tcase_add_test(all, tls__prefers_cheap_curve);
@@ -659,8 +803,6 @@ int main(void) {
     tcase_add_test(all, tls__turns_away);
     tcase_add_test(all, tls__refuses_weak_offers);
     tcase_add_loop_test(all, tls__serves_each_version, 0, 2);
-    if (getenv("CC_TEST_KUBECTL")) /* set by hack/check-toolchains, which links mbedTLS 3.6 */
-        tcase_add_loop_test(all, tls__serves_kubectl_with_1_3, 0, 2);
     tcase_add_test(all, server__upgrades);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

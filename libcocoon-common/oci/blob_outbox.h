@@ -14,6 +14,7 @@
 #include "oci/spool.h"
 
 #define CC_OUTBOX_KEPT_MAX 64 /* descriptors */
+#define CC_OUTBOX_SPARES_MAX 4
 
 /* Its address must not change between init and done. */
 struct cc_outbox {
@@ -23,8 +24,11 @@ struct cc_outbox {
     struct cc_group senders;
     struct cc_event sent; /* set when a spool was let go */
     size_t following;     /* senders of spools that are still written */
+    bool is_writing_out;  /* a sender is in cc_spool_write_out */
     struct cc_spool *kept[CC_OUTBOX_KEPT_MAX];
     size_t kept_count;
+    struct cc_spool *spares[CC_OUTBOX_SPARES_MAX];
+    size_t spare_count;
 };
 /* at_once: at least 1. Texts and registry are borrowed until done. */
 void cc_outbox_init(struct cc_outbox *outbox, const struct cc_registry *registry, const char *repository, bool force,
@@ -33,6 +37,8 @@ void cc_outbox_init(struct cc_outbox *outbox, const struct cc_registry *registry
  * until done. Gives the first error of any blob. */
 CC_YIELDS CC_MUST_USE int cc_outbox_send(struct cc_outbox *outbox, struct cc_spool *take_spool, const char *label,
                                          struct cc_err *err);
+/* A reusable spool that has been sent, empty and open; the caller's. NULL when there is none. */
+struct cc_spool *cc_outbox_take_spare(struct cc_outbox *outbox);
 /* Whether the registry can take a blob while it is still spooled. */
 bool cc_outbox_can_stream(const struct cc_outbox *outbox);
 /* The same for a spool that the caller still writes, up to `size` bytes, and then seals: it is sent meanwhile. Should

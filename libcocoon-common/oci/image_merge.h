@@ -1,7 +1,9 @@
 /* How the node agent calls cocoon-image, which merges the layers of an untrusted container image in a sandbox.
  *
  *   cocoon-image merge BOOT_LAYER CONFIG_BYTES [LAYER_BYTES...]
+ *   cocoon-image data CONFIG_BYTES [LAYER_BYTES...]
  *
+ * `data` is for an image that guests mount. It adds nothing, accepts any platform, and succeeds with CC_MERGE_PLAIN.
  * BOOT_LAYER is the path of the boot layer, which is opened before privileges are dropped. The sizes are decimal.
  *   stdin   a regular file: the image's config blob at offset 0, then its layer blobs, lowest first, without gaps. The
  *           caller has verified their digests. Their compression (none, gzip, zstd) is detected.

@@ -17,12 +17,15 @@ void cc_checked_packs_put(struct cc_checked_packs *packs, const char *repository
  * entry are the uploaded ones. */
 void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const char *repository,
                                    const struct cc_manifest *manifest);
+/* For a pack of which a pull has verified every page, but not the digest. It is trusted in no particular repository, so
+ * only a check that reads it back later may skip it. */
+void cc_checked_packs_add_pulled(struct cc_checked_packs *packs, const char *digest);
 /* True if the pack was uploaded or read within trust_ms, and has not been found damaged since. A registry may store a
  * blob once for each repository. NULL accepts any of them. */
 bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *repository, const char *digest);
 
-/* Downloads each blob, one at a time, and compares its digest. That needs no key. PROTOCOL names a blob that is missing
- * or damaged, and any other error means unknown. counts may be NULL. */
+/* Downloads each blob, several at once, and compares its digest. That needs no key. PROTOCOL names a blob that is
+ * missing or damaged, and any other error means unknown. counts may be NULL. */
 CC_YIELDS CC_MUST_USE int cc_manifest_read_blobs(const struct cc_registry *registry, const char *repository,
                                                  const struct cc_manifest *manifest, struct cc_checked_packs *packs,
                                                  struct cc_pull_counts *counts, struct cc_err *err);

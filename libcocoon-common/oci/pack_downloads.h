@@ -17,7 +17,11 @@ CC_YIELDS CC_MUST_USE int cc_pack_downloads_await(struct cc_pack_downloads *down
 /* Reports that pages from `fd` were unreadable or wrong. True if that is the cache's copy: the pack then comes from the
  * registry, and the caller awaits it again. Calls must not overlap. */
 CC_YIELDS bool cc_pack_downloads_reject(struct cc_pack_downloads *downloads, uint32_t pack, int fd);
-/* So many of the pack's live pages are no longer needed. The last of them releases the pack. */
-CC_YIELDS void cc_pack_downloads_consume(struct cc_pack_downloads *downloads, uint32_t pack, uint32_t pages);
+/* Reports that all pages of the frame are intact, and that so many of the pack's live pages are no longer needed. The
+ * last of them releases the pack. */
+CC_YIELDS void cc_pack_downloads_consume(struct cc_pack_downloads *downloads, uint32_t pack, uint32_t frame,
+                                         uint32_t pages);
+/* True if every frame of the pack came from the registry, and was reported intact. */
+bool cc_pack_downloads_is_verified(const struct cc_pack_downloads *downloads, uint32_t pack);
 
 #endif

@@ -16,6 +16,7 @@ struct cc_pack_target {
     uint32_t packs_max;      /* that the snapshot may have; fewer make packs grow sooner */
     int64_t *uploaded_bytes; /* grows with each blob */
     int64_t blob_bytes_max;  /* that the registry takes; 0 = any. Packs exceed it only at 16 MiB or for packs_max */
+    int64_t cached_bytes;    /* a pack that begins once uploaded_bytes has reached this is not cached */
 };
 
 struct cc_pack_writer;

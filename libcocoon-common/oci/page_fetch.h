@@ -5,7 +5,8 @@
 
 #include "oci/page_table.h"
 
-#define CC_PAGE_FETCHES_AT_ONCE 4
+#define CC_PAGE_FETCHES_AT_ONCE 4  /* of packs */
+#define CC_INDEX_FETCHES_AT_ONCE 8 /* which are small, and mostly wait for the round trip */
 
 struct cc_page_source {
     const struct cc_registry *registry;
@@ -26,7 +27,7 @@ CC_YIELDS CC_MUST_USE int cc_page_fetch_index(const struct cc_page_source *sourc
 /* After the indexes: live_bytes counts usable packs only. */
 CC_YIELDS CC_MUST_USE int cc_page_fetch_map(const struct cc_page_source *source, const struct cc_descriptor *layer,
                                             struct cc_page_table *table, struct cc_err *err);
-/* Calls fn for each pack of the table, several at once, until one fails. */
+/* Calls fn for each pack of the table, CC_INDEX_FETCHES_AT_ONCE at a time. The first error cancels the other calls. */
 typedef CC_YIELDS int (*cc_pack_fn)(const void *ctx, struct cc_pack *pack, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int cc_page_table_for_each(struct cc_page_table *table, cc_pack_fn fn, const void *ctx,
                                                  struct cc_err *err);

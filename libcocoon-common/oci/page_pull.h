@@ -21,5 +21,7 @@ CC_YIELDS CC_MUST_USE int cc_page_pull_omit_zeros(const struct cc_page_pull *pul
 /* Writes the body of the file's tar entry. Each file of the plan once, in order, and none after an error. */
 CC_YIELDS CC_MUST_USE int cc_page_pull_body(struct cc_page_pull *pull, const struct cc_pull_file *file,
                                             const struct cc_writer *sink, struct cc_err *err);
+/* After the last body: tells `checked` (NULL = none) of each pack whose pages all came from the registry. */
+void cc_page_pull_record_packs(const struct cc_page_pull *pull, struct cc_checked_packs *checked);
 
 #endif

@@ -61,23 +61,31 @@ struct cc_pull_plan {
 CC_MUST_USE int cc_pull_plan_make(const struct cc_manifest *manifest, const struct cc_snapshot_config *config,
                                   struct cc_arena *arena, struct cc_pull_plan *ret, struct cc_err *err);
 
-/* --- snapshot_pull.c and page_pull.c: drafts (oci/page_patch.h) ----------------------------------------------------
- */
+/* --- snapshot_pull.c and page_pull.c: pulls for the runtime's store ----------------------------------------------- */
 
+struct cc_checked_packs;
 struct cc_page_table;
 struct cc_page_pull;
-/* Like cc_snapshot_pull_with, for a v3 manifest that the caller has already read. *ret_pages lists the pages that were
- * pulled, and the caller frees it. */
-CC_YIELDS CC_MUST_USE int cc_draft_pull(const struct cc_registry *registry,
-                                        const struct cc_snapshot_pull_options *options,
-                                        const struct cc_manifest *manifest, const struct cc_writer *sink,
-                                        struct cc_page_table **ret_pages, struct cc_err *err);
-/* Like cc_snapshot_pull_with, but the archive has only what differs from `pages`. The config that options->admit gets
- * lists the space that the import may take on the disk. UNSUPPORTED for a snapshot that is not v3. */
-CC_YIELDS CC_MUST_USE int cc_draft_pull_changes(const struct cc_registry *registry,
-                                                const struct cc_snapshot_pull_options *options,
-                                                const struct cc_page_table *pages, const struct cc_writer *sink,
-                                                struct cc_err *err);
+/* All are borrowed, and each may be NULL. */
+struct cc_store_pull {
+    const struct cc_manifest *manifest; /* of format v3, in place of the one that options->tag names */
+    /* The archive has only what differs from these pages (oci/page_patch.h), and the config that options->admit gets
+     * lists the space that the import may take on the disk. UNSUPPORTED for a snapshot that is not v3. */
+    const struct cc_page_table *draft;
+    struct cc_checked_packs *checked; /* learns of the packs that were read whole from the registry */
+    struct cc_page_table **ret_pages; /* needs `manifest`; lists the pages that were pulled, and the caller frees it */
+};
+/* Like cc_snapshot_pull_with, for an archive that goes straight to an import. For v3, its envelope has the digests of
+ * the memory and the disk (oci/base_hashes.h). */
+CC_YIELDS CC_MUST_USE int cc_snapshot_pull_to_store(const struct cc_registry *registry,
+                                                    const struct cc_snapshot_pull_options *options,
+                                                    const struct cc_store_pull *store, const struct cc_writer *sink,
+                                                    struct cc_err *err);
+/* The field of an envelope in which a pull gives the import each file's digest, as cc_digest_format writes it. */
+#define CC_ENVELOPE_FILE_DIGESTS "file_digests"
+/* cc_snapshot_envelope_encode with those digests, by the files' names. */
+void cc_snapshot_envelope_encode_with(const struct cc_snapshot_config *config, const struct cc_strmap *file_digests,
+                                      struct cc_buf *into);
 /* Returns the pull's page table, borrowed. The caller may replace its map until the first file's body is written. */
 struct cc_page_table *cc_page_pull_table(const struct cc_page_pull *pull);
 /* Frees the pull, and gives the caller its table. */

@@ -1,8 +1,10 @@
 /* Runs in a guest: writes and checks pages of a file. Its generator is fast under emulation, and its pages are distinct
- * and incompressible. Both verbs take every STEP-th page, beginning with FIRST. */
+ * and incompressible. Those of `write-digits` are text, which compresses to about 3/8. All verbs take every STEP-th
+ * page, beginning with FIRST. */
 #include <err.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +23,11 @@ static void fill(uint64_t *page, uint64_t seed) {
     }
 }
 
+static void turn_into_digits(uint64_t *page) {
+    for (size_t i = 0; i < PAGE_WORDS; i++)
+        page[i] = (page[i] >> 4 & UINT64_C(0x0707070707070707)) | UINT64_C(0x3030303030303030);
+}
+
 static uint64_t add(uint64_t sum, const uint64_t *page) {
     for (size_t i = 0; i < PAGE_WORDS; i++)
         sum = (sum ^ sum >> 29 ^ page[i]) * ODD;
@@ -28,8 +35,9 @@ static uint64_t add(uint64_t sum, const uint64_t *page) {
 }
 
 int main(int argc, char **argv) {
-    if (!(argc == 6 && strcmp(argv[1], "write") == 0) && !(argc == 5 && strcmp(argv[1], "sum") == 0))
-        errx(2, "usage: pages write FILE FIRST STEP SEED, or pages sum FILE FIRST STEP");
+    bool wants_digits = argc == 6 && strcmp(argv[1], "write-digits") == 0;
+    if (!wants_digits && !(argc == 6 && strcmp(argv[1], "write") == 0) && !(argc == 5 && strcmp(argv[1], "sum") == 0))
+        errx(2, "usage: pages write|write-digits FILE FIRST STEP SEED, or pages sum FILE FIRST STEP");
     uint64_t first = strtoull(argv[3], NULL, 10), step = strtoull(argv[4], NULL, 10), sum = 0;
     uint64_t seed = argc == 6 ? strtoull(argv[5], NULL, 10) : 0;
     if (step == 0)
@@ -44,6 +52,8 @@ int main(int argc, char **argv) {
             fill(words + page * PAGE_WORDS, seed << 32 | page);
         else
             sum = add(sum, words + page * PAGE_WORDS);
+        if (wants_digits)
+            turn_into_digits(words + page * PAGE_WORDS);
     }
     if (argc == 5)
         printf("%016" PRIx64 "\n", sum);

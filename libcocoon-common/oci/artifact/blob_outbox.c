@@ -8,6 +8,7 @@
 
 /* When so much is still to be sent once the digest is known, it is worth asking whether the registry has the blob. */
 #define ASK_BYTES_MIN INT64_C(8388608)
+#define WRITE_OUT_BYTES_MIN INT64_C(33554432)
 
 struct parcel {
     struct cc_outbox *outbox;
@@ -95,10 +96,21 @@ static CC_YIELDS int stream(struct parcel *parcel, struct cc_err *err) {
 /* --- the senders ----------------------------------------------------------------------------------------------------
  */
 
+/* Large cached packs would double the page cache that a push takes. Dropped after their upload, they leave their pages
+ * to the next ones. Only one sender at a time waits for the disk, so a slow disk does not limit the upload. */
+static CC_YIELDS void write_out(struct cc_outbox *outbox, struct cc_spool *spool) {
+    if (!cc_spool_is_sealed(spool) || spool->is_reusable || spool->size < WRITE_OUT_BYTES_MIN || outbox->is_writing_out)
+        return;
+    outbox->is_writing_out = true;
+    cc_spool_write_out(spool);
+    outbox->is_writing_out = false;
+}
+
 static CC_YIELDS int deliver(void *arg, struct cc_err *err) {
     struct parcel *parcel = (struct parcel *)arg;
     struct cc_outbox *outbox = parcel->outbox;
     struct cc_spool *spool = parcel->spool;
+    write_out(outbox, spool);
     int rc = parcel->size >= 0 ? stream(parcel, err) : send_spool(outbox, spool, outbox->force, err);
     bool was_sent = outbox->force || (rc == 0 && spool->read > 0);
     rc = rc == CC_EXISTS ? 0 : rc;
@@ -106,6 +118,8 @@ static CC_YIELDS int deliver(void *arg, struct cc_err *err) {
         cc_err_wrap(err, "file %s", parcel->label);
     if (rc == 0 && !was_sent && outbox->kept_count < CC_OUTBOX_KEPT_MAX)
         outbox->kept[outbox->kept_count++] = spool;
+    else if (rc == 0 && spool->is_reusable && outbox->spare_count < CC_OUTBOX_SPARES_MAX)
+        outbox->spares[outbox->spare_count++] = spool;
     else
         cc_spool_let_go(spool);
     free(parcel);
@@ -128,6 +142,14 @@ int cc_outbox_send(struct cc_outbox *outbox, struct cc_spool *take_spool, const 
     return start(outbox, &(struct parcel){.outbox = outbox, .spool = take_spool, .label = label, .size = -1}, err);
 }
 
+struct cc_spool *cc_outbox_take_spare(struct cc_outbox *outbox) {
+    if (outbox->spare_count == 0)
+        return NULL;
+    struct cc_spool *spool = outbox->spares[--outbox->spare_count];
+    cc_spool_reuse(spool);
+    return spool;
+}
+
 bool cc_outbox_can_stream(const struct cc_outbox *outbox) {
     return outbox->registry->ops->stream_blob != NULL;
 }
@@ -145,12 +167,14 @@ int cc_outbox_wait(struct cc_outbox *outbox, struct cc_err *err) {
 static CC_YIELDS void drop_kept(struct cc_outbox *outbox) {
     while (outbox->kept_count > 0)
         cc_spool_let_go(outbox->kept[--outbox->kept_count]);
+    while (outbox->spare_count > 0)
+        cc_spool_let_go(outbox->spares[--outbox->spare_count]);
 }
 
 bool cc_outbox_make_room(void *ctx) {
     struct cc_outbox *outbox = (struct cc_outbox *)ctx;
     /* What was kept only in case goes first. */
-    if (outbox->kept_count == 0) {
+    if (outbox->kept_count == 0 && outbox->spare_count == 0) {
         /* One that waits for the very bytes that found no room would never end. */
         if (outbox->senders.running <= outbox->following)
             return false;

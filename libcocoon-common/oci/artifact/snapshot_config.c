@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "oci/go_json.h"
+#include "oci/snapshot_internal.h"
 #include "oci/media_types.h"
 
 #define NAME_BYTES_MAX 255
@@ -256,6 +257,11 @@ int cc_snapshot_envelope_parse(const char *bytes, size_t count, struct cc_arena 
 }
 
 void cc_snapshot_envelope_encode(const struct cc_snapshot_config *config, struct cc_buf *into) {
+    cc_snapshot_envelope_encode_with(config, &(struct cc_strmap){0}, into);
+}
+
+void cc_snapshot_envelope_encode_with(const struct cc_snapshot_config *config, const struct cc_strmap *file_digests,
+                                      struct cc_buf *into) {
     struct cc_go_json json;
     cc_go_json_init(&json, into, true);
     cc_go_json_open(&json, NULL, '{');
@@ -270,6 +276,7 @@ void cc_snapshot_envelope_encode(const struct cc_snapshot_config *config, struct
             cc_go_json_text(&json, NULL, config->listed_files.items[i]);
         cc_go_json_close(&json, ']');
     }
+    cc_go_json_map_nonempty(&json, CC_ENVELOPE_FILE_DIGESTS, file_digests);
     cc_go_json_close(&json, '}');
     cc_ignore(cc_buf_putc(into, '\n'), "the buffer remembers that it has overflown");
 }

@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "oci/manifest_blobs.h"
 #include "oci/media_types.h"
 #include "oci/snapshot_draft.h"
 #include "oci/snapshot_internal.h"
@@ -137,13 +138,12 @@ struct blob_copy {
     const struct cc_registry *registry;
     const char *from, *to;
     const struct cc_manifest *manifest;
-    CC_YIELDS int (*bring)(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err);
     bool is_refused;       /* by the registry, to mount_only */
-    size_t next;           /* layer; the config comes last */
     struct cc_mutex relay; /* a stream takes two connections, so several could wait for each other's */
 };
 
-static CC_YIELDS int mount_only(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
+static CC_YIELDS int mount_only(void *ctx, const struct cc_descriptor *blob, struct cc_err *err) {
+    struct blob_copy *copy = ctx;
     bool is_mounted = false;
     int rc =
         copy->is_refused ? 0 : cc_registry_mount(copy->registry, copy->to, blob->digest, copy->from, &is_mounted, err);
@@ -151,7 +151,8 @@ static CC_YIELDS int mount_only(struct blob_copy *copy, const struct cc_descript
     return rc;
 }
 
-static CC_YIELDS int mount_or_stream(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
+static CC_YIELDS int mount_or_stream(void *ctx, const struct cc_descriptor *blob, struct cc_err *err) {
+    struct blob_copy *copy = ctx;
     const struct cc_registry *registry = copy->registry;
     bool is_there = false;
     int rc = registry->ops->mount_blob
@@ -167,27 +168,6 @@ static CC_YIELDS int mount_or_stream(struct blob_copy *copy, const struct cc_des
     rc = stream(registry, copy->from, blob, copy->to, err);
     cc_mutex_unlock(&copy->relay);
     return rc;
-}
-
-static CC_YIELDS int bring_next_blobs(void *arg, struct cc_err *err) {
-    struct blob_copy *copy = arg;
-    const struct cc_manifest *manifest = copy->manifest;
-    int rc = 0;
-    while (rc == 0 && copy->next <= manifest->layer_count) {
-        size_t i = copy->next++;
-        rc = copy->bring(copy, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config, err);
-    }
-    return rc;
-}
-
-static CC_YIELDS int bring_blobs(struct blob_copy *copy, struct cc_err *err) {
-    struct cc_group group;
-    int rc = 0;
-    cc_group_init(&group, 0);
-    for (size_t i = 0; rc == 0 && i < BLOBS_AT_ONCE; i++)
-        rc = cc_group_go(&group, "mount blobs", bring_next_blobs, copy, err);
-    int waited = cc_group_wait(&group, err);
-    return waited ? waited : rc;
 }
 
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
@@ -221,14 +201,10 @@ static int name_copy(int rc, const struct blob_copy *copy, const char *tag, stru
 int cc_snapshot_copy(const struct cc_registry *registry, const char *from_repository,
                      const struct cc_manifest *manifest, const char *repository, const char *tag,
                      char ret_digest[CC_DIGEST_BYTES], struct cc_err *err) {
-    struct blob_copy copy = {.registry = registry,
-                             .from = from_repository,
-                             .to = repository,
-                             .manifest = manifest,
-                             .bring = mount_or_stream};
+    struct blob_copy copy = {.registry = registry, .from = from_repository, .to = repository, .manifest = manifest};
     int rc = cc_manifest_check_blobs(registry, from_repository, manifest, err);
     if (rc == 0 && strcmp(from_repository, repository) != 0)
-        rc = bring_blobs(&copy, err);
+        rc = cc_manifest_for_each_blob(manifest, BLOBS_AT_ONCE, mount_or_stream, &copy, err);
     if (rc == 0)
         rc = write_tag(&copy, tag, ret_digest, err);
     return name_copy(rc, &copy, tag, err);
@@ -237,10 +213,9 @@ int cc_snapshot_copy(const struct cc_registry *registry, const char *from_reposi
 int cc_snapshot_copy_unchecked(const struct cc_registry *registry, const char *from_repository,
                                const struct cc_manifest *manifest, const char *repository, const char *tag,
                                char ret_digest[CC_DIGEST_BYTES], struct cc_err *err) {
-    struct blob_copy copy = {
-        .registry = registry, .from = from_repository, .to = repository, .manifest = manifest, .bring = mount_only};
+    struct blob_copy copy = {.registry = registry, .from = from_repository, .to = repository, .manifest = manifest};
     struct cc_err failure = {0};
-    int rc = bring_blobs(&copy, &failure);
+    int rc = cc_manifest_for_each_blob(manifest, BLOBS_AT_ONCE, mount_only, &copy, &failure);
     if (rc == 0 && !copy.is_refused)
         rc = write_tag(&copy, tag, ret_digest, &failure);
     if (rc == 0 ? copy.is_refused : failure.status == 400 || cc_err_is_blob_unknown(&failure))

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "oci/encrypted_config.h"
+#include "oci/manifest_blobs.h"
 #include "oci/media_types.h"
 #include "oci/snapshot_internal.h"
 #include "oci/tombstone.h"
@@ -174,37 +175,22 @@ int cc_snapshot_read_back(const struct cc_registry *registry, const char *reposi
 
 /* --- whether the blobs are there ---------------------------------------------------------------------------------- */
 
-#define CHECKS_AT_ONCE 4
+#define CHECKS_AT_ONCE 8
 
 struct blob_check {
     const struct cc_registry *registry;
     const char *repository;
-    const struct cc_manifest *manifest;
-    size_t next; /* layer; the config comes last */
 };
 
-static CC_YIELDS int check_blobs(void *arg, struct cc_err *err) {
-    struct blob_check *check = arg;
-    const struct cc_manifest *manifest = check->manifest;
-    int rc = 0;
-    while (rc == 0 && check->next <= manifest->layer_count) {
-        size_t i = check->next++;
-        const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
-        rc = cc_registry_check_blob(check->registry, check->repository, blob->digest, blob->size, err);
-    }
-    return rc;
+static CC_YIELDS int check_blob(void *ctx, const struct cc_descriptor *blob, struct cc_err *err) {
+    const struct blob_check *check = ctx;
+    return cc_registry_check_blob(check->registry, check->repository, blob->digest, blob->size, err);
 }
 
 int cc_manifest_check_blobs(const struct cc_registry *registry, const char *repository,
                             const struct cc_manifest *manifest, struct cc_err *err) {
-    struct blob_check check = {registry, repository, manifest, 0};
-    struct cc_group group;
-    int rc = 0;
-    cc_group_init(&group, 0);
-    for (size_t i = 0; rc == 0 && i < CHECKS_AT_ONCE; i++)
-        rc = cc_group_go(&group, "blob check", check_blobs, &check, err);
-    int waited = cc_group_wait(&group, err);
-    return waited ? waited : rc;
+    return cc_manifest_for_each_blob(manifest, CHECKS_AT_ONCE, check_blob, &(struct blob_check){registry, repository},
+                                     err);
 }
 
 int cc_snapshot_check_blobs(const struct cc_registry *registry, const char *repository, const char *tag,

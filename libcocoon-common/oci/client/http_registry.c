@@ -13,7 +13,7 @@
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
 
-#define BUFFER_BYTES (64 * 1024)
+#define BUFFER_BYTES (128 * 1024)
 #define RETRY_WAIT_MS_DEFAULT 1000
 #define TAG_PAGES_MAX 10000
 #define TAG_PAGE_BYTES_MAX ((size_t)16 * 1024 * 1024)

@@ -2,13 +2,13 @@
 
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/file.h"
 #include "oci/layered_file.h"
-#include "oci/scratch.h"
 
 #define WINDOW_ENTRIES 256U /* read or written in one call */
 
@@ -82,7 +82,27 @@ void cc_base_hashes_store(const struct cc_base_hashes *hashes, const struct cc_p
         read_window(hashes->fd, claims + first, count - first, &window);
         for (uint32_t i = first; i < first + window.claims; i++)
             memcpy(window.entries[claims[i].page - window.page], entries[i], CC_BASE_HASH_BYTES);
-        cc_ignore(cc_scratch_write(hashes->fd, window.offset, window.entries, window.bytes, NULL),
-                  "a page without an entry is read");
+        if (pwrite(hashes->fd, window.entries, window.bytes, window.offset) < 0)
+            return;
     }
+}
+
+struct cc_page_claim cc_base_hashes_digest_claim(int64_t bytes, const char *digest) {
+    struct cc_page_claim claim = {.page = (uint32_t)howmany(bytes, (int64_t)CC_PAGE_BYTES)};
+    cc_assert(bytes <= CC_PAGED_FILE_BYTES_MAX);
+    cc_sha256_of(digest, strlen(digest), claim.hash);
+    return claim;
+}
+
+void cc_base_hashes_store_digest(int directory, const char *name, const char *digest) {
+    struct cc_base_hashes hashes;
+    struct stat status;
+    if (strchr(name, '/') || fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
+        status.st_size > CC_PAGED_FILE_BYTES_MAX)
+        return;
+    const struct cc_page_claim claim = cc_base_hashes_digest_claim(status.st_size, digest);
+    cc_base_hashes_open(directory, name, &status, &hashes);
+    if (hashes.fd >= 0)
+        cc_base_hashes_store(&hashes, &claim, 1);
+    cc_fd_close(hashes.fd);
 }

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/manifest_blobs.h"
 #include "oci/media_types.h"
 #include "oci/page_fetch.h"
 
@@ -66,6 +67,11 @@ void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const char *r
     }
 }
 
+void cc_checked_packs_add_pulled(struct cc_checked_packs *packs, const char *digest) {
+    if (packs)
+        put(packs, NULL, digest, true);
+}
+
 bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *repository, const char *digest) {
     char *key cc_cleanup(cc_free_p) = key_of(repository, digest);
     return packs && cc_now_mono().ns < cc_json_int(packs->trusted_until, key, 0);
@@ -98,16 +104,23 @@ static CC_YIELDS int read_blob(const struct cc_page_source *source, const struct
     return is_damaged ? cc_snapshot_unusable(err, rc) : rc;
 }
 
+struct reading {
+    struct cc_page_source source;
+    struct cc_checked_packs *packs;
+};
+
+static CC_YIELDS int read_and_note(void *ctx, const struct cc_descriptor *blob, struct cc_err *err) {
+    const struct reading *reading = ctx;
+    int rc = read_blob(&reading->source, blob, err);
+    if (is_pack(blob) && (rc == 0 || rc == CC_PROTOCOL))
+        cc_checked_packs_put(reading->packs, reading->source.repository, blob->digest, rc == 0);
+    return rc;
+}
+
 int cc_manifest_read_blobs(const struct cc_registry *registry, const char *repository,
                            const struct cc_manifest *manifest, struct cc_checked_packs *packs,
                            struct cc_pull_counts *counts, struct cc_err *err) {
-    const struct cc_page_source source = {.registry = registry, .repository = repository, .counts = counts};
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i <= manifest->layer_count; i++) {
-        const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
-        rc = read_blob(&source, blob, err);
-        if (is_pack(blob) && (rc == 0 || rc == CC_PROTOCOL))
-            cc_checked_packs_put(packs, repository, blob->digest, rc == 0);
-    }
-    return rc;
+    struct reading reading = {.source = {.registry = registry, .repository = repository, .counts = counts},
+                              .packs = packs};
+    return cc_manifest_for_each_blob(manifest, CC_PAGE_FETCHES_AT_ONCE, read_and_note, &reading, err);
 }

@@ -13,10 +13,11 @@ struct download {
     struct cc_fiber *fiber;
     struct cc_scratch_sink file; /* its offset: the bytes that have arrived */
     struct cc_event changed;
-    bool is_over, is_cached;
+    bool is_over, is_cached, was_rejected;
     int rejected_fd; /* the cache's damaged copy, which other frames may still be reading; -1 = none */
     uint32_t pages_left;
-    struct cc_err *failure; /* NULL = none */
+    uint32_t verified_frames; /* the number of leading frames that came from the registry and are intact */
+    struct cc_err *failure;   /* NULL = none */
 };
 
 struct cc_pack_downloads {
@@ -135,6 +136,7 @@ bool cc_pack_downloads_reject(struct cc_pack_downloads *downloads, uint32_t pack
     download->rejected_fd = download->file.fd;
     download->file = (struct cc_scratch_sink){-1, 0, download->pack->bytes};
     download->is_cached = download->is_over = false;
+    download->was_rejected = true;
     if (downloads->source->counts)
         downloads->source->counts->cached_bytes -= download->pack->bytes;
     start(download);
@@ -162,8 +164,17 @@ int cc_pack_downloads_await(struct cc_pack_downloads *downloads, uint32_t pack, 
     return download->failure->code;
 }
 
-void cc_pack_downloads_consume(struct cc_pack_downloads *downloads, uint32_t pack, uint32_t pages) {
+bool cc_pack_downloads_is_verified(const struct cc_pack_downloads *downloads, uint32_t pack) {
+    const struct cc_pack *listed = &downloads->table->packs[pack];
+    return listed->rank != CC_PACK_UNUSED &&
+           downloads->by_rank[listed->rank].verified_frames == cc_frames_of(listed->pages);
+}
+
+void cc_pack_downloads_consume(struct cc_pack_downloads *downloads, uint32_t pack, uint32_t frame, uint32_t pages) {
     struct download *download = &downloads->by_rank[downloads->table->packs[pack].rank];
+    /* After a rejection, frames that were decoded ahead may still be those of the cache. */
+    if (frame == download->verified_frames && !download->is_cached && !download->was_rejected)
+        download->verified_frames++;
     download->pages_left -= pages;
     if (download->pages_left > 0)
         return;

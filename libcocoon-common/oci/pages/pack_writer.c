@@ -46,6 +46,8 @@ struct cc_pack_writer {
     size_t lane, lane_count;
     struct cc_spool *pack; /* NULL between packs */
     struct cc_buf index;   /* of that pack, without the ends of its frames */
+    int64_t pack_bytes;    /* of that pack, with the frame that is still being spooled */
+    uint8_t *spooled;      /* that frame, which the spool borrows while the next one is prepared */
     int tags;              /* of that pack; -1 = none */
     struct tagging tagging;
     int64_t full_bytes; /* at which that pack ends */
@@ -85,6 +87,7 @@ void cc_pack_writer_free(struct cc_pack_writer *writer) {
     }
     await_tags(writer);
     free(writer->tagging.pages);
+    free(writer->spooled);
     cc_fd_close(writer->tags);
     cc_buf_done(&writer->index);
     free(writer->lanes);
@@ -111,6 +114,20 @@ static int64_t next_pack_bytes(const struct cc_pack_target *target) {
     return fits && stored >= LARGE_PACK_BYTES ? MAX(least, LARGE_PACK_BYTES) : least;
 }
 
+/* Packs that are not cached take turns in a few files, so they seldom reach the disk. */
+static int open_pack(struct cc_pack_writer *writer, struct cc_err *err) {
+    const struct cc_pack_target *target = &writer->target;
+    bool is_cached = cc_pack_cache_is_on(&target->cache) && *target->uploaded_bytes < target->cached_bytes;
+    writer->pack = is_cached ? NULL : cc_outbox_take_spare(target->outbox);
+    if (writer->pack)
+        return 0;
+    writer->pack = cc_spool_new();
+    writer->pack->is_reusable = !is_cached;
+    writer->pack->make_room = cc_outbox_make_room;
+    writer->pack->make_room_ctx = target->outbox;
+    return cc_spool_open(writer->pack, target->spool_directory, err);
+}
+
 static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *err) {
     uint8_t header[CC_PAGE_HEADER_BYTES];
     uint64_t salt_a = cc_random(), salt_b = cc_random();
@@ -118,16 +135,14 @@ static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *er
     cc_buf_clear(&writer->index);
     cc_assert(cc_buf_append(&writer->index, header, sizeof header) == 0);
     writer->pages = 0;
+    writer->pack_bytes = sizeof writer->header;
     writer->full_bytes = next_pack_bytes(&writer->target);
-    writer->pack = cc_spool_new();
-    writer->pack->make_room = cc_outbox_make_room;
-    writer->pack->make_room_ctx = writer->target.outbox;
     cc_page_header_encode(CC_BLOB_PACK, salt_a, salt_b, writer->header);
     if (writer->target.table->is_encrypted)
         writer->key = cc_cipher_key_random();
     if (cc_pack_cache_is_on(&writer->target.cache))
         cc_ignore(cc_scratch_open(writer->target.spool_directory, &writer->tags, NULL), "tags only save time");
-    int rc = cc_spool_open(writer->pack, writer->target.spool_directory, err);
+    int rc = open_pack(writer, err);
     return rc ? rc : append(writer->pack, writer->header, sizeof writer->header, err);
 }
 
@@ -141,7 +156,8 @@ static CC_YIELDS int upload(struct cc_pack_writer *writer, struct cc_spool *take
     }
     memcpy(ret_digest, take_spool->digest, CC_DIGEST_BYTES);
     *target->uploaded_bytes += take_spool->size;
-    cc_pack_cache_put(&target->cache, target->outbox->repository, take_spool->digest, take_spool->fd);
+    if (!take_spool->is_reusable)
+        cc_pack_cache_put(&target->cache, target->outbox->repository, take_spool->digest, take_spool->fd);
     return cc_outbox_send(target->outbox, take_spool, "of pages", err);
 }
 
@@ -167,7 +183,7 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
     struct cc_pack *pack = cc_page_table_add(table, writer->pages);
     pack->origin = cc_arena_strdup(&table->arena, writer->target.outbox->repository);
     pack->generation = writer->generation;
-    pack->bytes = writer->pack->size;
+    pack->bytes = writer->pack_bytes;
     pack->is_encrypted = table->is_encrypted;
     pack->key = writer->key;
     cc_assert(cc_buf_append(&writer->index, writer->frame_ends, 4 * (size_t)cc_frames_of(writer->pages)) == 0);
@@ -193,7 +209,7 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
 }
 
 static bool is_pack_full(const struct cc_pack_writer *writer) {
-    return writer->pages == CC_PACK_PAGES_MAX || writer->pack->size >= writer->full_bytes;
+    return writer->pages == CC_PACK_PAGES_MAX || writer->pack_bytes >= writer->full_bytes;
 }
 
 /* Not together with the compression: a frame's pack and number depend on the sizes of the frames before it. */
@@ -235,13 +251,15 @@ static CC_YIELDS int store_frame(struct cc_pack_writer *writer, struct frame *fr
         rc = cc_work(encrypt_frame, writer, err);
     if (rc == 0)
         rc = cc_spool_write(writer->pack, frame->stored, frame->stored_bytes, err);
-    if (rc == 0 && writer->tags >= 0)
-        begin_tags(writer, frame);
-    if (rc == 0)
-        rc = cc_spool_wait(writer->pack, err);
     if (rc)
         return rc;
-    cc_le32_put(writer->frame_ends + 4 * (size_t)(writer->pages / CC_FRAME_PAGES), (uint32_t)writer->pack->size);
+    uint8_t *spare = writer->spooled;
+    writer->spooled = frame->stored;
+    frame->stored = spare;
+    writer->pack_bytes += (int64_t)frame->stored_bytes;
+    if (writer->tags >= 0)
+        begin_tags(writer, frame);
+    cc_le32_put(writer->frame_ends + 4 * (size_t)(writer->pages / CC_FRAME_PAGES), (uint32_t)writer->pack_bytes);
     cc_assert(cc_buf_append(&writer->index, frame->hashes, (size_t)frame->count * CC_SHA256_BYTES) == 0);
     writer->pages += frame->count;
     return is_pack_full(writer) ? end_pack(writer, err) : 0;
@@ -251,10 +269,10 @@ static CC_YIELDS int store_frame(struct cc_pack_writer *writer, struct frame *fr
 
 static int compress(void *arg, struct cc_err *err) {
     struct frame *frame = arg;
-    if (!frame->context) {
+    if (!frame->context)
         frame->context = ZSTD_createCCtx();
+    if (!frame->stored)
         frame->stored = cc_xmalloc(CC_FRAME_STORED_BYTES_MAX);
-    }
     cc_assert(frame->context);
     frame->stored_bytes =
         ZSTD_compressCCtx(frame->context, frame->stored, CC_FRAME_STORED_BYTES_MAX - CC_CIPHER_TAG_BYTES, frame->pages,

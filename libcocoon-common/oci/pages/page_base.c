@@ -85,6 +85,7 @@ struct opening {
     struct cc_page_source target; /* where the packs are read */
     struct cc_page_table *table;
     uint32_t *left_out;
+    struct cc_semaphore *reads; /* of whole packs */
 };
 
 static CC_NO_YIELD int discard(void *ctx CC_UNUSED, const void *bytes CC_UNUSED, size_t count CC_UNUSED,
@@ -121,6 +122,15 @@ static CC_YIELDS int choose_repository(struct opening *opening, struct cc_err *e
     return cc_code_is_transient(rc) ? rc : 0;
 }
 
+static CC_YIELDS int read_pack(const struct opening *opening, const struct cc_pack *pack, struct cc_err *err) {
+    int rc = cc_semaphore_acquire(opening->reads, 1, err);
+    if (rc)
+        return rc;
+    rc = cc_page_fetch_blob(&opening->target, pack->digest, pack->bytes, &(struct cc_writer){discard, NULL}, err);
+    cc_semaphore_release(opening->reads, 1);
+    return rc;
+}
+
 /* Every kind of check accesses both the pack and its index, so their mounts need no check of their own. */
 static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *pack, struct cc_err *err) {
     const struct cc_page_source *target = &opening->target;
@@ -137,7 +147,7 @@ static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *p
             *options->has_skipped = true;
         rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
     } else if (options->check != CC_BASE_CHECK_SIZE) {
-        rc = cc_page_fetch_blob(target, pack->digest, pack->bytes, &(struct cc_writer){discard, NULL}, err);
+        rc = read_pack(opening, pack, err);
         if (rc == 0 || rc == CC_PROTOCOL)
             cc_checked_packs_put(options->checked, options->target, pack->digest, rc == 0);
     } else {
@@ -180,7 +190,9 @@ int cc_base_open(const struct cc_registry *registry, const struct cc_manifest *m
                  struct cc_err *err) {
     struct cc_page_table *table cc_cleanup(cc_page_table_free_p) = NULL;
     struct cc_page_source source = {registry, options->repository, options->spool_directory, {0}, options->counts};
-    struct opening opening = {.options = options, .target = source, .left_out = ret_left_out};
+    struct cc_semaphore reads;
+    struct opening opening = {.options = options, .target = source, .left_out = ret_left_out, .reads = &reads};
+    cc_semaphore_init(&reads, CC_PAGE_FETCHES_AT_ONCE);
     *ret_left_out = 0;
     opening.target.repository = options->target;
     /* An index from the cache says nothing about the registry's copy. */

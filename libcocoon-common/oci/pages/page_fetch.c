@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "aio/for_each.h"
 #include "base/alloc.h"
 #include "base/file.h"
 #include "oci/scratch.h"
@@ -140,28 +141,18 @@ int cc_page_fetch_map(const struct cc_page_source *source, const struct cc_descr
 
 /* --- all packs ---------------------------------------------------------------------------------------------------- */
 
-struct walk {
+struct pack_call {
     struct cc_page_table *table;
     cc_pack_fn fn;
     const void *ctx;
-    uint32_t next;
 };
 
-static CC_YIELDS int take_packs(void *arg, struct cc_err *err) {
-    struct walk *walk = arg;
-    int rc = 0;
-    while (rc == 0 && walk->next < walk->table->pack_count)
-        rc = walk->fn(walk->ctx, &walk->table->packs[walk->next++], err);
-    return rc;
+static CC_YIELDS int call_for_pack(void *ctx, size_t number, struct cc_err *err) {
+    const struct pack_call *call = ctx;
+    return call->fn(call->ctx, &call->table->packs[number], err);
 }
 
 int cc_page_table_for_each(struct cc_page_table *table, cc_pack_fn fn, const void *ctx, struct cc_err *err) {
-    struct walk walk = {table, fn, ctx, 0};
-    struct cc_group group;
-    int rc = 0;
-    cc_group_init(&group, 0);
-    for (uint32_t i = 0; rc == 0 && i < CC_PAGE_FETCHES_AT_ONCE && i < table->pack_count; i++)
-        rc = cc_group_go(&group, "packs", take_packs, &walk, err);
-    int waited = cc_group_wait(&group, err);
-    return waited ? waited : rc;
+    return cc_for_each(table->pack_count, CC_INDEX_FETCHES_AT_ONCE, call_for_pack, &(struct pack_call){table, fn, ctx},
+                       err);
 }

@@ -8,52 +8,13 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "oci/layered_file.h"
+#include "oci/page_cursor.h"
 #include "oci/scratch.h"
-
-#define NO_PAGE UINT32_MAX
-
-/* --- the stored pages of a file, in order ------------------------------------------------------------------------- */
-
-struct cursor {
-    const struct cc_page_table *table;
-    struct cc_extent_reader extents;
-    struct cc_extent rest; /* the rest of the current extent; its `page` is NO_PAGE after the last page */
-    uint32_t at, count;    /* the index of the current page in `hashes`, and the number of hashes there */
-    uint8_t hashes[CC_FRAME_PAGES][CC_SHA256_BYTES];
-};
-
-static int load(struct cursor *cursor, struct cc_err *err) {
-    if (cursor->rest.count == 0 && cursor->extents.left == 0) {
-        cursor->rest.page = NO_PAGE;
-        return 0;
-    }
-    int rc = cursor->rest.count == 0 ? cc_extents_next(&cursor->extents, &cursor->rest, err) : 0;
-    if (rc)
-        return rc;
-    cursor->at = 0;
-    cursor->count = MIN(cursor->rest.count, CC_FRAME_PAGES);
-    return cc_scratch_read(cursor->table->indexes,
-                           cursor->table->packs[cursor->rest.pack].index_at + cc_index_hash_offset(cursor->rest.slot),
-                           cursor->hashes, (size_t)cursor->count * CC_SHA256_BYTES, err);
-}
-
-static int begin(struct cursor *cursor, const struct cc_page_table *table, const char *name, struct cc_err *err) {
-    cursor->table = table;
-    cc_extents_begin(&cursor->extents, table->map, cc_page_table_file(table, name));
-    return load(cursor, err);
-}
-
-static int advance(struct cursor *cursor, struct cc_err *err) {
-    cursor->rest.page++;
-    cursor->rest.slot++;
-    cursor->rest.count--;
-    return ++cursor->at < cursor->count ? 0 : load(cursor, err);
-}
 
 /* --- the changes of one file -------------------------------------------------------------------------------------- */
 
 struct changes {
-    struct cursor wanted, present;
+    struct cc_page_cursor wanted, present;
     struct cc_sha256 *file_digest, *delta_digest;
     struct cc_layered_extents ranges; /* the ranges in which the file differs from the draft */
     struct cc_buf sources;            /* the encoded extents of the delta, except for `last` */
@@ -95,18 +56,18 @@ static void add_wanted_page(struct changes *changes) {
 }
 
 static int compare_page(struct changes *changes, struct cc_err *err) {
-    struct cursor *wanted = &changes->wanted, *present = &changes->present;
+    struct cc_page_cursor *wanted = &changes->wanted, *present = &changes->present;
     if (present->rest.page < wanted->rest.page) {
         add_range(changes, present->rest.page, CC_LAYERED_ZERO);
-        return advance(present, err);
+        return cc_page_cursor_advance(present, err);
     }
     bool is_in_draft = present->rest.page == wanted->rest.page;
     if (!is_in_draft || memcmp(wanted->hashes[wanted->at], present->hashes[present->at], CC_SHA256_BYTES) != 0)
         add_wanted_page(changes);
     cc_page_digest_add(changes->file_digest, wanted->rest.page, wanted->hashes[wanted->at]);
     changes->pages++;
-    int rc = is_in_draft ? advance(present, err) : 0;
-    return rc ? rc : advance(wanted, err);
+    int rc = is_in_draft ? cc_page_cursor_advance(present, err) : 0;
+    return rc ? rc : cc_page_cursor_advance(wanted, err);
 }
 
 /* Compares a file with the draft's. The file stays whole if more than half of its pages differ, because a delta is
@@ -114,7 +75,7 @@ static int compare_page(struct changes *changes, struct cc_err *err) {
 static int compare(struct changes *changes, const struct cc_paged_file *file, struct cc_err *err) {
     uint8_t digest[CC_SHA256_BYTES];
     int rc = 0;
-    while (rc == 0 && !changes->is_given_up && MIN(changes->wanted.rest.page, changes->present.rest.page) != NO_PAGE)
+    while (rc == 0 && !changes->is_given_up && MIN(changes->wanted.rest.page, changes->present.rest.page) != CC_NO_PAGE)
         rc = compare_page(changes, err);
     end_source(changes);
     changes->is_given_up |= changes->delta_pages > changes->pages / 2;
@@ -183,9 +144,9 @@ static int plan_file(struct job *job, struct cc_paged_file *file, struct cc_pull
     changes->delta_digest = cc_sha256_new();
     changes->ranges = (struct cc_layered_extents){.file_bytes = bytes, .base_bytes = bytes};
     cc_buf_init(&changes->sources, CC_PATCH_EXTENTS_MAX * CC_MAP_EXTENT_BYTES);
-    int rc = begin(&changes->wanted, job->table, entry->name, err);
+    int rc = cc_page_cursor_begin(&changes->wanted, job->table, entry->name, err);
     if (rc == 0)
-        rc = begin(&changes->present, job->draft, entry->name, err);
+        rc = cc_page_cursor_begin(&changes->present, job->draft, entry->name, err);
     if (rc == 0)
         rc = compare(changes, file, err);
     if (rc || changes->is_given_up)

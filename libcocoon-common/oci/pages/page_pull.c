@@ -9,6 +9,7 @@
 #include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/file.h"
+#include "oci/pack_check.h"
 #include "oci/pack_downloads.h"
 #include "oci/page_holes.h"
 #include "oci/page_job.h"
@@ -20,6 +21,7 @@
 #define FRAMES_KEPT (CC_GENERATIONS_MAX + 2) /* a second pass adds a generation */
 #define FILES_WITH_HOLES_MAX 16              /* bounds the memory of their maps; a guest has fewer files */
 #define OUTPUT_BYTES ((size_t)256 * 1024)
+#define UNCOPIED_BYTES_MIN ((size_t)64 * 1024)
 
 struct frame {
     struct cc_page_pull *pull;
@@ -49,6 +51,7 @@ struct cc_page_pull {
     struct cc_extent extent;         /* what is left of it to plan */
     struct frame *kept[FRAMES_KEPT]; /* the last one of each generation, most recently used first */
     size_t decoding;
+    uint8_t *spare_pages; /* of a finished frame, for the next one; NULL = none */
     struct step steps[STEPS_MAX];
     size_t first_step, step_count;
 
@@ -107,7 +110,7 @@ static int decode(void *arg, struct cc_err *err) {
     if (rc)
         return rc;
     if (!frame->pages)
-        frame->pages = cc_xmalloc(bytes);
+        frame->pages = cc_xmalloc(CC_FRAME_BYTES);
     if (ZSTD_decompress(frame->pages, bytes, stored, stored_bytes) != bytes || !matches_index(frame, pack))
         return cc_err_set(err, CC_PROTOCOL, "blob %s is damaged: the pages of frame %" PRIu32 " do not match its index",
                           pack->digest, frame->number);
@@ -128,7 +131,8 @@ static CC_YIELDS void let_go(struct frame *frame) {
         return;
     cc_fiber_cancel(frame->fiber);
     cc_fiber_join(frame->fiber);
-    free(frame->pages);
+    free(frame->pull->spare_pages);
+    frame->pull->spare_pages = frame->pages;
     free(frame);
 }
 
@@ -138,6 +142,7 @@ static CC_YIELDS struct frame *start_frame(struct cc_page_pull *pull, uint32_t p
     frame->pull = pull;
     frame->holders = 1;
     frame->fd = -1;
+    frame->pages = cc_take(pull->spare_pages);
     frame->pack = pack;
     frame->number = number;
     frame->count = left < CC_FRAME_PAGES ? left : CC_FRAME_PAGES;
@@ -227,6 +232,20 @@ static CC_YIELDS int flush(struct cc_page_pull *pull, struct cc_err *err) {
     return count > 0 ? pull->sink->write(pull->sink->ctx, pull->output, count, err) : 0;
 }
 
+/* bytes: NULL = zeros. Short runs are collected, and long ones go to the sink without a copy. */
+static CC_YIELDS int emit(struct cc_page_pull *pull, const uint8_t *bytes, size_t count, struct cc_err *err) {
+    bool is_long = bytes && count >= UNCOPIED_BYTES_MIN;
+    int rc = is_long || count > OUTPUT_BYTES - pull->output_count ? flush(pull, err) : 0;
+    if (rc || is_long)
+        return rc ? rc : pull->sink->write(pull->sink->ctx, bytes, count, err);
+    if (bytes)
+        memcpy(pull->output + pull->output_count, bytes, count);
+    else
+        memset(pull->output + pull->output_count, 0, count);
+    pull->output_count += count;
+    return 0;
+}
+
 /* Writes what the entry's body has of the file up to `end`. bytes: the file from pull->at on; NULL = zeros. */
 static CC_YIELDS int advance(struct cc_page_pull *pull, int64_t end, const uint8_t *bytes, struct cc_err *err) {
     int64_t begin = pull->at;
@@ -237,15 +256,10 @@ static CC_YIELDS int advance(struct cc_page_pull *pull, int64_t end, const uint8
         int64_t segment_end = segment->offset + segment->length, to = segment_end < end ? segment_end : end;
         if (from >= to)
             break;
-        size_t room = OUTPUT_BYTES - pull->output_count, count = to - from < (int64_t)room ? (size_t)(to - from) : room;
-        if (bytes)
-            memcpy(pull->output + pull->output_count, bytes + (from - begin), count);
-        else
-            memset(pull->output + pull->output_count, 0, count);
-        pull->output_count += count;
+        size_t count = to - from < (int64_t)OUTPUT_BYTES ? (size_t)(to - from) : OUTPUT_BYTES;
         pull->at = from + (int64_t)count;
         pull->segment += pull->at == segment_end;
-        rc = count == room ? flush(pull, err) : 0;
+        rc = emit(pull, bytes ? bytes + (from - begin) : NULL, count, err);
     }
     pull->at = end;
     return rc;
@@ -264,7 +278,7 @@ static CC_YIELDS int take_step(struct cc_page_pull *pull, struct cc_sha256 *dige
         return rc;
     for (uint32_t i = 0; i < step.count; i++)
         cc_page_digest_add(digest, step.page + i, step.frame->hashes[step.first + i]);
-    cc_pack_downloads_consume(pull->downloads, step.frame->pack, step.count);
+    cc_pack_downloads_consume(pull->downloads, step.frame->pack, step.frame->number, step.count);
     drop_step(pull);
     return 0;
 }
@@ -291,6 +305,12 @@ int cc_page_pull_body(struct cc_page_pull *pull, const struct cc_pull_file *file
         return cc_err_set(err, CC_PROTOCOL, "its pages are not those that blob %s records", pull->map_digest);
     rc = advance(pull, INT64_MAX, NULL, err);
     return rc ? rc : flush(pull, err);
+}
+
+void cc_page_pull_record_packs(const struct cc_page_pull *pull, struct cc_checked_packs *checked) {
+    for (uint32_t i = 0; pull->downloads && i < pull->table->pack_count; i++)
+        if (cc_pack_downloads_is_verified(pull->downloads, i))
+            cc_checked_packs_add_pulled(checked, pull->table->packs[i].digest);
 }
 
 /* --- opening ------------------------------------------------------------------------------------------------------ */
@@ -379,6 +399,7 @@ struct cc_page_table *cc_page_pull_end(struct cc_page_pull *pull) {
     for (size_t i = 0; i < FRAMES_KEPT; i++)
         let_go(pull->kept[i]);
     cc_pack_downloads_free(pull->downloads);
+    free(pull->spare_pages);
     free(pull->output);
     free(pull);
     return table;

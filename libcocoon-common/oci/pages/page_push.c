@@ -6,12 +6,14 @@
 #include "base/alloc.h"
 #include "obs/log.h"
 #include "oci/encryption.h"
+#include "oci/imported_hashes.h"
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
 #include "oci/pack_writer.h"
 #include "oci/page_diff.h"
 #include "oci/page_source.h"
 #include "oci/pages.h"
+#include "oci/reference.h"
 #include "oci/repack.h"
 #include "oci/scratch.h"
 #include "oci/snapshot_draft.h"
@@ -21,6 +23,7 @@
 
 #define READ_BYTES ((size_t)256 * 1024) /* stays in the CPU's cache while it is searched for zero pages */
 #define UPLOADS_AT_ONCE 4
+#define HIBERNATE_CACHE_SHARE 32
 #define V2_CHUNK_MIB 256
 #define LAYER_TYPE(type, is_encrypted) ((is_encrypted) ? type CC_TYPE_ENCRYPTED_SUFFIX : (type))
 
@@ -134,10 +137,11 @@ static CC_YIELDS bool open_stored(struct pass *pass) {
 static CC_YIELDS int take_stored(struct pass *pass, struct cc_err *err) {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < pass->stored.count; i++) {
-        rc = begin_entry(pass, &pass->stored.items[i].entry, err);
+        const struct cc_stored_file *file = &pass->stored.items[i];
+        cc_imported_hashes_expand(&file->source->hashes, file->status.st_size, pass->push->table, file->entry.name);
+        rc = begin_entry(pass, &file->entry, err);
         if (rc == 0)
-            rc = cc_page_scan_read_source(pass->scan, pass->stored.items[i].source, pass->push->options->store_progress,
-                                          err);
+            rc = cc_page_scan_read_source(pass->scan, file->source, pass->push->options->store_progress, err);
         if (rc == 0)
             rc = cc_page_scan_end_file(pass->scan, err);
     }
@@ -198,6 +202,13 @@ static int commit_map(void *diff, struct cc_err *err) {
     return cc_page_diff_commit(diff, err);
 }
 
+/* The node keeps the local snapshot of a hibernate, and resumes the guest from that. Caching all of its packs would
+ * write a large guest to the disk twice, and evict the packs of other guests. */
+static int64_t bytes_to_cache(const struct cc_pages_push_options *options) {
+    bool stays_local = options->store_directory && strcmp(options->snapshot.tag, CC_TAG_HIBERNATE) == 0;
+    return stays_local ? options->cache.bytes_max / HIBERNATE_CACHE_SHARE : INT64_MAX;
+}
+
 /* Afterwards the table describes the archive. */
 static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source *source, struct cc_err *err) {
     const struct cc_pages_push_options *options = push->options;
@@ -208,7 +219,8 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
                                           .pack_bytes = push->pack_bytes,
                                           .packs_max = push->packs_max,
                                           .uploaded_bytes = &push->uploaded_bytes,
-                                          .blob_bytes_max = options->blob_bytes_max};
+                                          .blob_bytes_max = options->blob_bytes_max,
+                                          .cached_bytes = bytes_to_cache(options)};
     struct pass pass cc_cleanup(pass_done) = {.push = push, .tar = cc_tar_reader_new()};
     pass.hasher = cc_page_hasher_new(push->table, &options->cache);
     pass.scan = cc_page_scan_new(pass.hasher, take_batch, &pass);

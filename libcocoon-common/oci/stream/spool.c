@@ -1,7 +1,10 @@
 #include "oci/spool.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -19,17 +22,19 @@ bool cc_spool_has_space(const char *directory, int64_t bytes) {
     return statvfs(directory, &status) != 0 || (uint64_t)status.f_bavail * status.f_frsize >= (uint64_t)bytes;
 }
 
-int cc_spool_open(struct cc_spool *spool, const char *directory, struct cc_err *err) {
-    int fd = -1;
-    int rc = cc_scratch_open(directory, &fd, err);
-    if (rc)
-        return rc;
-    spool->fd = fd;
+void cc_spool_reuse(struct cc_spool *spool) {
     spool->digest[0] = '\0';
     cc_event_clear(&spool->grown);
     spool->size = spool->read = 0;
+    spool->is_written_out = false;
     spool->hash = spool->is_unhashed ? NULL : cc_sha256_new();
-    return 0;
+}
+
+int cc_spool_open(struct cc_spool *spool, const char *directory, struct cc_err *err) {
+    int rc = cc_scratch_open(directory, &spool->fd, err);
+    if (rc == 0)
+        cc_spool_reuse(spool);
+    return rc;
 }
 
 /* --- writing: the two jobs of a piece -------------------------------------------------------------------------------
@@ -92,6 +97,9 @@ int cc_spool_wait(struct cc_spool *spool, struct cc_err *err) {
     cc_fiber_join(piece->writer);
     cc_fiber_join(piece->hasher);
     piece->writer = piece->hasher = NULL;
+    /* The write may have failed a while ago, and an upload that has ended since then has freed its space. */
+    if (piece->error == ENOSPC)
+        run_write(spool);
     while (piece->error == ENOSPC && spool->make_room && spool->make_room(spool->make_room_ctx))
         run_write(spool);
     if (piece->error)
@@ -119,6 +127,18 @@ bool cc_spool_is_sealed(const struct cc_spool *spool) {
     return spool->digest[0] != '\0';
 }
 
+static int start_writeback(void *arg, struct cc_err *err CC_UNUSED) {
+    struct cc_spool *spool = arg;
+    struct stat status;
+    spool->is_written_out = fstat(spool->fd, &status) == 0 && status.st_nlink > 0 &&
+                            sync_file_range(spool->fd, 0, 0, SYNC_FILE_RANGE_WRITE) == 0;
+    return 0;
+}
+
+void cc_spool_write_out(struct cc_spool *spool) {
+    cc_ignore(cc_work(start_writeback, spool, NULL), "the kernel writes the file later");
+}
+
 /* --- reading --------------------------------------------------------------------------------------------------------
  */
 
@@ -142,7 +162,9 @@ static int read_piece(void *arg, struct cc_err *err) {
 
 int cc_spool_read(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
     struct cc_spool *spool = (struct cc_spool *)ctx;
-    struct read_job job = {.spool = spool, .bytes = (char *)bytes, .capacity = capacity};
+    /* A reused file may be longer than its content. */
+    struct read_job job = {
+        .spool = spool, .bytes = (char *)bytes, .capacity = MIN(capacity, (size_t)(spool->size - spool->read))};
     int rc = cc_work(read_piece, &job, err);
     if (rc)
         return rc;
@@ -158,12 +180,7 @@ int cc_spool_follow(struct cc_spool *spool, void *bytes, size_t capacity, size_t
         if (rc)
             return rc;
     }
-    int64_t there = spool->size - spool->read;
-    if (there == 0) {
-        *ret_count = 0;
-        return 0;
-    }
-    return cc_spool_read(spool, bytes, there < (int64_t)capacity ? (size_t)there : capacity, ret_count, err);
+    return cc_spool_read(spool, bytes, capacity, ret_count, err);
 }
 
 int cc_spool_rewind(void *ctx) {
@@ -174,6 +191,8 @@ int cc_spool_rewind(void *ctx) {
 static int close_file(void *arg, struct cc_err *err) {
     struct cc_spool *spool = (struct cc_spool *)arg;
     (void)err;
+    if (spool->is_written_out)
+        posix_fadvise(spool->fd, 0, 0, POSIX_FADV_DONTNEED);
     cc_fd_close(spool->fd);
     return 0;
 }

@@ -4,6 +4,7 @@
 
 #include "oci/tar.h"
 #include "oci/tar_format.h"
+#include "oci/tar_tree.h"
 
 static const char zeros[2 * CC_TAR_BLOCK_BYTES];
 
@@ -21,10 +22,12 @@ static void put_octal(char *field, size_t bytes, int64_t value) {
     memcpy(field, text, bytes);
 }
 
-static int put_block(struct cc_buf *into, const char *name, char type, uint32_t mode, int64_t size, int64_t mtime_s) {
+static int put_block(struct cc_buf *into, const char *name, const char *target, char type, uint32_t mode, int64_t size,
+                     int64_t mtime_s) {
     struct cc_ustar_header header = {.type = type, .magic = "ustar", .version = {'0', '0'}};
     size_t name_bytes = strlen(name);
     memcpy(header.name, name, name_bytes < sizeof header.name ? name_bytes : sizeof header.name);
+    memcpy(header.link_name, target, strnlen(target, sizeof header.link_name));
     put_octal(header.mode, sizeof header.mode, (int64_t)mode);
     put_octal(header.uid, sizeof header.uid, 0);
     put_octal(header.gid, sizeof header.gid, 0);
@@ -82,7 +85,7 @@ static int put_pax(struct cc_buf *into, const char *name, const struct cc_buf *r
     char path[128];
     snprintf(path, sizeof path, "PaxHeaders.0/%.100s", name);
     path[sizeof((struct cc_ustar_header *)0)->name] = '\0';
-    int rc = put_block(into, path, 'x', 0, (int64_t)records->len, 0);
+    int rc = put_block(into, path, "", 'x', 0, (int64_t)records->len, 0);
     if (rc == 0)
         rc = cc_buf_append(into, records->data, records->len);
     return rc ? rc : cc_buf_append(into, zeros, cc_tar_padding((int64_t)records->len));
@@ -96,8 +99,22 @@ int cc_tar_write_header(struct cc_buf *into, const struct cc_tar_entry *entry, i
                           entry->name, CC_TAR_PAX_BYTES_MAX);
     int rc = records.len > 0 ? put_pax(into, entry->name, &records) : 0;
     if (rc == 0)
-        rc = put_block(into, entry->name, '0', entry->mode, entry->size, mtime_s);
+        rc = put_block(into, entry->name, "", '0', entry->mode, entry->size, mtime_s);
     return rc ? cc_buf_check(into, "tar header", err) : 0;
+}
+
+int cc_tar_write_tree_header(struct cc_buf *into, const struct cc_tar_entry *entry, enum cc_tar_type type,
+                             const char *target, struct cc_err *err) {
+    struct cc_buf records cc_cleanup(cc_buf_done);
+    cc_buf_init(&records, CC_TAR_PAX_BYTES_MAX);
+    int rc = make_records(&records, entry);
+    if (rc == 0 && !name_fits(target))
+        rc = put_record(&records, "linkpath", target);
+    if (rc == 0 && records.len > 0)
+        rc = put_pax(into, entry->name, &records);
+    if (rc == 0)
+        rc = put_block(into, entry->name, target, (char)type, entry->mode, entry->size, 0);
+    return rc ? cc_err_set(err, CC_LIMIT, "the tar header of %s is too large", entry->name) : 0;
 }
 
 void cc_tar_write_end(struct cc_buf *into) {

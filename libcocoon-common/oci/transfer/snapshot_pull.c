@@ -28,11 +28,13 @@ struct pull {
     const struct cc_writer *sink;
     const struct cc_snapshot_config *config;
     struct cc_pull_plan plan;
-    struct cc_page_pull *pages;        /* of a v3 snapshot, else NULL */
-    size_t window;                     /* pieces that are fetched at once; 0 = one after another */
-    int64_t mtime_s;                   /* the same for all entries */
-    const struct cc_page_table *draft; /* the pull leaves out the pages that this draft has; NULL = none */
-    struct cc_arena arena;             /* of the config and the plan */
+    struct cc_page_pull *pages; /* of a v3 snapshot, else NULL */
+    size_t window;              /* pieces that are fetched at once; 0 = one after another */
+    int64_t mtime_s;            /* the same for all entries */
+    struct cc_store_pull store;
+    bool is_for_store; /* any other archive may be edited before its import */
+    struct cc_strmap file_digests;
+    struct cc_arena arena; /* of the config and the plan */
 };
 
 /* --- headers
@@ -87,7 +89,7 @@ static CC_YIELDS int write_envelope(const struct pull *pull, struct cc_err *err)
     config.name = pull->options->repository;
     for (size_t i = 0; i < pull->plan.file_count; i++)
         cc_strlist_add(&config.listed_files, &arena, pull->plan.files[i].name);
-    cc_snapshot_envelope_encode(&config, &body);
+    cc_snapshot_envelope_encode_with(&config, &pull->file_digests, &body);
     int rc = cc_buf_check(&body, CC_SNAPSHOT_ENVELOPE, err);
     const struct cc_tar_entry entry = {
         .name = CC_SNAPSHOT_ENVELOPE, .is_regular = true, .mode = 0644, .size = (int64_t)body.len};
@@ -219,6 +221,18 @@ static bool is_v3(const struct cc_manifest *manifest) {
     return strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0;
 }
 
+/* Only files that can become a base have hashes. */
+static void list_digests(struct pull *pull) {
+    const struct cc_page_table *table = cc_page_pull_table(pull->pages);
+    for (const struct cc_paged_file *file = table->files; file < table->files + table->file_count; file++) {
+        char *hashes cc_cleanup(cc_free_p) = cc_xasprintf("%s" CC_LAYERED_HASHES, file->name);
+        char digest[CC_DIGEST_BYTES];
+        cc_digest_format(file->digest, digest);
+        if (cc_layered_owner(hashes))
+            cc_strmap_set(&pull->file_digests, &pull->arena, file->name, digest);
+    }
+}
+
 static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *manifest,
                                 const struct cc_snapshot_config *config, struct cc_err *err) {
     const struct cc_snapshot_pull_options *options = pull->options;
@@ -228,11 +242,13 @@ static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *man
     if (!is_v3(manifest))
         return cc_err_set(err, CC_UNSUPPORTED, "a draft needs format v3");
     int rc = cc_page_pull_open(&source, manifest, config, &pull->arena, &pull->plan, &pull->pages, err);
+    if (rc == 0 && pull->is_for_store)
+        list_digests(pull);
     if (rc == 0 && options->omits_zeros)
         rc = cc_page_pull_omit_zeros(pull->pages, &pull->plan, &pull->arena, err);
-    if (rc == 0 && pull->draft)
-        rc =
-            cc_page_patch_plan(cc_page_pull_table(pull->pages), pull->draft, directory, &pull->plan, &pull->arena, err);
+    if (rc == 0 && pull->store.draft)
+        rc = cc_page_patch_plan(cc_page_pull_table(pull->pages), pull->store.draft, directory, &pull->plan,
+                                &pull->arena, err);
     return rc;
 }
 
@@ -271,12 +287,12 @@ static CC_YIELDS int open_and_admit(struct pull *pull, const struct cc_manifest 
     if (key && !cc_snapshot_key_belongs_to(key, options->namespace))
         return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
     int rc = cc_snapshot_open_config(pull->registry, options->repository, manifest, &pull->arena, ret, err);
-    if (rc == 0 && pull->draft)
+    if (rc == 0 && pull->store.draft)
         rc = open_pages(pull, manifest, ret, err);
     if (rc || !options->admit)
         return rc;
     struct cc_snapshot_config written = *ret;
-    if (pull->draft)
+    if (pull->store.draft)
         list_changes(pull, &written);
     return options->admit(options->admit_ctx, manifest, &written, err);
 }
@@ -307,9 +323,8 @@ static CC_YIELDS int pull_gated(struct pull *pull, const struct cc_manifest *man
     return rc;
 }
 
-/* If `manifest` is NULL, the manifest of options->tag is fetched. ret_pages may be NULL. */
-static CC_YIELDS int run(struct pull *pull, const struct cc_manifest *manifest, struct cc_page_table **ret_pages,
-                         struct cc_err *err) {
+static CC_YIELDS int run(struct pull *pull, struct cc_err *err) {
+    const struct cc_manifest *manifest = pull->store.manifest;
     const struct cc_snapshot_pull_options *options = pull->options;
     struct cc_manifest *fetched cc_cleanup(cc_manifest_free_p) = NULL;
     bool is_index = false;
@@ -319,8 +334,10 @@ static CC_YIELDS int run(struct pull *pull, const struct cc_manifest *manifest, 
                                                    options->ret_digest, &fetched, err);
     if (rc == 0)
         rc = pull_gated(pull, manifest ? manifest : fetched, is_index, err);
-    if (rc == 0 && ret_pages)
-        *ret_pages = cc_page_pull_end(cc_take(pull->pages));
+    if (rc == 0 && pull->pages)
+        cc_page_pull_record_packs(pull->pages, pull->store.checked);
+    if (rc == 0 && pull->store.ret_pages)
+        *pull->store.ret_pages = cc_page_pull_end(cc_take(pull->pages));
     cc_page_pull_free(pull->pages);
     cc_arena_done(&pull->arena);
     if (rc)
@@ -330,19 +347,15 @@ static CC_YIELDS int run(struct pull *pull, const struct cc_manifest *manifest, 
 
 int cc_snapshot_pull_with(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
                           const struct cc_writer *sink, struct cc_err *err) {
-    return run(&(struct pull){.registry = registry, .options = options, .sink = sink}, NULL, NULL, err);
+    return run(&(struct pull){.registry = registry, .options = options, .sink = sink}, err);
 }
 
-int cc_draft_pull(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
-                  const struct cc_manifest *manifest, const struct cc_writer *sink, struct cc_page_table **ret_pages,
-                  struct cc_err *err) {
-    cc_assert(is_v3(manifest));
-    return run(&(struct pull){.registry = registry, .options = options, .sink = sink}, manifest, ret_pages, err);
-}
-
-int cc_draft_pull_changes(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
-                          const struct cc_page_table *pages, const struct cc_writer *sink, struct cc_err *err) {
-    return run(&(struct pull){.registry = registry, .options = options, .sink = sink, .draft = pages}, NULL, NULL, err);
+int cc_snapshot_pull_to_store(const struct cc_registry *registry, const struct cc_snapshot_pull_options *options,
+                              const struct cc_store_pull *store, const struct cc_writer *sink, struct cc_err *err) {
+    cc_assert(store->manifest ? is_v3(store->manifest) : !store->ret_pages);
+    return run(
+        &(struct pull){.registry = registry, .options = options, .sink = sink, .store = *store, .is_for_store = true},
+        err);
 }
 
 int cc_snapshot_pull(const struct cc_registry *registry, const char *repository, const char *tag,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "aio/for_each.h"
 #include "base/alloc.h"
 #include "support/fiber_test.h"
 
@@ -541,6 +542,34 @@ START_TEST(flights__free_cancels_and_waits) {
 }
 END_TEST
 
+/* Each call takes 10 ms. That of the number in ctx fails after 5 ms. */
+static int visit(void *ctx, size_t number, struct cc_err *err) {
+    bool fails = number == *(size_t *)ctx;
+    int rc = cc_sleep_ms(fails ? 5 : 10, err);
+    if (rc == 0 && !fails)
+        ck_assert_int_eq(cc_buf_printf(&trace, "%zu", number), 0);
+    return fails ? cc_err_set(err, CC_DENIED, "refused") : rc;
+}
+
+static void visit_all(void *arg CC_UNUSED) {
+    struct cc_err err = {0};
+    struct cc_mono began = cc_now_mono();
+    trace_open();
+    ck_assert_int_eq(cc_for_each(7, 3, visit, &(size_t){7}, &err), 0);
+    ck_assert_int_eq(cc_mono_diff_ms(cc_now_mono(), began), 30);
+    trace_expect("0123456");
+    ck_assert_int_eq(cc_for_each(7, 3, visit, &(size_t){4}, &err), CC_DENIED);
+    ck_assert_str_eq(err.msg, "refused");
+    trace_expect("012");
+    ck_assert_int_eq(cc_for_each(0, 3, visit, &(size_t){0}, &err), 0);
+    trace_close();
+}
+
+START_TEST(for_each__keeps_its_limit_and_stops_at_an_error) {
+    cc_test_run_virtual(visit_all, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("sync");
     TCase *tests = tcase_create("all");
@@ -556,6 +585,7 @@ int main(void) {
     tcase_add_test(tests, channel__close_ends_all_waits_and_drops_what_is_left);
     tcase_add_loop_test(tests, group__limit_errors_and_deadline, 0, (int)CC_ARRAY_LENGTH(group_cases));
     tcase_add_test(tests, group__canceled_owner_cancels_members_and_waits_for_them);
+    tcase_add_test(tests, for_each__keeps_its_limit_and_stops_at_an_error);
     tcase_add_test(tests, flights__concurrent_calls_share_one_run);
     tcase_add_test(tests, flights__free_cancels_and_waits);
     suite_add_tcase(suite, tests);

@@ -80,13 +80,18 @@ static void push_and_compare(struct host *host) {
     push_and_compare_with(host, open_base(&host->scene, VM, VM));
 }
 
-/* Overwrites the base's data. With keeps_time, only a push that reads it can tell. */
-static void overwrite_base(struct host *host, bool keeps_time) {
+/* Only a push that reads the base can notice a hidden change. The last kind spares pages of zeros. */
+enum overwrite { VISIBLE, HIDDEN, HIDDEN_IN_DATA };
+
+static void overwrite_base(struct host *host, enum overwrite kind) {
+    static const uint8_t zeros[CC_PAGE_BYTES];
+    bool keeps_time = kind != VISIBLE;
     int fd cc_cleanup(cc_fd_close_p) = layered_fixture_open(&host->file, CC_LAYERED_BASE);
     struct stat status;
     ck_assert_int_eq(fstat(fd, &status), 0);
     for (size_t page = 0; page < PAGES; page++) {
-        if (page % 50 > 40)
+        bool is_zero = memcmp(host->file.base + page * CC_PAGE_BYTES, zeros, sizeof zeros) == 0;
+        if (page % 50 > 40 || (kind == HIDDEN_IN_DATA && is_zero))
             continue;
         ck_assert_int_eq(pwrite(fd, "!", 1, (off_t)(page * CC_PAGE_BYTES + 9)), 1);
         if (!keeps_time)
@@ -101,7 +106,7 @@ static void skip_the_base(void *arg CC_UNUSED) {
     host_open(&host, PAGES);
     push_and_compare(&host);
     layered_fixture_change(&host.file, 5);
-    overwrite_base(&host, true);
+    overwrite_base(&host, HIDDEN);
     push_and_compare(&host);
     push_and_compare(&host);
     host_close(&host);
@@ -109,6 +114,54 @@ static void skip_the_base(void *arg CC_UNUSED) {
 
 START_TEST(layered_push__does_not_read_base_pages_that_the_registry_has) {
     cc_test_run(skip_the_base, NULL);
+}
+END_TEST
+
+/* Leaves the hashes as an import of the registry's snapshot would. */
+static void mark_as_imported(struct host *host, uint8_t ret_digest[CC_SHA256_BYTES]) {
+    struct cc_page_table *base cc_cleanup(cc_page_table_free_p) = open_base(&host->scene, VM, VM);
+    int fd cc_cleanup(cc_fd_close_p) = layered_fixture_open(&host->file, CC_LAYERED_HASHES);
+    char digest[CC_DIGEST_BYTES];
+    ck_assert_int_eq(ftruncate(fd, 0), 0);
+    memcpy(ret_digest, cc_page_table_file(base, NAME)->digest, CC_SHA256_BYTES);
+    cc_digest_format(ret_digest, digest);
+    cc_base_hashes_store_digest(host->file.directory, NAME, digest);
+}
+
+enum after_import { UNCHANGED, BASE_WRITTEN, OTHER_BASE, FORGED_BASE, PACKS_LOST, AFTER_IMPORTS };
+
+/* Gives the registry a base with other pages, and leaves the local hashes as they are. */
+static void push_another_base(struct host *host) {
+    struct scene *scene = &host->scene;
+    paged_guest_done(&scene->guest);
+    paged_guest_init(&scene->guest, 2, PAGES);
+    hibernate(scene);
+}
+
+static void push_after_import(void *index) {
+    enum after_import event = *(int *)index;
+    uint8_t digest[CC_SHA256_BYTES];
+    struct host host;
+    host_open(&host, PAGES);
+    push_and_compare(&host);
+    mark_as_imported(&host, digest);
+    if (event == OTHER_BASE || event == FORGED_BASE)
+        push_another_base(&host);
+    struct cc_page_table *base = open_base(&host.scene, VM, VM);
+    for (uint32_t i = 0; event == FORGED_BASE && i < base->file_count; i++)
+        memcpy(base->files[i].digest, digest, sizeof digest);
+    for (uint32_t i = 0; event == PACKS_LOST && i < base->pack_count; i += 2)
+        base->packs[i].is_usable = false;
+    layered_fixture_change(&host.file, 0);
+    if (event == UNCHANGED || event == BASE_WRITTEN)
+        overwrite_base(&host, event == UNCHANGED ? HIDDEN_IN_DATA : VISIBLE);
+    layered_fixture_change(&host.file, 5);
+    push_and_compare_with(&host, base);
+    host_close(&host);
+}
+
+START_TEST(layered_push__skips_an_imported_file_only_if_the_base_has_its_pages) {
+    cc_test_run(push_after_import, &_i);
 }
 END_TEST
 
@@ -141,7 +194,7 @@ static void push_after_harm(void *index) {
         for (uint32_t i = 0; harm == LOST_PACKS && i < base->pack_count; i += 2)
             base->packs[i].is_usable = false;
         if (harm == STALE && round == 1)
-            overwrite_base(&host, false);
+            overwrite_base(&host, VISIBLE);
         harm_hashes(&host, harm);
         layered_fixture_change(&host.file, percents[round]);
         push_and_compare_with(&host, base);
@@ -204,6 +257,7 @@ int main(void) {
     TCase *tests = tcase_create("layered_push");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, layered_push__does_not_read_base_pages_that_the_registry_has);
+    tcase_add_loop_test(tests, layered_push__skips_an_imported_file_only_if_the_base_has_its_pages, 0, AFTER_IMPORTS);
     tcase_add_loop_test(tests, layered_push__no_harm_to_hashes_or_packs_gives_a_wrong_page, 0, HARMS);
     tcase_add_test(tests, layered_push__reads_a_file_with_too_many_runs_in_the_store);
     tcase_add_test(tests, layered_push__fails_if_the_delta_is_written_meanwhile);

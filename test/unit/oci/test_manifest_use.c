@@ -57,8 +57,44 @@ START_TEST(manifest_use__tombstones_do_not_add_requests) {
 }
 END_TEST
 
+static struct cc_registry_ops direct;
+
+/* A later request may overtake an earlier one. */
+static int get_slowly(void *ctx, const char *repository, const char *reference, struct cc_manifest_bytes *ret,
+                      struct cc_err *err) {
+    int rc = cc_sleep_ms(10 + (int64_t)cc_random_below(11), err);
+    return rc ? rc : direct.get_manifest(ctx, repository, reference, ret, err);
+}
+
+static void distant_registry(void *arg CC_UNUSED) {
+    struct scene scene;
+    bool is_used = true;
+    scene_open(&scene, 1, 1);
+    struct cc_registry_ops slow = direct = *scene.port.ops;
+    const struct cc_registry port = {.ops = &slow, .ctx = scene.port.ctx};
+    slow.get_manifest = get_slowly;
+    for (int i = 0; i < 80; i++)
+        cc_memory_registry_put_snapshot(scene.store, VM, snapshot_tag(i), snapshot_tag(i), NULL, NULL);
+    struct cc_mono began = cc_now_mono();
+    CHECK_OK(cc_manifest_is_used(&port, VM, CC_EMPTY_JSON_DIGEST "0", NULL, &is_used, &err));
+    ck_assert(!is_used);
+    ck_assert_int_le(cc_mono_diff_ms(cc_now_mono(), began), 12 * 20);
+    for (int i = 0; i < 80; i++) {
+        CHECK_OK(cc_manifest_is_used(&port, VM, cc_memory_registry_tag(scene.store, VM, snapshot_tag(i)), NULL,
+                                     &is_used, &err));
+        ck_assert(is_used);
+    }
+    scene_close(&scene);
+}
+
+START_TEST(manifest_use__reads_tags_side_by_side_and_misses_none) {
+    cc_test_run_virtual(distant_registry, NULL);
+}
+END_TEST
+
 int main(void) {
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, manifest_use__tombstones_do_not_add_requests);
+    tcase_add_test(tests, manifest_use__reads_tags_side_by_side_and_misses_none);
     return run_suite("manifest_use", tests);
 }

@@ -8,8 +8,10 @@
 
 #include "base/file.h"
 #include "base/text.h"
+#include "oci/pack_check.h"
 #include "oci/repack.h"
 #include "oci/snapshot_config.h"
+#include "oci/snapshot_internal.h"
 #include "support/snapshot_fixture.h"
 
 static size_t generations(struct scene *scene) {
@@ -226,6 +228,120 @@ static void cache(void *arg CC_UNUSED) {
     scene_close(&scene);
 }
 
+/* Returns the percentage of the snapshot that its push has cached. The cache could hold all of it. */
+static int64_t cached_percent(struct scene *scene, const char *tag, const char *store_directory) {
+    const struct cc_pages_push_options options = {
+        .snapshot = {.repository = VM, .tag = tag, .spool_directory = scene->spool},
+        .cache = scene->cache,
+        .store_directory = store_directory,
+        .pack_bytes = SMALL_PACK_BYTES};
+    const struct cc_archive_source source = paged_guest_source(&scene->guest);
+    CHECK_OK(cc_pages_push(&scene->port, &options, &source, NULL, &scene->pushed, &err));
+    CHECK_OK(wake(scene, VM, tag, &err));
+    return 100 * scene->counts.cached_bytes / scene->pushed.bytes;
+}
+
+static void large_hibernate_is_written_once(void *arg CC_UNUSED) {
+    struct scene scene;
+    scene_open(&scene, 7, 2000);
+    paged_guest_touch(&scene.guest, 0, 2000, 1);
+    scene.cache = (struct cc_pack_cache){scene.cache_directory, INT64_C(64) << 20, 1};
+    int64_t percent = cached_percent(&scene, CC_TAG_HIBERNATE, scene.spool);
+    ck_assert_int_ge(percent, 20);
+    ck_assert_int_le(percent, 35);
+    ck_assert_int_ge(cached_percent(&scene, "named", scene.spool), 99);
+    ck_assert_int_ge(cached_percent(&scene, CC_TAG_HIBERNATE, NULL), 99);
+    scene_close(&scene);
+}
+
+/* Pulls with a new record of packs. Returns how many of the snapshot's packs that record then lacks. */
+static size_t count_untrusted(struct scene *scene, size_t *ret_packs) {
+    const struct cc_snapshot_pull_options options = {
+        .repository = VM, .tag = CC_TAG_HIBERNATE, .spool_directory = scene->spool, .cache = scene->cache};
+    const struct cc_store_pull store = {.checked = cc_checked_packs_new(CC_PACK_TRUST_MS)};
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = manifest_of(scene, CC_TAG_HIBERNATE);
+    struct cc_buf archive cc_cleanup(cc_buf_done);
+    size_t untrusted = 0;
+    cc_buf_init(&archive, (size_t)16 << 20);
+    CHECK_OK(
+        cc_snapshot_pull_to_store(&scene->port, &options, &store, &(struct cc_writer){paged_append, &archive}, &err));
+    for (size_t i = 2; i < manifest->layer_count; i += 2) {
+        untrusted += !cc_checked_packs_trust(store.checked, NULL, manifest->layers[i].digest);
+        ck_assert(!cc_checked_packs_trust(store.checked, VM, manifest->layers[i].digest));
+    }
+    *ret_packs = manifest->layer_count / 2;
+    cc_checked_packs_free(store.checked);
+    return untrusted;
+}
+
+static void pulled_packs_are_trusted(void *arg CC_UNUSED) {
+    struct scene scene;
+    size_t packs = 0;
+    scene_open(&scene, 7, 600);
+    hibernate(&scene);
+    scene.cache = (struct cc_pack_cache){scene.cache_directory, INT64_C(1) << 30, 1};
+    ck_assert_uint_eq(count_untrusted(&scene, &packs), 0);
+    ck_assert_uint_gt(packs, 1);
+    ck_assert_uint_eq(count_untrusted(&scene, &packs), packs); /* the cache says nothing about the registry */
+    scene_close(&scene);
+}
+
+static void unread_frames_are_not_trusted(void *arg CC_UNUSED) {
+    struct scene scene;
+    struct cc_archive_source source;
+    size_t packs = 0;
+    scene_open(&scene, 7, 600);
+    paged_guest_touch(&scene.guest, 0, 600, 1);
+    source = paged_guest_source(&scene.guest);
+    const struct cc_pages_push_options one_pack = {
+        .snapshot = {.repository = VM, .tag = CC_TAG_BASE, .spool_directory = scene.spool}, .as_base = true};
+    CHECK_OK(cc_pages_push(&scene.port, &one_pack, &source, NULL, &scene.pushed, &err));
+    scene.defers_repack = true;
+    paged_guest_touch(&scene.guest, CC_FRAME_PAGES, CC_FRAME_PAGES, 1);
+    hibernate(&scene);
+    ck_assert_uint_eq(count_untrusted(&scene, &packs), 1);
+    ck_assert_uint_gt(packs, 1);
+    scene_close(&scene);
+}
+
+/* --- a registry that is far away ---------------------------------------------------------------------------------- */
+
+enum request { SMALL_READ, PACK_READ, REQUESTS };
+struct traffic {
+    const struct scene *scene;
+    int open[REQUESTS], most[REQUESTS];
+};
+
+static int respond_late(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                        struct cc_err *err) {
+    struct traffic *traffic = ctx;
+    size_t bytes = 0;
+    if (op != CC_REGISTRY_GET_BLOB)
+        return 0;
+    ck_assert_ptr_nonnull(cc_memory_registry_blob(traffic->scene->store, repository, reference, &bytes));
+    enum request kind = bytes < SMALL_PACK_BYTES ? SMALL_READ : PACK_READ;
+    if (++traffic->open[kind] > traffic->most[kind])
+        traffic->most[kind] = traffic->open[kind];
+    int rc = cc_sleep_ms(20, err);
+    traffic->open[kind]--;
+    return rc;
+}
+
+static void only_small_requests_get_more_connections(void *arg CC_UNUSED) {
+    struct scene scene;
+    struct traffic traffic = {.scene = &scene};
+    const size_t pages = (size_t)12 * CC_FRAME_PAGES;
+    scene_open(&scene, 7, pages);
+    paged_guest_touch(&scene.guest, 0, pages, 1);
+    cc_memory_registry_set_hook(scene.store, respond_late, &traffic);
+    hibernate(&scene);
+    CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+    cc_page_table_free(open_base(&scene, VM, VM));
+    ck_assert_int_eq(traffic.most[SMALL_READ], 8);
+    ck_assert_int_eq(traffic.most[PACK_READ], 4);
+    scene_close(&scene);
+}
+
 /* --- what a release has stored ------------------------------------------------------------------------------------ */
 
 /* The artifact has three generations, a pack of two frames with dead pages, a sparse file and an empty one. */
@@ -242,8 +358,19 @@ static void golden(void *arg CC_UNUSED) {
     scene_close(&scene);
 }
 
-static void (*const CASES[])(void *) = {
-    delta, slow_growth, repack_is_deferred, most_pages_change, mounts, base_is_no_snapshot, converts, cache, golden};
+static void (*const CASES[])(void *) = {delta,
+                                        slow_growth,
+                                        repack_is_deferred,
+                                        most_pages_change,
+                                        mounts,
+                                        base_is_no_snapshot,
+                                        converts,
+                                        cache,
+                                        large_hibernate_is_written_once,
+                                        only_small_requests_get_more_connections,
+                                        pulled_packs_are_trusted,
+                                        unread_frames_are_not_trusted,
+                                        golden};
 
 START_TEST(pages__case) {
     cc_test_run(CASES[_i], NULL);

@@ -1,10 +1,15 @@
 /* Snapshot format v3 under damage, garbage collection, failing calls and cancellation. */
 #include "pages_scene.h"
 
+#include <errno.h>
 #include <signal.h>
+#include <sys/syscall.h>
 
 #include "oci/http_registry.h"
+#include "oci/pack_check.h"
 #include "support/real_registry.h"
+
+#define RESPONSE_MS 100
 
 static void open_with_history(struct scene *scene) {
     scene_open(scene, 1, 600);
@@ -119,7 +124,89 @@ static void failure_at_every_call(void *arg CC_UNUSED) {
     }
 }
 
-static void (*const CASES[])(void *) = {damaged_layers, collection_at_every_call, failure_at_every_call};
+/* --- the disk is full for a moment -------------------------------------------------------------------------------- */
+
+static int writes_until_full = -1, failures_left;
+static size_t failing_bytes_min;
+
+/* Takes the place of the C library's. Only the tests on virtual time set the counter, and they have one thread. */
+ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
+    if (writes_until_full < 0 || count < failing_bytes_min || writes_until_full-- > 0)
+        return syscall(SYS_pwrite64, fd, bytes, count, offset);
+    if (--failures_left > 0)
+        writes_until_full = 0;
+    errno = ENOSPC;
+    return -1;
+}
+
+static int respond_slowly(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
+                          const char *reference CC_UNUSED, struct cc_err *err) {
+    return cc_sleep_ms(RESPONSE_MS, err);
+}
+
+/* Lets that many writes in a row fail, beginning with each write of a push. Returns how many pushes have failed. */
+static int push_with_failing_writes(int count) {
+    int failed = 0, repeated = 0;
+    for (int write = 0; writes_until_full < 0; write++) {
+        struct scene scene;
+        scene_open(&scene, 1, 700);
+        paged_guest_touch(&scene.guest, 0, 700, 1);
+        const struct cc_pages_push_options options = {
+            .snapshot = {.repository = VM, .tag = CC_TAG_HIBERNATE, .spool_directory = scene.spool},
+            .pack_bytes = 2 * CC_FRAME_BYTES};
+        const struct cc_archive_source source = paged_guest_source(&scene.guest);
+        cc_memory_registry_set_hook(scene.store, respond_slowly, NULL);
+        writes_until_full = write;
+        failures_left = count;
+        int rc = cc_pages_push(&scene.port, &options, &source, NULL, &scene.pushed, NULL);
+        int writes_left = failures_left == count ? writes_until_full : -1;
+        writes_until_full = -1;
+        failed += rc != 0;
+        repeated += rc == 0 && writes_left < 0;
+        if (rc == 0)
+            CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+        else
+            ck_assert_ptr_null(cc_memory_registry_tag(scene.store, VM, CC_TAG_HIBERNATE));
+        scene_close(&scene);
+        writes_until_full = writes_left;
+    }
+    writes_until_full = -1;
+    ck_assert_int_gt(repeated, 2);
+    return failed;
+}
+
+/* A frame is spooled while the next ones are prepared, so space may have returned when its failure is noticed. */
+static void full_disk_at_every_write(void *arg CC_UNUSED) {
+    ck_assert_int_gt(push_with_failing_writes(2), 2);
+    failing_bytes_min = CC_FRAME_BYTES / 2;
+    ck_assert_int_eq(push_with_failing_writes(1), 0);
+    failing_bytes_min = 0;
+}
+
+/* --- the read-back ------------------------------------------------------------------------------------------------ */
+
+/* Whichever blob is damaged, its error must not be hidden by the reads that it cancels. */
+static void read_back_of_several_blobs_at_once(void *arg CC_UNUSED) {
+    struct scene scene;
+    char digest[CC_DIGEST_BYTES];
+    open_with_history(&scene);
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = manifest_of(&scene, CC_TAG_HIBERNATE);
+    cc_memory_registry_set_hook(scene.store, respond_slowly, NULL);
+    struct cc_mono began = cc_now_mono();
+    CHECK_OK(cc_manifest_read_blobs(&scene.port, VM, manifest, NULL, NULL, &err));
+    ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), began), (int64_t)manifest->layer_count * RESPONSE_MS / 2);
+    for (size_t layer = 0; damage(&scene, layer, FLIPPED, digest); layer++) {
+        struct cc_err failure = {0};
+        int rc = cc_manifest_read_blobs(&scene.port, VM, manifest, NULL, NULL, &failure);
+        ck_assert_msg(cc_snapshot_is_unusable(rc, &failure) && strstr(failure.msg, digest), "%s", failure.msg);
+        ck_assert(damage(&scene, layer, FLIPPED, digest));
+    }
+    CHECK_OK(cc_manifest_read_blobs(&scene.port, VM, manifest, NULL, NULL, &err));
+    scene_close(&scene);
+}
+
+static void (*const CASES[])(void *) = {damaged_layers, collection_at_every_call, failure_at_every_call,
+                                        full_disk_at_every_write, read_back_of_several_blobs_at_once};
 
 START_TEST(pages__fault) {
     cc_test_run_virtual(CASES[_i], NULL);

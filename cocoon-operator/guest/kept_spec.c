@@ -28,6 +28,9 @@ static void put_sizes(json_t *options, struct op_sizes present) {
     put_quantity(object_in(resources, "limits"), "memory", present.memory.limit);
     put_quantity(object_in(resources, "requests"), "cpu", present.cpu.request);
     put_quantity(object_in(resources, "requests"), "memory", present.memory.request);
+    json_object_del(options, "mounts");
+    if (!cc_text_is_empty(present.mounts))
+        json_object_set_new(options, "mounts", json_loads(present.mounts, 0, NULL));
 }
 
 static void restore(json_t *options, const struct cc_vm_options *stated, const struct cc_guest_status *guest,

@@ -30,7 +30,7 @@ static bool shares_cores(struct cc_compute cpu) {
 
 struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_reboot_request *request) {
     struct op_sizes next = {resize(present.cpu, request->cpu), resize(present.memory, request->memory),
-                            cc_text_or(request->storage, present.storage)};
+                            cc_text_or(request->storage, present.storage), present.mounts};
     int64_t requested = cc_amount_of("cpu", present.cpu.request);
 
     if (shares_cores(present.cpu) && requested < cc_amount_of("cpu", request->cpu))
@@ -134,7 +134,8 @@ struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *a
         reboot.previous = (struct op_sizes){
             {cc_json_text_dup(previous, "cpuLimit", arena), cc_json_text_dup(previous, "cpuRequest", arena)},
             {cc_json_text_dup(previous, "memoryLimit", arena), cc_json_text_dup(previous, "memoryRequest", arena)},
-            cc_json_text_dup(previous, "storage", arena)};
+            cc_json_text_dup(previous, "storage", arena),
+            cc_json_text_dup(previous, "mounts", arena)};
     /* Release 0.7.0 wrote no history. Its refusal or failure holds for the sizes of that generation. */
     if (previous && !cc_json_member(json, "history") && reboot.stage >= OP_REBOOT_REFUSED && !reboot.has_resized &&
         reboot.generation == set->base.meta.generation) {
@@ -150,6 +151,9 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
                                        : json_pack("{s:s, s:s, s:s, s:s, s:s}", "cpuLimit", sizes->cpu.limit,
                                                    "cpuRequest", sizes->cpu.request, "memoryLimit", sizes->memory.limit,
                                                    "memoryRequest", sizes->memory.request, "storage", sizes->storage);
+
+    if (previous)
+        cc_json_set_text_nonempty(previous, "mounts", sizes->mounts);
     json_t *json cc_cleanup(cc_json_decref_p) = json_pack(
         "{s:s, s:s, s:s, s:I, s:s, s:s, s:b, s:b, s:s*, s:o*, s:s*, s:o}", "uid", set_uid, "id", reboot->id, "stage",
         STAGES[reboot->stage], "generation", (json_int_t)reboot->generation, "reason", reboot->reason, "message",

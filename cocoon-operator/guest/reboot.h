@@ -6,7 +6,7 @@
 #include "guest/sizes.h"
 #include "meta/reboot.h"
 
-#define OP_REBOOT_RECORD_BYTES_MAX 8192
+#define OP_REBOOT_RECORD_BYTES_MAX 32768
 #define OP_REBOOT_EDIT_PREFIX "edit-" /* with the generation, the id of a reboot for an edit */
 
 struct op_reboot_request {

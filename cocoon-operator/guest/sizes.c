@@ -8,9 +8,11 @@
 #include "base/text.h"
 #include "meta/drift.h"
 #include "meta/guest_size.h"
+#include "meta/mounts.h"
 
 #define DISK_DEFAULT_BYTES (INT64_C(10) << 30)
 #define NONE_STATED "default"
+#define MOUNTS_PREFIX "mounts=" /* its value has commas, so it is the last */
 
 static struct cc_compute compute_of(const struct cc_resources *resources, const char *name) {
     return (struct cc_compute){cc_text_or(cc_resource_get(&resources->limits, name), ""),
@@ -18,7 +20,8 @@ static struct cc_compute compute_of(const struct cc_resources *resources, const 
 }
 
 struct op_sizes op_sizes_of_options(const struct cc_vm_options *vm) {
-    return (struct op_sizes){compute_of(&vm->resources, "cpu"), compute_of(&vm->resources, "memory"), vm->storage};
+    return (struct op_sizes){compute_of(&vm->resources, "cpu"), compute_of(&vm->resources, "memory"), vm->storage,
+                             vm->mounts};
 }
 
 struct op_sizes op_sizes_of_spec(const struct cc_cocoonset *set) {
@@ -29,7 +32,7 @@ struct op_sizes op_sizes_of_pod(const struct cc_pod *pod, struct cc_arena *arena
     struct cc_built_from built;
     cc_built_from_pod(pod, arena, &built);
     cc_built_from_parse(cc_pod_annotation(pod, CC_KEY_BUILT_FROM), arena, &built);
-    return (struct op_sizes){built.cpu, built.memory, built.vm.storage};
+    return (struct op_sizes){built.cpu, built.memory, built.vm.storage, cc_pod_annotation(pod, CC_KEY_MOUNTS)};
 }
 
 /* The list stays sorted by name. A quantity of "" removes the entry. */
@@ -57,6 +60,7 @@ struct cc_vm_options op_options_with_sizes(const struct cc_vm_options *vm, struc
     put_entry(&resources->requests, (struct cc_resource_entry){"cpu", sizes.cpu.request}, arena);
     put_entry(&resources->requests, (struct cc_resource_entry){"memory", sizes.memory.request}, arena);
     copy.storage = sizes.storage;
+    copy.mounts = sizes.mounts;
     return copy;
 }
 
@@ -93,7 +97,8 @@ int64_t op_disk_bytes(struct op_sizes sizes) {
 
 bool op_sizes_differ(struct op_sizes wanted, struct op_sizes present) {
     return !cc_compute_matches(wanted.cpu, present.cpu) || !cc_compute_matches(wanted.memory, present.memory) ||
-           !cc_quantity_matches(cc_text_or(wanted.storage, ""), present.storage);
+           !cc_quantity_matches(cc_text_or(wanted.storage, ""), present.storage) ||
+           !cc_text_equal(wanted.mounts, present.mounts);
 }
 
 /* Returns the first argument that is positive, or else `otherwise`. */
@@ -119,7 +124,8 @@ bool op_sizes_give_same_guest(struct op_sizes from, struct op_sizes to, const st
     bool keeps_memory = !cc_memory_exceeds(first_of(0, to.memory.request, to.memory.limit, memory), memory) &&
                         !cc_memory_exceeds(memory, first_of(0, to.memory.limit, to.memory.request, memory));
 
-    return op_disk_bytes(from) == op_disk_bytes(to) && (keeps_memory || is_same_compute(from.memory, to.memory)) &&
+    return cc_text_equal(from.mounts, to.mounts) && op_disk_bytes(from) == op_disk_bytes(to) &&
+           (keeps_memory || is_same_compute(from.memory, to.memory)) &&
            (first_of(0, to.cpu.limit, to.cpu.request, cpus) == cpus || is_same_compute(from.cpu, to.cpu));
 }
 
@@ -132,6 +138,7 @@ static const struct {
     {"limits.cpu=", offsetof(struct op_sizes, cpu.limit)},
     {"limits.memory=", offsetof(struct op_sizes, memory.limit)},
     {"storage=", offsetof(struct op_sizes, storage)},
+    {MOUNTS_PREFIX, offsetof(struct op_sizes, mounts)},
 };
 
 const char *op_sizes_encode(struct op_sizes sizes, struct cc_arena *arena) {
@@ -147,7 +154,7 @@ const char *op_sizes_encode(struct op_sizes sizes, struct cc_arena *arena) {
 }
 
 struct op_sizes op_sizes_parse(const char *text, struct cc_arena *arena) {
-    struct op_sizes sizes = {{"", ""}, {"", ""}, ""};
+    struct op_sizes sizes = {{"", ""}, {"", ""}, "", ""};
 
     if (cc_text_is_empty(text) || strlen(text) > OP_SIZES_BYTES_MAX)
         return (struct op_sizes){0};
@@ -157,7 +164,7 @@ struct op_sizes op_sizes_parse(const char *text, struct cc_arena *arena) {
         if (!cc_text_starts_with(rest, FIELDS[i].prefix))
             continue;
         rest += strlen(FIELDS[i].prefix);
-        size_t length = strcspn(rest, ",");
+        size_t length = cc_text_equal(FIELDS[i].prefix, MOUNTS_PREFIX) ? strlen(rest) : strcspn(rest, ",");
 
         *(const char **)((char *)&sizes + FIELDS[i].offset) = cc_arena_printf(arena, "%.*s", (int)length, rest);
         rest += length + (rest[length] == ',');

@@ -2,13 +2,15 @@
 
 #include "base/text.h"
 #include "guest/reclaim.h"
+#include "meta/mounts.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "plan/status.h"
 
-#define BY_REBOOT "request a reboot to apply the edit, or revert it"
+#define BY_RETRY "request a reboot to apply the edit"
+#define BY_REBOOT BY_RETRY ", or revert it"
 #define BY_DELETION "delete the pod to apply the edit and boot a new guest, or revert it"
 
 /* --- what the guest has ------------------------------------------------------------------------------------------- */
@@ -139,30 +141,76 @@ static bool is_running(const struct cc_pod *pod) {
            !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
 }
 
-/* For a main agent whose size was edited. */
+const char *op_obstacle_to_mounts(const struct cc_cocoonset *set, const struct cc_pod *pod) {
+    return !cc_text_is_empty(set->agent.vm.mounts) && is_running(pod) && !*cc_pod_annotation(pod, CC_KEY_MOUNTED)
+               ? "the guest cannot mount images, because release 0.7.0 or earlier has created it, or its node lacks "
+                 "the label " CC_KEY_MOUNTS_IMAGES
+               : NULL;
+}
+
+/* A guest that has resumed a snapshot has the mounts of that, whatever its pod lists. No edit has asked for a reboot,
+ * so the difference is only reported. A spec without mounts accepts any. */
+static void explain_resumed_mounts(const struct subject *it, struct op_edit *edit) {
+    const char *stated = it->stated->mounts, *mounted = cc_pod_annotation(it->pod, CC_KEY_MOUNTED);
+
+    if (cc_text_is_empty(stated) || it->guest->owned->kind != OP_POD_MAIN || !is_running(it->pod) ||
+        op_reboot_is_active(&it->view->reboot) || cc_text_equal(cc_mounts_canonical(mounted, it->arena), stated))
+        return;
+    const char *obstacle = op_obstacle_to_mounts(it->view->set, it->pod);
+
+    keep(edit, "mounts", cc_text_or(obstacle, "the guest has resumed a snapshot with other mounts"),
+         obstacle || op_reboot_obstacle_of_set(it->view) ? BY_DELETION : BY_REBOOT);
+}
+
+static bool edits_mounts(const struct subject *it, struct op_sizes present) {
+    return !cc_text_equal(it->stated->mounts, present.mounts);
+}
+
+static const char *name_edit(const struct subject *it, struct op_sizes present) {
+    if (!edits_mounts(it, present))
+        return "size";
+    present.mounts = it->stated->mounts;
+    return op_sizes_differ(op_sizes_of_options(it->stated), present) ? "size and mounts" : "mounts";
+}
+
+/* A guest that has resumed a snapshot may already have the mounts that an edit lists, and then needs no reboot. */
+static struct op_sizes with_resumed_mounts(const struct subject *it, struct op_sizes present) {
+    const char *mounted = it->pod ? cc_pod_annotation(it->pod, CC_KEY_MOUNTED) : "";
+
+    if (*mounted && cc_text_equal(cc_mounts_canonical(mounted, it->arena), it->stated->mounts))
+        present.mounts = it->stated->mounts;
+    return present;
+}
+
+/* For a main agent whose size or mounts were edited. */
 static void decide_reboot(const struct subject *it, struct op_sizes present, struct op_edit *edit) {
     const struct op_view *view = it->view;
+    const char *field = name_edit(it, present);
     const char *obstacle = op_reboot_obstacle_of_set(view), *remedy = obstacle ? BY_DELETION : BY_REBOOT;
 
     if (is_decided(view, it->arena)) {
         edit->size = OP_SIZE_DECIDED;
         if (!cc_text_is_empty(view->reboot.history.obstacle))
-            keep(edit, "size", view->reboot.history.obstacle,
-                 obstacle || view->reboot.history.is_unsupported ? BY_DELETION : BY_REBOOT);
+            keep(edit, field, view->reboot.history.obstacle,
+                 obstacle || view->reboot.history.is_unsupported ? BY_DELETION
+                 : edits_mounts(it, present)                     ? "correct or revert the mounts, or " BY_RETRY
+                                                                 : BY_REBOOT);
         return;
     }
     if (view->has_registry && cc_os_can_hibernate(it->stated->os) &&
-        op_sizes_give_same_guest(present, op_sizes_of_spec(view->set), it->pod)) {
+        op_sizes_give_same_guest(with_resumed_mounts(it, present), op_sizes_of_spec(view->set), it->pod)) {
         edit->size = OP_SIZE_NEW_POD;
         return;
     }
     if (!obstacle && !cc_text_equal_fold(view->set->agent.mode, "run"))
-        obstacle = "a clone has the size of its source until it is rebooted";
+        obstacle = edits_mounts(it, present) ? "a clone has the mounts of its source until it is rebooted"
+                                             : "a clone has the size of its source until it is rebooted";
     if (!obstacle && is_paused(it))
-        obstacle = "the guest was hibernated when the size was edited";
+        obstacle = edits_mounts(it, present) ? "the guest was hibernated when the mounts were edited"
+                                             : "the guest was hibernated when the size was edited";
     edit->size = obstacle ? OP_SIZE_DECLINE : is_running(it->pod) ? OP_SIZE_REBOOT : OP_SIZE_WAITS;
     if (obstacle)
-        keep(edit, "size", obstacle, remedy);
+        keep(edit, field, obstacle, remedy);
 }
 
 /* Its node may run a guest that it has not been able to report. */
@@ -197,7 +245,7 @@ static void decide_size(const struct subject *it, struct op_edit *edit) {
         decide_reboot(it, present, edit);
     } else if (is_edited) {
         edit->size = OP_SIZE_DECIDED;
-        keep(edit, "size", "only a main agent can be rebooted", BY_DELETION);
+        keep(edit, name_edit(it, present), "only a main agent can be rebooted", BY_DELETION);
     }
     bool gets_spec = !is_edited || may_take_spec(it->view, pod_name, it->arena);
 
@@ -220,9 +268,13 @@ struct op_edit op_edit_decide(const struct op_view *view, const struct op_guest 
     enum cc_drift drift = it.pod ? op_drift_of(view->set, guest->owned, &edit.field) : CC_DRIFT_NONE;
 
     edit.pod = drift == CC_DRIFT_VM ? OP_EDIT_REBUILD : drift == CC_DRIFT_POD ? OP_EDIT_NEW_POD : OP_EDIT_IN_PLACE;
-    /* Nothing else differs for most pods in most reconciles. */
-    if (drift == CC_DRIFT_VM || (drift == CC_DRIFT_NONE && it.pod && may_have_vm(it.pod)))
+    if (drift == CC_DRIFT_VM)
         return edit;
+    /* Nothing else differs for most pods in most reconciles. */
+    if (drift == CC_DRIFT_NONE && it.pod && may_have_vm(it.pod)) {
+        explain_resumed_mounts(&it, &edit);
+        return edit;
+    }
     if (it.pod)
         decide_network(&it, &edit);
     decide_size(&it, &edit);

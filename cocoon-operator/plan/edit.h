@@ -45,5 +45,8 @@ struct cc_vm_options op_options_of_kept_guest(const struct op_view *view, const 
 bool op_pod_has_no_guest(const struct cc_pod *pod);
 /* Why no guest of the set can be rebooted; NULL if its main agent can, as far as the spec tells. */
 const char *op_reboot_obstacle_of_set(const struct op_view *view);
+/* Why the guest that runs in the pod could not boot with the mounts of the spec; NULL if it could, or if none runs.
+ * pod may be NULL. */
+const char *op_obstacle_to_mounts(const struct cc_cocoonset *set, const struct cc_pod *pod);
 
 #endif

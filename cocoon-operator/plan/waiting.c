@@ -6,6 +6,7 @@
 #include "guest/state.h"
 #include "meta/disk_pressure.h"
 #include "meta/memory_pressure.h"
+#include "meta/mounts.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
@@ -204,6 +205,8 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
             arena, "cannot be scheduled%s%s: %s%s",
             cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS)
                 ? " on a Node with the label " CC_KEY_EGRESS_CREDENTIALS ", which its credentials need"
+            : cc_strmap_has(&pod->node_selector, CC_KEY_MOUNTS_IMAGES)
+                ? " on a Node with the label " CC_KEY_MOUNTS_IMAGES ", which its mounts need"
                 : "",
             cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE) ? ", and its guest waits in the registry" : "",
             quote(cc_pod_unschedulable(pod), arena), describe_platform(pod, arena));

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/cached_patch.h"
+#include "meta/keys.h"
 
 #define ATTEMPTS_MAX 5
 
@@ -13,6 +14,7 @@ struct attempts {
     int count;
     json_t *records; /* the annotations that the patch derives from their known values; or NULL */
     const struct cc_strmap *known_records;
+    const char *generation; /* of the set's spec from which the patch of a pod derives; or NULL */
 };
 
 static void attempts_done(struct attempts *attempts) {
@@ -32,6 +34,17 @@ static bool are_records_unchanged(const struct attempts *attempts, const json_t 
     return true;
 }
 
+/* The leader before has given the pod a later spec, which the caches do not show yet. The patch would undo that. */
+static bool has_later_spec(const struct attempts *attempts, const json_t *live_annotations) {
+    const char *live = cc_json_text(live_annotations, CC_KEY_GENERATION);
+    int64_t own = 0, other = 0;
+
+    return attempts->generation && live &&
+           !cc_text_equal(live, cc_strmap_text(attempts->known_records, CC_KEY_GENERATION)) &&
+           cc_parse_int64(attempts->generation, 0, INT64_MAX, &own) && cc_parse_int64(live, 0, INT64_MAX, &other) &&
+           other > own;
+}
+
 /* After a conflict. False: *err is the result of the write. */
 CC_YIELDS static bool find_next_version(const struct cc_kube *kube, struct cc_kube_ref ref, struct attempts *attempts,
                                         struct cc_err *err) {
@@ -49,7 +62,8 @@ CC_YIELDS static bool find_next_version(const struct cc_kube *kube, struct cc_ku
     attempts->version =
         cc_arena_strdup(&attempts->arena, cc_text_or(cc_json_text(metadata, "resourceVersion"), refused));
     return !err->uid_mismatch && !cc_text_equal(attempts->version, refused) &&
-           are_records_unchanged(attempts, cc_json_member(metadata, "annotations"));
+           are_records_unchanged(attempts, cc_json_member(metadata, "annotations")) &&
+           !has_later_spec(attempts, cc_json_member(metadata, "annotations"));
 }
 
 int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache, const struct cc_kube_ref *ref,
@@ -62,7 +76,8 @@ int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache, const
         .uid = known->uid,
         .version = known->resource_version,
         .records = ref->resource == &cc_cocoonset_resource ? cc_json_member(given, "annotations") : NULL,
-        .known_records = &known->annotations};
+        .known_records = &known->annotations,
+        .generation = cc_json_text(cc_json_member(given, "annotations"), CC_KEY_GENERATION)};
     json_t *whole cc_cleanup(cc_json_decref_p) = json_copy((json_t *)patch);
     json_t *metadata = given ? json_copy(given) : json_object();
 

@@ -7,7 +7,8 @@
 #include "kube/watch_cache.h"
 
 /* As cc_kube_patch_cached. A patch that names a resourceVersion itself is sent once, as it is. A set's annotations
- * are records, so a patch is not repeated over a value other than the known one: that is a CONFLICT. */
+ * are records, so a patch is not repeated over a value other than the known one: that is a CONFLICT. Nor is one
+ * that gives a pod the generation of its set repeated over a later generation. */
 CC_YIELDS CC_MUST_USE int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache,
                                              const struct cc_kube_ref *ref, const struct cc_object_meta *known,
                                              const json_t *patch, struct cc_object **ret, struct cc_err *err);

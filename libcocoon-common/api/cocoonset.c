@@ -5,6 +5,7 @@
 
 #include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
+#include "api/mounts.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -42,6 +43,7 @@ static const struct cc_api_field AGENT_FIELDS[] = {
     {"args", CC_API_JSON, offsetof(struct cc_agent_spec, args)},
     {"workingDir", CC_API_JSON, offsetof(struct cc_agent_spec, working_dir)},
     {"readinessProbe", CC_API_JSON, offsetof(struct cc_agent_spec, readiness_probe)},
+    {"mounts", CC_API_JSON, offsetof(struct cc_agent_spec, vm.mounts)},
     {"serviceAccountName", CC_API_TEXT, offsetof(struct cc_agent_spec, service_account)},
 };
 /* contract/01 2.3 */
@@ -77,6 +79,8 @@ static int decode_agent(const json_t *spec, struct cc_arena *arena, struct cc_ag
         rc = cc_api_read_fields(object, "spec.agent", AGENT_FIELDS, CC_ARRAY_LENGTH(AGENT_FIELDS), arena, agent, err);
     if (rc == 0)
         rc = cc_api_read_fields(object, "spec.agent", VM_FIELDS, CC_ARRAY_LENGTH(VM_FIELDS), arena, &agent->vm, err);
+    if (rc == 0)
+        agent->vm.mounts = cc_mounts_canonical(agent->vm.mounts, arena);
     return rc;
 }
 

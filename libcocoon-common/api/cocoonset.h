@@ -22,7 +22,8 @@ struct cc_vm_options { /* 2.3, inlined in the agent and in each toolbox */
     int32_t probe_port;             /* 0 = unset */
     const char *storage;            /* quantity text as written (numbers as text); "" = null */
     struct cc_resources resources;
-    const char *ports; /* JSON with sorted keys, for cc_pod_ports_parse; "" = absent */
+    const char *ports;  /* JSON with sorted keys, for cc_pod_ports_parse; "" = absent */
+    const char *mounts; /* as cc_mounts_canonical returns them; "" or NULL = none, as for every toolbox */
 };
 struct cc_agent_spec {
     int32_t replicas;

@@ -2,6 +2,7 @@
 
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/mounts.h"
 
 /* Whatever we cannot judge counts as a match: a wrong "no" deletes a VM, a wrong "yes" costs a late update. */
 
@@ -22,6 +23,7 @@ enum field {
     NO_DIRECT_IO,
     CPU,
     MEMORY,
+    MOUNTS,
     STATIC_VM_ID,
     STATIC_IP,
     VNC_PORT,
@@ -52,6 +54,7 @@ static const struct {
     [NO_DIRECT_IO] = {"noDirectIO", CC_DRIFT_POD},
     [CPU] = {"cpu", CC_DRIFT_BOOT},
     [MEMORY] = {"memory", CC_DRIFT_BOOT},
+    [MOUNTS] = {"mounts", CC_DRIFT_BOOT},
     [STATIC_VM_ID] = {"staticVMID", CC_DRIFT_VM},
     [STATIC_IP] = {"staticIP", CC_DRIFT_VM},
     [VNC_PORT] = {"vncPort", CC_DRIFT_VM},
@@ -127,6 +130,8 @@ static unsigned compare(const struct subject *subject, const struct cc_built_fro
         [NO_DIRECT_IO] = a->no_direct_io == b->no_direct_io,
         [CPU] = !has_container || cc_compute_matches(wanted->cpu, present->cpu),
         [MEMORY] = !has_container || cc_compute_matches(wanted->memory, present->memory),
+        [MOUNTS] =
+            toolbox || cc_text_equal(subject->set->agent.vm.mounts, cc_pod_annotation(subject->pod, CC_KEY_MOUNTS)),
         [STATIC_VM_ID] = !is_static || cc_text_equal(toolbox->static_vm_id, runtime.vm_id),
         [STATIC_IP] = !is_static || cc_text_equal(toolbox->static_ip, runtime.ip),
         /* The factory writes no port that is not positive. */
@@ -179,7 +184,8 @@ enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolb
 
 bool cc_pod_has_size_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
                            const struct cc_pod *pod) {
-    return drifted_fields((struct subject){set, toolbox, slot, pod}) & (1U << CPU | 1U << MEMORY | 1U << STORAGE);
+    return drifted_fields((struct subject){set, toolbox, slot, pod}) &
+           (1U << CPU | 1U << MEMORY | 1U << STORAGE | 1U << MOUNTS);
 }
 
 bool cc_pod_has_dropped_network(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,

@@ -22,8 +22,8 @@ enum cc_drift {
  * (malformed quantity) has no drift: nothing is deleted for it. */
 enum cc_drift cc_pod_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
                            const struct cc_pod *pod, const char **ret_reason);
-/* The two kinds of CC_DRIFT_BOOT, whatever else has drifted: that of the CPUs, memory or storage, and a network that
- * the spec no longer names. */
+/* The two kinds of CC_DRIFT_BOOT, whatever else has drifted: that of the CPUs, memory, storage or mounts, and a
+ * network that the spec no longer names. */
 bool cc_pod_has_size_drift(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,
                            const struct cc_pod *pod);
 bool cc_pod_has_dropped_network(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, int32_t slot,

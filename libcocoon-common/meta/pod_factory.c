@@ -9,6 +9,7 @@
 #include "meta/claim.h"
 #include "meta/fork.h"
 #include "meta/keys.h"
+#include "meta/mounts.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
@@ -273,7 +274,8 @@ static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struc
 
     if (cc_vm_spec_of_agent(set, vm_name, slot > 0 ? options->main_vm_name : "", arena, &vm_spec, err) < 0)
         return CC_INVALID;
-    if (build_container(&set->agent.vm, vm_spec.storage, set->agent.env_from, &container, err) < 0) {
+    if (cc_mounts_parse(set->agent.vm.mounts, arena, &(struct cc_mounts){0}, err) < 0 ||
+        build_container(&set->agent.vm, vm_spec.storage, set->agent.env_from, &container, err) < 0) {
         cc_ignore(cc_err_wrap(err, "spec.agent"), "only the message changes");
         return CC_INVALID;
     }
@@ -283,6 +285,11 @@ static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struc
     stamp(set, options->restore, &annotations, arena);
     cc_vm_spec_apply(&vm_spec, &annotations, arena);
     spec = build_spec(set, container);
+    if (!cc_text_is_empty(set->agent.vm.mounts)) {
+        /* A list from a record that a user has restored must not name a prepared image. */
+        cc_strmap_set(&annotations, arena, CC_KEY_MOUNTS, cc_mounts_canonical(set->agent.vm.mounts, arena));
+        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_MOUNTS_IMAGES, "true");
+    }
     cc_json_set_text_nonempty(spec, "serviceAccountName", set->agent.service_account);
     /* Sub-agents fork from the main's memory, so they go where it is, past the scheduler. */
     if (slot > 0)

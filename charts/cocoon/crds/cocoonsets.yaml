@@ -616,6 +616,58 @@ spec:
                     type: string
                     maxLength: 1024
                     pattern: '^/[^\x00]*$'
+                  mounts:
+                    description: >-
+                      OCI images whose files each agent sees read-only. A guest keeps the content that it booted with.
+                      An edit reboots the guest with its files. See docs/reference/mounts.md.
+                    type: array
+                    maxItems: 16
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - mountPath
+                    items:
+                      type: object
+                      required:
+                      - image
+                      - mountPath
+                      properties:
+                        image:
+                          description: >-
+                            An image reference, to which the same rights apply as to the image of mode run.
+                          type: string
+                          maxLength: 512
+                          pattern: '^[a-zA-Z0-9\[][-a-zA-Z0-9._:/@\[\]]*$'
+                        mountPath:
+                          description: >-
+                            Absolute path of the directory in the guest, without a final slash. It is created if it is
+                            missing.
+                          type: string
+                          maxLength: 255
+                          x-kubernetes-validations:
+                          - rule: |-
+                              size(bytes(self)) <= 255 && self.matches(r'^(/(\.{3}|\.{0,2}[^./\x00-\x1f\x7f"\\])[^/\x00-\x1f\x7f"\\]*)+$')
+                            message: >-
+                              must be an absolute path other than /, of at most 255 bytes, without quotes, backslashes,
+                              control characters, or parts that are empty, . or ..
+                          - rule: |-
+                              !self.matches(r'^/((proc|sys|dev|run|var/run|\.cocoon|(usr/)?lib/modules)(/|$)|(etc|lib|usr|usr/lib)$)')
+                            message: the guest's system needs that directory; choose another
+                        subPath:
+                          description: >-
+                            Relative path of the image's directory that is mounted. The default is the image's root.
+                          type: string
+                          maxLength: 255
+                          x-kubernetes-validations:
+                          - rule: |-
+                              size(bytes(self)) <= 255 && (self == '' || ('/' + self).matches(r'^(/(\.{3}|\.{0,2}[^./\x00-\x1f\x7f"\\])[^/\x00-\x1f\x7f"\\]*)+$'))
+                            message: >-
+                              must be a relative path of at most 255 bytes, without quotes, backslashes, control
+                              characters, or parts that are empty, . or ..
+                    x-kubernetes-validations:
+                    - rule: "self.all(a, !self.exists(b, b.mountPath.startsWith(a.mountPath + '/')))"
+                      message: no mountPath may be within another
+                    - rule: "self.map(m, size(m.image) + size(bytes(m.mountPath)) + (has(m.subPath) ? size(bytes(m.subPath)) : 0)).sum() <= 4096"
+                      message: the fields of all mounts must have at most 4096 bytes together
                   readinessProbe:
                     description: >-
                       A periodic check of each agent, as for a container. The pod is Ready only while it passes. See
@@ -983,6 +1035,8 @@ spec:
                 x-kubernetes-validations:
                 - rule: "!has(self.os) || self.os == 'linux' || (!has(self.args) && !has(self.workingDir))"
                   message: args and workingDir require os linux
+                - rule: "!has(self.os) || self.os == 'linux' || !has(self.mounts) || size(self.mounts) == 0"
+                  message: mounts require os linux
                 - rule: "!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && has(self.readinessProbe.exec)))"
                   message: command and readinessProbe.exec require os linux
               toolboxes:
@@ -1417,8 +1471,8 @@ spec:
                       type: string
                     size:
                       description: >-
-                        The resources and storage that the guest's next pod gets while an edit of them is not applied,
-                        such as limits.memory=4Gi,storage=20Gi. It is default if the spec stated none.
+                        The resources, storage and mounts that the guest's next pod gets while an edit of them is not
+                        applied, such as limits.memory=4Gi,storage=20Gi. It is default if the spec stated none.
                       type: string
                     network:
                       description: >-

@@ -167,6 +167,15 @@ CC_YIELDS static int forget_node(struct op_pass *pass, const struct op_guest *ma
     return rc != 0 || !is_awake ? rc : op_pass_annotate_set(pass, CC_KEY_HIBERNATED_ON_NODE, NULL, err);
 }
 
+/* A node clears the VM's id once the snapshot is durable, and reports `hibernated` only when it has removed the VM. */
+static bool is_saved_on_request(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+    bool has_left_its_vm = guest && !guest->hibernated && op_guest_is_in(guest, pod) && !op_pod_may_have_run(pod) &&
+                           *cc_pod_memory(pod).digest && op_last_vm_of(pod, guest->vm_id) != OP_LAST_VM_VANISHED;
+
+    return cc_pod_is_hibernating(pod) && (op_pod_reports_hibernated(pod) || has_left_its_vm);
+}
+
 int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_guest *guest,
                  const struct op_decision *next, struct cc_err *err) {
     struct op_owned_pod *owned = guest->owned;
@@ -197,9 +206,8 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
     case OP_DO_ALLOW_EVICTION:
         /* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. With
          * one, the snapshot of a requested hibernate does not name the eviction. */
-        rc = view->has_registry && !(cc_pod_is_hibernating(owned->pod) && op_pod_reports_hibernated(owned->pod))
-                 ? 0
-                 : op_losses_store_evicted(pass, owned, err);
+        rc = view->has_registry && !is_saved_on_request(pass, owned->pod) ? 0
+                                                                          : op_losses_store_evicted(pass, owned, err);
         return rc != 0 || (!view->has_registry && op_late_create_keeps_pod(pass, owned->pod))
                    ? rc
                    : op_pass_annotate_pod(pass, owned, (struct cc_pair){CC_KEY_EVICTION_RECORDED, "true"}, false, err);

@@ -21,6 +21,8 @@
 #include "meta/pod_factory.h"
 #include "meta/host_fitness.h"
 #include "meta/local_capture.h"
+#include "meta/mounts.h"
+#include "meta/platform.h"
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -164,6 +166,22 @@ static void keep_hibernated(const struct job *job) {
         cc_json_set_text(annotations_of(job->pod), CC_KEY_HIBERNATE_IF_IDLE, "true");
 }
 
+/* A guest whose spec has never listed mounts keeps those of its snapshot, as a clone does. */
+static void order_boot(const struct job *job) {
+    struct op_pass *pass = job->pass;
+    json_t *selector = cc_json_path(job->pod, "spec", "nodeSelector", NULL);
+    const char *mounts = pass->set->agent.vm.mounts;
+    struct cc_strlist traits = cc_platform_parse(job->snapshot->platform, &pass->arena);
+    bool states_mounts = !cc_text_is_empty(mounts) || !cc_text_is_empty(pass->reboot.previous.mounts);
+
+    cc_json_set_text(annotations_of(job->pod), CC_KEY_BOOT_FROM, job->snapshot->id.digest);
+    cc_json_set_text(selector, CC_KEY_BOOTS_DISKS, "true");
+    if (states_mounts)
+        cc_json_set_text(annotations_of(job->pod), CC_KEY_BOOT_MOUNTS, cc_text_or(mounts, "[]"));
+    if (states_mounts || cc_strlist_has(&traits, CC_TRAIT_MOUNTS))
+        cc_json_set_text(selector, CC_KEY_MOUNTS_IMAGES, "true");
+}
+
 /* A node restores an unmarked main or toolbox if it finds a snapshot, but boots it fresh should the registry deny the
  * tag for a moment; and it refuses to fork over one. Only the node sees whether an unmarked pod finds its snapshot. */
 static void mark(struct job *job) {
@@ -188,12 +206,10 @@ static void mark(struct job *job) {
     keep_hibernated(job);
     place(job, guest);
     op_avoid_full_nodes(pass, job->snapshot, job->pod);
-    if (boots_disk(job)) {
-        cc_json_set_text(annotations, CC_KEY_BOOT_FROM, job->snapshot->id.digest);
-        cc_json_set_text(cc_json_path(job->pod, "spec", "nodeSelector", NULL), CC_KEY_BOOTS_DISKS, "true");
-    } else {
+    if (boots_disk(job))
+        order_boot(job);
+    else
         op_place_by_platform(pass, job->snapshot, job->pod);
-    }
     op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
     op_memory_annotate_new(pass, pod_name, job->snapshot, json_object_get(job->pod, "metadata"));

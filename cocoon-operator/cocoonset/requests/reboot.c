@@ -13,6 +13,7 @@
 #include "meta/memory_pressure.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
+#include "plan/edit.h"
 #include "pods/live.h"
 
 #define PATIENCE_MS 180000 /* from the first failure of a stage to the end of the reboot */
@@ -36,6 +37,14 @@ CC_YIELDS static int fail(struct op_reboot_step *step, const char *reason, const
 
     if (!reverts && op_sizes_differ(op_sizes_of_spec(pass->set), step->next.previous))
         op_reboot_decline_sizes(step, why);
+    /* The mounts in the spec are the user's, and stay as an edit that is not applied. */
+    if (reverts && !cc_text_equal(pass->set->agent.vm.mounts, step->next.previous.mounts)) {
+        struct op_sizes reverted = step->next.previous;
+
+        reverted.mounts = pass->set->agent.vm.mounts;
+        op_reboot_decline_sizes(step, why);
+        step->next.history.decided_sizes = op_sizes_encode(reverted, &pass->arena);
+    }
     return op_reboot_store(step, OP_REBOOT_FAILED, why, agent ? json_pack("{s:{s:o}}", "spec", "agent", agent) : NULL,
                            err);
 }
@@ -54,8 +63,9 @@ static bool is_reverted(const struct op_reboot_step *step) {
     const struct cc_cocoonset *set = step->pass->set;
     json_t *change cc_cleanup(cc_json_decref_p) = op_sizes_patch(step->next.previous, op_sizes_of_spec(set));
 
-    return !change || (step->main && step->next.stage != OP_REBOOT_BOOTING &&
-                       !cc_pod_has_size_drift(set, NULL, 0, step->main->pod));
+    return (!change && cc_text_equal(step->next.previous.mounts, set->agent.vm.mounts)) ||
+           (step->main && step->next.stage != OP_REBOOT_BOOTING &&
+            !cc_pod_has_size_drift(set, NULL, 0, step->main->pod));
 }
 
 static const char *find_interruption(const struct op_reboot_step *step) {
@@ -139,6 +149,8 @@ CC_YIELDS static int await_sync(struct op_reboot_step *step, struct cc_err *err)
                     "the guest was created by release 0.6.0 or earlier, and cannot extend its file system; keep its "
                     "storage, or copy its files to a new guest",
                     err);
+    if (op_obstacle_to_mounts(step->pass->set, pod))
+        return fail(step, OP_REBOOT_UNSUPPORTED, op_obstacle_to_mounts(step->pass->set, pod), err);
     if (is_old && op_reboot_is_for_edit(&step->next))
         return fail(step, "NotSynced", NOT_FROZEN, err);
     step->next.is_synced = is_old || has_sync_result(step, CC_SYNC_DONE);

@@ -83,6 +83,8 @@ int op_reboot_check_support(struct op_pass *pass, struct op_reboot_obstacle *ret
 
     if (rc != 0 || ret->reason)
         return rc;
+    if (op_obstacle_to_mounts(pass->set, pod))
+        return refuse(ret, OP_REBOOT_UNSUPPORTED, op_obstacle_to_mounts(pass->set, pod));
     if (!op_memory_is_on(pass))
         return refuse(ret, "NoClusterID", "the operator cannot read the cluster's id; give it the rights of the chart");
     if (pod && cc_pod_is_paused_for_memory(pod))

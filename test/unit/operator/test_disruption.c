@@ -91,6 +91,25 @@ static void eviction_that_no_operator_saw_is_no_loss(void *arg) {
     op_test_end(&t);
 }
 
+/* The node has saved the guest for a request, and cannot remove its VM. It may end the pod at any time from now on. */
+static void saved_guest_is_stored_before_its_eviction_is_acknowledged(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_running(&t, true, SPEC(""));
+    evict(&t, "demo-1");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_HIBERNATE, "true");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_LIFECYCLE_STATE, CC_STATE_FAILED);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_SNAPSHOT,
+                "1.1 sha256:0000000000000000000000000000000000000000000000000000000000000001");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_VM_ID, NULL);
+    op_passes(&t, 2);
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_EVICTION_RECORDED));
+    const json_t *guests = cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "guests", NULL);
+
+    ck_assert(cc_json_bool(json_array_get(guests, 1), "hibernated"));
+    op_test_end(&t);
+}
+
 static void loss_during_an_unseen_eviction_is_reported(void *arg) {
     struct op_test t;
     (void)arg;
@@ -778,6 +797,7 @@ static void stale_set_leaves_a_claimed_pod_its_list(void *arg) {
 static void (*const CASES[])(void *) = {
     eviction_is_recorded_before_it_is_acknowledged,
     eviction_that_no_operator_saw_is_no_loss,
+    saved_guest_is_stored_before_its_eviction_is_acknowledged,
     loss_during_an_unseen_eviction_is_reported,
     node_of_a_local_snapshot_outlives_a_stale_cache,
     status_that_another_leader_changed_is_written_again,

@@ -3,8 +3,10 @@
 #include "op_restart.h"
 
 #include "api/node.h"
+#include "guest/kept_spec.h"
 #include "guest/reboot.h"
 #include "meta/guest_size.h"
+#include "meta/mounts.h"
 #include "meta/pod_reason.h"
 #include "meta/reboot.h"
 #include "meta/state_loss.h"
@@ -188,7 +190,7 @@ static const struct cpu_change {
 START_TEST(request__keeps_the_cpu_request_of_a_guest_that_shares_cores) {
     for (const struct cpu_change *row = cpu_changes; row < cpu_changes + CC_ARRAY_LENGTH(cpu_changes); row++) {
         const struct op_reboot_request wanted = {.cpu = row->size, .memory = "", .storage = ""};
-        struct op_sizes next = op_sizes_requested((struct op_sizes){row->present, {"", ""}, ""}, &wanted);
+        struct op_sizes next = op_sizes_requested((struct op_sizes){row->present, {"", ""}, "", ""}, &wanted);
 
         ck_assert_str_eq(next.cpu.limit, row->next.limit);
         ck_assert_str_eq(next.cpu.request, row->next.request);
@@ -665,7 +667,164 @@ START_TEST(edit__waits_for_a_node_that_is_starting) {
 }
 END_TEST
 
-OP_SUITE_MAIN("reboot", request__is_refused_before_the_guest_is_touched, node__that_does_not_sync_loses_nothing,
+#define MOUNTING(image) AGENT("1Gi", "'mounts':[{'image':'" image "','mountPath':'/data'}],")
+#define MOUNTS(image) "[{\"image\":\"" image "\",\"mountPath\":\"/data\"}]"
+
+/* mounted: what the node reports, or NULL for a guest that cannot mount. */
+static void begin_mounting(struct op_test *t, const char *spec, const char *mounted) {
+    begin(t, spec, true);
+    ck_assert(
+        fake_kube_touch(t->api, "nodes", "", "node-a", "{'metadata':{'labels':{'" CC_KEY_MOUNTS_IMAGES "':'true'}}}"));
+    if (mounted)
+        op_annotate(t, "pods", "demo-0", CC_KEY_MOUNTED, mounted);
+    reconcile(t);
+}
+
+static void expect_pod_with(const struct op_test *t, const char *mounts, const char *boot_mounts) {
+    const json_t *pod = fake_kube_get(t->api, "pods", "ns", "demo-0");
+
+    ck_assert_pstr_eq(op_annotation(t, "pods", "demo-0", CC_KEY_MOUNTS), mounts);
+    ck_assert_pstr_eq(op_annotation(t, "pods", "demo-0", CC_KEY_BOOT_MOUNTS), boot_mounts);
+    ck_assert_ptr_nonnull(cc_json_path(pod, "spec", "nodeSelector", CC_KEY_MOUNTS_IMAGES, NULL));
+}
+
+static const struct mounts_edit {
+    const char *from, *mounted, *to, *mounts, *boot_mounts;
+} mounts_edits[] = {
+    {SPEC, "[]", MOUNTING("a:1"), MOUNTS("a:1"), MOUNTS("a:1")},
+    {MOUNTING("a:1"), MOUNTS("a:1"), MOUNTING("a:2"), MOUNTS("a:2"), MOUNTS("a:2")},
+    {MOUNTING("a:1"), MOUNTS("a:1"), SPEC, NULL, "[]"},
+};
+
+static void mounts_are_edited(void *arg) {
+    const struct mounts_edit *row = arg;
+    struct op_test t;
+
+    begin_mounting(&t, row->from, row->mounted);
+    op_edit_spec(&t, 2, row->to);
+    reconcile(&t);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "edit-2 true");
+    save(&t, CC_ANNOTATION_SYNCED_FOR, "edit-2");
+    expect_pod_with(&t, row->mounts, row->boot_mounts);
+    start_new_pod(&t, true, P_RUNS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_MOUNTED, row->boot_mounts);
+    reconcile(&t);
+    expect_status(&t, "Completed", "Rebooted");
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    end(&t);
+}
+
+static void reboot_for_mounts_fails(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, MOUNTING("a:1"), MOUNTS("a:1"));
+    op_edit_spec(&t, 2, MOUNTING("a:2"));
+    reconcile(&t);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "edit-2 true");
+    save(&t, NULL, NULL);
+    expect_status(&t, "Failed", "NotSynced");
+    expect_resume_with_old_size(&t);
+    expect_pod_with(&t, MOUNTS("a:1"), NULL);
+
+    const struct cc_cocoonset *set = op_stored_set(&t);
+    json_t *of_fork cc_cleanup(cc_json_decref_p) = api_json(MOUNTING("a:2"));
+
+    op_spec_drop_unapplied_sizes(of_fork, set);
+    ck_assert_pstr_eq(cc_json_text(json_array_get(cc_json_path(of_fork, "agent", "mounts", NULL), 0), "image"), "a:1");
+    api_set_free(set);
+    end(&t);
+}
+
+/* The sizes of the request are reverted, which must not turn the user's mounts into a new edit. */
+static void request_with_unapplied_mounts_fails(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, SPEC, NULL);
+    op_edit_spec(&t, 2, MOUNTING("a:1"));
+    reconcile(&t);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_MOUNTED, "[]");
+    request(&t, "{'id':'r1','uid':'" SET_UID "','generation':2,'memory':'2Gi'}");
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    op_set_state(&t, "demo-0", P_SLEEPS, 3);
+    reconcile(&t);
+    op_set_state(&t, "demo-0", P_RUNS, 4);
+    reconcile(&t);
+    expect_status(&t, "Failed", "NotSynced");
+    expect_not_applied(&t, "keeps its old mounts");
+    end(&t);
+}
+
+static void snapshot_has_mounts_that_the_spec_lacks(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, SPEC, MOUNTS("a:1"));
+    request(&t, REQUEST(""));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(&t, "cocoonstack.snapshot.platform", "qemu-kvm," CC_TRAIT_MOUNTS);
+    expect_status(&t, "Rebooting", "Booting");
+    expect_pod_with(&t, NULL, NULL);
+    end(&t);
+}
+
+START_TEST(mounts__change_in_a_reboot_or_not_at_all) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(mounts_edits); i++) {
+        struct mounts_edit row = mounts_edits[i];
+
+        cc_test_run_virtual(mounts_are_edited, &row);
+    }
+    cc_test_run_virtual(reboot_for_mounts_fails, NULL);
+    cc_test_run_virtual(request_with_unapplied_mounts_fails, NULL);
+    cc_test_run_virtual(snapshot_has_mounts_that_the_spec_lacks, NULL);
+}
+END_TEST
+
+static void guest_cannot_mount(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, SPEC, NULL);
+    op_edit_spec(&t, 2, MOUNTING("a:1"));
+    reconcile(&t);
+    expect_not_applied(&t, "keeps its old mounts and its guest: the guest cannot mount images");
+    request(&t, "{'id':'r1','uid':'" SET_UID "','generation':2}");
+    expect_status(&t, "Refused", "Unsupported");
+    end(&t);
+}
+
+static void guest_has_resumed_other_mounts(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, MOUNTING("a:2"), MOUNTS("a:1"));
+    expect_not_applied(&t, "a snapshot with other mounts; request a reboot");
+    request(&t, REQUEST(""));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(&t, CC_ANNOTATION_SYNCED_FOR, "r1");
+    expect_pod_with(&t, MOUNTS("a:2"), MOUNTS("a:2"));
+    end(&t);
+}
+
+static void spec_returns_to_the_resumed_mounts(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_mounting(&t, MOUNTING("a:2"), MOUNTS("a:1"));
+    op_edit_spec(&t, 2, MOUNTING("a:1"));
+    reconcile(&t);
+    ck_assert_ptr_null(op_annotation(&t, "pods", "demo-0", CC_KEY_SYNC_REQUEST));
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    save(&t, NULL, NULL);
+    expect_pod_with(&t, MOUNTS("a:1"), NULL);
+    ck_assert_ptr_null(op_annotation(&t, "pods", "demo-0", CC_KEY_BOOT_FROM));
+    end(&t);
+}
+
+START_TEST(mounts__that_are_not_applied_leave_the_guest_running) {
+    cc_test_run_virtual(guest_cannot_mount, NULL);
+    cc_test_run_virtual(guest_has_resumed_other_mounts, NULL);
+    cc_test_run_virtual(spec_returns_to_the_resumed_mounts, NULL);
+}
+END_TEST
+
+OP_SUITE_MAIN("reboot", mounts__change_in_a_reboot_or_not_at_all, mounts__that_are_not_applied_leave_the_guest_running,
+              request__is_refused_before_the_guest_is_touched, node__that_does_not_sync_loses_nothing,
               guest__that_is_paused_for_memory_keeps_its_writes, edit__waits_for_a_node_that_is_starting,
               reboot__is_complete_only_when_the_guest_has_booted, reboot__hides_no_other_loss,
               reboot__is_synced_only_if_its_snapshot_says_so, request__is_refused_while_no_host_takes_pods,

@@ -363,6 +363,29 @@ static void a_cache_that_is_behind_suspends_nothing(void *arg) {
     op_test_end(&t);
 }
 
+/* The caches of a new leader lack both an edit of the set and its predecessor's write of that edit to the pod. */
+static void a_cache_that_is_behind_undoes_no_edit(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_put_set(&t, 2, SUSPENDED_SPEC, "{'phase':'Running'}");
+    op_put_agent(&t, 0, P_RUNS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_GENERATION, "1");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_GENERATION, "3");
+    op_pass(&t);
+    ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_GENERATION), "3");
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    fake_kube_hold_watches(t.api, false);
+    op_test_end(&t);
+}
+
+START_TEST(suspend__a_cache_that_is_behind_undoes_no_edit) {
+    cc_test_run_virtual(a_cache_that_is_behind_undoes_no_edit, NULL);
+}
+END_TEST
+
 START_TEST(suspend__a_cache_that_is_behind_suspends_nothing) {
     cc_test_run_virtual(a_cache_that_is_behind_suspends_nothing, NULL);
 }
@@ -486,6 +509,6 @@ OP_SUITE_MAIN("operator suspend", suspend__clock, suspend__record_is_durable_fir
               suspend__probe_errors_fail_the_pass_but_not_the_phase, suspend__a_failing_main_is_waited_for,
               suspend__the_deadline_passes_and_starts_over, suspend__a_dead_registry_surfaces_too,
               suspend__a_main_that_the_cache_lacks, suspend__a_missing_main_of_another_image_boots_fresh,
-              suspend__a_missing_main_is_restored, suspend__a_cache_that_is_behind_suspends_nothing,
-              suspend__full_annotations_keep_the_vms_running, suspend__without_a_registry,
-              suspend__a_settled_pass_writes_nothing, suspend__the_main_cannot_be_made)
+              suspend__a_missing_main_is_restored, suspend__a_cache_that_is_behind_undoes_no_edit,
+              suspend__a_cache_that_is_behind_suspends_nothing, suspend__full_annotations_keep_the_vms_running,
+              suspend__without_a_registry, suspend__a_settled_pass_writes_nothing, suspend__the_main_cannot_be_made)

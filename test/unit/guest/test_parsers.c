@@ -6,9 +6,9 @@
 #include "agent/message.h"
 #include "init/command_line.h"
 #include "modules/index.h"
+#include "process/password.h"
 #include "process/user.h"
 #include "process/variables.h"
-#include "setup/password.h"
 #include "setup/request.h"
 
 START_TEST(user__resolves_as_in_a_container) {
@@ -120,6 +120,12 @@ START_TEST(command_line__of_the_cli) {
 
     ck_assert(cg_command_line_parse(text, &line));
     ck_assert(line.layer_count == 2 && cg_equal(line.layers[0], "/dev/vdb") && cg_equal(line.hostname, "vm"));
+    struct cg_command_line mounting;
+
+    ck_assert(!line.states_mounts && line.mount_count == 0);
+    ck_assert(cg_command_line_parse((char[]){"cocoon.layers=a cocoon.cow=b cocoon.mounts=16"}, &mounting));
+    ck_assert(mounting.states_mounts && mounting.mount_count == 16);
+    ck_assert(!cg_command_line_parse((char[]){"cocoon.layers=a cocoon.cow=b cocoon.mounts=17"}, &mounting));
     ck_assert(!line.addresses[0].ip && line.addresses[1].ip == inet_addr("10.0.0.2"));
     ck_assert(line.addresses[1].gateway == inet_addr("10.0.0.1") && line.addresses[1].mask == inet_addr("255.255.0.0"));
     ck_assert(line.resolvers[0] == inet_addr("10.0.0.3") && !line.resolvers[1]);

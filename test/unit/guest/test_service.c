@@ -102,6 +102,25 @@ START_TEST(service__an_evicted_result_is_not_run_again) {
 }
 END_TEST
 
+START_TEST(service__discarded_output_evicts_no_result) {
+    static const char output[2 * CG_WINDOW_BYTES];
+    const int count = CG_RESULT_BYTES_MAX / CG_WINDOW_BYTES - 1;
+    int kept = 0;
+
+    start_many(count, false);
+    for (struct cg_job *job = ledger.jobs; job; job = job->next) {
+        cg_buffer_append(&job->streams[1], output, sizeof output);
+        cg_buffer_drop(&job->streams[1], CG_WINDOW_BYTES);
+        cg_job_step(NULL, job);
+        ck_assert(job->has_ended);
+    }
+    greet(&second, "client=c session=2 previous=1 ");
+    for (struct cg_job *job = ledger.jobs; job; job = job->next)
+        kept += !job->is_forgotten && cg_buffer_length(&job->streams[1]) == CG_WINDOW_BYTES;
+    ck_assert_int_eq(kept, count + 1);
+}
+END_TEST
+
 START_TEST(service__limits_running_commands) {
     start_many(CG_RUNNING_MAX, false);
     ck_assert_int_eq(starts, CG_RUNNING_MAX);
@@ -221,6 +240,7 @@ int main(void) {
     tcase_add_test(tests, service__a_rollback_stays_known);
     tcase_add_test(tests, service__a_fork_does_not_answer_for_its_source);
     tcase_add_test(tests, service__an_evicted_result_is_not_run_again);
+    tcase_add_test(tests, service__discarded_output_evicts_no_result);
     tcase_add_test(tests, service__limits_running_commands);
     tcase_add_test(tests, service__continues_output_only_where_it_was_sent);
     tcase_add_test(tests, service__takes_input_once);

@@ -11,7 +11,9 @@
 #include "agent/session.h"
 #include "system/io.h"
 
-#define EXEC(verb) "{\"type\":\"exec\",\"argv\":[\"" CG_PROGRAM_PATH "\",\"" verb "\"],\"env\":null}\n"
+#define EXEC_WITH(verb, fields) "{\"type\":\"exec\",\"argv\":[\"" CG_PROGRAM_PATH "\",\"" verb "\"]," fields "}\n"
+#define EXEC(verb) EXEC_WITH(verb, "\"env\":null")
+#define EXEC_RAW(verb) EXEC_WITH(verb, "\"chunks\":true,\"join\":true")
 
 static pid_t server;
 
@@ -25,7 +27,7 @@ static int play(const struct cg_guest *guest, size_t count, char **words) {
         cg_write_all(STDOUT_FILENO, chunk, sizeof chunk);
     char *input CG_AUTO_FREE = cg_read_all(STDIN_FILENO, SIZE_MAX, NULL);
 
-    return cg_write_all(STDERR_FILENO, input, strlen(input)) ? 3 : 1;
+    return cg_write_all(cg_equal(words[0], "session") ? STDOUT_FILENO : STDERR_FILENO, input, strlen(input)) ? 3 : 1;
 }
 
 static int open_session(const char *request) {
@@ -68,6 +70,44 @@ START_TEST(session__carries_streams_and_exit_codes) {
                             "{\"data\":\"YmM=\",\"type\":\"stdin\"}\n{\"type\":\"stdin_close\"}\n",
                "{\"type\":\"stderr\",\"data\":\"YWJj\"}\n{\"type\":\"exit\",\"exit_code\":3}\n");
     expect_end(EXEC("die"), "\"exit_code\":137}\n");
+}
+END_TEST
+
+static void expect_first_line(int client, const char *end) {
+    char line[128] = "";
+
+    for (size_t i = 0; !strchr(line, '\n'); i++)
+        ck_assert(i + 1 < sizeof line && cg_read_exactly(client, line + i, 1));
+    ck_assert_ptr_nonnull(strstr(line, end));
+}
+
+START_TEST(session__carries_chunks_if_the_host_asks) {
+    static const char input[] = "\0\0\0\2{\n\0\0\0\0{\"type\":\"stdin\",\"data\":\"YQ==\"}\n\0\0\0\1\377"
+                                "{\"type\":\"stdin_close\"}\n";
+    static const char output[] = "\2\0\0\4{\na\377{\"type\":\"exit\",\"exit_code\":3}\n";
+    int client = open_session(EXEC_RAW("echo"));
+    size_t bytes;
+
+    expect_first_line(client, ",\"chunks\":true}\n");
+    ck_assert(cg_write_all(client, input, sizeof input - 1));
+    char *response CG_AUTO_FREE = cg_read_all(client, SIZE_MAX, &bytes);
+
+    ck_assert(bytes == sizeof output - 1 && memcmp(response, output, bytes) == 0);
+    close_session(client);
+}
+END_TEST
+
+START_TEST(session__joins_only_if_the_host_asks) {
+    int client = open_session(EXEC_RAW("session"));
+
+    expect_first_line(client, "{\"type\":\"joined\"}\n");
+    ck_assert(cg_write_all(client, "\1{}\n", 4) && shutdown(client, SHUT_WR) == 0);
+    char *response CG_AUTO_FREE = cg_read_all(client, SIZE_MAX, NULL);
+
+    ck_assert_str_eq(response, "\1{}\n");
+    close_session(client);
+    expect_end(EXEC("session") "{\"type\":\"stdin\",\"data\":\"YQ==\"}\n{\"type\":\"stdin_close\"}\n",
+               "{\"type\":\"stdout\",\"data\":\"YQ==\"}\n{\"type\":\"exit\",\"exit_code\":3}\n");
 }
 END_TEST
 
@@ -114,6 +154,8 @@ int main(void) {
     Suite *suite = suite_create("session");
     TCase *tests = tcase_create("session");
     tcase_add_test(tests, session__carries_streams_and_exit_codes);
+    tcase_add_test(tests, session__carries_chunks_if_the_host_asks);
+    tcase_add_test(tests, session__joins_only_if_the_host_asks);
     tcase_add_test(tests, session__an_error_is_the_last_message);
     tcase_add_test(tests, session__an_endless_line_is_refused);
     tcase_add_test(tests, session__ends_when_its_peer_has_gone);

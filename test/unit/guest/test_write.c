@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "files/input.h"
+
 #define FILE_NAME "file"
 
 static char directory[sizeof "/tmp/cocoon-write-XXXXXX"];
@@ -59,6 +61,22 @@ START_TEST(write__a_refused_mode_keeps_the_content) {
 }
 END_TEST
 
+START_TEST(entry__a_new_file_is_complete_or_absent) {
+    char first;
+
+    cg_input_read_ahead(STDIN_FILENO);
+    ck_assert(cg_input_read_exactly(STDIN_FILENO, &first, 1));
+    ck_assert(!cg_write_entry(FILE_NAME, 2, 0666)); /* the umask makes it need a chmod */
+    ck_assert_int_eq(errno, EPERM);
+    ck_assert_int_lt(access(FILE_NAME, F_OK), 0);
+    ck_assert(cg_write_entry(FILE_NAME, 2, 0755));
+    expect_file("tw", 0755);
+    ck_assert(!cg_write_entry("short", 2, 0644));
+    ck_assert_int_lt(access("short", F_OK), 0);
+    cg_input_read_ahead(-1);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("write");
     TCase *tcase = tcase_create("all");
@@ -66,6 +84,7 @@ int main(void) {
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, write__the_default_mode_needs_no_chmod);
     tcase_add_test(tcase, write__a_refused_mode_keeps_the_content);
+    tcase_add_test(tcase, entry__a_new_file_is_complete_or_absent);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

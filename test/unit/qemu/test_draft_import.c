@@ -1,12 +1,17 @@
 /* Goal: an import onto a draft gives the bytes of a fresh import, however stale the draft is, and it refuses a draft
  * whose files have changed in any way. The files are real, and the snapshots pass through a registry. */
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 
 #include "base/json.h"
+#include "base/text.h"
 #include "host/files.h"
 #include "host/util.h"
+#include "oci/base_hashes.h"
+#include "oci/layered_file.h"
 #include "oci/snapshot_internal.h"
 #include "store/archive.h"
 #include "store/draft_import.h"
@@ -52,20 +57,23 @@ static int import(struct move *move, const char *directory, struct cc_err *failu
     int archive = memfd_create("archive", 0);
     const struct cc_writer sink = {write_archive, &archive};
     CHECK_OK(cc_snapshot_fetch_manifest(registry, VM, CC_TAG_HIBERNATE, &(bool){false}, NULL, &manifest, &err));
+    struct cc_store_pull store = {.draft = directory == move->patched ? move->pages : NULL};
     if (directory == move->draft)
-        CHECK_OK(cc_draft_pull(registry, &options, manifest, &sink, &move->pages, &err));
-    else if (directory == move->patched)
-        CHECK_OK(cc_draft_pull_changes(registry, &options, move->pages, &sink, &err));
-    else
-        CHECK_OK(cc_snapshot_pull_with(registry, &options, &sink, &err));
+        store = (struct cc_store_pull){.manifest = manifest, .ret_pages = &move->pages};
+    CHECK_OK(cc_snapshot_pull_to_store(registry, &options, &store, &sink, &err));
     move->archive_bytes = file_size(archive);
     lseek(archive, 0, SEEK_SET);
     remove_tree(directory);
     make_dirs(directory);
     if (directory != move->patched)
         return archive_import(archive, directory, &config, failure);
-    int rc = archive_import_changes(archive, directory, &config, failure);
-    return rc ? rc : draft_patch(move->draft, move->seal, directory, failure);
+    json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = archive_import_changes(archive, directory, &envelope, failure);
+    if (rc == 0)
+        rc = draft_patch(move->draft, move->seal, directory, failure);
+    if (rc == 0)
+        config = archive_finish(envelope, directory);
+    return rc;
 }
 
 static void begin(struct move *move, uint64_t seed) {
@@ -107,11 +115,30 @@ static void expect_as_fresh(struct move *move) {
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
         int64_t wanted_bytes, found_bytes;
+        if (cc_text_ends_with(name, CC_LAYERED_HASHES)) /* they describe an inode */
+            continue;
         char *wanted cc_cleanup(cc_free_p) = read_file(move->fresh, name, &wanted_bytes);
         char *found cc_cleanup(cc_free_p) = read_file(move->patched, name, &found_bytes);
         ck_assert_msg(wanted_bytes == found_bytes && memcmp(wanted, found, (size_t)found_bytes) == 0, "%s differs",
                       name);
     }
+}
+
+/* Whether the hashes of the imported memory have the digest that the registry's newest snapshot gives for it. */
+static bool has_digest(struct move *move, const char *directory) {
+    struct cc_page_table *base cc_cleanup(cc_page_table_free_p) = open_base(&move->scene, VM, VM);
+    int folder cc_cleanup(cc_fd_close_p) = open(directory, O_PATH | O_DIRECTORY);
+    struct cc_base_hashes hashes;
+    struct stat status;
+    char digest[CC_DIGEST_BYTES];
+    bool is_true = false;
+    ck_assert_int_eq(fstatat(folder, MEMORY, &status, 0), 0);
+    cc_digest_format(cc_page_table_file(base, MEMORY)->digest, digest);
+    const struct cc_page_claim claim = cc_base_hashes_digest_claim(status.st_size, digest);
+    cc_base_hashes_open(folder, MEMORY, &status, &hashes);
+    cc_base_hashes_confirm(&hashes, &claim, 1, &is_true);
+    cc_fd_close(hashes.fd);
+    return is_true;
 }
 
 static void zero_pages(struct move *move, size_t first, size_t count) {
@@ -125,12 +152,15 @@ static void only_changes_are_sent(void *arg) {
     paged_guest_touch(&move.scene.guest, 0, 6, 97);
     paged_guest_touch(&move.scene.guest, PAGES - 1, 1, 1);
     zero_pages(&move, 200, 40);
+    ck_assert(has_digest(&move, move.draft));
     hibernate(&move.scene);
+    ck_assert(!has_digest(&move, move.draft));
     CHECK_OK(import(&move, move.patched, &err));
     ck_assert_int_lt(move.archive_bytes, whole_bytes / 2);
     ck_assert_int_lt(move.admitted_bytes, whole_admitted / 2);
     ck_assert(!has_file(move.draft, MEMORY));
     expect_as_fresh(&move);
+    ck_assert(has_digest(&move, move.patched) && has_digest(&move, move.fresh));
     ck_assert_int_eq(import(&move, move.patched, &(struct cc_err){0}), CC_CONFLICT);
     end(&move);
 }
@@ -219,6 +249,49 @@ static void damaged_draft(void *arg) {
     end(&move);
 }
 
+static int syncs, failing_sync;
+
+/* Takes the place of the C library's. */
+int fsync(int fd) {
+    if (++syncs != failing_sync)
+        return (int)syscall(SYS_fsync, fd);
+    errno = EIO;
+    return -1;
+}
+
+/* It has more files than an import leaves unsynced at a time. */
+static int import_many_files(int count, int failing) {
+    char top[] = "/dev/shm/cc-import-XXXXXX", name[16];
+    json_t *envelope cc_cleanup(cc_json_decref_p) = json_pack("{s:i,s:{}}", "version", 1, "config");
+    json_t *config cc_cleanup(cc_json_decref_p) = NULL;
+    int archive = memfd_create("archive", 0);
+    ck_assert_ptr_nonnull(mkdtemp(top));
+    for (int i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        cc_fd_close(open_file(top, name, O_WRONLY | O_CREAT));
+    }
+    archive_export(archive, envelope, top);
+    remove_tree(top);
+    make_dirs(top);
+    lseek(archive, 0, SEEK_SET);
+    syncs = 0;
+    failing_sync = failing;
+    int rc = archive_import(archive, top, &config, NULL);
+    failing_sync = 0;
+    remove_tree(top);
+    return rc;
+}
+
+START_TEST(test_import_succeeds_only_if_each_file_is_synced) {
+    const int files = 20, descriptors = cc_test_open_fds();
+    ck_assert_int_eq(import_many_files(files, 0), 0);
+    ck_assert_int_eq(syncs, files);
+    for (int failing = 1; failing <= files; failing++)
+        ck_assert_int_eq(import_many_files(files, failing), CC_IO);
+    ck_assert_int_eq(cc_test_open_fds(), descriptors);
+}
+END_TEST
+
 START_TEST(test_only_changes_are_sent) {
     cc_test_run(only_changes_are_sent, &(uint64_t){(uint64_t)_i});
 }
@@ -247,6 +320,7 @@ int main(void) {
     tcase_add_test(tests, test_nothing_has_changed);
     tcase_add_loop_test(tests, test_stale_draft, 0, SEEDS);
     tcase_add_loop_test(tests, test_damaged_draft, 0, DAMAGES);
+    tcase_add_test(tests, test_import_succeeds_only_if_each_file_is_synced);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -73,7 +73,7 @@ static int run_hosted(size_t count, char **words) {
     struct cg_guest guest = {
         .image = {.workdir = "/", .user = ""}, .is_hosted = true, .null = open("/dev/null", O_RDWR | O_CLOEXEC)};
 
-    guest.state = guest.variables = guest.disk = guest.cgroups = guest.random = -1;
+    guest.state = guest.variables = guest.disk = guest.initramfs = guest.cgroups = guest.random = -1;
     guest.wake_supervisor = guest.wake_dhcp = guest.output[0] = guest.output[1] = -1;
     /* Before Linux 5.3 no command could be started, so the node has to use the image's agent. */
     if (syscall(SYS_pidfd_open, -1, 0) < 0 && errno == ENOSYS) {

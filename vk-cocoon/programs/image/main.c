@@ -14,7 +14,8 @@
 
 static const char usage[] =
     "usage: " CC_MERGE_PROGRAM " merge BOOT_LAYER CONFIG_BYTES [LAYER_BYTES...] < BLOBS > TAR.zst\n"
-    "Merges the layers of a container image. vk-cocoon runs it.\n";
+    "       " CC_MERGE_PROGRAM " data CONFIG_BYTES [LAYER_BYTES...] < BLOBS > TAR.zst\n"
+    "Merges the layers of a container image, to boot it or to mount its files. vk-cocoon runs it.\n";
 
 static int parse_sizes(char **sizes, size_t count, struct ci_image *image, struct cc_err *err) {
     image->layer_count = count - 1;
@@ -42,12 +43,12 @@ static int open_boot_layer(const char *path, struct ci_extent *ret, struct cc_er
     return 0;
 }
 
-static int merge_in_sandbox(const struct ci_image *image, enum cc_merge_exit *ret, struct cc_err *err) {
+static int merge_in_sandbox(const struct ci_image *image, bool is_data, enum cc_merge_exit *ret, struct cc_err *err) {
     struct ci_output *output cc_cleanup(ci_output_free_p) = ci_output_new(STDOUT_FILENO);
     json_object_seed(0); /* reads /dev/urandom */
     int rc = ci_sandbox_enter(err);
     if (rc == 0)
-        rc = ci_merge(image, CI_LIMITS, output, ret, err);
+        rc = is_data ? ci_merge_data(image, CI_LIMITS, output, err) : ci_merge(image, CI_LIMITS, output, ret, err);
     return rc < 0 || *ret == CC_MERGE_UNCHANGED ? rc : ci_output_finish(output, err);
 }
 
@@ -62,18 +63,20 @@ static void report_failure(struct cc_err *err) {
 int main(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "--help") == 0)
         return fputs(usage, stdout) < 0;
-    if (argc < 4 || strcmp(argv[1], "merge") != 0) {
+    bool is_data = argc > 1 && strcmp(argv[1], "data") == 0;
+    int first_size = is_data ? 2 : 3;
+    if (argc <= first_size || (!is_data && strcmp(argv[1], "merge") != 0)) {
         fputs(usage, stderr);
         return CC_MERGE_FAILED;
     }
     struct ci_image image = {0};
     struct cc_err err = {0};
-    enum cc_merge_exit status = CC_MERGE_FAILED;
-    int rc = parse_sizes(argv + 3, (size_t)argc - 3, &image, &err);
-    if (rc == 0)
+    enum cc_merge_exit status = CC_MERGE_PLAIN;
+    int rc = parse_sizes(argv + first_size, (size_t)(argc - first_size), &image, &err);
+    if (rc == 0 && !is_data)
         rc = open_boot_layer(argv[2], &image.boot_layer, &err);
     if (rc == 0)
-        rc = merge_in_sandbox(&image, &status, &err);
+        rc = merge_in_sandbox(&image, is_data, &status, &err);
     if (rc < 0) {
         report_failure(&err);
         status = rc == CC_IO ? CC_MERGE_FAILED : CC_MERGE_REJECTED;

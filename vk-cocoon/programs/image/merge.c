@@ -132,3 +132,14 @@ int ci_merge(const struct ci_image *image, struct ci_limits limits, struct ci_ou
         rc = write_records(&merge.records, output, err);
     return rc < 0 ? rc : ci_pax_end(output, err);
 }
+
+int ci_merge_data(const struct ci_image *image, struct ci_limits limits, struct ci_output *output, struct cc_err *err) {
+    struct merge merge cc_cleanup(merge_done) = {.image = image, .budget.limit = limits.bytes};
+    int rc = 0;
+    ci_tree_init(&merge.tree, limits);
+    while (rc == 0 && merge.scanned < image->layer_count)
+        rc = scan_next_layer(&merge, err);
+    if (rc == 0)
+        rc = write_tree(&merge, output, err);
+    return rc < 0 ? rc : ci_pax_end(output, err);
+}

@@ -16,5 +16,9 @@ struct ci_image {
  * IO is a fault of the host or of its boot layer. PROTOCOL, LIMIT and UNSUPPORTED are faults of the image. */
 CC_MUST_USE int ci_merge(const struct ci_image *image, struct ci_limits limits, struct ci_output *output,
                          enum cc_merge_exit *ret, struct cc_err *err);
+/* Writes only the image's files, whatever its platform and kernel. It reads neither the config nor the boot layer. The
+ * caller finishes the output. Errors as above. */
+CC_MUST_USE int ci_merge_data(const struct ci_image *image, struct ci_limits limits, struct ci_output *output,
+                              struct cc_err *err);
 
 #endif

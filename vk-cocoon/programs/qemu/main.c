@@ -61,6 +61,8 @@ static const struct verb verbs[] = {
     {"host", "check", "", "Try the jail and the kernel's network, as a guest needs them", host_check, {0}},
     {"host", "describe", "", "Print what this program and its host can do, as JSON", host_describe, {0}},
     {"image", "import", "NAME", "Read a prepared image or its disk from stdin", image_import, {0}},
+    {"image", "inspect", "IMAGE", "Print the record of an image, and its disk's path", image_inspect_with_path, {0}},
+    {"image", "tag", "IMAGE NAME", "Give a data image the name with its digest", image_tag, {0}},
     {"image", "pull", "IMAGE", "Not supported: vk-cocoon imports images", image_pull, {SWITCH("--force", NULL)}},
     {"snapshot",
      "import",
@@ -85,6 +87,7 @@ static const struct verb verbs[] = {
       SWITCH("--boot", "boot a copy of the snapshot's disk, without its memory"),
       OPTION("--cpu", "int", "with --boot: vCPUs (default: the snapshot's)"),
       OPTION("--memory", "string", "with --boot: size (default: the snapshot's)"),
+      OPTION("--mounts", "string", "with --boot: a JSON list of data images to mount (default: the snapshot's)"),
       OPTION("--storage", "string", "with --boot: size, at least the snapshot's (default)")}},
     {"vm", "compact", "VM", "Free the parts of its bases that a running guest no longer uses", vm_compact, {0}},
     {"vm",
@@ -104,7 +107,8 @@ static const struct verb verbs[] = {
      vm_run,
      {CREATE_FLAGS, OPTION("--cpu", "int", "vCPUs (default 2)"), OPTION("--memory", "string", "size (default \"1G\")"),
       OPTION("--nics", "int", "0 or 1 (default 1)"), OPTION("--storage", "string", "size (default \"10G\")"),
-      SWITCH("--fc", NULL), SWITCH("--windows", NULL)}},
+      OPTION("--mounts", "string", "a JSON list of data images to mount"), SWITCH("--fc", NULL),
+      SWITCH("--windows", NULL)}},
 };
 
 static bool lacks(const struct verb *verb, const char *flag) {

@@ -6,6 +6,7 @@
 #include "system/io.h"
 
 #define AGENT_PORT 1024
+#define SEND_BUFFER_BYTES (200 << 10) /* which the kernel doubles; a whole window of the serial transport then fits */
 
 int cg_vsock_listen(void) {
     /* A clone may have another context id. */
@@ -45,6 +46,8 @@ int cg_pair_connect(int end) {
 
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, connection) < 0)
         return -1;
+    for (int i = 0; i < 2; i++)
+        setsockopt(connection[i], SOL_SOCKET, SO_SNDBUF, &(int){SEND_BUFFER_BYTES}, sizeof(int));
     rights.header =
         (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof(int)), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
     memcpy(CMSG_DATA(&rights.header), &connection[1], sizeof(int));

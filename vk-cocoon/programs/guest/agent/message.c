@@ -4,23 +4,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "agent/base64.h"
+#include "serial/chunk.h"
 #include "system/io.h"
 
-#define READ_BYTES ((size_t)64 << 10)
+#define READ_BYTES ((size_t)256 << 10)
 #define ENVELOPE_BYTES 64
 
 void cg_message_done(struct cg_message *message) {
     cg_words_done(&message->argv);
     cg_words_done(&message->env);
-    free(message->data);
+    free(message->decoded);
     *message = (struct cg_message){0};
 }
 
 static bool decode_data(const char *text, size_t length, struct cg_message *message) {
-    message->data = cg_resize(message->data, length / 4 * 3);
-    return cg_base64_decode(text, length, message->data, &message->bytes);
+    message->data = message->decoded = cg_resize(message->decoded, length / 4 * 3);
+    return cg_base64_decode(text, length, message->decoded, &message->bytes);
 }
 
 /* Bulk input in its usual spelling bypasses the JSON parser, which would take most of an upload's time. */
@@ -52,6 +54,8 @@ static bool parse_object(json_t *object, struct cg_message *message) {
         if (cg_equal(type, types[i]))
             message->type = (enum cg_message_type)i;
     }
+    message->wants_chunks = json_is_true(json_object_get(object, "chunks"));
+    message->wants_join = json_is_true(json_object_get(object, "join"));
     json_array_foreach (argv, i, value) {
         if (!json_is_string(value))
             return false;
@@ -80,7 +84,25 @@ bool cg_message_parse(const char *line, size_t length, struct cg_message *ret) {
     return is_valid;
 }
 
+static enum cg_next next_part(struct cg_reader *reader, struct cg_message *ret) {
+    if (reader->chunk_left == 0) {
+        if (reader->end - reader->start < CG_CHUNK_HEADER_BYTES)
+            return CG_NEXT_INCOMPLETE;
+        reader->chunk_left = cg_chunk_length((const uint8_t *)reader->buffer + reader->start);
+        reader->start += CG_CHUNK_HEADER_BYTES;
+    }
+    *ret = (struct cg_message){.type = CG_MESSAGE_STDIN,
+                               .data = (const uint8_t *)reader->buffer + reader->start,
+                               .bytes = MIN(reader->chunk_left, reader->end - reader->start)};
+    reader->chunk_left -= ret->bytes;
+    reader->searched = reader->start += ret->bytes;
+    return CG_NEXT_MESSAGE;
+}
+
 enum cg_next cg_reader_next(struct cg_reader *reader, struct cg_message *ret) {
+    if (reader->has_chunks && reader->start < reader->end &&
+        (reader->chunk_left > 0 || reader->buffer[reader->start] == STDIN_FILENO))
+        return next_part(reader, ret);
     size_t start = reader->start, fresh = reader->end - reader->searched;
     const char *newline = fresh ? memchr(reader->buffer + reader->searched, '\n', fresh) : NULL;
 
@@ -112,15 +134,19 @@ bool cg_reader_fill(struct cg_reader *reader) {
 }
 
 bool cg_send_data(int fd, const char *type, const void *data, size_t bytes) {
-    char line[CG_BASE64_LENGTH(CG_CHUNK_BYTES) + ENVELOPE_BYTES];
+    char line[CG_BASE64_LENGTH(CG_LINE_DATA_BYTES) + ENVELOPE_BYTES];
     char *end = line + snprintf(line, ENVELOPE_BYTES, "{\"type\":\"%s\",\"data\":\"", type);
 
     end = mempcpy(cg_base64_encode(data, bytes, end), "\"}\n", 3);
     return cg_write_all(fd, line, (size_t)(end - line));
 }
 
-bool cg_send_started(int fd, int pid) {
-    return dprintf(fd, "{\"type\":\"started\",\"pid\":%d}\n", pid) > 0;
+bool cg_send_started(int fd, int pid, bool has_chunks) {
+    return dprintf(fd, "{\"type\":\"started\",\"pid\":%d%s}\n", pid, has_chunks ? ",\"chunks\":true" : "") > 0;
+}
+
+bool cg_send_joined(int fd) {
+    return dprintf(fd, "{\"type\":\"joined\"}\n") > 0;
 }
 
 bool cg_send_exit(int fd, int code) {

@@ -4,7 +4,10 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 
+#include "serial/chunk.h"
+#include "process/streams.h"
 #include "system/io.h"
 
 /* How long a background process that has inherited the output may delay the exit code. */
@@ -15,7 +18,8 @@ struct relay {
     int *pipes;
     struct cg_message input;
     size_t written; /* of the input */
-    bool has_input_ended, is_broken;
+    int64_t next_write_ms;
+    bool has_input_ended, is_broken, is_wide[3];
 };
 
 static bool has_pending_input(const struct relay *relay) {
@@ -48,20 +52,32 @@ static void take_messages(struct relay *relay) {
 static void write_input(struct relay *relay) {
     ssize_t count = write(relay->pipes[0], relay->input.data + relay->written, relay->input.bytes - relay->written);
 
+    cg_streams_widen(relay->pipes[0], count, &relay->is_wide[0]);
     if (count >= 0)
         relay->written += (size_t)count;
     else if (errno != EAGAIN)
         cg_close(&relay->pipes[0]);
+    if (count >= 0 && has_pending_input(relay))
+        relay->next_write_ms = cg_streams_next_write_ms((size_t)count, relay->is_wide[0]);
 }
 
-static void send_output(struct relay *relay, int stream) {
-    char chunk[CG_CHUNK_BYTES];
-    ssize_t count = read(relay->pipes[stream], chunk, sizeof chunk);
+/* Returns the result of its read. */
+static ssize_t send_output(struct relay *relay, int stream) {
+    static uint8_t chunk[CG_CHUNK_HEADER_BYTES + CG_CHUNK_SEND_BYTES];
+    const struct cg_reader *peer = relay->reader;
+    uint8_t *data = chunk + CG_CHUNK_HEADER_BYTES;
+    ssize_t count = read(relay->pipes[stream], data, peer->has_chunks ? CG_CHUNK_SEND_BYTES : CG_LINE_DATA_BYTES);
 
     if (count == 0)
         cg_close(&relay->pipes[stream]);
-    if (count > 0 && !cg_send_data(relay->reader->fd, stream == 1 ? "stdout" : "stderr", chunk, (size_t)count))
+    if (count <= 0)
+        return count;
+    cg_streams_widen(relay->pipes[stream], count, &relay->is_wide[stream]);
+    cg_chunk_put_header(chunk, stream, (size_t)count);
+    if (peer->has_chunks ? !cg_write_all(peer->fd, chunk, CG_CHUNK_HEADER_BYTES + (size_t)count)
+                         : !cg_send_data(peer->fd, stream == 1 ? "stdout" : "stderr", data, (size_t)count))
         relay->is_broken = true;
+    return count;
 }
 
 /* What the command wrote before it exited is delivered however slow the peer is. */
@@ -69,23 +85,24 @@ static void flush_output(struct relay *relay, int stream) {
     int left = 0;
 
     ioctl(relay->pipes[stream], FIONREAD, &left);
-    for (; left > 0 && !relay->is_broken; left -= (int)CG_CHUNK_BYTES)
-        send_output(relay, stream);
+    for (ssize_t sent = 1; left > 0 && sent > 0 && !relay->is_broken; left -= (int)sent)
+        sent = send_output(relay, stream);
 }
 
 /* Waits once and moves what is ready. Returns whether exit_fd is readable. */
 static bool transfer(struct relay *relay, int exit_fd, int64_t deadline_ms) {
     enum { PEER = 3, EXIT };
     bool is_writing = has_pending_input(relay);
+    bool is_early = is_writing && cg_now_ms() < relay->next_write_ms;
     struct pollfd fds[] = {
-        {is_writing ? relay->pipes[0] : -1, POLLOUT, 0},
+        {is_writing && !is_early ? relay->pipes[0] : -1, POLLOUT, 0},
         {relay->pipes[1], POLLIN, 0},
         {relay->pipes[2], POLLIN, 0},
         [PEER] = {is_writing || relay->has_input_ended ? -1 : relay->reader->fd, POLLIN, 0},
         [EXIT] = {exit_fd, POLLIN, 0},
     };
 
-    poll(fds, CG_LENGTH(fds), cg_ms_until(deadline_ms));
+    poll(fds, CG_LENGTH(fds), cg_ms_until(is_early ? MIN(deadline_ms, relay->next_write_ms) : deadline_ms));
     if (fds[0].revents)
         write_input(relay);
     for (int stream = 1; stream <= 2; stream++) {
@@ -99,7 +116,8 @@ static bool transfer(struct relay *relay, int exit_fd, int64_t deadline_ms) {
 }
 
 void cg_relay(struct cg_reader *reader, struct cg_child *child, int pipes[3]) {
-    struct relay relay = {.reader = reader, .pipes = pipes, .is_broken = !cg_send_started(reader->fd, child->pid)};
+    struct relay relay = {
+        .reader = reader, .pipes = pipes, .is_broken = !cg_send_started(reader->fd, child->pid, reader->has_chunks)};
 
     cg_child_reap_early(child);
     for (int i = 0; i < 3; i++)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "system/io.h"
+#include "files/input.h"
 #include "system/text.h"
 
 #define BLOCK_BYTES 512
@@ -15,7 +15,9 @@ enum { LONG_NAME = 'L', LONG_TARGET = 'K', PAX = 'x', PAX_GLOBAL = 'g' };
 struct header {
     char name[100];
     uint8_t mode[8], uid[8], gid[8], size[12], modified[12], checksum[8];
-    char type, target[100], magic[8], accounts_and_device[80], prefix[155], unused[12];
+    char type, target[100], magic[8], accounts[64];
+    uint8_t major[8], minor[8];
+    char prefix[155], unused[12];
 };
 static_assert(sizeof(struct header) == BLOCK_BYTES, "a header is one block");
 static const char ZEROS[2 * BLOCK_BYTES];
@@ -78,7 +80,7 @@ static bool read_extension(int fd, char type, uint64_t bytes, struct cg_tar_entr
         return malformed();
     char *text CG_AUTO_FREE = cg_resize(NULL, bytes + 1);
 
-    if (!cg_read_exactly(fd, text, bytes) || !cg_tar_read_padding(fd, bytes))
+    if (!cg_input_read_exactly(fd, text, bytes) || !cg_tar_read_padding(fd, bytes))
         return false;
     text[bytes] = '\0';
     if (type == LONG_NAME || type == LONG_TARGET)
@@ -106,7 +108,7 @@ bool cg_tar_read_header(int fd, struct cg_tar_entry *ret) {
     struct header header;
 
     *ret = (struct cg_tar_entry){.size = SIZE_UNSET};
-    while (cg_read_exactly(fd, &header, sizeof header)) {
+    while (cg_input_read_exactly(fd, &header, sizeof header)) {
         if (memcmp(&header, ZEROS, sizeof header) == 0)
             return true;
         if (checksum_of(header) != get_number(header.checksum, sizeof header.checksum))
@@ -124,10 +126,14 @@ bool cg_tar_read_header(int fd, struct cg_tar_entry *ret) {
 bool cg_tar_read_padding(int fd, uint64_t size) {
     char padding[BLOCK_BYTES];
 
-    return cg_read_exactly(fd, padding, -size % BLOCK_BYTES);
+    return cg_input_read_exactly(fd, padding, -size % BLOCK_BYTES);
 }
 
-static bool write_block(int fd, const struct cg_tar_entry *entry, char type, uint64_t size) {
+bool cg_tar_write_content(FILE *to, const void *data, size_t bytes) {
+    return fwrite(data, 1, bytes, to) == bytes;
+}
+
+static bool write_block(FILE *to, const struct cg_tar_entry *entry, char type, uint64_t size) {
     struct header header = {.type = type, .magic = "ustar  "};
 
     memcpy(header.name, entry->name, strnlen(entry->name, sizeof header.name));
@@ -137,26 +143,36 @@ static bool write_block(int fd, const struct cg_tar_entry *entry, char type, uin
     put_number(header.gid, sizeof header.gid, entry->gid);
     put_number(header.size, sizeof header.size, size);
     put_number(header.modified, sizeof header.modified, entry->modified_s);
+    if (type == CG_TAR_CHARACTER_DEVICE || type == CG_TAR_BLOCK_DEVICE) {
+        put_number(header.major, sizeof header.major, entry->major);
+        put_number(header.minor, sizeof header.minor, entry->minor);
+    }
     put_number(header.checksum, sizeof header.checksum, checksum_of(header));
-    return cg_write_all(fd, &header, sizeof header);
+    return cg_tar_write_content(to, &header, sizeof header);
 }
 
-static bool write_if_long(int fd, const struct cg_tar_entry *entry, char type, const char *text) {
+static bool write_if_long(FILE *to, const struct cg_tar_entry *entry, char type, const char *text) {
     size_t bytes = strlen(text) + 1;
 
     return bytes <= sizeof((struct header *)NULL)->name ||
-           (write_block(fd, entry, type, bytes) && cg_write_all(fd, text, bytes) && cg_tar_write_padding(fd, bytes));
+           (write_block(to, entry, type, bytes) && cg_tar_write_content(to, text, bytes) &&
+            cg_tar_write_padding(to, bytes));
 }
 
-bool cg_tar_write_header(int fd, const struct cg_tar_entry *entry) {
-    return write_if_long(fd, entry, LONG_NAME, entry->name) && write_if_long(fd, entry, LONG_TARGET, entry->target) &&
-           write_block(fd, entry, entry->type, entry->size);
+bool cg_tar_write_header(FILE *to, const struct cg_tar_entry *entry) {
+    return write_if_long(to, entry, LONG_NAME, entry->name) && write_if_long(to, entry, LONG_TARGET, entry->target) &&
+           write_block(to, entry, entry->type, entry->size);
 }
 
-bool cg_tar_write_padding(int fd, uint64_t size) {
-    return cg_write_all(fd, ZEROS, -size % BLOCK_BYTES);
+bool cg_tar_write_records(FILE *to, const char *records, size_t bytes) {
+    return write_block(to, &(struct cg_tar_entry){.name = "PaxHeader"}, PAX, bytes) &&
+           cg_tar_write_content(to, records, bytes) && cg_tar_write_padding(to, bytes);
 }
 
-bool cg_tar_write_end(int fd) {
-    return cg_write_all(fd, ZEROS, sizeof ZEROS);
+bool cg_tar_write_padding(FILE *to, uint64_t size) {
+    return cg_tar_write_content(to, ZEROS, -size % BLOCK_BYTES);
+}
+
+bool cg_tar_write_end(FILE *to) {
+    return cg_tar_write_content(to, ZEROS, sizeof ZEROS) && fflush(to) == 0;
 }

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "files/describe.h"
+#include "files/disk_tools.h"
 #include "files/tree.h"
 #include "files/watch.h"
 #include "files/write.h"
@@ -119,6 +120,12 @@ static bool describe_account(char *const *argv) {
     return cg_describe_account(argv[PATH]);
 }
 
+static int exit_code_of(bool is_ok) {
+    if (is_ok && fflush(stdout) == 0)
+        return 0;
+    return errno > 0 && errno < CG_EXIT_CANNOT_RUN ? errno : EIO;
+}
+
 int cg_file_tool(char *const *argv) {
     static const struct {
         const char *name;
@@ -130,12 +137,11 @@ int cg_file_tool(char *const *argv) {
         {"watch", watch},     {"watch-tree", watch}, {"describe", describe_files}, {"account", describe_account}};
 
     for (size_t i = 0; argv[PATH] && i < CG_LENGTH(tools); i++) {
-        if (!cg_equal(argv[NAME], tools[i].name))
-            continue;
-        if (tools[i].run(argv) && fflush(stdout) == 0)
-            return 0;
-        return errno > 0 && errno < CG_EXIT_CANNOT_RUN ? errno : EIO;
+        if (cg_equal(argv[NAME], tools[i].name))
+            return exit_code_of(tools[i].run(argv));
     }
+    if (argv[PATH] && cg_tool_reads_disks(argv[NAME]))
+        return exit_code_of(cg_disk_tool(argv[NAME], argv[PATH]));
     errno = ENOSYS;
     cg_fail("%s", argv[NAME]);
     return ENOSYS;

@@ -10,12 +10,14 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "files/input.h"
 #include "files/tar.h"
 #include "system/io.h"
 #include "system/text.h"
 
 /* Files in /proc and /sys report a size of 0 or of one page. */
 #define SMALL_BYTES (64 << 10)
+#define OUTPUT_BYTES (64 << 10)
 
 /* `base` is the file's name in the directory `parent`; `name` is for archives and messages. */
 typedef bool visitor(int parent, const char *base, const char *name);
@@ -54,8 +56,7 @@ static int compare_strings(const void *one, const void *other) {
     return strcmp(one, other);
 }
 
-/* Returns the name under which this file was already packed. Otherwise it records `name`, and returns NULL. */
-static const char *find_first_name(const struct stat *status, const char *name) {
+const char *cg_tree_first_name(const struct stat *status, const char *name) {
     char *file = cg_format("%ju:%ju/%s", (uintmax_t)status->st_dev, (uintmax_t)status->st_ino, name);
 
     *strchr(file, '/') = '\0';
@@ -69,7 +70,7 @@ static const char *find_first_name(const struct stat *status, const char *name) 
 
 static bool note_omission(struct cg_tar_entry *entry) {
     entry->type = CG_TAR_OMISSION;
-    return !is_for_build || cg_tar_write_header(STDOUT_FILENO, entry);
+    return !is_for_build || cg_tar_write_header(stdout, entry);
 }
 
 static bool note_attributes(struct cg_tar_entry *entry, int fd) {
@@ -82,7 +83,7 @@ static bool note_attributes(struct cg_tar_entry *entry, int fd) {
 }
 
 /* The size is that of the open file, since its name may have been given to another. A small file is read first. */
-static bool pack_file(int fd, struct cg_tar_entry *entry) {
+bool cg_tree_pack_file(int fd, struct cg_tar_entry *entry) {
     char *content CG_AUTO_FREE = NULL;
     struct stat status;
 
@@ -94,9 +95,10 @@ static bool pack_file(int fd, struct cg_tar_entry *entry) {
         return false;
     entry->type = CG_TAR_FILE;
     entry->size = bytes;
-    return cg_tar_write_header(STDOUT_FILENO, entry) &&
-           (content ? cg_write_all(STDOUT_FILENO, content, bytes) : cg_copy_bytes(fd, STDOUT_FILENO, bytes)) &&
-           cg_tar_write_padding(STDOUT_FILENO, bytes);
+    return cg_tar_write_header(stdout, entry) &&
+           (content ? cg_tar_write_content(stdout, content, bytes)
+                    : fflush(stdout) == 0 && cg_copy_bytes(fd, STDOUT_FILENO, bytes)) &&
+           cg_tar_write_padding(stdout, bytes);
 }
 
 static bool pack_entry(int parent, const char *base, int flags, const char *name, const struct stat *status) {
@@ -109,14 +111,15 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
                                   .gid = status->st_gid,
                                   .modified_s = (uint64_t)MAX(status->st_mtime, 0)};
     cg_copy(entry.name, sizeof entry.name, name);
-    if (is_for_build && S_ISREG(status->st_mode) && status->st_nlink > 1 && (first = find_first_name(status, name))) {
+    if (is_for_build && S_ISREG(status->st_mode) && status->st_nlink > 1 &&
+        (first = cg_tree_first_name(status, name))) {
         entry.type = CG_TAR_HARD_LINK;
         cg_copy(entry.target, sizeof entry.target, first);
     } else if (S_ISREG(status->st_mode)) {
         int fd CG_AUTO_CLOSE = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
 
         return fd >= 0 && (!is_for_build || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
-               pack_file(fd, &entry);
+               cg_tree_pack_file(fd, &entry);
     } else if (S_ISLNK(status->st_mode)) {
         entry.type = CG_TAR_SYMLINK;
         if (readlinkat(parent, base, entry.target, sizeof entry.target - 1) < 0)
@@ -125,7 +128,7 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
         errno = EINVAL;
         return parent != AT_FDCWD && note_omission(&entry);
     }
-    return cg_tar_write_header(STDOUT_FILENO, &entry);
+    return cg_tar_write_header(stdout, &entry);
 }
 
 static bool pack(int parent, const char *base, const char *name) {
@@ -140,8 +143,21 @@ static bool pack(int parent, const char *base, const char *name) {
     return !S_ISDIR(status.st_mode) || visit_children(parent, base, flags, name, pack);
 }
 
+void cg_tree_buffer_output(void) {
+    static char buffer[OUTPUT_BYTES];
+
+    setvbuf(stdout, buffer, _IOFBF, sizeof buffer);
+}
+
 bool cg_tree_pack(const char *path, const char *name) {
-    return pack(AT_FDCWD, path, name) && cg_tar_write_end(STDOUT_FILENO);
+    cg_tree_buffer_output();
+    if (pack(AT_FDCWD, path, name))
+        return cg_tar_write_end(stdout);
+    int cause = errno;
+
+    fflush(stdout); /* the files before the failure are delivered */
+    errno = cause;
+    return false;
 }
 
 bool cg_tree_pack_for_build(const char *path) {
@@ -179,8 +195,10 @@ static bool create(const struct cg_tar_entry *entry, const char *path, cg_writer
 }
 
 bool cg_tree_unpack(cg_writer *write_file) {
+    char *previous CG_AUTO_FREE = cg_format("%s", "");
     struct cg_tar_entry entry;
 
+    cg_input_read_ahead(STDIN_FILENO);
     while (cg_tar_read_header(STDIN_FILENO, &entry)) {
         char *path CG_AUTO_FREE = cg_format("./%s", entry.name);
 
@@ -191,8 +209,13 @@ bool cg_tree_unpack(cg_writer *write_file) {
             return cg_fail("extract %s, whose name has ..", entry.name);
         if (path[strlen(path) - 1] == '/')
             path[strlen(path) - 1] = '\0';
-        if (!cg_make_parents(path) || !create(&entry, path, write_file))
+        size_t parent_bytes = (size_t)(basename(path) - path);
+
+        if ((strncmp(path, previous, parent_bytes) != 0 && !cg_make_parents(path)) || !create(&entry, path, write_file))
             return false;
+        free(previous);
+        previous = path;
+        path = NULL;
     }
     return cg_fail("read the archive");
 }

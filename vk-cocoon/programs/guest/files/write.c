@@ -1,23 +1,23 @@
 #include "files/write.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 
 #include "files/draft.h"
+#include "files/input.h"
 #include "system/io.h"
 #include "system/text.h"
 
 #define SECOND_POLL_MS 10
 
 bool cg_copy_bytes(int from, int to, uint64_t bytes) {
-    static char chunk[64 << 10];
-
     for (uint64_t done = 0; done < bytes;) {
-        ssize_t count = read(from, chunk, MIN(sizeof chunk, bytes - done));
+        const char *chunk;
+        ssize_t count = cg_input_take(from, bytes - done, &chunk);
 
         if (count == 0) {
             errno = ENODATA;
@@ -187,7 +187,43 @@ bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
     return write_target(&target, bytes);
 }
 
+/* Closes the file, and removes it after a failure. */
+static bool fill_new(int fd, const char *path, uint64_t bytes, mode_t mode) {
+    struct stat status;
+    bool is_ok = cg_copy_bytes(STDIN_FILENO, fd, bytes) && fstat(fd, &status) == 0 &&
+                 ((status.st_mode & ALLPERMS) == mode || fchmod(fd, mode) == 0);
+
+    if (close(fd) == 0 && is_ok)
+        return true;
+    int cause = errno;
+
+    unlink(path);
+    errno = cause;
+    return cg_fail("write %s", path);
+}
+
+/* A new file whose content has arrived needs no draft, which would cost more than the file itself. Returns false if it
+ * has done nothing. */
+static bool write_if_new(const char *path, uint64_t bytes, mode_t mode, bool *ret_is_ok) {
+    sigset_t term, usual;
+
+    if (mode == CG_KEEP_MODE || !cg_input_has(STDIN_FILENO, bytes))
+        return false;
+    sigemptyset(&term);
+    sigaddset(&term, SIGTERM);
+    sigprocmask(SIG_BLOCK, &term, &usual);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+
+    *ret_is_ok = fd >= 0 && fill_new(fd, path, bytes, mode);
+    sigprocmask(SIG_SETMASK, &usual, NULL);
+    return fd >= 0;
+}
+
 bool cg_write_entry(const char *path, uint64_t bytes, mode_t mode) {
+    bool is_ok;
+
+    if (write_if_new(path, bytes, mode, &is_ok))
+        return is_ok;
     return is_link(path) ? cg_write_replacing(path, bytes, mode) : cg_write_copy(path, bytes, mode);
 }
 

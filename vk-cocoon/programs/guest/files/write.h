@@ -23,7 +23,7 @@ cg_writer cg_write_replacing;
  * one. `mode` is for a new file; an existing one takes only the permission to execute from it. */
 cg_writer cg_write_copy;
 /* For a file of a directory. As cg_write_copy, but it replaces a link, which may lead to another file of that
- * directory. */
+ * directory. A new file may be visible for a moment before it is complete, as with cp. */
 cg_writer cg_write_entry;
 /* As a shell's `>`: it follows links, and also writes to devices and pipes. */
 cg_writer cg_write_in_place;

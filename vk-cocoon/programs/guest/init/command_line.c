@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <string.h>
 
+#include "disks/mount_table.h"
 #include "system/text.h"
 
 #define TIMEOUT_S 10
@@ -33,7 +34,7 @@ static void parse_ip(char *text, struct cg_command_line *line) {
 }
 
 bool cg_command_line_parse(char *text, struct cg_command_line *ret) {
-    char *layers = NULL;
+    char *layers = NULL, *mounts = NULL;
 
     *ret = (struct cg_command_line){
         .cow = "", .hostname = "localhost", .timeout_s = TIMEOUT_S, .hash = cg_hash(text, strlen(text))};
@@ -48,9 +49,14 @@ bool cg_command_line_parse(char *text, struct cg_command_line *ret) {
             ret->hostname = value;
         else if ((value = cg_after(word, "cocoon.timeout=")))
             cg_parse_number(value, TIMEOUT_S_MAX, &ret->timeout_s);
+        else if ((value = cg_after(word, CG_MOUNTS_PARAMETER)))
+            mounts = value;
         else if ((value = cg_after(word, "ip=")))
             parse_ip(value, ret);
     }
+    ret->states_mounts = mounts != NULL;
+    if (mounts && !cg_parse_number(mounts, CG_MOUNTS_MAX, &ret->mount_count))
+        return false;
     while (layers) {
         const char *layer = cg_field(&layers, ",");
 

@@ -16,6 +16,8 @@ struct cg_command_line {
     uint64_t timeout_s;                       /* for a disk to appear */
     struct cg_address addresses[CG_NICS_MAX]; /* of eth0 and so on */
     in_addr_t resolvers[CG_RESOLVERS_MAX];
+    uint64_t mount_count; /* at most CG_MOUNTS_MAX */
+    bool states_mounts;   /* it has that number, which may be 0 */
     uint64_t hash;
 };
 /* Modifies `text`, which the result points into. Returns false unless it names the disks. An `ip=` that is no static

@@ -9,6 +9,7 @@
 #include <sys/vfs.h>
 
 #include "init/container.h"
+#include "init/mounts.h"
 #include "init/output.h"
 #include "init/power.h"
 #include "init/root.h"
@@ -89,8 +90,9 @@ void cg_init(cg_verb *built_in) {
         return;
     prctl(PR_SET_NAME, "cocoon-guest");
     umask(022);
+    guest.initramfs = open("/", O_PATH | O_CLOEXEC);
     if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest) ||
-        !cg_output_open(&guest))
+        !cg_mounts_attach(&guest, &line) || !cg_output_open(&guest))
         cg_shut_down(RB_POWER_OFF);
     /* Container engines and FUSE volumes expect mounts to propagate, as they do under systemd. */
     if (mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL) < 0)

@@ -70,7 +70,7 @@ static char *find_disk(const char *disk) {
     return device;
 }
 
-static char *await_disk(const char *disk, uint64_t timeout_s) {
+char *cg_await_disk(const char *disk, uint64_t timeout_s) {
     int64_t deadline_ms = cg_now_ms() + (int64_t)timeout_s * 1000;
     char *device;
 
@@ -82,7 +82,7 @@ static char *await_disk(const char *disk, uint64_t timeout_s) {
 
 static bool mount_layer(const struct cg_command_line *line, size_t position) {
     char *path CG_AUTO_FREE = cg_format(LAYER_PATH, position);
-    char *device CG_AUTO_FREE = await_disk(line->layers[position], line->timeout_s);
+    char *device CG_AUTO_FREE = cg_await_disk(line->layers[position], line->timeout_s);
 
     return (device && mkdir(path, 0700) == 0 &&
             (mount(device, path, "squashfs", MS_RDONLY | MS_SILENT, NULL) == 0 ||
@@ -129,7 +129,7 @@ static void set_spare_inodes(bool are_held) {
 }
 
 static bool mount_writable(const struct cg_command_line *line) {
-    char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
+    char *device CG_AUTO_FREE = cg_await_disk(line->cow, line->timeout_s);
 
     if (!device || mkdir("/cow", 0700) < 0)
         return cg_fail("find the writable disk %s", line->cow);

@@ -156,8 +156,9 @@ static bool enter_directory(const char *workdir, const char *directory) {
     return !directory || chdir(directory) == 0;
 }
 
-_Noreturn static void run_tool(cg_tool *tool, char *const *argv) {
-    closefrom(STDERR_FILENO + 1);
+/* `initramfs` may be -1. */
+_Noreturn static void run_tool(cg_tool *tool, char *const *argv, int initramfs) {
+    closefrom(dup2(initramfs, CG_INITRAMFS_FD) < 0 ? CG_INITRAMFS_FD : CG_INITRAMFS_FD + 1);
     _exit(tool(argv));
 }
 
@@ -200,12 +201,12 @@ static struct cg_spawn_error execute(const struct cg_guest *booted, const struct
     if (!is_agents_user && !(spawn->tool && spawn->is_privileged ? become_with_file_access : become)(&user))
         return describe("become the user", account, strerror(errno));
     if (spawn->tool)
-        run_tool(spawn->tool, spawn->argv);
+        run_tool(spawn->tool, spawn->argv, spawn->reads_disks && user.uid == 0 ? guest->initramfs : -1);
     execvp(spawn->argv[0], spawn->argv);
     bool is_missing = errno == ENOENT || errno == ENOTDIR;
 
     if (is_missing && spawn->substitute)
-        run_tool(spawn->substitute, spawn->argv);
+        run_tool(spawn->substitute, spawn->argv, -1);
     error = describe("run", spawn->argv[0], is_missing ? "program or its interpreter not found" : strerror(errno));
     error.exit_code = is_missing ? CG_EXIT_NOT_FOUND : CG_EXIT_CANNOT_RUN;
     return error;

@@ -14,6 +14,7 @@
 
 /* Runs in the command's process, as its user and with only its standard streams. Returns the exit code. */
 typedef int cg_tool(char *const *argv);
+#define CG_INITRAMFS_FD 3
 
 struct cg_spawn {
     char *const *argv;
@@ -24,6 +25,7 @@ struct cg_spawn {
     cg_tool *tool;         /* runs instead of the program; may be NULL */
     cg_tool *substitute;   /* runs if the program is missing; may be NULL */
     bool is_privileged;    /* the tool keeps the caller's access to all files, and new ones belong to the user */
+    bool reads_disks;      /* the tool also gets CG_INITRAMFS_FD, unless the guest is hosted; only for root */
     bool is_terminal;      /* the streams become its controlling terminal */
     const char *cgroup;    /* as for cg_cgroup_open */
     int streams[3];        /* borrowed; each is above 2 */

@@ -5,6 +5,9 @@
 
 #include "system/io.h"
 
+#define BULK_BYTES (32 << 10)
+#define DRAIN_MS 2
+
 bool cg_streams_open_pipes(int ours[3], int theirs[3]) {
     for (int i = 0; i < 3; i++) {
         int ends[2];
@@ -33,6 +36,16 @@ bool cg_streams_open_terminal(const struct winsize *size, int ours[3], int their
     }
     ours[1] = fcntl(ours[0], F_DUPFD_CLOEXEC, 0);
     return ours[1] >= 0;
+}
+
+void cg_streams_widen(int fd, ssize_t moved, bool *is_wide) {
+    if (*is_wide || moved < BULK_BYTES)
+        return;
+    *is_wide = fcntl(fd, F_GETPIPE_SZ) >= CG_WIDE_PIPE_BYTES || fcntl(fd, F_SETPIPE_SZ, CG_WIDE_PIPE_BYTES) >= 0;
+}
+
+int64_t cg_streams_next_write_ms(size_t moved, bool is_wide) {
+    return is_wide && moved < BULK_BYTES ? cg_now_ms() + DRAIN_MS : 0;
 }
 
 void cg_streams_close(int ends[3]) {

@@ -55,10 +55,32 @@ static bool put_block(const char *path, const char *block) {
     return cg_equal(merged, old) || cg_install_text(path, merged, 0644, 0, 0) || cg_fail("write %s", path);
 }
 
+static char *anchor_in(const char *directory) {
+    return cg_format("%s/" CG_TRUST_ANCHOR ".crt", directory);
+}
+
+void cg_trust_list_files(struct cg_words *into) {
+    for (size_t i = 0; i < CG_LENGTH(BUNDLES); i++)
+        cg_words_add(into, BUNDLES[i]);
+    for (size_t i = 0; i < CG_LENGTH(ANCHORS); i++) {
+        char *path CG_AUTO_FREE = anchor_in(ANCHORS[i]);
+
+        cg_words_add(into, path);
+    }
+    cg_trust_list_variable_files(into);
+}
+
+char *cg_trust_remove(const char *text) {
+    char *rest = strstr(text, CG_TRUST_BEGIN) ? cg_trust_merge(text, "") : cg_format("%s", text);
+
+    cg_trust_remove_variables(rest);
+    return rest;
+}
+
 /* They matter only to a later rebuild of the bundles, and /usr may be read-only, so a failure is only printed. */
 static void put_anchors(const char *block) {
     for (size_t i = 0; i < CG_LENGTH(ANCHORS); i++) {
-        char *path CG_AUTO_FREE = cg_format("%s/cocoon-egress.crt", ANCHORS[i]);
+        char *path CG_AUTO_FREE = anchor_in(ANCHORS[i]);
 
         if (i == 0 || access(ANCHORS[i], F_OK) == 0)
             put_block(path, block);

@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+#include "system/text.h"
+
 #define CG_TRUST_DIRECTORY "/etc/cocoon"
 #define CG_TRUST_LINK CG_TRUST_DIRECTORY "/ca-bundle.crt"
 
@@ -12,5 +14,9 @@ void cg_trust_set_variables(void);
 /* Adds them to the files of sudo, PAM, login shells and systemd. Skips a file that cannot be written, is not text or
  * exceeds 1 MiB. Returns whether systemd's file has changed. */
 bool cg_trust_save_variables(void);
+/* Adds the paths of those files. */
+void cg_trust_list_variable_files(struct cg_words *into);
+/* Removes the lines that cg_trust_save_variables adds, in place. */
+void cg_trust_remove_variables(char *text);
 
 #endif

@@ -1,22 +1,42 @@
 #include "serial/frame.h"
 
 #include <string.h>
+#include <sys/param.h>
 
-/* UTF-8 never contains ESCAPE, so the agent's JSON is copied in one piece. */
 enum { LITERAL, START, END, ESCAPE = 0xFF };
 
-static uint8_t *put_escaped(uint8_t *into, const uint8_t *bytes, size_t count) {
-    while (count > 0) {
-        const uint8_t *escape = memchr(bytes, ESCAPE, count);
-        size_t run = escape ? (size_t)(escape - bytes) + 1 : count;
+#define EACH_BYTE(value) (UINT64_C(0x0101010101010101) * (value))
 
-        into = mempcpy(into, bytes, run);
-        if (escape)
-            *into++ = LITERAL;
-        bytes += run;
-        count -= run;
+/* Copies the bytes before the first ESCAPE, and returns their number. It may overwrite all `count` bytes of `into`.
+ * Binary data has an ESCAPE every 256 bytes, and calls of memchr and memcpy for each are slow in an emulated guest. */
+[[gnu::always_inline]] static inline size_t copy_run(uint8_t *into, const uint8_t *bytes, size_t count) {
+    size_t run = 0;
+
+    for (uint64_t word; run + sizeof word <= count; run += sizeof word) {
+        memcpy(&word, bytes + run, sizeof word);
+        memcpy(into + run, &word, sizeof word);
+        uint64_t escapes = ((word & EACH_BYTE(0x7F)) + EACH_BYTE(1)) & word & EACH_BYTE(0x80);
+
+        if (escapes)
+            return run + (size_t)__builtin_ctzll(escapes) / 8;
     }
-    return into;
+    for (; run < count && bytes[run] != ESCAPE; run++)
+        into[run] = bytes[run];
+    return run;
+}
+
+static uint8_t *put_escaped(uint8_t *into, const uint8_t *bytes, size_t count) {
+    for (;;) {
+        size_t run = copy_run(into, bytes, count);
+
+        if (run == count)
+            return into + run;
+        into[run] = ESCAPE;
+        into[run + 1] = LITERAL;
+        into += run + 2;
+        bytes += run + 1;
+        count -= run + 1;
+    }
 }
 
 size_t cg_frame_encode(uint8_t *into, const struct cg_frame_header *header, const uint8_t *payload, size_t count) {
@@ -31,31 +51,44 @@ size_t cg_frame_encode(uint8_t *into, const struct cg_frame_header *header, cons
     return (size_t)(at - into);
 }
 
-static void append(struct cg_frame_decoder *decoder, const uint8_t *bytes, size_t count) {
-    if (count > sizeof decoder->frame - decoder->used)
+/* Takes bytes up to and including an ESCAPE that is not a whole literal. Drops a frame that is too long. */
+static const uint8_t *take_content(struct cg_frame_decoder *decoder, const uint8_t *at, const uint8_t *end) {
+    uint8_t *frame = (uint8_t *)&decoder->frame;
+    size_t used = decoder->used;
+
+    while (decoder->is_in_frame) {
+        size_t run = copy_run(frame + used, at, MIN((size_t)(end - at), sizeof decoder->frame - used));
+
+        at += run;
+        used += run;
+        if (end - at < 2 || at[1] != LITERAL || used == sizeof decoder->frame)
+            break;
+        frame[used++] = ESCAPE;
+        at += 2;
+    }
+    decoder->used = used;
+    if (at < end && *at != ESCAPE)
         decoder->is_in_frame = false;
-    if (!decoder->is_in_frame)
-        return;
-    memcpy((uint8_t *)&decoder->frame + decoder->used, bytes, count);
-    decoder->used += count;
+    const uint8_t *escape = memchr(at, ESCAPE, (size_t)(end - at));
+
+    decoder->is_escaped = escape != NULL;
+    return escape ? escape + 1 : end;
 }
 
 bool cg_frame_decode(struct cg_frame_decoder *decoder, const uint8_t **at, const uint8_t *end,
                      size_t *ret_payload_bytes) {
     while (*at < end) {
         if (!decoder->is_escaped) {
-            const uint8_t *escape = memchr(*at, ESCAPE, (size_t)(end - *at));
-
-            append(decoder, *at, (size_t)((escape ? escape : end) - *at));
-            decoder->is_escaped = escape != NULL;
-            *at = escape ? escape + 1 : end;
+            *at = take_content(decoder, *at, end);
             continue;
         }
         uint8_t code = *(*at)++;
 
         decoder->is_escaped = code == ESCAPE; /* the stream was cut after the first one */
         if (code == LITERAL) {
-            append(decoder, &(uint8_t){ESCAPE}, 1);
+            decoder->is_in_frame &= decoder->used < sizeof decoder->frame;
+            if (decoder->is_in_frame)
+                ((uint8_t *)&decoder->frame)[decoder->used++] = ESCAPE;
             continue;
         }
         size_t used = decoder->is_in_frame ? decoder->used : 0;

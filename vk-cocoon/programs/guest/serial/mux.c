@@ -3,15 +3,23 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "serial/frame.h"
 
-/* One turn of a session sends at most OPEN, CREDIT, DATA and CLOSE. */
-#define TURN_BYTES (CG_FRAME_WIRE_BYTES(CG_FRAME_PAYLOAD_MAX) + 3 * CG_FRAME_WIRE_BYTES(0))
+/* One turn of a session sends at most OPEN, CREDIT, a batch of DATA and CLOSE. */
+#define BATCH_FRAMES 8
+#define BATCH_BYTES (BATCH_FRAMES * CG_FRAME_PAYLOAD_MAX)
+#define TURN_BYTES (BATCH_FRAMES * CG_FRAME_WIRE_BYTES(CG_FRAME_PAYLOAD_MAX) + 3 * CG_FRAME_WIRE_BYTES(0))
 #define CREDIT_STEP_BYTES (CG_MUX_WINDOW_BYTES / 4)
-#define READS_PER_STEP 16 /* the guest's driver returns one page for each */
+#define READS_PER_STEP 16
+/* The guest's driver returns at most one page for each vector of a read. */
+#define PAGE_BYTES ((size_t)4096)
+#define BATCH_PAGES (BATCH_BYTES / PAGE_BYTES)
 
 struct session {
     uint64_t id; /* 0 = free; its slot is id % CG_MUX_SESSIONS_MAX */
@@ -33,7 +41,8 @@ struct cg_mux {
     size_t output_start, output_end;
     struct session sessions[CG_MUX_SESSIONS_MAX];
     struct cg_frame_decoder decoder;
-    uint8_t chunk[CG_FRAME_PAYLOAD_MAX];
+    struct iovec pages[BATCH_PAGES]; /* of the batch */
+    uint8_t batch[BATCH_BYTES];
     uint8_t output[TURN_BYTES + CG_FRAME_PAYLOAD_MAX];
 };
 
@@ -49,12 +58,19 @@ static bool has_output_space(const struct cg_mux *mux) {
     return sizeof mux->output - mux->output_end >= TURN_BYTES;
 }
 
-/* The payload of DATA is `value` bytes of mux->chunk. */
 static void put_frame(struct cg_mux *mux, enum cg_frame_type type, uint64_t session, size_t value) {
     struct cg_frame_header header = {mux->epoch, session, type, (uint32_t)value};
 
-    mux->output_end +=
-        cg_frame_encode(mux->output + mux->output_end, &header, mux->chunk, type == CG_FRAME_DATA ? value : 0);
+    mux->output_end += cg_frame_encode(mux->output + mux->output_end, &header, mux->batch, 0);
+}
+
+static void put_batch(struct cg_mux *mux, uint64_t session, size_t bytes) {
+    for (size_t at = 0; at < bytes; at += CG_FRAME_PAYLOAD_MAX) {
+        struct cg_frame_header header = {mux->epoch, session, CG_FRAME_DATA,
+                                         (uint32_t)MIN(bytes - at, CG_FRAME_PAYLOAD_MAX)};
+
+        mux->output_end += cg_frame_encode(mux->output + mux->output_end, &header, mux->batch + at, header.value);
+    }
 }
 
 static void close_socket(struct session *session) {
@@ -89,6 +105,8 @@ static struct cg_mux *create(int port, int (*open_session)(void), uint64_t epoch
         return NULL;
     mux->port = port;
     mux->open_session = open_session;
+    for (size_t i = 0; i < BATCH_PAGES; i++)
+        mux->pages[i] = (struct iovec){mux->batch + i * PAGE_BYTES, PAGE_BYTES};
     start_epoch(mux, epoch, is_host(mux) ? CG_FRAME_RESET : CG_FRAME_HELLO);
     return mux;
 }
@@ -104,6 +122,19 @@ struct cg_mux *cg_mux_new_guest(int port, int (*open_session)(void)) {
 void cg_mux_free(struct cg_mux *mux) {
     release_all(mux);
     free(mux);
+}
+
+static void discard_whole_pages(uint8_t *bytes, size_t count) {
+    size_t skipped = -(uintptr_t)bytes % PAGE_BYTES;
+
+    madvise(bytes + skipped, (count - skipped) / PAGE_BYTES * PAGE_BYTES, MADV_DONTNEED);
+}
+
+void cg_mux_trim(struct cg_mux *mux) {
+    if (mux->output_end > 0)
+        return;
+    discard_whole_pages(mux->batch, sizeof mux->batch);
+    discard_whole_pages(mux->output, sizeof mux->output);
 }
 
 static void add_session(struct cg_mux *mux, uint64_t id, int fd) {
@@ -202,13 +233,14 @@ static void receive(struct cg_mux *mux, const struct cg_frame *frame, size_t pay
 }
 
 static bool read_port(struct cg_mux *mux) {
-    for (int i = 0; i < READS_PER_STEP; i++) {
-        ssize_t got = read(mux->port, mux->chunk, sizeof mux->chunk);
+    for (size_t i = 0, total = 0; i < READS_PER_STEP && total < CG_MUX_WINDOW_BYTES; i++) {
+        ssize_t got = readv(mux->port, mux->pages, BATCH_PAGES);
         size_t payload_bytes;
 
         if (got <= 0)
             return is_transient(got);
-        for (const uint8_t *at = mux->chunk; cg_frame_decode(&mux->decoder, &at, mux->chunk + got, &payload_bytes);)
+        total += (size_t)got;
+        for (const uint8_t *at = mux->batch; cg_frame_decode(&mux->decoder, &at, mux->batch + got, &payload_bytes);)
             receive(mux, &mux->decoder.frame, payload_bytes);
     }
     return true;
@@ -235,11 +267,10 @@ static void take_turn(struct cg_mux *mux, struct session *session, bool is_reada
         session->delivered = 0;
     }
     if (is_readable && session->credit > 0) {
-        size_t wanted = session->credit < sizeof mux->chunk ? session->credit : sizeof mux->chunk;
-        ssize_t got = recv(session->fd, mux->chunk, wanted, MSG_DONTWAIT);
+        ssize_t got = recv(session->fd, mux->batch, MIN(session->credit, sizeof mux->batch), MSG_DONTWAIT);
 
         if (got > 0) {
-            put_frame(mux, CG_FRAME_DATA, session->id, (size_t)got);
+            put_batch(mux, session->id, (size_t)got);
             session->credit -= (size_t)got;
         } else if (!is_transient(got)) {
             close_socket(session);

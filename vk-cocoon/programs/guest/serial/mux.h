@@ -33,5 +33,7 @@ void cg_mux_open(struct cg_mux *mux, int take_socket);
 size_t cg_mux_prepare(struct cg_mux *mux, struct pollfd *ret);
 /* False when the port is disconnected or has failed; the mux stays usable. */
 bool cg_mux_step(struct cg_mux *mux, const struct pollfd *polled, size_t count);
+/* Gives the pages of its buffers back to the kernel, unless output is waiting. */
+void cg_mux_trim(struct cg_mux *mux);
 
 #endif

@@ -8,6 +8,7 @@
 #include "serial/mux.h"
 
 #define RETRY_MS 20
+#define TRIM_MS 1000 /* of silence, after which the buffers of a large transfer are freed */
 #define VIRTIO_DEVICES_MAX 16
 
 bool cg_serial_is_present(void) {
@@ -39,13 +40,17 @@ static int open_port(void) {
 _Noreturn void cg_serial_serve(int (*open_session)(void)) {
     struct cg_mux *mux = cg_mux_new_guest(open_port(), open_session);
 
-    while (mux) {
+    if (!mux)
+        _exit(1);
+    for (int ready = 0;;) {
         struct pollfd polled[CG_MUX_POLL_MAX];
         size_t count = cg_mux_prepare(mux, polled);
 
+        ready = poll(polled, count, ready == 0 ? -1 : TRIM_MS);
+        if (ready == 0)
+            cg_mux_trim(mux);
         /* While the host is disconnected, the port reports a hangup and cannot be waited for. */
-        if (poll(polled, count, -1) < 0 || !cg_mux_step(mux, polled, count))
+        else if (ready < 0 || !cg_mux_step(mux, polled, count))
             poll(NULL, 0, RETRY_MS);
     }
-    _exit(1);
 }

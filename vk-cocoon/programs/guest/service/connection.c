@@ -178,12 +178,16 @@ static bool send_output(struct cg_connection *connection, struct cg_channel *cha
     const struct cg_buffer *output = &job->streams[stream];
     uint64_t *sent = &channel->sent[stream];
     uint64_t end = MIN(output->end, channel->acknowledged[stream] + channel->window_bytes);
-    size_t bytes = MIN((size_t)(end - *sent), CG_DATA_BYTES);
 
-    if (bytes > 0)
+    while (*sent < end) {
+        size_t bytes = MIN((size_t)(end - *sent), CG_DATA_BYTES);
+
         cg_packet_put(&connection->unsent,
                       &(struct cg_packet){stream, channel->number, *sent, cg_buffer_at(output, *sent), bytes});
-    *sent += bytes;
+        *sent += bytes;
+        if (cg_buffer_length(&connection->unsent) >= CG_BATCH_BYTES)
+            break;
+    }
     job->delivered[stream] = MAX(job->delivered[stream], *sent);
     return *sent == output->end;
 }
@@ -216,7 +220,8 @@ static void report_channel(struct cg_connection *connection, struct cg_channel *
     channel->is_finished = is_complete;
 }
 
-/* Every channel gets one chunk in a round, so that a large transfer does not hold up the others. */
+/* A round has about one batch, and at least one chunk for every channel, so that a large transfer does not hold up the
+ * others. */
 void cg_connection_report(struct cg_connection *connection) {
     bool has_space = cg_buffer_length(&connection->unsent) < CG_UNSENT_BYTES;
 

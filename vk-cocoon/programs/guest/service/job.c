@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "files/disk_tools.h"
 #include "files/tools.h"
 #include "process/kill.h"
 #include "process/streams.h"
@@ -63,6 +64,7 @@ void cg_job_start(const struct cg_guest *guest, struct cg_job *job, const struct
                              .is_privileged = request->is_privileged,
                              .is_terminal = job->is_terminal,
                              .tool = job->is_tool ? cg_file_tool : NULL,
+                             .reads_disks = job->is_tool && cg_tool_reads_disks(request->argv.items[0]),
                              .streams = {-1, -1, -1}};
     struct winsize size = size_of(request);
     struct cg_spawn_error error;
@@ -121,6 +123,10 @@ void cg_job_watch(struct cg_job *job, struct cg_waits *waits) {
         cg_waits_until(waits, job->awaits_reader_ms);
     else
         job->awaits_reader_ms = 0;
+    if (has_input && cg_now_ms() < job->next_write_ms) {
+        cg_waits_until(waits, job->next_write_ms);
+        has_input = false;
+    }
     cg_waits_add(waits, has_input ? job->fds[0] : -1, POLLOUT, &job->is_ready[0]);
     for (int stream = 1; stream <= 2; stream++)
         cg_waits_add(waits, trim_output(job, stream) ? job->fds[stream] : -1, POLLIN, &job->is_ready[stream]);
@@ -132,9 +138,16 @@ void cg_job_watch(struct cg_job *job, struct cg_waits *waits) {
 }
 
 static void write_input(struct cg_job *job) {
-    if (cg_buffer_length(&job->streams[0]) > 0) {
-        if (cg_buffer_flush(&job->streams[0], job->fds[0]))
+    struct cg_buffer *input = &job->streams[0];
+    size_t before = cg_buffer_length(input);
+
+    if (before > 0) {
+        cg_streams_widen(job->fds[0], (ssize_t)before, &job->is_wide[0]);
+        if (cg_buffer_flush(input, job->fds[0])) {
+            if (cg_buffer_length(input) > 0)
+                job->next_write_ms = cg_streams_next_write_ms(before - cg_buffer_length(input), job->is_wide[0]);
             return;
+        }
     } else if (job->is_terminal) {
         job->terminal_end.is_active = true;
     }
@@ -143,9 +156,10 @@ static void write_input(struct cg_job *job) {
 
 static ssize_t read_output(struct cg_job *job, int stream) {
     static struct cg_buffer discarded;
-    ssize_t count =
-        cg_buffer_fill(discards_output(job) ? &discarded : &job->streams[stream], job->fds[stream], CG_DATA_BYTES);
+    ssize_t count = cg_buffer_fill(discards_output(job) ? &discarded : &job->streams[stream], job->fds[stream],
+                                   job->is_wide[stream] ? CG_BATCH_BYTES : CG_DATA_BYTES);
 
+    cg_streams_widen(job->fds[stream], count, &job->is_wide[stream]);
     cg_buffer_drop(&discarded, discarded.end);
     if (count < 0)
         cg_close(&job->fds[stream]);
@@ -157,6 +171,7 @@ static void end(struct cg_job *job) {
     for (int stream = 1; stream <= 2; stream++) {
         for (ssize_t total = 0, count = 1; job->fds[stream] >= 0 && count > 0 && total < PIPE_BYTES_MAX; total += count)
             count = read_output(job, stream);
+        cg_buffer_shrink(&job->streams[stream]); /* the ledger keeps only so many bytes of results */
     }
     cg_close(&job->fds[0]);
     job->has_ended = true;

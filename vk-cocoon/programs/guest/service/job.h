@@ -25,9 +25,10 @@ struct cg_job {
 
     struct cg_child child;
     int fds[3];
-    bool is_ready[3], has_exited;
+    bool is_ready[3], is_wide[3], has_exited;
     struct cg_buffer streams[3];
     int64_t deadline_ms; /* of the command; after its exit, of the wait for the end of its output */
+    int64_t next_write_ms;
     bool has_input_ended, has_timed_out;
     struct cg_terminal_end terminal_end;
     bool has_ended;    /* the output is complete, and the exit code is set */

@@ -9,8 +9,9 @@
 #define CG_PACKET_HEADER_BYTES 17
 #define CG_PACKET_BYTES_MAX ((size_t)8 << 20) /* of a payload; Linux takes at most 6 MiB of arguments */
 #define CG_RECORDS_MAX ((size_t)1 << 18)
-#define CG_DATA_BYTES ((size_t)64 << 10)  /* of a payload that the service sends */
-#define CG_WINDOW_BYTES ((size_t)2 << 20) /* of each stream, unacknowledged */
+#define CG_DATA_BYTES ((size_t)64 << 10)   /* of a payload that the service sends */
+#define CG_WINDOW_BYTES ((size_t)2 << 20)  /* of each stream, unacknowledged */
+#define CG_BATCH_BYTES ((size_t)256 << 10) /* that the service moves in one system call */
 #define CG_ID_BYTES 65
 #define CG_NOTE_BYTES 4000 /* the rest is not kept */
 

@@ -7,7 +7,6 @@
 #include "service/connection.h"
 #include "system/io.h"
 
-#define PIPE_BYTES (256 << 10)
 #define BACKLOG_BYTES_MAX ((size_t)1 << 20)
 #define ACCEPT_RETRY_MS 10
 
@@ -51,7 +50,7 @@ static bool take_streams(struct session *session) {
     memcpy(session->streams, CMSG_DATA(&rights.header), sizeof session->streams);
     for (int i = 0; i < 2; i++) {
         fcntl(session->streams[i], F_SETFL, O_NONBLOCK);
-        fcntl(session->streams[i], F_SETPIPE_SZ, PIPE_BYTES);
+        fcntl(session->streams[i], F_SETPIPE_SZ, (int)CG_BATCH_BYTES);
     }
     return true;
 }
@@ -72,7 +71,7 @@ static bool step(struct session *session) {
 
     if (session->is_ready[0]) {
         session->deadline_ms = cg_now_ms() + CG_SILENCE_MS;
-        if (cg_buffer_fill(&connection->received, session->streams[0], PIPE_BYTES) < 0)
+        if (cg_buffer_fill(&connection->received, session->streams[0], CG_BATCH_BYTES) < 0)
             return false;
     }
     if (session->is_ready[1] && !cg_buffer_flush(&connection->unsent, session->streams[1]))

@@ -5,10 +5,10 @@
 #include <sys/eventfd.h>
 
 #include "network/connections.h"
+#include "process/password.h"
 #include "setup/clock.h"
 #include "setup/etc.h"
 #include "setup/nics.h"
-#include "setup/password.h"
 #include "setup/request.h"
 #include "system/entropy.h"
 #include "system/io.h"

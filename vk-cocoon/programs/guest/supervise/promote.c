@@ -20,6 +20,7 @@
 
 /* Higher descriptors are not passed on. */
 #define DESCRIPTORS_MAX 256
+#define MOUNTS_BYTES_MAX (1 << 20)
 #define RESTRICTED (MS_NOSUID | MS_NODEV | MS_NOEXEC)
 
 /* An init system manages the cgroup that it starts in, and leaves it unable to take a process. It must see
@@ -46,6 +47,13 @@ static bool mask(const char *directory, const char *name) {
     return (cg_make_path(directory, S_IFDIR) && symlink("/dev/null", path) == 0) || cg_fail("mask %s", path);
 }
 
+/* The tmpfs that systemd may mount there would hide such a mount. */
+static bool has_mount_below_tmp(void) {
+    char *mounts CG_AUTO_FREE = cg_read_file(AT_FDCWD, "/proc/self/mounts", MOUNTS_BYTES_MAX, NULL);
+
+    return mounts && strstr(mounts, " /tmp/");
+}
+
 /* systemd needs an empty /run, and the one that it would mount hides the pod's variables. */
 static bool prepare_for_systemd(void) {
     int variables CG_AUTO_CLOSE = open_tree(AT_FDCWD, "/run/cocoon", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
@@ -55,7 +63,8 @@ static bool prepare_for_systemd(void) {
         return cg_fail("mount /run for systemd");
     /* The one renames the NICs. The other unmounts /etc/machine-id, so that a fork would keep its source's. */
     return mask("/run/systemd/network", "99-default.link") &&
-           mask("/run/systemd/system", "systemd-machine-id-commit.service");
+           mask("/run/systemd/system", "systemd-machine-id-commit.service") &&
+           (!has_mount_below_tmp() || mask("/run/systemd/system", "tmp.mount"));
 }
 
 static bool copy_descriptors(int process) {

@@ -63,6 +63,19 @@ bool cg_buffer_flush(struct cg_buffer *buffer, int fd) {
     return true;
 }
 
+void cg_buffer_shrink(struct cg_buffer *buffer) {
+    size_t length = cg_buffer_length(buffer);
+
+    if (length == 0) {
+        cg_buffer_clear(buffer);
+        return;
+    }
+    memmove(buffer->memory, buffer->memory + buffer->skipped, length);
+    buffer->memory = cg_resize(buffer->memory, length);
+    buffer->capacity = length;
+    buffer->skipped = 0;
+}
+
 void cg_buffer_clear(struct cg_buffer *buffer) {
     free(buffer->memory);
     *buffer = (struct cg_buffer){.begin = buffer->end, .end = buffer->end};

@@ -14,7 +14,7 @@ struct cg_buffer {
 };
 
 size_t cg_buffer_length(const struct cg_buffer *buffer);
-/* `position` is within the range. The result is valid until the buffer grows. */
+/* `position` is within the range. The result is valid until the buffer grows or shrinks. */
 const char *cg_buffer_at(const struct cg_buffer *buffer, uint64_t position);
 void cg_buffer_append(struct cg_buffer *buffer, const void *data, size_t bytes);
 /* Discards what lies before `position`, which is at most the end. */
@@ -23,6 +23,8 @@ void cg_buffer_drop(struct cg_buffer *buffer, uint64_t position);
 ssize_t cg_buffer_fill(struct cg_buffer *buffer, int fd, size_t most);
 /* Writes once, and discards what was written. Returns false after an error other than EAGAIN. */
 bool cg_buffer_flush(struct cg_buffer *buffer, int fd);
+/* Frees the memory that the content does not need. */
+void cg_buffer_shrink(struct cg_buffer *buffer);
 /* Discards the content and frees the memory. The buffer stays usable. */
 void cg_buffer_clear(struct cg_buffer *buffer);
 

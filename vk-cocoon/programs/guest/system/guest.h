@@ -11,6 +11,7 @@ struct cg_guest {
     int state;                      /* a directory in memory that no path leads to */
     int variables;                  /* /run/cocoon, in memory */
     int disk;                       /* the top of the writable disk, outside the root file system */
+    int initramfs;                  /* the first root, where the disks are mounted */
     int cgroups;                    /* the parent of the commands' cgroups */
     int null, random;               /* /dev/null and /dev/urandom */
     int wake_supervisor, wake_dhcp; /* eventfds */

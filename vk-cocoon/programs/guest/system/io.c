@@ -49,7 +49,7 @@ bool cg_read_exactly(int fd, void *data, size_t bytes) {
 }
 
 char *cg_read_all(int fd, size_t most, size_t *ret_bytes) {
-    size_t bytes = 0, capacity = 1024;
+    size_t bytes = 0, capacity = 4096;
     char *data = cg_resize(NULL, capacity);
     ssize_t count;
 

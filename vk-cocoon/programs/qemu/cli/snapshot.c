@@ -99,7 +99,7 @@ void settings_inherit(json_t *to, const json_t *from) {
     static const char *const settings[] = {
         "cpu",          "memory",        "storage",   "queue_size",   "disk_queue_size", "image",
         "image_digest", "image_type",    "network",   "no_direct_io", "no_watchdog",     "no_balloon",
-        "windows",      "shared_memory", "hugepages", "mergeable"};
+        "windows",      "shared_memory", "hugepages", "mergeable",    "mounts"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(settings); i++) {
         json_t *value = json_object_get(from, settings[i]);
         if (value && !json_object_get(to, settings[i]))
@@ -223,8 +223,13 @@ int snapshot_export(struct arguments *arguments) {
 static int import_onto(const json_t *draft, const char *files, json_t **ret_config, struct cc_err *err) {
     char path[PATH_BYTES];
     snapshot_dir(path, draft);
-    int rc = archive_import_changes(dup(STDIN_FILENO), files, ret_config, err);
-    return rc ? rc : draft_patch(path, json_object_get(draft, SEAL), files, err);
+    json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = archive_import_changes(dup(STDIN_FILENO), files, &envelope, err);
+    if (rc == 0)
+        rc = draft_patch(path, json_object_get(draft, SEAL), files, err);
+    if (rc == 0)
+        *ret_config = archive_finish(envelope, files);
+    return rc;
 }
 
 int snapshot_import(struct arguments *arguments) {

@@ -18,7 +18,8 @@
 
 #define LINE_BYTES 32768 /* the description of the disks is the longest response */
 #define EVENTS_MAX 10000 /* before one response */
-#define STEP_MS 5
+#define STEP_MS 1
+#define ID_LENGTH 6 /* QEMU polls all of its monitor's descriptors for each byte of a request */
 
 static struct cc_err failure;
 
@@ -72,6 +73,7 @@ static bool transfer_until_readable(struct transfer *transfer, int monitor) {
 /* Events are skipped, and so is the response to a caller that was killed. meanwhile: may be NULL. */
 static json_t *call(int monitor, const char *command, json_t *take_arguments, int passed, struct transfer *meanwhile) {
     char *id cc_cleanup(cc_free_p) = new_id();
+    id[ID_LENGTH] = '\0';
     json_t *request cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s,s:s,s:o*}", "execute", command, "id", id, "arguments", take_arguments);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(request);
@@ -102,6 +104,19 @@ json_t *monitor_call(int monitor, const char *command, json_t *take_arguments, i
 bool monitor_do(int monitor, const char *command, json_t *take_arguments) {
     json_t *returned cc_cleanup(cc_json_decref_p) = monitor_call(monitor, command, take_arguments, -1);
     return returned != NULL;
+}
+
+/* QEMU runs one command at a time, each in a later round. It refuses a malformed request without one, so that would not
+ * do. The responses have no id, so the last call skips them. */
+bool monitor_await_rounds(int monitor, size_t count) {
+    static const char request[] = "{\"execute\":\"query-name\"}";
+    const size_t length = sizeof request - 1;
+    char *requests cc_cleanup(cc_free_p) = cc_xmalloc(count * length);
+    for (size_t i = 0; i < count; i++)
+        memcpy(requests + i * length, request, length);
+    if (!socket_send(monitor, requests, count * length, nullptr, 0))
+        return fail("await QEMU's main loop", strerror(errno));
+    return monitor_do(monitor, "query-status", nullptr);
 }
 
 /* Repeats the query while its status matches `busy`; true when it then matches `wanted`. */

@@ -26,6 +26,8 @@ int monitor_open(const char *directory);
 /* A new reference to what the command returns, NULL when it failed. passed: a descriptor, or -1. */
 json_t *monitor_call(int monitor, const char *command, json_t *take_arguments, int passed);
 bool monitor_do(int monitor, const char *command, json_t *take_arguments);
+/* Returns when QEMU's main loop has made at least that many rounds, of which there may be up to 4,096. */
+bool monitor_await_rounds(int monitor, size_t count);
 /* Stops the guest, also after a save that was killed. */
 bool monitor_pause(int monitor);
 bool monitor_resume(int monitor);

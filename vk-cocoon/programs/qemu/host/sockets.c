@@ -61,10 +61,23 @@ bool socket_send(int fd, void *bytes, size_t count, const int *passed, size_t pa
     return sendmsg(fd, &message, MSG_NOSIGNAL) == (ssize_t)count;
 }
 
+/* Reads nothing beyond the end of a line. Only a socket shows its bytes beforehand, so a file gives one at a time. */
+static ssize_t read_within_line(int fd, char *into, size_t bytes) {
+    ssize_t count = TEMP_FAILURE_RETRY(recv(fd, into, bytes, MSG_PEEK));
+    const char *end = count > 0 ? memchr(into, '\n', (size_t)count) : nullptr;
+    if (end)
+        count = end + 1 - into;
+    else if (count < 0 && errno == ENOTSOCK)
+        count = 1;
+    return count <= 0 ? count : TEMP_FAILURE_RETRY(read(fd, into, (size_t)count));
+}
+
 bool read_line(int fd, char *line, size_t bytes) {
-    for (size_t used = 0; used < bytes && TEMP_FAILURE_RETRY(read(fd, line + used, 1)) == 1; used++) {
-        if (line[used] == '\n') {
-            line[used - (used > 0 && line[used - 1] == '\r')] = '\0';
+    size_t used = 0;
+    for (ssize_t got; used < bytes && (got = read_within_line(fd, line + used, bytes - used)) > 0;) {
+        used += (size_t)got;
+        if (line[used - 1] == '\n') {
+            line[used - 1 - (used > 1 && line[used - 2] == '\r')] = '\0';
             return true;
         }
     }

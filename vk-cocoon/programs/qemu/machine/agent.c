@@ -3,8 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "serial/chunk.h"
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/codec.h"
@@ -12,7 +14,7 @@
 #include "base/text.h"
 #include "host/files.h"
 
-#define READ_BYTES ((size_t)65536)
+#define READ_BYTES CG_CHUNK_SEND_BYTES
 #define USUAL_HEAD(type) "{\"type\":\"" type "\",\"data\":\""
 #define USUAL_HEAD_BYTES (sizeof USUAL_HEAD("stdout") - 1)
 #define USUAL_TAIL "\"}"
@@ -28,8 +30,19 @@ static void output_done(struct output *output) {
     free(output->bytes);
 }
 
-static int write_output(const struct output *output, int out, int error, struct cc_err *err) {
-    if (!write_all(output->is_stderr ? error : out, output->bytes, output->count))
+struct receiver {
+    int out, error, status; /* the status is -1 until the command has exited */
+    agent_on_start *on_start;
+    bool has_started;
+    enum agent_framing framing;
+    size_t searched;   /* bytes of an unfinished line */
+    size_t chunk_left; /* bytes of the present chunk */
+    bool is_stderr;    /* that chunk */
+};
+
+static int write_output(const struct receiver *receiver, bool is_stderr, const void *bytes, size_t count,
+                        struct cc_err *err) {
+    if (!write_all(is_stderr ? receiver->error : receiver->out, bytes, count))
         return cc_err_errno(err, errno, "write the output");
     return 0;
 }
@@ -50,10 +63,10 @@ static bool decode_usual_output(const char *line, size_t count, struct output *r
 }
 
 /* Other types are ignored. */
-static int handle(const char *line, size_t count, int out, int error, int *ret_status, struct cc_err *err) {
+static int handle(struct receiver *receiver, const char *line, size_t count, struct cc_err *err) {
     struct output output cc_cleanup(output_done) = {0};
     if (decode_usual_output(line, count, &output))
-        return write_output(&output, out, error, err);
+        return write_output(receiver, output.is_stderr, output.bytes, output.count, err);
     json_t *message cc_cleanup(cc_json_decref_p) = NULL;
     if (cc_json_parse(line, count, AGENT_LINE_BYTES_MAX, &message, NULL))
         return cc_err_set(err, CC_PROTOCOL, "the guest sent a line that is not JSON");
@@ -62,33 +75,79 @@ static int handle(const char *line, size_t count, int out, int error, int *ret_s
     if (output.is_stderr || cc_text_equal(type, "stdout")) {
         if (!cc_base64_decode(cc_text_or(cc_json_text(message, "data"), ""), &output.bytes, &output.count))
             return cc_err_set(err, CC_PROTOCOL, "the guest sent output that is not base64");
-        return write_output(&output, out, error, err);
+        return write_output(receiver, output.is_stderr, output.bytes, output.count, err);
     }
     if (cc_text_equal(type, "error"))
         return cc_err_set(err, CC_IO, "agent: %s", cc_text_or(cc_json_text(message, "message"), "failed"));
     if (cc_text_equal(type, "exit")) {
         int64_t code = cc_json_member(message, "exit_code") ? cc_json_int(message, "exit_code", -1) : 0;
-        *ret_status = code >= 0 && code <= 255 ? (int)code : 255;
+        receiver->status = code >= 0 && code <= 255 ? (int)code : 255;
+    }
+    if (!receiver->has_started && cc_text_equal(type, "started") && cc_json_bool(message, "chunks"))
+        receiver->framing = AGENT_CHUNKS;
+    if (!receiver->has_started && cc_text_equal(type, "joined"))
+        receiver->framing = AGENT_JOINED;
+    return 0;
+}
+
+static int take_line(struct receiver *receiver, const char *bytes, size_t count, size_t *ret_used, struct cc_err *err) {
+    const char *end = memchr(bytes + receiver->searched, '\n', count - receiver->searched);
+    receiver->searched = end ? 0 : count;
+    if (!end)
+        return 0;
+    *ret_used = (size_t)(end + 1 - bytes);
+    int rc = handle(receiver, bytes, (size_t)(end - bytes), err);
+    if (rc == 0 && receiver->status < 0 && !receiver->has_started && receiver->on_start)
+        receiver->on_start(receiver->framing);
+    receiver->has_started = true;
+    return rc;
+}
+
+/* Takes a line, a chunk's header or some data. *ret_used stays 0 if that needs more bytes. */
+static int take(struct receiver *receiver, const char *bytes, size_t count, size_t *ret_used, struct cc_err *err) {
+    if (receiver->framing == AGENT_JOINED) {
+        *ret_used = count;
+        return write_output(receiver, false, bytes, count, err);
+    }
+    if (receiver->chunk_left > 0) {
+        *ret_used = MIN(count, receiver->chunk_left);
+        receiver->chunk_left -= *ret_used;
+        return write_output(receiver, receiver->is_stderr, bytes, *ret_used, err);
+    }
+    if (receiver->framing == AGENT_LINES || (*bytes != STDOUT_FILENO && *bytes != STDERR_FILENO))
+        return take_line(receiver, bytes, count, ret_used, err);
+    if (count >= CG_CHUNK_HEADER_BYTES) {
+        receiver->is_stderr = *bytes == STDERR_FILENO;
+        receiver->chunk_left = cg_chunk_length((const uint8_t *)bytes);
+        *ret_used = CG_CHUNK_HEADER_BYTES;
     }
     return 0;
 }
 
-int agent_receive(int session, int out, int error, int *ret_status, struct cc_err *err) {
+int agent_receive(int session, int out, int error, agent_on_start *on_start, int *ret_status, struct cc_err *err) {
+    struct receiver receiver = {.out = out, .error = error, .status = -1, .on_start = on_start};
     struct cc_buf input cc_cleanup(cc_buf_done);
     cc_buf_init(&input, AGENT_LINE_BYTES_MAX + READ_BYTES);
-    for (*ret_status = -1;;) {
-        char *fresh = cc_buf_reserve(&input, READ_BYTES), *line = input.data;
+    for (*ret_status = -1; receiver.status < 0;) {
+        char *fresh = cc_buf_reserve(&input, READ_BYTES);
         if (!fresh)
             return cc_err_set(err, CC_LIMIT, "the guest sent a line of more than %zu bytes", AGENT_LINE_BYTES_MAX);
         ssize_t got = TEMP_FAILURE_RETRY(read(session, fresh, READ_BYTES));
-        if (got <= 0)
+        if (got <= 0 && receiver.framing != AGENT_JOINED)
             return cc_err_set(err, CC_IO, "the session ended before the command did");
-        cc_buf_commit(&input, (size_t)got);
-        for (char *end; (end = memchr(fresh, '\n', (size_t)(input.data + input.len - fresh))); line = fresh = end + 1) {
-            int rc = handle(line, (size_t)(end - line), out, error, ret_status, err);
-            if (rc || *ret_status >= 0)
+        if (got <= 0)
+            receiver.status = CG_JOINED_EXIT_CODE;
+        else
+            cc_buf_commit(&input, (size_t)got);
+        size_t at = 0;
+        for (size_t used = 1; used > 0 && at < input.len && receiver.status < 0; at += used) {
+            used = 0;
+            int rc = take(&receiver, input.data + at, input.len - at, &used, err);
+            if (rc)
                 return rc;
         }
-        cc_buf_consume(&input, (size_t)(line - input.data));
+        cc_buf_consume(&input, at);
     }
+    *ret_status = receiver.status;
+    return 0;
 }

@@ -41,12 +41,9 @@ void capture_release_relay(void) {
 
 /* QEMU moves bytes between the port and the guest's memory even while the guest is paused. If it did so after the
  * devices were saved, their queues would not match the memory, and the snapshot could not be resumed. The relay is
- * held, and each command takes at least one round of the main loop, so after these nothing is left that can move. */
+ * held, so after these rounds of the main loop nothing is left that can move. */
 static bool drain_port(int monitor) {
-    for (int i = 0; i < PORT_QUEUE_BYTES_MAX / PORT_READ_BYTES; i++)
-        if (!monitor_do(monitor, "query-status", NULL))
-            return false;
-    return true;
+    return monitor_await_rounds(monitor, PORT_QUEUE_BYTES_MAX / PORT_READ_BYTES);
 }
 
 static bool pause_and_save_devices(int monitor, const char *files) {

@@ -8,7 +8,7 @@
 
 #include "machine/jail.h"
 
-#define CHILD_FILES_MAX 16
+#define CHILD_FILES_MAX 32
 
 enum confinement {
     JAILED,       /* with the files of machine/program.h */

@@ -15,6 +15,7 @@
 #include "machine/disk.h"
 #include "machine/launch.h"
 #include "machine/layer.h"
+#include "machine/mounts.h"
 #include "machine/network.h"
 #include "machine/platform.h"
 #include "machine/sharing.h"
@@ -71,6 +72,7 @@ int vm_run(struct arguments *arguments) {
         die("run: cocoon-qemu has no Firecracker; use the default backend, or a host with the cocoon CLI");
     cgroup_take_flags(config, arguments);
     config_take_sizes(config, arguments);
+    mounts_take_flag(config, arguments);
     expect_words(arguments, 1, "vm run [flags] IMAGE");
     validate(config, nics);
     if (test_asks_for("small-disk"))
@@ -78,6 +80,8 @@ int vm_run(struct arguments *arguments) {
     round_up(config, "memory");
     round_up(config, "storage");
     config_set_image(config, arguments->words[0]);
+    mounts_settle(config);
+    mounts_check_paths(config);
     json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, platform_hypervisor(), nics);
     guest_dir(directory, vm);
     disk_create(directory, cc_json_int(config, "storage", 0));
@@ -107,6 +111,7 @@ static json_t *resume_copy(json_t *config, const json_t *snapshot, const char *f
     char directory[PATH_BYTES];
     platform_check(config, snapshot, files);
     validate(config, nics);
+    mounts_settle(config);
     json_t *vm = reserve(config, cc_json_text(snapshot, "hypervisor"), nics);
     guest_dir(directory, vm);
     disk_clone(files, directory, sharing_for(vm));
@@ -139,6 +144,8 @@ static json_t *boot_copy(json_t *config, const json_t *snapshot, const char *fil
     round_up(config, "memory");
     round_up(config, "storage");
     bool grows = check_boot(config, snapshot, files);
+    mounts_check(config);
+    mounts_settle(config);
     disk_require_clone_space(files, run_dir(), grows ? SHARE_NOTHING : sharing_for(NULL));
     json_t *vm = reserve(config, platform_hypervisor(), nics);
     guest_dir(directory, vm);
@@ -161,6 +168,8 @@ int vm_clone(struct arguments *arguments) {
     if (!boots &&
         (json_object_get(config, "cpu") || json_object_get(config, "memory") || json_object_get(config, "storage")))
         die("clone: --cpu, --memory and --storage need --boot, since a guest that resumes keeps its size");
+    if (mounts_take_flag(config, arguments) && !boots)
+        die("clone: --mounts needs --boot, since a guest that resumes keeps its mounts");
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     settings_inherit(config, snapshot);
     layer_choose(config, files);

@@ -11,6 +11,7 @@
 #include "machine/cgroup.h"
 #include "machine/platform.h"
 #include "machine/traits.h"
+#include "meta/mounts.h"
 #include "meta/qemu_description.h"
 #include "meta/reboot.h"
 
@@ -27,10 +28,10 @@ int host_describe(struct arguments *arguments) {
             "is installed, and that the host is not overloaded");
     const char *cpu_obstacle = obstacle ? NULL : platform_cpu_obstacle();
     json_t *document cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:s+, s:s*, s:s*, s:b, s:b, s:b}", CC_QEMU_VERSION, cc_version(), CC_QEMU_HYPERVISOR,
+        json_pack("{s:s, s:s, s:s+, s:s*, s:s*, s:b, s:b, s:b, s:b}", CC_QEMU_VERSION, cc_version(), CC_QEMU_HYPERVISOR,
                   obstacle ? HYPERVISOR_TCG : HYPERVISOR_KVM, CC_QEMU_PLATFORM, traits, "," CC_TRAIT_BOOTS_DISKS,
                   CC_QEMU_KVM_OBSTACLE, obstacle, CC_QEMU_CPU_OBSTACLE, cpu_obstacle, CC_QEMU_LIMITS_CPU,
-                  cgroup_can_limit_cpu(), CC_QEMU_SHARES, true, CC_QEMU_DRAFTS, true);
+                  cgroup_can_limit_cpu(), CC_QEMU_SHARES, true, CC_QEMU_DRAFTS, true, CC_QEMU_MOUNTS, true);
     if (!document)
         die("describe the host: KVM does not work, and QEMU's message about that is not UTF-8");
     print_json(document);

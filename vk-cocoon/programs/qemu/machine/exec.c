@@ -2,8 +2,10 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
+#include "serial/chunk.h"
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/json.h"
@@ -19,9 +21,10 @@
 
 #define RETRY_MS 20
 #define RELAY_END_MS 5000
-#define INPUT_CHUNK_BYTES 32768
+#define LINE_DATA_BYTES 32768
 
 static int session;
+static enum agent_framing framing;
 
 static bool send_message(json_t *take_message) {
     json_t *message cc_cleanup(cc_json_decref_p) = take_message;
@@ -36,23 +39,45 @@ static void close_input(void) {
 }
 
 /* Base64 needs no escapes, so bulk input bypasses the JSON library. */
-static bool send_chunk(const void *bytes, size_t count) {
+static bool send_line(const void *bytes, size_t count) {
     char *data cc_cleanup(cc_free_p) = cc_base64_encode(bytes, count);
     char *line cc_cleanup(cc_free_p) = cc_xasprintf("{\"type\":\"stdin\",\"data\":\"%s\"}\n", data);
     return write_all(session, line, strlen(line));
 }
 
-/* On a thread, since a command may write before it reads. */
+/* The data follows space for a chunk's header. */
+static bool send_data(uint8_t *chunk, size_t count) {
+    if (framing == AGENT_LINES)
+        return send_line(chunk + CG_CHUNK_HEADER_BYTES, count);
+    if (framing == AGENT_JOINED)
+        return write_all(session, chunk + CG_CHUNK_HEADER_BYTES, count);
+    cg_chunk_put_header(chunk, STDIN_FILENO, count);
+    return write_all(session, chunk, CG_CHUNK_HEADER_BYTES + count);
+}
+
+/* No splice(2): it would hold the lock of the caller's pipe for as long as the guest does not read. */
 static void *send_input(void *unused) {
-    static char chunk[INPUT_CHUNK_BYTES];
-    for (ssize_t got; (got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, chunk, sizeof chunk))) != 0;) {
+    static uint8_t chunk[CG_CHUNK_HEADER_BYTES + CG_CHUNK_SEND_BYTES];
+    size_t most = framing == AGENT_LINES ? LINE_DATA_BYTES : CG_CHUNK_SEND_BYTES;
+    for (ssize_t got; (got = TEMP_FAILURE_RETRY(read(STDIN_FILENO, chunk + CG_CHUNK_HEADER_BYTES, most))) != 0;) {
         if (got < 0)
             die("exec: read stdin: %m");
-        if (!send_chunk(chunk, (size_t)got))
+        if (!send_data(chunk, (size_t)got))
             return unused;
     }
-    close_input();
+    if (framing == AGENT_JOINED)
+        shutdown(session, SHUT_WR);
+    else
+        close_input();
     return unused;
+}
+
+/* On a thread, since a command may write before it reads. */
+static void start_input(enum agent_framing chosen) {
+    pthread_t thread;
+    framing = chosen;
+    if ((errno = pthread_create(&thread, NULL, send_input, NULL)))
+        die("exec: start a thread: %m");
 }
 
 /* Waits for a guest that is still booting. The request is sent only afterwards, so a call that timed out never runs. */
@@ -76,7 +101,8 @@ int vm_exec(struct arguments *arguments) {
     bool has_input = take_flag(arguments, "--interactive");
     json_t *words = json_array();
     json_t *request cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s,s:o,s:o}", "type", "exec", "argv", words, "env", take_exec_environment(arguments));
+        json_pack("{s:s,s:o,s:o,s:b,s:b}", "type", "exec", "argv", words, "env", take_exec_environment(arguments),
+                  "chunks", true, "join", has_input);
     for (int i = 2; i < arguments->count; i++)
         if (json_array_append_new(words, json_string(arguments->words[i])))
             die("exec: word %d of the command is not UTF-8", i - 1);
@@ -85,14 +111,11 @@ int vm_exec(struct arguments *arguments) {
         die("exec: vm %s is not running", arguments->words[0]);
     open_session(vm);
     send_message(json_incref(request)); /* if it fails, the response says why */
-    pthread_t thread;
     if (!has_input)
         close_input();
-    else if ((errno = pthread_create(&thread, NULL, send_input, NULL)))
-        die("exec: start a thread: %m");
     struct cc_err err;
     int status;
-    if (agent_receive(session, STDOUT_FILENO, STDERR_FILENO, &status, &err))
+    if (agent_receive(session, STDOUT_FILENO, STDERR_FILENO, has_input ? start_input : NULL, &status, &err))
         die("exec: vm %s: %s", vm_name(vm), err.msg);
     return status;
 }

@@ -16,6 +16,7 @@
 #include "cli/backend.h"
 #include "cli/vm.h"
 #include "cli/vm_record.h"
+#include "disks/mount_table.h"
 #include "host/files.h"
 #include "host/monitor.h"
 #include "host/sockets.h"
@@ -25,6 +26,7 @@
 #include "machine/disk.h"
 #include "machine/drive.h"
 #include "machine/layer.h"
+#include "machine/mounts.h"
 #include "machine/network.h"
 #include "machine/pause.h"
 #include "machine/platform.h"
@@ -49,6 +51,8 @@
 #define TAP_FD 11
 #define BASE_FD 13
 #define LIBRARY_FD 14
+#define FIRST_MOUNT_FD 15
+static_assert(FIRST_MOUNT_FD + MOUNT_DISKS_MAX <= CHILD_FILES_MAX);
 static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "other programs use these");
 
 /* A bzImage has the size of its setup code, counted in sectors after the first, and its signature at these offsets. */
@@ -57,7 +61,7 @@ static_assert(MEMORY_FD == DISK_FD - 1 && REMAP_LISTENER_FD == TAP_FD + 1, "othe
 #define SECTOR_BYTES 512
 #define KERNEL_START_BYTES 65536
 
-#define WORDS_MAX 96
+#define WORDS_MAX (96 + 4 * MOUNT_DISKS_MAX)
 #define HUGE_PAGE_BYTES (2 << 20)
 /* QEMU 7.2's emulation of CMPXCHG16B can leave arbitrary bits in EFLAGS, and an interrupt right after it is then a
  * double fault. The kernel's allocator uses it all the time, unless cx16 is cleared. Programs keep it: x86-64-v2
@@ -136,15 +140,30 @@ static void add_devices(struct command *command, struct disk disk, const json_t 
         hardware_nic_options(hardware));
 }
 
+/* They follow all other devices, which so keep their addresses. The first disk is the table. */
+static void add_mounts(struct command *command, size_t disks) {
+    for (size_t i = 0; i < disks; i++) {
+        add(command, "-drive", "if=none,id=mount%zu,format=raw,readonly=on,file.locking=off,file=/proc/self/fd/%zu", i,
+            FIRST_MOUNT_FD + i);
+        add(command, "-device", "virtio-blk-pci,drive=mount%zu,num-queues=1,serial=%s", i,
+            i == 0 ? CG_MOUNT_TABLE_SERIAL : cc_arena_printf(&command->arena, CG_MOUNT_SERIAL "%zu", i - 1));
+    }
+}
+
+/* The VM's id is for a guest that boots the disk of another VM with its name and address. With an equal command line,
+ * it would restore the MAC that the disk has recorded. */
 static void add_kernel(struct command *command, const json_t *vm, const json_t *nic) {
     char *network cc_cleanup(cc_free_p) = nic ? network_parameter(nic, vm_name(vm)) : NULL;
+    const json_t *mounts = cc_json_member(cc_json_member(vm, "config"), MOUNTS_FIELD);
     add(command, "-kernel", JAIL_PATH(KERNEL_FD));
     add(command, "-initrd", JAIL_PATH(INITRAMFS_FD));
     add(command, "-append",
         "console=ttyS0 loglevel=3 panic=-1 no_timer_check cryptomgr.notests %s boot=cocoon-overlay "
         "cocoon.layers=cocoon-layer0 cocoon.cow=cocoon-cow rw " CG_SERIAL_PARAMETER
-        " net.ifnames=0 cocoon.hostname=%s %s",
-        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : EMULATION_PARAMETERS, vm_name(vm), cc_text_or(network, ""));
+        " net.ifnames=0 cocoon.vm=%s cocoon.hostname=%s %s%s",
+        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : EMULATION_PARAMETERS, cc_json_text(vm, "id"), vm_name(vm),
+        cc_text_or(network, ""),
+        mounts ? cc_arena_printf(&command->arena, " " CG_MOUNTS_PARAMETER "%zu", json_array_size(mounts)) : "");
 }
 
 /* QEMU never waits for a reader: what does not fit is dropped. */
@@ -214,18 +233,25 @@ static void start_paused(const json_t *vm, const char *directory, bool resumes, 
                   [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
                   [MONITOR_FD] = socket_listen(directory, MONITOR_SOCKET),
                   [SERIAL_FD] = socket_listen(directory, SERIAL_SOCKET),
-                  [PORT_FD] = socket_listen(directory, PORT_SOCKET), [TAP_FD] = nic ? network_connect(nic) : -1,
+                  [PORT_FD] = socket_listen(directory, PORT_SOCKET), [TAP_FD] = nic ? network_open(nic) : -1,
                   [REMAP_LISTENER_FD] = facts->library >= 0 ? socket_listen(directory, REMAP_SOCKET) : -1,
                   [BASE_FD] = disk.base, [LIBRARY_FD] = facts->library},
-        .file_count = LIBRARY_FD + 1,
+        .file_count = FIRST_MOUNT_FD,
         .preload = facts->library >= 0 ? JAIL_PATH(LIBRARY_FD) : NULL,
         .uses_kvm = platform_uses_kvm(vm),
         .record = record_process,
         .ctx = facts,
     };
+    size_t mount_disks = mounts_open(config, child.files + FIRST_MOUNT_FD);
+    child.file_count += (int)mount_disks;
+    add_mounts(&command, mount_disks);
     child_start(&child);
-    for (int i = DISK_FD; i < LIBRARY_FD; i++)
-        cc_fd_close(child.files[i]);
+    /* QEMU starts meanwhile, with its guest paused. */
+    if (nic)
+        network_connect(nic);
+    for (int i = DISK_FD; i < child.file_count; i++)
+        if (i != LIBRARY_FD)
+            cc_fd_close(child.files[i]);
     cc_arena_done(&command.arena);
 }
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -21,22 +22,33 @@
 #include "host/sync.h"
 #include "host/util.h"
 #include "machine/child.h"
+#include "machine/mounts.h"
 #include "machine/platform.h"
 #include "machine/traits.h"
 #include "store/store.h"
 
 #define LAYERS "layers"
 #define DISK_NAME_PATTERN ":disk-[0-9a-f]{64}$"
-/* An initramfs has an entry of this name if its process 1 extends the disk. The name can be searched for, because
+#define DATA_NAME_PATTERN ":data-[0-9a-f]{64}$"
+#define DATA_TAR_PREFIX "prepared.invalid/data:"
+#define DATA_TYPE "data"
+/* An initramfs has an entry of each name if its process 1 does that. The names can be searched for, because
  * hack/boot-layer does not compress the initramfs. */
 #define EXTENDS_DISK_ENTRY "init-extends-disk"
+#define MOUNTS_IMAGES_ENTRY "init-mounts-images"
 #define TAR_END_BYTES 1024
 #define REMEDY                                                                                                         \
     "cocoon-qemu boots only container images without a kernel, which vk-cocoon prepares (VK_BOOT_LAYER); use the "     \
     "cocoon CLI for other images"
 
-static const char *const suffixes[LAYER_FILES] = {"squashfs", "vmlinuz", "initrd"};
+static const char *const suffixes[LAYER_FILES] = {"squashfs", "vmlinuz", "initrd", "data"};
 static char chunk[1 << 18];
+
+static void part_path(char path[PATH_BYTES], const char *image_digest, enum layer_file file) {
+    char directory[PATH_BYTES];
+    store_dir(directory, LAYERS);
+    path_of(path, "%s/%s.%s", directory, image_digest, suffixes[file]);
+}
 
 static int open_part(const char *image_digest, enum layer_file file) {
     char directory[PATH_BYTES], name[PATH_BYTES];
@@ -58,15 +70,39 @@ char *layer_digest(const json_t *config) {
     return cc_xstrdup(cc_json_text(layer, "digest"));
 }
 
-bool layer_extends_disk(const json_t *config) {
+bool layer_data_digest(const char *name, char ret[CC_DIGEST_BYTES]) {
+    if (!matches(DATA_NAME_PATTERN, name))
+        return false;
+    snprintf(ret, CC_DIGEST_BYTES, "sha256:%s", strrchr(name, '-') + 1);
+    return true;
+}
+
+int layer_open_data(const char *name) {
+    char digest[CC_DIGEST_BYTES] = "", path[PATH_BYTES];
+    layer_data_digest(name, digest);
+    part_path(path, digest, LAYER_DATA);
+    if (access(path, F_OK) && errno == ENOENT)
+        die("data image %s is not on this host; add it with `image import`", digest);
+    return open_part(digest, LAYER_DATA);
+}
+
+static bool initramfs_has(const json_t *config, const char *entry) {
     int initramfs cc_cleanup(cc_fd_close_p) = layer_open(config, LAYER_INITRAMFS);
     size_t bytes = (size_t)file_size(initramfs);
     void *content = mmap(NULL, bytes, PROT_READ, MAP_PRIVATE, initramfs, 0);
     if (content == MAP_FAILED)
         die("read the initramfs of image %s: %m", cc_json_text(config, "image_digest"));
-    bool has_entry = memmem(content, bytes, EXTENDS_DISK_ENTRY, sizeof EXTENDS_DISK_ENTRY) != NULL;
+    bool has_entry = memmem(content, bytes, entry, strlen(entry) + 1) != NULL;
     munmap(content, bytes);
     return has_entry;
+}
+
+bool layer_extends_disk(const json_t *config) {
+    return initramfs_has(config, EXTENDS_DISK_ENTRY);
+}
+
+bool layer_mounts_images(const json_t *config) {
+    return initramfs_has(config, MOUNTS_IMAGES_ENTRY);
 }
 
 /* The digest of the disk that the snapshot in the directory was taken with; "" if it names none. Caller frees. */
@@ -99,7 +135,7 @@ void layer_choose(json_t *config, const char *files) {
 }
 
 int disk_inspect(struct arguments *arguments) {
-    char files[PATH_BYTES], directory[PATH_BYTES], path[PATH_BYTES];
+    char files[PATH_BYTES], path[PATH_BYTES];
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     char *disk cc_cleanup(cc_free_p) = needed_disk(files), *image cc_cleanup(cc_free_p) = find_image(snapshot, disk);
     json_t *shown cc_cleanup(cc_json_decref_p) = json_object();
@@ -108,8 +144,7 @@ int disk_inspect(struct arguments *arguments) {
     cc_json_set_text_nonempty(shown, "platform", traits);
     if (image) {
         int fd cc_cleanup(cc_fd_close_p) = open_part(image, LAYER_DISK);
-        store_dir(directory, LAYERS);
-        path_of(path, "%s/%s.%s", directory, image, suffixes[LAYER_DISK]);
+        part_path(path, image, LAYER_DISK);
         cc_json_set_text(shown, "path", path);
         cc_json_set_int(shown, "size", file_size(fd));
     }
@@ -213,15 +248,20 @@ static void publish(int fd, const char *directory, const char *image_digest, enu
         die("write %s: %m", to);
 }
 
-/* Reads the published file, which may be that of an earlier import. */
-static void record_layer(const char *image_digest) {
+/* The descriptor must be at the start of the disk. */
+static void hash_disk(const char *image, int disk, char ret[CC_DIGEST_BYTES]) {
     struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
-    int disk cc_cleanup(cc_fd_close_p) = open_part(image_digest, LAYER_DISK);
-    char digest[CC_DIGEST_BYTES];
     for (ssize_t got; (got = read(disk, chunk, sizeof chunk)) != 0; cc_sha256_update(hash, chunk, (size_t)got))
         if (got < 0)
-            die("read the disk of image %s: %m", image_digest);
-    finish_digest(hash, digest);
+            die("read the disk of image %s: %m", image);
+    finish_digest(hash, ret);
+}
+
+/* Reads the published file, which may be that of an earlier import. */
+static void record_layer(const char *image_digest) {
+    int disk cc_cleanup(cc_fd_close_p) = open_part(image_digest, LAYER_DISK);
+    char digest[CC_DIGEST_BYTES];
+    hash_disk(image_digest, disk, digest);
     json_t *layer cc_cleanup(cc_json_decref_p) = json_pack("{s:s}", "digest", digest);
     store_save(LAYERS, image_digest, layer);
 }
@@ -234,12 +274,31 @@ static void lock_layers(const char *directory, int operation) {
     lock_file(fd, operation);
 }
 
+/* It gets no record among the layers, so it is never taken for a root disk with the same bytes. */
+static int import_data(const char *name, const char *directory) {
+    int disk cc_cleanup(cc_fd_close_p) = create_part(directory);
+    char digest[CC_DIGEST_BYTES];
+    if (matches(DATA_NAME_PATTERN, name)) {
+        receive(name, disk, digest);
+    } else {
+        convert(name, disk, digest);
+        hash_disk(name, disk, digest);
+    }
+    lock_layers(directory, LOCK_SH);
+    publish(disk, directory, digest, LAYER_DATA);
+    sync_path(directory);
+    store_image("images", name, DATA_TYPE, digest, file_size(disk));
+    return 0;
+}
+
 int image_import(struct arguments *arguments) {
     expect_words(arguments, 1, "image import NAME < TAR");
     const char *name = arguments->words[0];
     char directory[PATH_BYTES], digest[CC_DIGEST_BYTES];
     store_dir(directory, LAYERS);
-    int parts[LAYER_FILES] = {create_part(directory), create_part(directory), create_part(directory)};
+    if (matches(DATA_NAME_PATTERN, name) || cc_text_starts_with(name, DATA_TAR_PREFIX))
+        return import_data(name, directory);
+    int parts[] = {create_part(directory), create_part(directory), create_part(directory)};
     if (matches(DISK_NAME_PATTERN, name))
         receive(name, parts[LAYER_DISK], digest);
     else
@@ -248,7 +307,7 @@ int image_import(struct arguments *arguments) {
     extract(name, parts[LAYER_DISK], "/boot/vmlinuz-cocoon", parts[LAYER_KERNEL]);
     extract(name, parts[LAYER_DISK], "/boot/initrd.img-cocoon", parts[LAYER_INITRAMFS]);
     lock_layers(directory, LOCK_SH);
-    for (enum layer_file file = 0; file < LAYER_FILES; file++)
+    for (enum layer_file file = 0; file < CC_ARRAY_LENGTH(parts); file++)
         publish(parts[file], directory, digest, file);
     sync_path(directory);
     record_layer(digest);
@@ -256,11 +315,47 @@ int image_import(struct arguments *arguments) {
     return 0;
 }
 
+int image_inspect_with_path(struct arguments *arguments) {
+    expect_words(arguments, 1, "image inspect IMAGE");
+    json_t *image cc_cleanup(cc_json_decref_p) = image_resolve("images", arguments->words[0]);
+    char path[PATH_BYTES];
+    part_path(path, cc_json_text(image, "id"),
+              cc_text_equal(cc_json_text(image, "type"), DATA_TYPE) ? LAYER_DATA : LAYER_DISK);
+    cc_json_set_text(image, "path", path);
+    print_json(image);
+    return 0;
+}
+
+int image_tag(struct arguments *arguments) {
+    expect_words(arguments, 2, "image tag IMAGE NAME");
+    const char *name = arguments->words[1];
+    char directory[PATH_BYTES], digest[CC_DIGEST_BYTES];
+    store_dir(directory, LAYERS);
+    lock_layers(directory, LOCK_SH);
+    json_t *image cc_cleanup(cc_json_decref_p) = image_resolve("images", arguments->words[0]);
+    if (!cc_text_equal(cc_json_text(image, "type"), DATA_TYPE) || !layer_data_digest(name, digest) ||
+        !cc_text_equal(digest, cc_json_text(image, "id")))
+        die("tag %s: it must be a data image, and the new name must end with :data- and its digest",
+            arguments->words[0]);
+    store_image("images", name, DATA_TYPE, digest, cc_json_int(image, "size", 0));
+    return 0;
+}
+
+/* A damaged list of an imported snapshot must not stop the collection, so it is not validated. */
+static void add_mounted(json_t *digests, const json_t *config) {
+    const json_t *mounts = cc_json_member(config, MOUNTS_FIELD);
+    char digest[CC_DIGEST_BYTES];
+    for (size_t i = 0; i < json_array_size(mounts); i++)
+        if (layer_data_digest(cc_text_or(cc_json_text(json_array_get(mounts, i), "prepared"), ""), digest))
+            cc_json_set_bool(digests, digest, true);
+}
+
 static void add_used(json_t *digests, const char *kind, const char *field) {
     json_t *records cc_cleanup(cc_json_decref_p) = store_list(kind);
     for (size_t i = 0; i < json_array_size(records); i++) {
         const json_t *record = json_array_get(records, i), *config = cc_json_member(record, "config");
         cc_json_set_bool(digests, cc_text_or(cc_json_text(config ? config : record, field), ""), true);
+        add_mounted(digests, config ? config : record);
     }
 }
 

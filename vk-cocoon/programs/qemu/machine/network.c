@@ -119,10 +119,13 @@ static void ensure_bridge(const char *bridge, const json_t *network) {
     require(bridge, TRY("ip", "link", "set", "dev", bridge, "up"));
 }
 
-int network_connect(const json_t *nic) {
+int network_open(const json_t *nic) {
+    return tap_open(nic, IFF_VNET_HDR);
+}
+
+void network_connect(const json_t *nic) {
     const char *bridge = cc_json_text(nic, "bridge"), *tap = cc_json_text(nic, "tap");
     const json_t *network = cc_json_member(nic, "network");
-    int fd = tap_open(nic, IFF_VNET_HDR);
     ensure_bridge(bridge, network);
     /* A bridge takes the lowest MAC of its ports. With the same one on all, the gateway's never changes. */
     require(tap, TRY("ip", "link", "set", "dev", tap, "address", "fe:c0:ff:ff:ff:ff", "master", bridge));
@@ -134,7 +137,6 @@ int network_connect(const json_t *nic) {
     require(tap, TRY("ip", "link", "set", "dev", tap, "up"));
     /* The address may have been another guest's. This fails when the host has no entry. */
     TRY("ip", "neighbour", "delete", cc_json_text(network, "ip"), "dev", bridge);
-    return fd;
 }
 
 /* A kernel without locked ports ignores the request for one, so this reads the setting back. */
@@ -146,7 +148,8 @@ void network_probe(void) {
                     json_pack("{s:s,s:s,s:i}", "ip", "192.0.2.2", "gateway", "192.0.2.1", "prefix", 24));
     if (unshare(CLONE_NEWNET))
         die("create a network namespace: %m; %s", jail_remedy());
-    int tap = network_connect(nic);
+    int tap = network_open(nic);
+    network_connect(nic);
     int output cc_cleanup(cc_fd_close_p) = memfd_create("output", MFD_CLOEXEC);
     require("probe",
             child_run((struct child){.words = (const char *const[]){"bridge", "-details", "link", "show", NULL},

@@ -7,8 +7,10 @@
 
 /* Gives a reserved VM its NIC and a free address, and saves the record. */
 void network_assign(json_t *vm);
-/* Creates the tap, and the bridge when it is missing. The tap exists while a process holds the returned descriptor. */
-int network_connect(const json_t *nic);
+/* Creates the tap, which is down and on no bridge. It exists while a process holds the returned descriptor. */
+int network_open(const json_t *nic);
+/* Connects that tap to its bridge, which is created when it is missing. The guest must not have run yet. */
+void network_connect(const json_t *nic);
 /* Connects a tap as for a guest, and dies if that fails or its port is not locked. It first moves the caller into an
  * empty network namespace, for good. */
 void network_probe(void);

@@ -20,6 +20,7 @@
 #include "machine/disk.h"
 #include "machine/kvm_probe.h"
 #include "machine/layer.h"
+#include "machine/mounts.h"
 #include "machine/program.h"
 #include "machine/saved_file.h"
 #include "machine/test_machine.h"
@@ -29,6 +30,7 @@
 /* The version of launch.c's list of devices. A new list needs a new version, and the old one must stay resumable. */
 #define DEVICES_VERSION 1
 #define PINNED_DEVICES_VERSION 2
+#define MOUNTS_DEVICES_OFFSET 2 /* is added to either for a guest with mounts */
 /* Keys of PLATFORM_FILE, and of the private part of a VM's record. */
 #define MACHINE "machine"
 #define CPU_MODEL "cpu_model"
@@ -310,10 +312,12 @@ static json_t *describe(const json_t *config, bool uses_kvm, const char *model, 
         json_array_remove(host, 1);
     char *disk cc_cleanup(cc_free_p) = layer_digest(config);
     char *cpu cc_cleanup(cc_free_p) = platform_cpu(uses_kvm, &(struct hardware){0});
-    return json_pack("{s:s,s:i,s:s,s:s,s:o*,s:I,s:I,s:I,s:s}", "runtime", "cocoon-qemu", "devices",
-                     pinned ? PINNED_DEVICES_VERSION : DEVICES_VERSION, "accelerator", uses_kvm ? "kvm" : "tcg", "cpu",
-                     cc_text_or(model, cpu), "host_cpu", host, "vcpus", (json_int_t)cc_json_int(config, "cpu", 0),
-                     "memory", (json_int_t)cc_json_int(config, "memory", 0), "nics", nics, "disk_digest", disk);
+    json_t *mounts = mounts_digests(config);
+    int devices = (pinned ? PINNED_DEVICES_VERSION : DEVICES_VERSION) + (mounts ? MOUNTS_DEVICES_OFFSET : 0);
+    return json_pack("{s:s,s:i,s:s,s:s,s:o*,s:I,s:I,s:I,s:s,s:o*}", "runtime", "cocoon-qemu", "devices", devices,
+                     "accelerator", uses_kvm ? "kvm" : "tcg", "cpu", cc_text_or(model, cpu), "host_cpu", host, "vcpus",
+                     (json_int_t)cc_json_int(config, "cpu", 0), "memory", (json_int_t)cc_json_int(config, "memory", 0),
+                     "nics", nics, "disk_digest", disk, PLATFORM_MOUNTS, mounts);
 }
 
 void platform_save(const json_t *vm, const char *files, bool has_booted) {
@@ -380,6 +384,7 @@ void platform_check(const json_t *config, const json_t *snapshot, const char *fi
             cc_text_or(then, "missing"), now,
             cc_text_equal(key, "disk_digest") ? "versions of tar2sqfs and liblz4" : "CPU and release of cocoon-qemu");
     }
+    mounts_check(config);
     check_machine(saved_machine(saved));
     if (has_cpuid(saved, uses_kvm))
         cpuid_check(json_object_get(saved, PLATFORM_CPUID));

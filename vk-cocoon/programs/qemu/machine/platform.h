@@ -13,6 +13,7 @@
 /* Keys of that file, and of the private part of a VM's record. */
 #define PLATFORM_CPUID "cpuid"
 #define PLATFORM_PINNED_MACHINE "pinned_machine"
+#define PLATFORM_MOUNTS "mount_digests" /* only in the file, and only of a guest with mounts */
 
 /* Chosen when a guest boots, and kept through all its snapshots. */
 struct hardware {

@@ -13,6 +13,7 @@
 #include "host/sockets.h"
 #include "machine/cpuid.h"
 #include "machine/platform.h"
+#include "meta/mounts.h"
 #include "meta/traits.h"
 
 #define KEYS_MAX 300 /* of features, models or machine types */
@@ -93,6 +94,8 @@ char *traits_of_snapshot(const char *files) {
     char *list = cc_xstrdup(uses_kvm ? CC_TRAIT_KVM : CC_TRAIT_EMULATION);
     add(&list, "", cc_json_text(saved, "machine"));
     add(&list, "", cc_json_text(saved, PLATFORM_PINNED_MACHINE));
+    if (cc_json_member(saved, PLATFORM_MOUNTS))
+        add(&list, "", CC_TRAIT_MOUNTS);
     if (uses_kvm && model) {
         add(&list, CC_TRAIT_VENDOR, part(cc_json_member(saved, "host_cpu"), 0));
         add(&list, CC_TRAIT_MODEL, model);

@@ -14,10 +14,13 @@
 #include "base/text.h"
 #include "host/files.h"
 #include "host/util.h"
+#include "oci/base_hashes.h"
 #include "oci/layered_file.h"
+#include "oci/snapshot_internal.h"
 #include "oci/tar.h"
 
 #define RUNS_MAX 16384 /* their map fits CC_TAR_PAX_BYTES_MAX */
+#define UNSYNCED_FILES_MAX 16
 
 static char chunk[CHUNK_BYTES];
 static const char zeros[2 * CC_TAR_BLOCK_BYTES];
@@ -96,6 +99,8 @@ struct import {
     size_t entries;
     int64_t bytes;
     struct cc_buf envelope;
+    int unsynced[UNSYNCED_FILES_MAX]; /* the descriptors of complete files */
+    size_t unsynced_count;
     /* The current entry. */
     bool is_envelope, is_change;
     int file; /* -1: its data goes to no file */
@@ -103,6 +108,7 @@ struct import {
     struct cc_file_layout layout;
     size_t next_run;
     int64_t left_in_run;
+    int64_t at, submitted; /* offsets in the file: of the next write, and up to which the disk has been given it */
 };
 
 /* Only a file that can become a base gets hashes. They are never imported: they describe one inode. */
@@ -138,7 +144,7 @@ static int begin_entry(struct import *import, const struct cc_tar_entry *entry, 
     if (rc)
         return rc;
     import->next_run = 0;
-    import->left_in_run = 0;
+    import->left_in_run = import->submitted = 0;
     import->file = openat(import->directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return import->file < 0 || ftruncate(import->file, size) ? cc_err_errno(err, errno, "create \"%s\"", name) : 0;
 }
@@ -150,6 +156,7 @@ static int write_data(struct import *import, const char *data, size_t count, str
         if (import->left_in_run == 0) {
             const struct cc_segment *run = &import->layout.segments[import->next_run++];
             import->left_in_run = run->length;
+            import->at = run->offset;
             if (lseek(import->file, run->offset, SEEK_SET) < 0)
                 return cc_err_errno(err, errno, "seek");
         }
@@ -157,6 +164,9 @@ static int write_data(struct import *import, const char *data, size_t count, str
         if (!write_all(import->file, data, part))
             return cc_err_errno(err, errno, "write");
         import->left_in_run -= (int64_t)part;
+        import->at += (int64_t)part;
+        if (!import->is_change)
+            write_behind(import->file, &import->submitted, import->at);
         data += part;
         count -= part;
     }
@@ -165,7 +175,30 @@ static int write_data(struct import *import, const char *data, size_t count, str
 
 static void close_entry(struct import *import) {
     cc_fd_close_p(&import->file);
+    import->at = 0;
     cc_arena_done(&import->arena);
+}
+
+/* Closes all of them. rc: the result so far; after an error nothing is synced. */
+static int sync_complete_files(struct import *import, int rc, struct cc_err *err) {
+    for (size_t i = 0; i < import->unsynced_count; i++) {
+        if (rc == 0 && fsync(import->unsynced[i]))
+            rc = cc_err_errno(err, errno, "fsync");
+        cc_fd_close(import->unsynced[i]);
+    }
+    import->unsynced_count = 0;
+    return rc;
+}
+
+/* The disk writes the rest of a file while the next one arrives. A sync here would stall the download. */
+static int end_entry(struct import *import, struct cc_err *err) {
+    if (import->file >= 0 && !import->is_change) {
+        sync_file_range(import->file, import->submitted, 0, SYNC_FILE_RANGE_WRITE);
+        import->unsynced[import->unsynced_count++] = import->file;
+        import->file = -1;
+    }
+    close_entry(import);
+    return import->unsynced_count == UNSYNCED_FILES_MAX ? sync_complete_files(import, 0, err) : 0;
 }
 
 /* Returns 0 when the reader needs more input, or has reached the end. */
@@ -182,19 +215,22 @@ static int read_events(struct import *import, struct cc_tar_reader *reader, stru
             rc = begin_entry(import, cc_tar_reader_entry(reader), err);
         else if (event == CC_TAR_DATA)
             rc = write_data(import, data, count, err);
-        else if (import->file >= 0 && !import->is_change && fsync(import->file))
-            rc = cc_err_errno(err, errno, "fsync");
         else
-            close_entry(import);
+            rc = end_entry(import, err);
         if (rc)
             return rc;
     }
 }
 
+/* Reads end at multiples of the chunk in the file, because the kernel gives only aligned writes large pages. */
+static unsigned next_read_bytes(const struct import *import) {
+    return (unsigned)(CHUNK_BYTES - import->at % CHUNK_BYTES);
+}
+
 /* Also reads what follows the end marker, so that the writer can finish. */
 static int read_entries(struct import *import, gzFile input, struct cc_err *err) {
     struct cc_tar_reader *reader cc_cleanup(cc_tar_reader_free_p) = cc_tar_reader_new();
-    for (int got; (got = gzread(input, chunk, sizeof chunk)) != 0;) {
+    for (int got; (got = gzread(input, chunk, next_read_bytes(import))) != 0;) {
         if (got < 0)
             return cc_err_set(err, CC_PROTOCOL, "damaged input");
         if (import->has_end)
@@ -207,7 +243,7 @@ static int read_entries(struct import *import, gzFile input, struct cc_err *err)
     return 0;
 }
 
-static int read_envelope(const struct import *import, json_t **ret_config, struct cc_err *err) {
+static int read_envelope(const struct import *import, json_t **ret_envelope, struct cc_err *err) {
     json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
     if (cc_json_parse(import->envelope.data, import->envelope.len, import->envelope.limit, &envelope, NULL) ||
         !json_is_object(cc_json_member(envelope, "config")))
@@ -223,19 +259,20 @@ static int read_envelope(const struct import *import, json_t **ret_config, struc
     }
     if (!import->has_end)
         return cc_err_set(err, CC_PROTOCOL, "the archive is truncated");
-    *ret_config = json_incref(cc_json_member(envelope, "config"));
+    *ret_envelope = cc_take(envelope);
     return 0;
 }
 
-static int import_into(int take_input, const char *directory, bool takes_changes, json_t **ret_config,
+static int import_into(int take_input, const char *directory, bool takes_changes, json_t **ret_envelope,
                        struct cc_err *err) {
     gzFile input = gzdopen(take_input, "rb"); /* reads plain input too */
     struct import import = {
         .directory = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC), .takes_changes = takes_changes, .file = -1};
     cc_buf_init(&import.envelope, ARCHIVE_ENVELOPE_BYTES_MAX);
     int rc = import.directory < 0 ? cc_err_errno(err, errno, "open %s", directory) : read_entries(&import, input, err);
+    rc = sync_complete_files(&import, rc, err);
     if (rc == 0)
-        rc = read_envelope(&import, ret_config, err);
+        rc = read_envelope(&import, ret_envelope, err);
     close_entry(&import);
     cc_fd_close(import.directory);
     cc_buf_done(&import.envelope);
@@ -243,10 +280,24 @@ static int import_into(int take_input, const char *directory, bool takes_changes
     return rc;
 }
 
-int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
-    return import_into(take_input, directory, false, ret_config, err);
+json_t *archive_finish(const json_t *envelope, const char *directory) {
+    int folder cc_cleanup(cc_fd_close_p) = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const char *name;
+    json_t *digest;
+    json_object_foreach (cc_json_member(envelope, CC_ENVELOPE_FILE_DIGESTS), name, digest)
+        if (json_is_string(digest))
+            cc_base_hashes_store_digest(folder, name, json_string_value(digest));
+    return json_incref(cc_json_member(envelope, "config"));
 }
 
-int archive_import_changes(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
-    return import_into(take_input, directory, true, ret_config, err);
+int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
+    json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = import_into(take_input, directory, false, &envelope, err);
+    if (rc == 0)
+        *ret_config = archive_finish(envelope, directory);
+    return rc;
+}
+
+int archive_import_changes(int take_input, const char *directory, json_t **ret_envelope, struct cc_err *err) {
+    return import_into(take_input, directory, true, ret_envelope, err);
 }

@@ -1,6 +1,6 @@
 /* Removes root's password. */
-#ifndef CG_SETUP_PASSWORD_H
-#define CG_SETUP_PASSWORD_H
+#ifndef CG_PROCESS_PASSWORD_H
+#define CG_PROCESS_PASSWORD_H
 
 #include <stdbool.h>
 

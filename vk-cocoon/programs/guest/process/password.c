@@ -1,4 +1,4 @@
-#include "setup/password.h"
+#include "process/password.h"
 
 #include <errno.h>
 #include <stdio.h>

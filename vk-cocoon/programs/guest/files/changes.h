@@ -1,0 +1,16 @@
+/* How a sandbox's files differ from its image. */
+#ifndef CG_FILES_CHANGES_H
+#define CG_FILES_CHANGES_H
+
+#include <stdio.h>
+
+#include "files/view.h"
+
+/* Prints "added PATH", "changed PATH" or "deleted PATH" with a final NUL, for each difference at or below `top`, which
+ * is "" for the root. Times do not count, and the contents of a deleted directory are not listed.
+ *
+ * It reads the overlay's upper directory and the volumes. Only after a write to a file that has several names in the
+ * image does it also list the image's directories. A failure is printed, and sets errno. */
+bool cg_changes_print(const struct cg_view *view, const char *top, FILE *out);
+
+#endif

@@ -48,6 +48,7 @@ static const struct verb verbs[] = {
       SWITCH("--mergeable", "memory that the host may deduplicate"), SWITCH("--no-balloon", "no balloon device"),
       SWITCH("--no-watchdog", "no watchdog device"), SWITCH("--shared-memory", "memory shared with the host"),
       OPTION("--storage", "string", "size (default \"10G\")"), SWITCH("--windows", "the guest is Windows"),
+      OPTION("--mounts", "string", "only in the profile cocoon-qemu"),
       OPTION("--password", "string", "of root in a cloud image (default \"cocoon\")")}},
     {"vm", "stop", "VM", "Stop a VM", vm_stop, {SWITCH("--force", "without a shutdown")}},
 };

@@ -22,5 +22,5 @@ bool profile_lacks(const char *verb_or_flag) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(added_later); i++)
         if (cc_text_equal(added_later[i], verb_or_flag))
             return profile_is_older();
-    return false;
+    return cc_text_equal(verb_or_flag, "--mounts") && !profile_is("cocoon-qemu");
 }

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "data_images.h"
+#include "meta/mounts.h"
 #include "meta/qemu_description.h"
 
 #define HYPERVISOR "qemu-kvm"
@@ -18,10 +20,11 @@ bool profile_answers(int argc, char **argv) {
         return false;
     if (strcmp(argv[1], "host") == 0 && strcmp(argv[2], "describe") == 0)
         puts("{\"" CC_QEMU_VERSION "\":\"sim\",\"" CC_QEMU_HYPERVISOR "\":\"" HYPERVISOR "\",\"" CC_QEMU_PLATFORM
-             "\":\"" HYPERVISOR "\",\"" CC_QEMU_LIMITS_CPU "\":true,\"" CC_QEMU_DRAFTS "\":true}");
+             "\":\"" HYPERVISOR "\",\"" CC_QEMU_LIMITS_CPU "\":true,\"" CC_QEMU_DRAFTS "\":true,\"" CC_QEMU_MOUNTS
+             "\":true}");
     else if (strcmp(argv[1], "disk") == 0 && strcmp(argv[2], "inspect") == 0)
         puts("{\"platform\":\"" HYPERVISOR "\"}");
     else
-        return false;
+        return data_image_answers(argc, argv);
     return true;
 }

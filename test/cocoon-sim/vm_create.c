@@ -54,6 +54,9 @@ int vm_run(struct arguments *arguments) {
     const char *output = take_option(arguments, "--output");
     bool firecracker = take_flag(arguments, "--fc");
     int64_t nics = take_number(arguments, "--nics", 0, NICS_MAX, 1);
+    const char *mounts = take_option(arguments, "--mounts");
+    if (mounts)
+        cc_json_set_new(config, "mounts", json_loads(mounts, 0, NULL));
     config_take_sizes(config, arguments);
     take_switch(config, "windows", arguments, "--windows");
     take_switch(config, "no_watchdog", arguments, "--no-watchdog");

@@ -12,6 +12,7 @@
 #include "late_requests.h"
 #include "meta/keys.h"
 #include "pools.h"
+#include "mounts.h"
 #include "platforms.h"
 #include "reboots.h"
 #include "sim.h"
@@ -270,6 +271,7 @@ void sim_cluster_run(void *arg) {
         sim_named_check(world);
         sim_domains_tick(world);
         sim_reboots_tick(world);
+        sim_mounts_observe(world);
         sim_tenants_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);

@@ -106,8 +106,16 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
     return rc;
 }
 
+/* Each host builds other bytes of a data image. */
+CC_YIELDS static int merge_data(void *ctx, int fd, const struct vk_image_manifest *manifest,
+                                const struct cc_writer *sink, enum cc_merge_exit *ret, struct cc_err *err) {
+    struct fake_merger merger = {.salt = (char)('a' + ((const struct sim_daemon *)ctx)->index)};
+
+    return fake_merger_port(&merger, "").merge_data(&merger, fd, manifest, sink, ret, err);
+}
+
 struct vk_merger sim_plain_images_merger(struct sim_daemon *node) {
-    struct vk_merger port = {.merge = merge, .ctx = node};
+    struct vk_merger port = {.merge = merge, .merge_data = merge_data, .ctx = node};
 
     cc_digest_of("", 0, port.boot_digest);
     return node->world->image_source ? port : (struct vk_merger){0};

@@ -11,6 +11,7 @@
 #include "meta/qemu_layout.h"
 #include "meta/reboot.h"
 #include "meta/vm_name.h"
+#include "mounts.h"
 #include "reboots.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
@@ -32,10 +33,15 @@ const char *sim_platform(void *ctx) {
     return node && sim_clock_ms(&node->world->clock) < node->probe_fails_until_ms ? "" : cc_text_or(host->platform, "");
 }
 
-int sim_snapshot_platform(void *ctx, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
-                          struct cc_arena *arena CC_UNUSED, const char **ret, struct cc_err *err CC_UNUSED) {
+int sim_snapshot_platform(void *ctx, const char *snapshot, const char *directory, struct cc_arena *arena,
+                          const char **ret, struct cc_err *err CC_UNUSED) {
+    const struct fake_snapshot *saved =
+        *directory ? fake_directory_find(ctx, directory) : fake_snapshot_find(ctx, snapshot);
+
     *ret = cc_text_starts_with(cc_text_or(((const struct fake_host *)ctx)->platform, ""), CC_TRAIT_EMULATION) ? SIM_QEMU
                                                                                                               : LIKE;
+    if (saved && strchr(saved->mounts, '{'))
+        *ret = cc_platform_union(*ret, CC_TRAIT_MOUNTS, arena);
     return 0;
 }
 

@@ -6,6 +6,7 @@
 #include "runtimes.h"
 #include "drafts.h"
 #include "local_copies.h"
+#include "mounts.h"
 #include "platforms.h"
 #include "reboots.h"
 #include "sim.h"
@@ -187,6 +188,8 @@ static struct fake_fault decide(void *ctx, const char *verb, const char *line) {
 
     if (daemon->is_dead)
         return canceled(FAKE_FAIL);
+    if (is_verb(verb, "snapshot save") || is_verb(verb, "vm hibernate"))
+        sim_mounts_observe(daemon->world);
     if (is_verb(verb, "release"))
         sim_check_lease_release(daemon, line + strlen("release "));
     if (is_verb(verb, "snapshot rm"))
@@ -309,6 +312,7 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
     int rc = sim_platforms_load(ctx, options->snapshot, err);
 
     rc = after_call(daemon_of(ctx), rc != 0 ? rc : host_ops(ctx)->clone(ctx, options, &vm, err), err);
+    sim_mounts_check_launch(daemon_of(ctx), options->name);
     if (options->boots)
         sim_reboots_note_boot(daemon_of(ctx), options->name);
     if (rc == 0)
@@ -323,6 +327,7 @@ static int vm_run(void *ctx, const struct vk_run_options *options, const struct 
     sim_check_launch(daemon_of(ctx), options->name);
     int rc = after_call(daemon_of(ctx), host_ops(ctx)->run(ctx, options, &vm, err), err);
 
+    sim_mounts_check_launch(daemon_of(ctx), options->name);
     if (rc == 0)
         *ret = vm;
     else

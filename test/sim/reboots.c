@@ -9,6 +9,7 @@
 #include "files.h"
 #include "meta/keys.h"
 #include "meta/reboot.h"
+#include "mounts.h"
 #include "pools.h"
 #include "support/node/fake_host_internal.h"
 
@@ -249,6 +250,7 @@ void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
     for (size_t i = 0; i < world->node_count; i++)
         world->hosts[i]->platform = SIM_BOOTS_DISKS;
     struct cc_fiber *overlaps = cc_fiber_start(world->loop, "overlaps", sim_overlaps_run, world);
+    struct cc_fiber *mounts = cc_fiber_start(world->loop, "authors of data", sim_mounts_run, world);
 
     while (cc_sleep_ms(sim_random_between(draw, 1, 2 * (int64_t)ACTION_MEAN_MS), NULL) == 0 && world->faults_on) {
         const struct sim_vm *vm = any_main(world, draw);
@@ -261,4 +263,5 @@ void sim_reboots_run(struct sim_world *world, struct sim_random *draw) {
             sim_user_reboot(world, vm->set, sizes[sim_random_below(draw, CC_ARRAY_LENGTH(sizes))]);
     }
     cc_fiber_join(overlaps);
+    cc_fiber_join(mounts);
 }

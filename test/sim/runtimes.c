@@ -8,6 +8,7 @@
 #include "meta/keys.h"
 #include "meta/runtime.h"
 #include "meta/vm_name.h"
+#include "mounts.h"
 #include "oci/reference.h"
 #include "platforms.h"
 #include "runtime/image_name.h"
@@ -72,6 +73,7 @@ void sim_runtimes_check_manifest(struct sim_daemon *daemon, const char *vm_name,
         return;
     const struct fake_vm *vm = fake_vm_find(world->hosts[daemon->index], vm_name);
 
+    sim_mounts_check_manifest(daemon, vm_name, tag, text);
     if (vm && sim_runtimes_cannot_save(vm))
         sim_violation(world, "a", "%s writes %s:%s, which cannot resume", daemon->name, vm_name, tag);
     if (vm && vk_image_is_plain(vm->record->image) && !strstr(text, CC_ANNOTATION_PREPARED_IMAGE))

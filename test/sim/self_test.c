@@ -14,6 +14,7 @@
 #include "local_copies.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"
+#include "mounts.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "pools.h"
@@ -606,6 +607,7 @@ static const struct {
     {"f", {"a removed guest is kept for an hour", "will not stay for 24 hours", 2, save_expires_early}},
     {"p", {"an old VM keeps its network", "runs twice", 2, story_old_vm_stays_connected}},
     {"u", {"copies keep a damaged pack", "after its read-back was due", 1, damaged_pack_is_reused}},
+    {"v", {"mounts-resume without the data", "had the mounts", 1, story_mounts_swapped}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

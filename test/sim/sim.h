@@ -460,6 +460,7 @@ struct sim_world {
     struct sim_quota quotas[SIM_QUOTA_COUNT];
     unsigned tag_clones; /* sets of tag_clones.c so far */
     struct sim_plain_images *plain_images;
+    struct sim_mounts *mounts;   /* NULL = no host attaches mounts */
     bool has_cloud;              /* a cloud controller deletes the virtual Nodes that are not Ready, if it may */
     struct sim_memory *memory;   /* NULL = no host is short of memory */
     struct sim_pools *pools;     /* NULL = the operators know no pools */

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "lost_hosts.h"
 #include "meta/keys.h"
+#include "mounts.h"
 #include "oci/reference.h"
 #include "quotas.h"
 #include "saves.h"
@@ -154,12 +155,12 @@ bool sim_user_create_set(struct sim_world *world, const char *name, const struct
     char *text cc_cleanup(cc_free_p) = cc_xasprintf(
         "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','metadata':{'name':'%s','namespace':'%s'},"
         "'spec':{'suspend':false,'snapshotPolicy':'%s','hibernatePolicy':'%s','nodePool':'default',%s%s"
-        "'agent':{'replicas':%d,'resources':%s,%s},'toolboxes':%s}}",
+        "'agent':{'replicas':%d,'resources':%s,%s%s},'toolboxes':%s}}",
         name, SIM_NAMESPACE, cc_text_or(spec->policy, any_policy), spec->releases ? "release" : "retain", pin,
         cc_text_or(spec->more, ""), spec->replicas,
         world->memory ? "{'requests':{'cpu':'1','memory':'256Mi'},'limits':{'memory':'1Gi'}}"
                       : "{'requests':{'cpu':'1'}}",
-        vm, boxes);
+        vm, strstr(vm, "'mode':'run','os':'linux'") ? sim_mounts_of_new_set(world) : "", boxes);
     json_t *set cc_cleanup(cc_json_decref_p) = sim_json(text);
     bool done = sim_user_send(world, "POST", SETS_PATH, NULL, set);
 

@@ -16,6 +16,7 @@
 #include "local_copies.h"
 #include "pools.h"
 #include "quotas.h"
+#include "mounts.h"
 #include "plain_images.h"
 #include "full_disk.h"
 #include "full_memory.h"
@@ -105,7 +106,8 @@ static void on_step(void *ctx) {
 
 static bool has_plain_images(const char *scenario) {
     return strstr(scenario, "prepared-image") || strstr(scenario, "overlap-") || strstr(scenario, "disk-boot") ||
-           strncmp(scenario, "edit-reboot", strlen("edit-reboot")) == 0 || strstr(scenario, "plain-");
+           strncmp(scenario, "edit-reboot", strlen("edit-reboot")) == 0 || strstr(scenario, "plain-") ||
+           strstr(scenario, "mounts-");
 }
 
 static void build(struct sim_world *world) {
@@ -204,6 +206,7 @@ static void tear_down(struct sim_world *world) {
     sim_pools_free(world);
     sim_domains_free(world);
     sim_plain_images_free(world);
+    sim_mounts_free(world);
     sim_full_memory_free(world);
     sim_ledger_free(world);
     free(world->writers);

@@ -84,6 +84,10 @@ static const regex_t *pattern_of(struct fake_schemas *schemas, const char *text)
     const char *no_nul = strstr(text, "[^\\x00]*$");
     char *posix cc_cleanup(cc_free_p) = cc_xstrndup(text, no_nul ? (size_t)(no_nul - text) : strlen(text));
 
+    /* Only an image's name has brackets within brackets, for an IPv6 address. This server refuses such names. */
+    for (char *at = strstr(text, "\\[\\]]") ? posix : NULL; at && (at = strchr(at, '\\')); at++)
+        if (at[1] == '[' || at[1] == ']')
+            at[0] = at[1] = '0';
     if (schemas->pattern_count == PATTERNS_MAX ||
         regcomp(&schemas->patterns[schemas->pattern_count].compiled, posix, REG_EXTENDED | REG_NOSUB) != 0) {
         fprintf(stderr, "the pattern %s cannot be used\n", text);
@@ -564,6 +568,35 @@ static bool credential_is_for_https(const json_t *old CC_UNUSED, const json_t *s
     return !cc_json_member(self, "credential") || (has_https && !cc_text_starts_with(cc_json_text(self, "name"), "*"));
 }
 
+static bool mounts_on_linux(const json_t *old CC_UNUSED, const json_t *self) {
+    return cc_text_equal(cc_text_or(cc_json_text(self, "os"), "linux"), "linux") ||
+           json_array_size(cc_json_member(self, "mounts")) == 0;
+}
+
+static const char *field_of_mount(const json_t *mounts, size_t index, const char *key) {
+    return cc_text_or(cc_json_text(json_array_get(mounts, index), key), "");
+}
+
+static bool mounts_are_apart(const json_t *old CC_UNUSED, const json_t *self) {
+    for (size_t i = 0; i < json_array_size(self); i++) {
+        char *within cc_cleanup(cc_free_p) = cc_xasprintf("%s/", field_of_mount(self, i, "mountPath"));
+
+        for (size_t k = 0; k < json_array_size(self); k++)
+            if (cc_text_starts_with(field_of_mount(self, k, "mountPath"), within))
+                return false;
+    }
+    return true;
+}
+
+static bool mounts_fit(const json_t *old CC_UNUSED, const json_t *self) {
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < json_array_size(self); i++)
+        bytes += strlen(field_of_mount(self, i, "image")) + strlen(field_of_mount(self, i, "mountPath")) +
+                 strlen(field_of_mount(self, i, "subPath"));
+    return bytes <= 4096;
+}
+
 #define IMMUTABLE(key)                                                                                                 \
     "has(self." key ") ? has(oldSelf." key ") && self." key " == oldSelf." key " : !has(oldSelf." key ")"
 #define SET_ONCE(key)                                                                                                  \
@@ -608,6 +641,11 @@ static const struct rule {
     {"(has(self.denyIngress) && self.denyIngress) == (has(oldSelf.denyIngress) && oldSelf.denyIngress)", denial_stays},
     {"size(self.filter(d, has(d.credential))) <= 16", credentials_fit},
     {"!has(self.credential) || (!self.name.startsWith('*') && 443 in self.ports)", credential_is_for_https},
+    {"!has(self.os) || self.os == 'linux' || !has(self.mounts) || size(self.mounts) == 0", mounts_on_linux},
+    {"self.all(a, !self.exists(b, b.mountPath.startsWith(a.mountPath + '/')))", mounts_are_apart},
+    {"self.map(m, size(m.image) + size(bytes(m.mountPath)) + (has(m.subPath) ? size(bytes(m.subPath)) : 0)).sum() <= "
+     "4096",
+     mounts_fit},
 };
 
 static void check_rules(struct check *check, const json_t *schema, const char *field, const json_t *old,

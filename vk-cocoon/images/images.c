@@ -41,6 +41,7 @@ struct job {
     struct vk_images *images;
     const char *namespace, *image, *prepared;
     struct vk_image_access access; /* to the source */
+    bool is_data;                  /* the source is prepared for a mount */
     enum standing standing;
     struct vk_disk disk; /* only its path and size */
 };
@@ -65,6 +66,7 @@ CC_YIELDS static int share_job(struct cc_flights *flights, const char *key, cc_g
     job->access.key = cc_arena_strdup(&job->arena, request->access.key);
     job->access.namespace = cc_arena_strdup(&job->arena, request->access.namespace);
     job->access.remedy = cc_arena_strdup(&job->arena, request->access.remedy);
+    job->is_data = request->is_data;
     job->standing = request->standing;
     job->disk =
         (struct vk_disk){.path = cc_arena_strdup(&job->arena, request->disk.path), .bytes = request->disk.bytes};
@@ -140,12 +142,17 @@ CC_YIELDS static int reuse(struct job *job, const char *result, struct cc_err *e
 
 /* --- preparation -------------------------------------------------------------------------------------------------- */
 
+/* A data image has no boot layer, so its result outlasts an upgrade. */
+static const char *addition_of(const struct job *job) {
+    return job->is_data ? "data" : job->images->options.merger.boot_digest;
+}
+
 static const char *tag_of(struct job *job, const struct vk_image_source *source) {
     const char *audience = source->access->is_given
                                ? cc_arena_printf(&job->arena, "%s/%s", source->ref.host, source->ref.repository)
                                : "public";
 
-    return vk_image_source_tag(source->digest, job->images->options.merger.boot_digest, audience, &job->arena);
+    return vk_image_source_tag(source->digest, addition_of(job), audience, &job->arena);
 }
 
 /* What this host or another has made of the source. */
@@ -168,6 +175,7 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
                            const char **ret, struct cc_err *err) {
     struct vk_images *images = job->images;
     const char *tag = tag_of(job, source);
+    const struct vk_image_order order = {source, job->is_data, &images->merges, job->namespace, task};
     bool is_rejected = false;
     struct cc_err why;
     int rc = find_result(job, tag, ret, err); /* it may have been prepared while this job waited */
@@ -177,8 +185,7 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
     cc_log_info("preparing image", CC_KV("image", source->pinned));
     rc = vk_image_space_reserve(&images->space, err);
     if (rc == 0)
-        rc = vk_image_build(&images->options, source, &images->merges, job->namespace, task, &job->arena, ret,
-                            &is_rejected, err);
+        rc = vk_image_build(&images->space, &order, &job->arena, ret, &is_rejected, err);
     images->space.has_garbage |= rc == CC_CANCELED;
     if (is_rejected)
         vk_image_cache_set(&images->cache, VK_IMAGE_REJECTS, tag, err->msg);
@@ -236,7 +243,7 @@ CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *sour
 /* --- names -------------------------------------------------------------------------------------------------------- */
 
 static const char *recipe_of(struct job *job) {
-    return cc_arena_printf(&job->arena, "%d %s", CC_MERGE_VERSION, job->images->options.merger.boot_digest);
+    return cc_arena_printf(&job->arena, "%d %s", CC_MERGE_VERSION, addition_of(job));
 }
 
 CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
@@ -245,6 +252,8 @@ CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
     const char *result = NULL, *key = job->access.key;
     int rc = vk_image_source_open(&source, &job->images->options.sources, &job->access, err);
 
+    if (rc == 0 && source.is_artifact && job->is_data)
+        return cc_err_set(err, CC_UNSUPPORTED, "it is not a container image");
     if (rc == 0 && !source.is_artifact)
         rc = prepare(job, &source, &result, err);
     if (rc != 0)
@@ -267,7 +276,8 @@ CC_YIELDS static enum standing check_tag(struct job *job, char ret_target[CC_DIG
         return UNUSABLE;
     if (strchr(ref.reference, ':') && !is_outdated)
         return CURRENT;
-    if (!is_outdated && !job->access.is_own && vk_image_is_plain(known) && !cc_text_equal(ref.reference, CC_TAG_LATEST))
+    if (!is_outdated && !job->access.is_own && (job->is_data || vk_image_is_plain(known)) &&
+        !cc_text_equal(ref.reference, CC_TAG_LATEST))
         return CURRENT;
     CC_DEADLINE_MS(VK_IMAGE_TAG_CHECK_MS);
     int rc = vk_image_source_peek(&job->images->options.sources, &job->access, ret_target, &why);
@@ -324,12 +334,31 @@ static bool is_public_copy(const struct vk_images *images, const char *name) {
     return json_object_get(vk_image_cache_table(&images->cache, VK_IMAGE_PUBLIC), name) != NULL;
 }
 
+/* *ret is what VK_IMAGE_NAMES then has for the request, in the arena. It is set also after an error, and may be NULL.
+ */
+CC_YIELDS static int resolve_admitted(struct job *request, bool force, struct cc_arena *arena, const char **ret,
+                                      struct cc_err *err) {
+    struct vk_images *images = request->images;
+    const char *key = request->access.key;
+    char target[CC_DIGEST_BYTES] = "";
+
+    request->standing = force ? UNUSABLE : check_tag(request, target);
+    cc_arena_done(&request->arena);
+    /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
+    int rc = share_job(images->boots,
+                       cc_arena_printf(arena, "%d %s %s %s", (int)request->standing, target, request->namespace, key),
+                       run_resolve, request, err);
+
+    *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, key, arena);
+    return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
+}
+
 CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
                              struct vk_run_image *ret, struct cc_err *err) {
     struct vk_images *images = ctx;
     struct job request = {.images = images, .namespace = namespace, .image = image};
     const struct vk_image_access *access = &request.access;
-    char target[CC_DIGEST_BYTES] = "";
+    const char *known = NULL;
     int rc =
         vk_image_admit(&images->options.sources, &images->cache, namespace, image, force, arena, &request.access, err);
 
@@ -342,17 +371,26 @@ CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image
     }
     if (rc != 0)
         return rc;
-    request.standing = force ? UNUSABLE : check_tag(&request, target);
-    cc_arena_done(&request.arena);
-    /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
-    rc = share_job(images->boots,
-                   cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, access->key),
-                   run_resolve, &request, err);
-    const char *known = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, access->key, arena);
-
+    rc = resolve_admitted(&request, force, arena, &known, err);
     ret->name = cc_text_or(known, access->name);
     ret->was_pulled = known && (ret->is_given || is_public_copy(images, known));
-    return rc == 0 && !known ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
+    return rc;
+}
+
+CC_YIELDS static int resolve_data(void *ctx, const char *namespace, const char *image, bool force,
+                                  struct cc_arena *arena, const char **ret, struct cc_err *err) {
+    struct vk_images *images = ctx;
+    struct job request = {.images = images, .namespace = namespace, .image = image, .is_data = true};
+
+    if (!images->options.merger.merge_data)
+        return cc_err_set(err, CC_UNSUPPORTED, "this node prepares no images; install cocoon-image and the boot layer");
+    int rc =
+        vk_image_admit(&images->options.sources, &images->cache, namespace, image, force, arena, &request.access, err);
+
+    if (rc != 0)
+        return rc;
+    request.access.key = cc_arena_printf(arena, "data %s", request.access.key);
+    return resolve_admitted(&request, force, arena, ret, err);
 }
 
 /* --- lost images -------------------------------------------------------------------------------------------------- */
@@ -435,6 +473,34 @@ CC_YIELDS static int store_disk(void *ctx, const char *name, const char *prepare
     return rc == 0 ? 0 : cc_err_wrap(err, "store the disk of the guest's image");
 }
 
+CC_YIELDS static int run_confirm_data(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    const struct vk_images_options *options = &job->images->options;
+    struct vk_prepared image;
+    struct vk_disk disk;
+
+    if (parse_prepared(job->prepared, &image, err) != 0)
+        return err->code;
+    int rc = check_durable(job->images, job->prepared, err);
+
+    if (rc != CC_NOT_FOUND ||
+        options->disks.find(options->disks.ctx, job->prepared, &job->arena, &disk, &(struct cc_err){0}) != 0)
+        return rc;
+    return vk_image_store_put_disk(options->sources.own, &image, &options->disks, &disk, err);
+}
+
+CC_YIELDS static int confirm_data(void *ctx, const char *prepared, struct cc_err *err) {
+    struct vk_images *images = ctx;
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf("store %s", prepared);
+    int rc =
+        share_job(images->flights, key, run_confirm_data, &(struct job){.images = images, .prepared = prepared}, err);
+
+    if (rc != CC_NOT_FOUND)
+        return rc;
+    err->code = CC_UNAVAILABLE;
+    return cc_err_wrap(err, "no other host could resume the guest");
+}
+
 /* --- the port ----------------------------------------------------------------------------------------------------- */
 
 CC_YIELDS static int pull(void *ctx, const struct vk_image_pull *request, struct cc_err *err) {
@@ -515,6 +581,8 @@ void vk_images_free(struct vk_images *images) {
 
 struct vk_image_preparer vk_images_port(struct vk_images *images) {
     return (struct vk_image_preparer){.resolve = resolve,
+                                      .resolve_data = resolve_data,
+                                      .confirm_data = confirm_data,
                                       .fetch = fetch,
                                       .confirm = confirm,
                                       .store_disk = store_disk,

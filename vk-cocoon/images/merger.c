@@ -105,9 +105,10 @@ CC_YIELDS static int read_verdict(struct cc_process *process, enum cc_merge_exit
     return cc_err_set(err, CC_IO, CC_MERGE_PROGRAM " exited with %d: %s", exit.status, cause);
 }
 
-CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *manifest, const struct cc_writer *sink,
-                           enum cc_merge_exit *ret, struct cc_err *err) {
-    const struct paths *paths = ctx;
+/* boot_layer is NULL for a data image. */
+CC_YIELDS static int run(const struct paths *paths, const char *boot_layer, int fd,
+                         const struct vk_image_manifest *manifest, const struct cc_writer *sink,
+                         enum cc_merge_exit *ret, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char **argv = CC_ARENA_ARRAY(&arena, const char *, manifest->blob_count + 4);
     struct child child = {.input = fd};
@@ -119,16 +120,15 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
                                                .before_exec = set_up_child,
                                                .before_exec_ctx = &child};
     struct cc_process *process = NULL;
+    size_t first_size = boot_layer ? 3 : 2;
 
     argv[0] = paths->program;
-    argv[1] = "merge";
-    argv[2] = paths->boot_layer;
+    argv[1] = boot_layer ? "merge" : "data";
+    argv[2] = boot_layer;
     for (size_t i = 0; i < manifest->blob_count; i++)
-        argv[3 + i] = cc_arena_printf(&arena, "%" PRId64, manifest->blobs[i].bytes);
-    int rc = check_boot_layer(paths, err);
+        argv[first_size + i] = cc_arena_printf(&arena, "%" PRId64, manifest->blobs[i].bytes);
+    int rc = paths->host ? vk_host_namespaces_open(paths->host, &child.host, err) : 0;
 
-    if (rc == 0 && paths->host)
-        rc = vk_host_namespaces_open(paths->host, &child.host, err);
     if (rc == 0)
         rc = cc_process_start(&options, &process, err);
     vk_host_namespaces_close(child.host);
@@ -138,6 +138,19 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
         rc = read_verdict(process, ret, err);
     cc_process_free(process);
     return rc;
+}
+
+CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *manifest, const struct cc_writer *sink,
+                           enum cc_merge_exit *ret, struct cc_err *err) {
+    const struct paths *paths = ctx;
+    int rc = check_boot_layer(paths, err);
+
+    return rc != 0 ? rc : run(paths, paths->boot_layer, fd, manifest, sink, ret, err);
+}
+
+CC_YIELDS static int merge_data(void *paths, int fd, const struct vk_image_manifest *manifest,
+                                const struct cc_writer *sink, enum cc_merge_exit *ret, struct cc_err *err) {
+    return run(paths, NULL, fd, manifest, sink, ret, err);
 }
 
 int vk_merger_open(const char *boot_layer, const struct vk_host_namespaces_options *host, struct cc_arena *arena,
@@ -161,7 +174,7 @@ int vk_merger_open(const char *boot_layer, const struct vk_host_namespaces_optio
 
     if (rc != 0)
         return rc;
-    *ret = (struct vk_merger){.merge = merge, .ctx = paths};
+    *ret = (struct vk_merger){.merge = merge, .merge_data = merge_data, .ctx = paths};
     memcpy(ret->boot_digest, paths->boot_digest, CC_DIGEST_BYTES);
     return 0;
 }

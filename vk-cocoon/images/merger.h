@@ -14,6 +14,9 @@ struct vk_merger {
                            enum cc_merge_exit *ret, struct cc_err *err);
     void *ctx;
     char boot_digest[CC_DIGEST_BYTES];
+    /* The same for an image that guests mount. The tar has only the image's files, and *ret is PLAIN. */
+    CC_YIELDS int (*merge_data)(void *ctx, int fd, const struct vk_image_manifest *manifest,
+                                const struct cc_writer *sink, enum cc_merge_exit *ret, struct cc_err *err);
 };
 
 /* boot_layer: its path; "" = in share/cocoon of this program's installation. The port's state is in the arena.

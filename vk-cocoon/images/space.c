@@ -14,11 +14,12 @@
 
 void vk_image_space_init(struct vk_image_space *space, struct vk_images_options *options,
                          struct vk_image_cache *cache) {
-    *space = (struct vk_image_space){options, cache, json_object(), false};
+    *space = (struct vk_image_space){options, cache, json_object(), json_object(), false};
 }
 
 void vk_image_space_done(struct vk_image_space *space) {
     cc_json_decref_p(&space->unused_since);
+    cc_json_decref_p(&space->held);
 }
 
 static const char *state_of(const struct vk_image_space *space, const char *name) {
@@ -76,6 +77,17 @@ void vk_image_space_note(struct vk_image_space *space, const char *name) {
 void vk_image_space_keep(struct vk_image_space *space, const char *name) {
     if (state_of(space, name))
         record(space, name, KEPT);
+}
+
+void vk_image_space_hold(struct vk_image_space *space, const char *name) {
+    cc_json_set_bool(space->held, name, true);
+    vk_image_space_note(space, name);
+}
+
+void vk_image_space_release(struct vk_image_space *space, const char *name, bool is_removed) {
+    json_object_del(space->held, name);
+    if (is_removed)
+        vk_image_cache_remove(space->cache, VK_IMAGE_COPIES, name);
 }
 
 struct watch {
@@ -143,7 +155,7 @@ static struct cc_strlist list_removable(const struct vk_image_space *space, stru
     const char *name;
 
     json_object_foreach (copies, name, state) {
-        if (cc_text_equal(json_string_value(state), REMOVABLE))
+        if (cc_text_equal(json_string_value(state), REMOVABLE) && !json_object_get(space->held, name))
             cc_strlist_add(&names, arena, cc_arena_strdup(arena, name));
     }
     return names;
@@ -157,6 +169,19 @@ static bool is_due(const struct vk_image_space *space, const char *name) {
     return cc_mono_diff_ms(now, since) >= (is_short ? VK_IMAGE_UNUSED_WHEN_SHORT_MS : VK_IMAGE_UNUSED_MS);
 }
 
+/* The list of mounts is searched and not decoded, so that one that this release cannot read keeps its images too. */
+static void spare(struct vk_image_space *space, const char *image, const char *mounts) {
+    const char *name;
+    json_t *since;
+    void *next;
+
+    json_object_del(space->unused_since, image);
+    json_object_foreach_safe (space->unused_since, next, name, since) {
+        if (cc_text_contains(cc_text_or(mounts, ""), name))
+            json_object_del(space->unused_since, name);
+    }
+}
+
 CC_YIELDS static int spare_images_of_vms(struct vk_image_space *space, struct cc_err *err) {
     const struct vk_runtime *runtime = &space->options->runtime;
     struct vk_vm_list vms cc_cleanup(vk_vm_list_done) = {0};
@@ -166,7 +191,7 @@ CC_YIELDS static int spare_images_of_vms(struct vk_image_space *space, struct cc
         return rc;
     reserve_for(space->options, &vms);
     for (size_t i = 0; i < vms.count; i++)
-        json_object_del(space->unused_since, vms.items[i]->image);
+        spare(space, vms.items[i]->image, vms.items[i]->mounts);
     return 0;
 }
 
@@ -180,7 +205,7 @@ CC_YIELDS static int spare_images_of_snapshots(struct vk_image_space *space, str
 
         rc = runtime->ops->snapshot_inspect(runtime->ctx, list.items[i].id, &snapshot, err);
         if (rc == 0)
-            json_object_del(space->unused_since, snapshot->image);
+            spare(space, snapshot->image, snapshot->mounts);
         rc = rc == CC_NOT_FOUND ? 0 : rc;
     }
     return rc;

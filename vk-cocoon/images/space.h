@@ -14,6 +14,7 @@ struct vk_image_space {
     struct vk_images_options *options; /* borrowed, like the cache */
     struct vk_image_cache *cache;
     json_t *unused_since; /* by name, in monotonic ns */
+    json_t *held;         /* its keys are the names that vk_image_space_hold has got */
     bool has_garbage;     /* the runtime may have files of a removed image, or of a pull that was stopped */
 };
 void vk_image_space_init(struct vk_image_space *space, struct vk_images_options *options, struct vk_image_cache *cache);
@@ -23,6 +24,10 @@ void vk_image_space_done(struct vk_image_space *space);
 CC_YIELDS CC_MUST_USE int vk_image_space_reserve(struct vk_image_space *space, struct cc_err *err);
 /* A guest is about to use an image that this agent has brought. */
 CC_YIELDS void vk_image_space_note(struct vk_image_space *space, const char *name);
+/* Notes an image, and keeps the collection from removing it until its release. is_removed: the caller has removed it.
+ */
+CC_YIELDS void vk_image_space_hold(struct vk_image_space *space, const char *name);
+void vk_image_space_release(struct vk_image_space *space, const char *name, bool is_removed);
 /* As `pull` and `keep` of struct vk_image_preparer. */
 CC_YIELDS CC_MUST_USE int vk_image_space_pull(struct vk_image_space *space, const struct vk_image_pull *pull,
                                               struct cc_err *err);

@@ -14,6 +14,7 @@
 #define TYPE_PLAIN_LAYER "application/vnd.cocoonstack.prepared-image.v1.tar+zstd"
 #define TYPE_DISK "application/vnd.cocoonstack.prepared-disk.v1+json"
 #define TYPE_DISK_LAYER "application/vnd.cocoonstack.prepared-disk.v1.squashfs"
+#define TYPE_DATA "application/vnd.cocoonstack.prepared-data.v1+json"
 #define TYPE_RECORD "application/vnd.cocoonstack.prepared-source.v1+json"
 #define ANNOTATION_RESULT "cocoonstack.prepared.result"
 #define READ_BACK_FIRST_PAUSE_MS 500
@@ -71,6 +72,10 @@ CC_YIELDS static int put_tag(const struct cc_registry *registry, const struct vk
                              struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
+    /* Without a result, the plugin of 0.7.0 never lists the tag as unused. It cannot see which pods mount it. */
+    if (image->is_data)
+        return put_manifest(registry, vk_prepared_tag(image, &arena), TYPE_DATA,
+                            descriptor(TYPE_DISK_LAYER, image->digest, bytes), "", err);
     if (image->is_disk)
         return put_manifest(registry, vk_prepared_tag(image, &arena), TYPE_DISK,
                             descriptor(TYPE_DISK_LAYER, image->digest, bytes), cc_text_or(image->built_from, ""), err);
@@ -107,11 +112,17 @@ static int lost(const struct vk_prepared *image, struct cc_err *err) {
                       vk_prepared_tag(image, &arena));
 }
 
-CC_YIELDS static int check(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {
+CC_YIELDS static int has_tag(const struct cc_registry *registry, const struct vk_prepared *image, bool *ret,
+                             struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    return registry->ops->has_manifest(registry->ctx, VK_PREPARED_REPOSITORY, vk_prepared_tag(image, &arena), ret, NULL,
+                                       NULL, err);
+}
+
+CC_YIELDS static int check(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {
     bool is_present = false;
-    int rc = registry->ops->has_manifest(registry->ctx, VK_PREPARED_REPOSITORY, vk_prepared_tag(image, &arena),
-                                         &is_present, NULL, NULL, err);
+    int rc = has_tag(registry, image, &is_present, err);
 
     if (rc == 0 && is_present)
         rc = registry->ops->has_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, &is_present, err);
@@ -175,15 +186,19 @@ int vk_image_store_put_disk(const struct cc_registry *registry, const struct vk_
 }
 
 int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {
+    bool is_tagged = false;
     int64_t bytes = -1;
-    int rc = check(registry, image, err);
 
-    if (rc != CC_NOT_FOUND || !registry->ops->stat_blob)
+    if (!registry->ops->stat_blob)
+        return check(registry, image, err);
+    int rc = has_tag(registry, image, &is_tagged, err);
+
+    if (rc != 0)
         return rc;
     rc = registry->ops->stat_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, &bytes, err);
-    if (rc == CC_NOT_FOUND || rc == CC_PROTOCOL || (rc == 0 && bytes < 0))
+    if (rc == CC_NOT_FOUND || rc == CC_PROTOCOL || (rc == 0 && !is_tagged && bytes < 0))
         return lost(image, err);
-    return rc != 0 ? rc : tag_and_read_back(registry, image, bytes, err);
+    return rc != 0 || is_tagged ? rc : tag_and_read_back(registry, image, bytes, err);
 }
 
 int vk_image_store_get(const struct cc_registry *registry, const struct vk_prepared *image, struct vk_image_file *into,

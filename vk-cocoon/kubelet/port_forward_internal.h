@@ -24,6 +24,7 @@ struct vk_forward_pair {
     char port[8];
     uint32_t error_stream, data_stream;  /* SPDY: 0 = not there; WebSocket: channels */
     struct cc_event complete;            /* both are */
+    size_t input_taken;                  /* see vk_backlog_take */
     struct cc_buf input;                 /* of the client, for the guest */
     bool input_ended, is_reset, is_done; /* is_reset: the client gave its connection up */
     struct cc_event input_came, input_went;

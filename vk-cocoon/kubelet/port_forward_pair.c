@@ -14,6 +14,7 @@
 #include "kubelet/no_vm.h"
 #include "kubelet/guest_program.h"
 #include "kubelet/port_forward_internal.h"
+#include "kubelet/backlog.h"
 
 #define ROOM_LOOK_MS 1000
 
@@ -106,10 +107,8 @@ static void send_to_guest(void *arg) {
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(VK_LINK_READ_BYTES);
     int rc = 0;
     while (rc == 0) {
-        size_t count = pair->input.len < VK_LINK_READ_BYTES ? pair->input.len : VK_LINK_READ_BYTES;
-        if (count > 0) {
-            memcpy(bytes, pair->input.data, count);
-            cc_buf_consume(&pair->input, count);
+        if (pair->input.len > 0) {
+            size_t count = vk_backlog_take(&pair->input, &pair->input_taken, bytes, VK_LINK_READ_BYTES);
             cc_event_set(&pair->input_went);
             rc = cc_io_write_all(pair->relay ? cc_process_in(pair->relay) : pair->fd, bytes, count, NULL);
         } else if (pair->input_ended) {

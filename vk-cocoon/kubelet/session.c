@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kubelet/backlog.h"
 #include "kubelet/respond.h"
 #include "kubelet/session_internal.h"
 #include "kubelet/upgrade.h"
@@ -118,9 +119,7 @@ int vk_session_read(struct vk_session *session, void *bytes, size_t capacity, si
         if (rc != 0)
             return rc;
     }
-    *ret_count = session->input.len < capacity ? session->input.len : capacity;
-    memcpy(bytes, session->input.data, *ret_count);
-    cc_buf_consume(&session->input, *ret_count);
+    *ret_count = vk_backlog_take(&session->input, &session->input_taken, bytes, capacity);
     cc_event_set(&session->input_went);
     return 0;
 }

@@ -41,6 +41,7 @@ struct vk_session {
 
     struct cc_event ready;
     struct cc_buf input;
+    size_t input_taken; /* see vk_backlog_take */
     bool input_ended;
     struct vk_terminal terminal;
     bool has_typed, has_typed_end; /* vk_session_read_terminal has returned a frame; the one for the end of stdin */

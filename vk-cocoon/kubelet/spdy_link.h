@@ -9,8 +9,8 @@
 #include "http/spdy.h"
 
 #define VK_IDLE_MS INT64_C(14400000) /* without a byte in either direction */
-#define VK_LINK_READ_BYTES ((size_t)32 * 1024)
-/* Output for one frame. With its header it fits two TLS records; a third would cost a packet for a few bytes. */
+#define VK_LINK_READ_BYTES ((size_t)64 * 1024)
+/* Output for one frame. With its header it fits four TLS records; a fifth would cost a packet for a few bytes. */
 #define VK_LINK_SEND_BYTES (VK_LINK_READ_BYTES - 8)
 
 struct vk_spdy_link {

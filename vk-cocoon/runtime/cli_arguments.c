@@ -108,6 +108,7 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
         put_positive(ret, "--cpu", options->cpus);
         put_positive(ret, "--memory", options->memory_bytes);
         put_positive(ret, "--storage", options->storage_bytes);
+        put_text(ret, "--mounts", options->mounts);
     }
     if (!from_directory)
         return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(options->snapshot, ret->arena), err);
@@ -126,6 +127,7 @@ int vk_arguments_run(struct vk_arguments *ret, const struct vk_run_options *opti
     put_cpu(ret, &options->cpu);
     put_text(ret, "--memory", options->memory);
     put_text(ret, "--storage", options->storage);
+    put_text(ret, "--mounts", options->mounts);
     put_text(ret, "--network", options->network);
     if (has(ret, VK_FEATURE_PASSWORD))
         put_text(ret, PASSWORD_FLAG, options->password);
@@ -298,6 +300,13 @@ int vk_arguments_image_inspect(struct vk_arguments *ret, const char *name_or_dig
 int vk_arguments_image_remove(struct vk_arguments *ret, const char *name, struct cc_err *err) {
     put2(ret, "image", "rm");
     return put_positional(ret, "image", name, err);
+}
+
+int vk_arguments_image_tag(struct vk_arguments *ret, const char *name, const char *new_name, struct cc_err *err) {
+    put2(ret, "image", "tag");
+    int rc = put_positional(ret, "image", name, err);
+
+    return rc != 0 ? rc : put_positional(ret, "image name", new_name, err);
 }
 
 void vk_arguments_collect(struct vk_arguments *ret) {

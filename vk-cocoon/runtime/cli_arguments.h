@@ -69,6 +69,8 @@ CC_MUST_USE int vk_arguments_snapshot_export(struct vk_arguments *ret, const cha
 
 CC_MUST_USE int vk_arguments_image_inspect(struct vk_arguments *ret, const char *name_or_digest, struct cc_err *err);
 CC_MUST_USE int vk_arguments_image_remove(struct vk_arguments *ret, const char *name, struct cc_err *err);
+CC_MUST_USE int vk_arguments_image_tag(struct vk_arguments *ret, const char *name, const char *new_name,
+                                       struct cc_err *err);
 void vk_arguments_collect(struct vk_arguments *ret);
 CC_MUST_USE int vk_arguments_image_pull(struct vk_arguments *ret, const char *ref, bool force, struct cc_err *err);
 CC_MUST_USE int vk_arguments_image_import(struct vk_arguments *ret, const char *name, struct cc_err *err);

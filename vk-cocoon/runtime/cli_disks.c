@@ -78,6 +78,35 @@ CC_YIELDS static int list_of_qemu(struct vk_cocoon_cli *cli, const char *snapsho
     return 0;
 }
 
+CC_YIELDS static int find_data(void *ctx, const char *image, struct cc_arena *arena, struct vk_disk *ret,
+                               struct cc_err *err) {
+    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+    json_t *record cc_cleanup(cc_json_decref_p) = NULL;
+
+    vk_cli_call_init(&call, "image inspect", image);
+    int rc = vk_arguments_image_inspect(&call.arguments, image, err);
+
+    if (rc == 0)
+        rc = ask(((struct vk_cli_disks *)ctx)->cli, &call, &record, err);
+    if (rc != 0)
+        return rc;
+    const char *id = cc_json_text_dup(record, "id", arena);
+
+    *ret = (struct vk_disk){id, id, cc_json_text_dup(record, "path", arena), cc_json_int(record, "size", 0)};
+    if (!cc_digest_is_valid(id) || !*ret->path || ret->bytes <= 0)
+        return cc_err_set(err, CC_PROTOCOL, "cocoon image inspect %s: malformed id, path or size", image);
+    return 0;
+}
+
+CC_YIELDS static int tag_data(void *ctx, const char *image, const char *new_name, struct cc_err *err) {
+    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+
+    vk_cli_call_init(&call, "image tag", image);
+    int rc = vk_arguments_image_tag(&call.arguments, image, new_name, err);
+
+    return rc != 0 ? rc : vk_cli_run_combined(((struct vk_cli_disks *)ctx)->cli, &call, err);
+}
+
 /* --- the cocoon CLI ----------------------------------------------------------------------------------------------- */
 
 struct hashing {
@@ -205,7 +234,7 @@ CC_YIELDS static int list(void *ctx, const char *snapshot, const char *directory
 struct vk_disk_port vk_cli_disks_port(struct vk_cli_disks *disks) {
     if (!disks->digests)
         disks->digests = json_object();
-    return (struct vk_disk_port){list, read_disk, disks};
+    return (struct vk_disk_port){list, read_disk, disks, find_data, tag_data};
 }
 
 void vk_cli_disks_done(struct vk_cli_disks *disks) {

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/synced.h"
+#include "runtime/mounts.h"
 #include "runtime/snapshot_names.h"
 #include "base/time.h"
 #include "runtime/cli_phrases.h"
@@ -68,6 +69,7 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->hypervisor = cc_json_text_dup(record, "hypervisor", &vm->arena);
     vm->state = cc_json_text_dup(record, "state", &vm->arena);
     vm->image = cc_json_text_dup(config, "image", &vm->arena);
+    vm->mounts = vk_mounts_of_config(config, &vm->arena);
     vm->started = cc_json_text_dup(record, "started_at", &vm->arena);
     vm->console = cc_json_text_dup(record, "console_path", &vm->arena);
     vm->api_socket = cc_json_text_dup(record, "socket_path", &vm->arena);
@@ -197,6 +199,7 @@ int vk_snapshot_parse(const char *bytes, size_t count, struct vk_snapshot_record
     record->image_type = cc_json_text_dup(root, "image_type", &record->arena);
     record->hypervisor = cc_json_text_dup(root, "hypervisor", &record->arena);
     record->description = cc_json_text_dup(root, "description", &record->arena);
+    record->mounts = vk_mounts_of_config(root, &record->arena);
     record->created_unix_s = created_unix_s(root);
     record->memory_bytes = cc_json_int(root, "memory", 0);
     record->storage_bytes = cc_json_int(root, "storage", 0);

@@ -11,7 +11,8 @@
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
 
-#define PIPE_BYTES 8388608
+/* The default of fs.pipe-max-size. More needs CAP_SYS_RESOURCE, and a refused request leaves the pipe at 64 KiB. */
+#define PIPE_BYTES 1048576
 #define STDERR_KEPT_BYTES ((size_t)4096) /* the end of it, where the error is */
 #define LAST_WORDS_MS 2000               /* for the end of a child that has closed its pipe */
 

@@ -32,6 +32,12 @@ struct vk_disk_port {
     CC_YIELDS int (*read)(void *ctx, const struct vk_disk *disk, int64_t offset, void *bytes, size_t count,
                           struct cc_err *err);
     void *ctx;
+    /* The disk of a data image on this host (runtime/image_name.h), in the arena; its id is its digest. Errors: the
+     * runtime's, PROTOCOL. */
+    CC_YIELDS int (*find)(void *ctx, const char *image, struct cc_arena *arena, struct vk_disk *ret,
+                          struct cc_err *err);
+    /* Gives that image a second name. Errors: the runtime's. */
+    CC_YIELDS int (*tag)(void *ctx, const char *image, const char *new_name, struct cc_err *err);
 };
 
 #endif

@@ -7,11 +7,12 @@
 
 #define ALGORITHM "sha256:"
 #define DISK_PREFIX VK_PREPARED_REPOSITORY ":disk-"
+#define DATA_PREFIX VK_PREPARED_REPOSITORY ":data-"
 
 /* The name of a merged image is its place in the registry, where nodes of earlier releases find it too. */
 static const char *prefix_of(const struct vk_prepared *image) {
-    if (image->is_disk)
-        return DISK_PREFIX;
+    if (image->is_disk || image->is_data)
+        return image->is_data ? DATA_PREFIX : DISK_PREFIX;
     return image->is_plain ? VK_PLAIN_IMAGE_PREFIX ":" : VK_PREPARED_REPOSITORY ":merged-";
 }
 
@@ -21,7 +22,8 @@ bool vk_image_is_plain(const char *name) {
 
 bool vk_prepared_parse(const char *name, struct vk_prepared *ret) {
     struct vk_prepared image = {.is_plain = vk_image_is_plain(name),
-                                .is_disk = name && cc_text_starts_with(name, DISK_PREFIX)};
+                                .is_disk = name && cc_text_starts_with(name, DISK_PREFIX),
+                                .is_data = name && cc_text_starts_with(name, DATA_PREFIX)};
     const char *prefix = prefix_of(&image);
 
     if (!name || !cc_text_starts_with(name, prefix))
@@ -39,9 +41,9 @@ const char *vk_prepared_name(const struct vk_prepared *image, struct cc_arena *a
 }
 
 const char *vk_prepared_tag(const struct vk_prepared *image, struct cc_arena *arena) {
-    const char *kind = image->is_plain ? "plain" : "merged";
+    const char *kind = image->is_plain ? "plain-" : prefix_of(image) + strlen(VK_PREPARED_REPOSITORY ":");
 
-    return cc_arena_printf(arena, "%s-%s", image->is_disk ? "disk" : kind, image->digest + strlen(ALGORITHM));
+    return cc_arena_printf(arena, "%s%s", kind, image->digest + strlen(ALGORITHM));
 }
 
 bool vk_image_is_reserved(const char *name) {
@@ -49,6 +51,6 @@ bool vk_image_is_reserved(const char *name) {
         return false;
     const char *slash = strrchr(name, '/'), *last = slash ? slash + 1 : name;
 
-    return vk_image_is_plain(name) ||
+    return vk_image_is_plain(name) || cc_text_starts_with(name, VK_UNNAMED_DATA_PREFIX) ||
            (cc_text_starts_with(last, VK_PREPARED_REPOSITORY) && strcspn(last, ":@") == strlen(VK_PREPARED_REPOSITORY));
 }

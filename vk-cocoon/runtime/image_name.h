@@ -22,7 +22,12 @@ struct vk_prepared {
     char digest[CC_DIGEST_BYTES]; /* of the compressed tar, or of the disk */
     bool is_disk;                 /* it is no tar, but the disk that cocoon-qemu has built from a plain image */
     const char *built_from;       /* the name of that image, borrowed; NULL = unknown */
+    bool is_data;                 /* it is no tar, but a disk with only the files of an image that guests mount */
 };
+/* A data image has a name with this prefix while it is imported from its tar, before the digest of its disk is known.
+ */
+#define VK_UNNAMED_DATA_PREFIX "prepared.invalid/data"
+
 /* False for the name of any other image, and for NULL. ret may be NULL. */
 bool vk_prepared_parse(const char *name, struct vk_prepared *ret);
 /* Its name on a host, and its tag in VK_PREPARED_REPOSITORY; in the arena. */

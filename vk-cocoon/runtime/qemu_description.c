@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/mounts.h"
 #include "meta/platform.h"
 #include "meta/qemu_description.h"
 #include "meta/runtime.h"
@@ -41,6 +42,7 @@ int vk_qemu_description_parse(const char *text, size_t bytes, struct cc_arena *a
     if (!cc_hypervisor_is_cocoon_qemu(features.hypervisor) || !*platform)
         return cc_err_set(err, CC_PROTOCOL, "its description lacks the hypervisor or the platform");
     *ret = features;
-    *ret_platform = platform;
+    /* The runtime does not list this trait itself, since an agent that ignores mounts would pass it on to its Node. */
+    *ret_platform = cc_platform_union(platform, cc_json_bool(document, CC_QEMU_MOUNTS) ? CC_TRAIT_MOUNTS : NULL, arena);
     return 0;
 }

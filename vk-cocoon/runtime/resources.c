@@ -127,8 +127,7 @@ int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_recor
     const char *size = cc_quantity_format_bytes(source->memory_bytes, &arena);
 
     return cc_err_set(err, CC_INVALID,
-                      "a clone of %s has %s of memory, and the pod has less; set resources.limits.memory to %s, "
-                      "and suspend the set for that edit to keep its running guests",
+                      "a clone of %s has %s of memory, and the pod has less; set resources.limits.memory to %s",
                       source->name, size, size);
 }
 

@@ -49,7 +49,8 @@ struct vk_vm {
     const char *api_socket; /* of the hypervisor */
     bool is_windows;
     int64_t cpus, memory_bytes, storage_bytes; /* 0 when the record does not say */
-    size_t disk_count; /* one for each layer of its image, and its own; 0 when the record does not say */
+    size_t disk_count;  /* one for each layer of its image, and its own; 0 when the record does not say */
+    const char *mounts; /* a JSON list (runtime/mounts.h); "" = its guest cannot mount images */
 };
 struct vk_vm *vk_vm_new(void); /* empty, one reference; fill it before sharing */
 const struct vk_vm *vk_vm_ref(const struct vk_vm *vm);
@@ -80,6 +81,7 @@ struct vk_snapshot_record {
     int64_t memory_bytes;   /* 0 unknown */
     int64_t storage_bytes;  /* 0 unknown */
     bool is_disk_frozen;    /* meta/synced.h; false if unknown */
+    const char *mounts;     /* as of its VM; may be NULL for "" */
 };
 void vk_snapshot_record_free(struct vk_snapshot_record *record);
 CC_DEFINE_CLEANUP(struct vk_snapshot_record, vk_snapshot_record_free)
@@ -110,6 +112,7 @@ struct vk_clone_options {
     /* The VM boots a copy of the snapshot's disk, which needs CC_TRAIT_BOOTS_DISKS. A size of 0 is the snapshot's. */
     bool boots;
     int64_t cpus, memory_bytes, storage_bytes;
+    const char *mounts; /* of a boot: a JSON list (runtime/mounts.h); NULL or "" = the snapshot's */
 };
 struct vk_run_options {
     const char *name, *image, *network, *backend, *os;
@@ -118,6 +121,7 @@ struct vk_run_options {
     const char *password;         /* of root in a cloud image, never logged; NULL = the host's choice */
     bool no_direct_io;
     struct vk_cpu_policy cpu;
+    const char *mounts; /* a JSON list (runtime/mounts.h); NULL or "" = none */
 };
 
 struct vk_exec_options {

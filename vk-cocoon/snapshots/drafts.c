@@ -182,7 +182,9 @@ CC_YIELDS static int import_base(struct vk_snapshots *snapshots, struct vk_draft
                                                      .admit = admit,
                                                      .admit_ctx = &admission};
     void (*end)(void *ticket) = snapshots->guard.end;
-    int rc = cc_draft_pull(&snapshots->registry, &options, base, &sink, &draft->pages, err);
+    const struct cc_store_pull store = {
+        .manifest = base, .checked = snapshots->checked_packs, .ret_pages = &draft->pages};
+    int rc = cc_snapshot_pull_to_store(&snapshots->registry, &options, &store, &sink, err);
 
     rc = vk_import_end(&import, rc, err);
     if (admission.ticket)

@@ -31,6 +31,12 @@ struct vk_image_preparer {
      * what the runtime may try. After any other error the runtime must not get the name. DENIED names the remedy. */
     CC_YIELDS int (*resolve)(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
                              struct vk_run_image *ret, struct cc_err *err);
+    /* The same for an image that a guest mounts. *ret is the name of a data image that is durable and on this host, in
+     * the arena. UNSUPPORTED: the source is unreadable, or is no container image. */
+    CC_YIELDS int (*resolve_data)(void *ctx, const char *namespace, const char *image, bool force,
+                                  struct cc_arena *arena, const char **ret, struct cc_err *err);
+    /* 0 once the registry has that data image. A lost one is stored again from this host's copy. */
+    CC_YIELDS int (*confirm_data)(void *ctx, const char *prepared, struct cc_err *err);
     /* Imports a prepared image from the registry, unless this host has it. */
     CC_YIELDS int (*fetch)(void *ctx, const char *namespace, const char *prepared, struct cc_err *err);
     /* 0 if the registry has the prepared image. A lost one is prepared again where that gives the same bytes.

@@ -6,6 +6,7 @@
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "oci/snapshot_internal.h"
+#include "runtime/mounts.h"
 #include "snapshots/peer_check.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -19,6 +20,7 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
     record->image_digest = cc_arena_strdup(&record->arena, config->image_digest);
     record->image_type = cc_arena_strdup(&record->arena, config->image_type);
     record->hypervisor = cc_arena_strdup(&record->arena, config->hypervisor);
+    record->mounts = vk_mounts_of_config_text(config->engine, &record->arena);
     record->memory_bytes = config->memory;
     return record;
 }

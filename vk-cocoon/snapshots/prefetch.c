@@ -16,6 +16,8 @@
 #include "oci/scratch.h"
 #include "oci/snapshot_internal.h"
 #include "oci/spool.h"
+#include "runtime/mounts.h"
+#include "snapshots/mounts.h"
 #include "snapshots/snapshots_internal.h"
 
 int vk_prefetch_ask(struct vk_snapshots *snapshots, const char *node_name, const struct vk_prefetch_request *request,
@@ -117,9 +119,12 @@ static void free_image_job(void *arg) {
 }
 
 CC_YIELDS static int await_image(void *arg, struct cc_err *err) {
-    const struct image_job *job = arg;
+    struct image_job *job = arg;
+    int rc = vk_snapshots_image_for_clone(job->snapshots, job->namespace, &job->record, err);
 
-    return vk_snapshots_image_for_clone(job->snapshots, job->namespace, &job->record, err);
+    return rc != 0 ? rc
+                   : vk_snapshots_fetch_mounts(job->snapshots, job->namespace, job->record.mounts, NULL, NULL,
+                                               &job->record.arena, err);
 }
 
 /* The resume would pull it while the guest is stopped. A flight waits for it, so the pull outlasts the request. */
@@ -136,6 +141,7 @@ CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *
     job->namespace = cc_arena_strdup(&job->record.arena, namespace);
     job->record.image = cc_arena_strdup(&job->record.arena, config.image);
     job->record.image_digest = cc_arena_strdup(&job->record.arena, config.image_digest);
+    job->record.mounts = vk_mounts_of_config_text(config.engine, &job->record.arena);
     return cc_flights_do(snapshots->pulls, cc_arena_printf(&base->arena, "image of %s", vm_name), 0, await_image, job,
                          free_image_job, err);
 }

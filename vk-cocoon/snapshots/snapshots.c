@@ -190,8 +190,9 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .admit = admit_pull,
         .admit_ctx = pull,
     };
-    int rc = pull->draft ? cc_draft_pull_changes(&pull->snapshots->registry, &options, pull->draft->pages, &sink, err)
-                         : cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
+    const struct cc_store_pull store = {.draft = pull->draft ? pull->draft->pages : NULL,
+                                        .checked = pull->snapshots->checked_packs};
+    int rc = cc_snapshot_pull_to_store(&pull->snapshots->registry, &options, &store, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);
     rc = vk_import_end(&import, rc, err);
     if (pull->ticket)

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "runtime/mounts.h"
 #include "support/node/fake_host_internal.h"
 
 #define TAR_BLOCK 512
@@ -48,6 +49,8 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     cc_json_set_text_nonempty(config, "image_digest", snapshot->image_digest);
     if (snapshot->disk)
         cc_json_set_int(config, "disk", snapshot->disk);
+    if (*snapshot->mounts)
+        cc_json_set_new(config, "mounts", json_loads(snapshot->mounts, 0, NULL));
     cc_json_set_text_nonempty(config, "image_type", snapshot->image_type);
     cc_json_set_text(config, "hypervisor", snapshot->hypervisor);
     cc_json_set_int(config, "cpu", 2);
@@ -89,6 +92,7 @@ static size_t octal(const char *text, size_t bytes) {
 
 static bool read_envelope(const char *body, size_t bytes, struct fake_snapshot *ret, const char **ret_why) {
     json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
     if (cc_json_parse(body, bytes, ENVELOPE_BYTES_MAX, &envelope, NULL) != 0) {
         *ret_why = "snapshot.json is not JSON";
@@ -102,6 +106,7 @@ static bool read_envelope(const char *body, size_t bytes, struct fake_snapshot *
     snprintf(ret->description, sizeof ret->description, "%s", cc_text_or(cc_json_text(config, "description"), ""));
     snprintf(ret->image, sizeof ret->image, "%s", cc_text_or(cc_json_text(config, "image"), ""));
     snprintf(ret->image_digest, sizeof ret->image_digest, "%s", cc_text_or(cc_json_text(config, "image_digest"), ""));
+    snprintf(ret->mounts, sizeof ret->mounts, "%s", vk_mounts_of_config(config, &arena));
     ret->disk = (char)cc_json_int(config, "disk", 0);
     snprintf(ret->image_type, sizeof ret->image_type, "%s", cc_text_or(cc_json_text(config, "image_type"), ""));
     snprintf(ret->hypervisor, sizeof ret->hypervisor, "%s", cc_text_or(cc_json_text(config, "hypervisor"), ""));

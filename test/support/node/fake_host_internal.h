@@ -7,6 +7,7 @@
 #include "support/node/fake_host.h"
 
 #define FAKE_TEXT_BYTES 256
+#define FAKE_MOUNTS_BYTES 1024
 #define FAKE_VERBS_MAX 32
 
 struct fake_vm {
@@ -34,6 +35,7 @@ struct fake_vm {
 struct fake_snapshot {
     char id[32], name[FAKE_TEXT_BYTES], hypervisor[64], image[FAKE_TEXT_BYTES], image_digest[128], image_type[32];
     char description[FAKE_TEXT_BYTES], vm_id[32], mac[32]; /* id and MAC: of a save on this host */
+    char mounts[FAKE_MOUNTS_BYTES];                        /* as in the record of its VM */
     size_t nics;
     uint64_t memory;
     int64_t created_unix_s;
@@ -45,6 +47,7 @@ struct fake_snapshot {
 };
 struct fake_image {
     char name[FAKE_TEXT_BYTES], digest[128];
+    char content[64]; /* the first bytes of an import, and a NUL */
     struct fake_image *next;
 };
 struct fake_directory {
@@ -136,6 +139,13 @@ int fake_fault_error(const struct fake_call *call, struct cc_err *err);
 
 /* fake_disks.c: the host has the read-only disk that the snapshot was taken with. */
 bool fake_has_disk(const struct fake_host *host, const struct fake_snapshot *snapshot);
+
+/* Whether the host's platform has the trait for mounts. If not, its runtime ignores them, as an older one might. */
+bool fake_can_mount(const struct fake_host *host);
+/* Fails as cocoon-qemu does unless the host has each data image of the list. */
+int fake_check_mounts(const struct fake_host *host, const char *mounts, struct cc_err *err);
+/* Writes the list to the record of a new VM, if its host and its image can mount. */
+void fake_attach_mounts(const struct fake_host *host, struct fake_vm *vm, const char *mounts);
 
 /* fake_host.c */
 struct fake_snapshot *fake_directory_find(const struct fake_host *host, const char *path); /* its content */

@@ -41,6 +41,7 @@ static int capture(struct fake_host *host, const char *snapshot, const char *vm_
                                                                    .created_unix_s = cc_now_wall().ns / CC_NS_PER_S});
     snprintf(made->description, sizeof made->description, "%s", description);
     made->disk = vm->disk;
+    snprintf(made->mounts, sizeof made->mounts, "%s", vm->record->mounts);
     snprintf(made->vm_id, sizeof made->vm_id, "%s", vm->record->id);
     snprintf(made->mac, sizeof made->mac, "%s", vm->record->mac);
     if (stops) {

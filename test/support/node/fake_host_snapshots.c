@@ -27,6 +27,7 @@ static int snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_
     record->image_type = cc_arena_strdup(&record->arena, found->image_type);
     record->hypervisor = cc_arena_strdup(&record->arena, found->hypervisor);
     record->description = cc_arena_strdup(&record->arena, found->description);
+    record->mounts = cc_arena_strdup(&record->arena, found->mounts);
     record->created_unix_s = found->created_unix_s;
     record->memory_bytes = host->vm_memory_bytes;
     record->is_disk_frozen = found->is_disk_frozen;
@@ -130,6 +131,19 @@ static const char *hypervisor_of(void *ctx) {
     return ((const struct fake_host *)ctx)->hypervisor;
 }
 
+static const char *platform_of(void *ctx) {
+    return ((const struct fake_host *)ctx)->platform;
+}
+
+/* Each snapshot needs only the host's runtime. */
+CC_NO_YIELD static int snapshot_platform(void *ctx, const char *snapshot CC_UNUSED, const char *directory CC_UNUSED,
+                                         struct cc_arena *arena, const char **ret, struct cc_err *err CC_UNUSED) {
+    const char *platform = cc_text_or(platform_of(ctx), "");
+
+    *ret = cc_arena_strndup(arena, platform, strcspn(platform, ","));
+    return 0;
+}
+
 static bool has_drafts(void *ctx) {
     return ((const struct fake_host *)ctx)->has_drafts;
 }
@@ -142,6 +156,8 @@ static int save_sharing(void *ctx, const char *snapshot, const char *vm_id, cons
 
 static const struct vk_runtime_ops runtime_ops = {
     .hypervisor = hypervisor_of,
+    .platform = platform_of,
+    .snapshot_platform = snapshot_platform,
     .list = fake_vm_list,
     .inspect = fake_vm_inspect,
     .clone = fake_vm_clone,

@@ -169,6 +169,7 @@ static int register_snapshot(struct vk_transfer *transfer, struct cc_err *err) {
 
     snprintf(made->description, sizeof made->description, "%s", read.description);
     made->disk = read.disk;
+    memcpy(made->mounts, read.mounts, sizeof made->mounts);
     made->is_draft = transfer->is_draft;
     made->created_unix_s = cc_now_wall().ns / CC_NS_PER_S;
     return 0;
@@ -183,6 +184,10 @@ static void register_image(struct vk_transfer *transfer) {
         snprintf(((struct fake_image *)taken)->digest, sizeof taken->digest, "%s", digest);
     else
         fake_host_add_image(transfer->host, transfer->name, digest);
+    struct fake_image *image = (struct fake_image *)fake_image_find(transfer->host, transfer->name);
+
+    snprintf(image->content, sizeof image->content, "%.*s", (int)transfer->bytes.len,
+             transfer->bytes.len > 0 ? transfer->bytes.data : "");
 }
 
 int fake_transfer_finish(void *ctx, struct vk_transfer *transfer, struct cc_err *err) {

@@ -135,6 +135,8 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
         rc = name_taken(host, options->name, err);
     if (rc == 0)
         rc = find_source(host, options, &source, err);
+    if (rc == 0)
+        rc = fake_check_mounts(host, cc_text_or(options->mounts, source.mounts), err);
     if (rc != 0)
         return rc;
     if (options->boots && host->fails_boots)
@@ -145,6 +147,7 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
                                         source.image, "running", nics, NULL);
     vm->memory = source.memory;
     vm->disk = source.disk;
+    fake_attach_mounts(host, vm, cc_text_or(options->mounts, source.mounts));
     vm->may_share = options->may_share;
     vm->has_booted_disk = options->boots;
     vm->booted_memory = source.memory;
@@ -192,12 +195,15 @@ int fake_vm_run(void *ctx, const struct vk_run_options *options, const struct vk
     if (rc == 0 && !cc_text_is_empty(options->image) && !fake_image_find(host, options->image))
         rc = cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: image \"%s\": not found in any backend)",
                         options->image);
+    if (rc == 0)
+        rc = fake_check_mounts(host, options->mounts, err);
     if (rc != 0)
         return rc;
 
     struct fake_vm *vm = fake_vm_create(host, options->name, options->backend, options->image, "running", 1, NULL);
     if (vk_image_is_plain(options->image))
         vm->disk = host->disk_tool;
+    fake_attach_mounts(host, vm, options->mounts);
     set_disks(vm, cc_text_equal(options->os, "windows") ? 0 : host->vm_disks); /* Windows has no layers */
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);

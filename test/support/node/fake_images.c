@@ -61,7 +61,7 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
 }
 
 struct vk_merger fake_merger_port(struct fake_merger *merger, const char *boot_layer) {
-    struct vk_merger port = {.merge = merge, .ctx = merger};
+    struct vk_merger port = {.merge = merge, .merge_data = merge, .ctx = merger};
 
     cc_digest_of(boot_layer, strlen(boot_layer), port.boot_digest);
     return port;

@@ -559,7 +559,7 @@ static void websocket_slow_reader(void *arg) {
         cc_buf_append(&seen, zeroes, count);
     }
     ck_assert_uint_gt(seen.len, 900000);
-    ck_assert_uint_eq(tls_records_of_largest_frame(&seen), 2);
+    ck_assert_uint_eq(tls_records_of_largest_frame(&seen), 4);
     close(fd);
     free(zeroes);
     cc_buf_done(&seen);

@@ -192,6 +192,15 @@ static void overwrites_a_leftover_tag(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_tag_annotation(bench, N, "hibernate", CC_ANNOTATION_EVICTED_POD), uid);
 }
 
+static void plain_delete_that_saves_to_the_tag_clears_the_id(struct provider_bench *bench) {
+    make(bench);
+    provider_bench_publish(bench, N, "hibernate", 5, NULL, NULL, true);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 77);
+    ck_assert(has_pod(bench));
+    ck_assert(cc_text_is_empty(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID)));
+}
+
 static void waits_for_the_operator_for_a_limited_time(struct provider_bench *bench) {
     make(bench);
     provider_bench_publish(bench, N, "hibernate", 5, NULL, NULL, true);
@@ -504,6 +513,7 @@ static const struct {
     {.body = force_deleted_pod_keeps_its_hibernated_copy},
     {.body = vm_that_started_after_the_delete_is_evicted},
     {.body = overwrites_a_leftover_tag},
+    {.body = plain_delete_that_saves_to_the_tag_clears_the_id},
     {.body = waits_for_the_operator_for_a_limited_time},
     {.body = needs_the_annotation},
     {.body = newest_version_counts},

@@ -58,15 +58,30 @@ CC_NO_YIELD static void note_disconnected(void *ctx, const struct vk_vm *vm, con
     *(const char **)ctx = cc_arena_strdup(&arena, vm->id);
 }
 
-static void a_vm_is_disconnected_before_its_set_has_another_guest(struct provider_bench *bench) {
+static void expect_disconnected_and_kept(struct provider_bench *bench, const char *id) {
     static const struct vk_isolation_ops ops = {.disconnect = note_disconnected};
-    const char *id = return_from_power_cut(bench, NO_GUEST), *disconnected = NULL;
+    const char *disconnected = NULL;
 
     bench->provider->options.isolation = (struct vk_isolation){&ops, &disconnected};
     provider_bench_sleep(1000);
     ck_assert_pstr_eq(disconnected, id);
     expect_later(bench, id, true, false);
     bench->provider->options.isolation = (struct vk_isolation){0};
+}
+
+static void a_vm_is_disconnected_before_its_set_has_another_guest(struct provider_bench *bench) {
+    expect_disconnected_and_kept(bench, return_from_power_cut(bench, NO_GUEST));
+}
+
+static void a_vm_is_disconnected_while_its_deleted_set_has_a_pod_elsewhere(struct provider_bench *bench) {
+    const char *id = return_from_power_cut(bench, "{'metadata':{'finalizers':['example.com/hold']}}");
+
+    ck_assert_int_eq(fake_kube_request(bench->server, "DELETE",
+                                       "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
+                                       NULL),
+                     200);
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n2", NULL, RUN_POD);
+    expect_disconnected_and_kept(bench, id);
 }
 
 CC_NO_YIELD static int64_t little_memory(void) {
@@ -244,6 +259,7 @@ static void a_pod_that_a_list_has_missed_is_connected_again(struct provider_benc
 
 static void (*const cases[])(struct provider_bench *bench) = {
     a_vm_is_disconnected_before_its_set_has_another_guest,
+    a_vm_is_disconnected_while_its_deleted_set_has_a_pod_elsewhere,
     a_boot_waits_for_memory,
     a_save_waits_for_space,
     a_disk_that_hangs_is_kept,

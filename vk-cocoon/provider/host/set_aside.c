@@ -40,8 +40,11 @@ static enum fate fate_of(const struct vk_provider *provider, const struct cc_los
 
     if (pod && cc_text_equal(uid_of(pod), vm->pod_uid))
         return FATE_HAS_POD;
-    if (!set || !cc_text_equal(uid_of(set), vm->set_uid) || cc_json_path(set, "metadata", "deletionTimestamp", NULL))
+    if (!set || !cc_text_equal(uid_of(set), vm->set_uid))
         return FATE_NO_SET;
+    /* The deletion of a successor can take minutes, during which the guest must not be reachable twice. */
+    if (cc_json_path(set, "metadata", "deletionTimestamp", NULL))
+        return node && !cc_text_equal(node, here) ? FATE_UNDECIDED : FATE_NO_SET;
     json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
         if (!cc_text_equal(cc_json_text(guest, "podName"), vm->pod))
             continue;

@@ -25,6 +25,7 @@
 #include "provider/ops/disk_boot.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/fork_capture.h"
+#include "provider/ops/mounts.h"
 #include "provider/ops/platform.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/ready.h"
@@ -167,7 +168,8 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_
                                        .no_direct_io = spec->no_direct_io,
                                        .pull = pull,
                                        .may_share = work->path == VK_PATH_RESTORE || work->path == VK_PATH_FORK,
-                                       .nics = lacks_nic(op, work) ? 1 : -1};
+                                       .nics = lacks_nic(op, work) ? 1 : -1,
+                                       .mounts = work->mounts};
     struct cc_wall began = cc_now_wall();
     struct vk_snapshot_lease lease cc_cleanup(vk_snapshot_lease_release) = {0};
     int rc;
@@ -202,9 +204,12 @@ static int ensure_base_image(struct vk_op *op, struct vk_bring_up *work, const s
         return 0;
     vk_image_wait_begin(&work->wait, op, base->record->image);
     int rc = vk_snapshots_ensure_disks(op->provider->options.snapshots, op->entry->namespace, base, &is_complete, err);
+    bool has_image = rc == 0;
 
+    if (has_image)
+        rc = vk_mounts_for_clone(&work->wait, base->record, work->boots, &work->mounts, err);
     if (vk_image_wait_end(&work->wait, rc, err) != 0)
-        return cc_err_wrap(err, "ensure snapshot base image %s", base->record->image);
+        return has_image ? err->code : cc_err_wrap(err, "ensure snapshot base image %s", base->record->image);
     *ret_pulls = !is_complete;
     return 0;
 }
@@ -322,6 +327,8 @@ static int clone_capture(struct vk_op *op, struct vk_bring_up *work, struct cc_e
 }
 
 static int clone_from_dir(struct vk_op *op, struct vk_bring_up *work, const char *dir, struct cc_err *err) {
+    if (vk_mounts_check_clone(op, NULL, err) != 0)
+        return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     int rc = clone_vm(op, work, NULL, "", dir, true, err);
 
     vk_count1(op->provider->metrics.clone_from_dir, rc == 0 ? "ok" : "failed");
@@ -435,6 +442,8 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
     const char *local;
     int rc = vk_clone_source_ensure(op, &local, &record, err);
 
+    if (rc == 0)
+        rc = vk_mounts_check_clone(op, record, err);
     if (rc != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
     if (vk_platform_admit_image(op, record, local, err) != 0)
@@ -471,10 +480,14 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
     int64_t memory_bytes = cc_resource_units(vk_memory_flag_of(op->pod, &op->arena));
     struct cc_wall began;
 
+    if (vk_mounts_check_boot(op, err) != 0)
+        return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     vk_image_wait_begin(&work->wait, op, spec->image);
     int rc = vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
                                         spec->force_pull, &op->arena, &options.image, err);
 
+    if (rc == 0)
+        rc = vk_mounts_for_run(&work->wait, options.image, &options.mounts, err);
     if (vk_image_wait_end(&work->wait, rc, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     memory_bytes = memory_bytes > 0 ? memory_bytes : DEFAULT_MEMORY_BYTES;

@@ -18,6 +18,7 @@
 #include "provider/ops/disk_boot.h"
 #include "provider/ops/fork_capture.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/mounts.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
 #include "provider/ops/wake.h"
@@ -349,6 +350,8 @@ static int get_vm(struct vk_op *op, struct cc_err *err) {
 
     if (op->type->control == VK_CONTROL_RUN_ONLY && check_boot_is_wanted(op, err) != 0)
         return err->code;
+    if (op->type->control != VK_CONTROL_FULL && vk_mounts_check_boot(op, err) != 0)
+        return fail(op, "CreateBringUpFailed", false, err);
     if ((op->type->start ? op->type->start(entry, &vm, &is_adopted, err) : find_adoptable(op, &vm, err)) != 0)
         return fail(op, "CreateBringUpFailed", false, err);
     if (!vm)

@@ -94,7 +94,14 @@ static int update_leftover_tag(struct vk_op *op, struct cc_err *err) {
 
     if (vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, err) != 0)
         return cc_err_wrap(err, "check the hibernate tag of vm %s before delete", op->spec.vm_name);
-    return tag.is_present && !tag.refusal ? push_hibernate_tag(op, err) : 0;
+    if (!tag.is_present || tag.refusal)
+        return 0;
+    int rc = push_hibernate_tag(op, err);
+
+    /* If the agent restarts and finds the pod evicted, an id without a VM means that the guest was lost. */
+    if (rc == 0 && op->entry->state.vm == VK_VM_SAVED)
+        cc_ignore(vk_endpoint_clear(op->entry), "at worst a loss is reported that is none");
+    return rc;
 }
 
 /* Where a deleted pod's guest is saved. */

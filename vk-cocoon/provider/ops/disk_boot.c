@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/text.h"
+#include "meta/mounts.h"
 #include "meta/reboot.h"
 #include "provider/host/vms.h"
 #include "provider/ops/ready_agent.h"
@@ -93,7 +94,10 @@ int vk_disk_boot_await(struct vk_op *op, const struct vk_vm *vm, struct cc_err *
         if (is_unwanted(op))
             return abandon(op, vm, CC_POD_REASON_NONE, "its pod is being deleted, or its host shuts down", err);
         if (has_stopped(op, vm))
-            cause = "the VM stopped before its guest responded, so its file system may be damaged or full";
+            cause = *cc_pod_annotation(op->pod, CC_KEY_BOOT_MOUNTS)
+                        ? "the VM stopped before its guest responded; check that each mount's subPath and mountPath "
+                          "can be a directory"
+                        : "the VM stopped before its guest responded, so its file system may be damaged or full";
         else if (uses_reserve(op, vm, spare))
             cause = "the host ran short of disk space before the guest responded";
         else if (!cc_mono_is_before(cc_now_mono(), end))

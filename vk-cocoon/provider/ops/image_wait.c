@@ -66,6 +66,12 @@ void vk_image_wait_begin(struct vk_image_wait *wait, struct vk_op *op, const cha
     check_later(wait);
 }
 
+void vk_image_wait_next(struct vk_image_wait *wait, const char *image) {
+    cc_ignore(vk_pull_end(&wait->pull, 0), "it returns its argument");
+    wait->image = image;
+    vk_pull_begin(&wait->pull, wait->op->provider, wait->op->pod, image);
+}
+
 int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err) {
     struct vk_op *op = wait->op;
 

@@ -21,6 +21,8 @@ struct vk_image_wait {
 };
 /* op and image are borrowed. */
 void vk_image_wait_begin(struct vk_image_wait *wait, struct vk_op *op, const char *image);
+/* The same wait continues for a further image, which is borrowed. */
+void vk_image_wait_next(struct vk_image_wait *wait, const char *image);
 /* rc: the result of the work. Returns it, or CANCELED or TIMEOUT of the wait for a slot to launch the VM. */
 CC_YIELDS CC_MUST_USE int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err);
 /* After the launch. Zeroed storage is fine. */

@@ -6,6 +6,7 @@
 #include "runtime/image_name.h"
 #include "runtime/resumable.h"
 #include "snapshots/disks.h"
+#include "snapshots/mounts.h"
 
 int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed_image *of,
                             struct cc_strmap *annotations, struct cc_arena *arena, struct cc_err *err) {
@@ -14,10 +15,13 @@ int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed
     const char *name = cc_arena_strdup(arena, of->name);
     struct vk_prepared image;
 
-    if (cc_text_is_empty(name) && vk_snapshot_inspect(provider, of->snapshot, &record, err) != 0)
+    if ((cc_text_is_empty(name) || !cc_text_is_empty(of->mounts)) &&
+        vk_snapshot_inspect(provider, of->snapshot, &record, err) != 0)
         return err->code;
     if (record)
         name = record->image;
+    if (record && vk_snapshots_record_mounts(provider->options.snapshots, record->mounts, annotations, arena, err) != 0)
+        return err->code;
     if (vk_snapshots_record_disks(provider->options.snapshots, of->snapshot, name, annotations, arena, err) != 0)
         return err->code;
     vk_platform_annotate(&provider->options.runtime, of->snapshot, annotations, arena);
@@ -33,7 +37,8 @@ int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed
 
 int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations, struct cc_err *err) {
     const struct vk_pushed_image image = {op->entry->namespace, snapshot, op->entry->vm ? op->entry->vm->image : "",
-                                          cc_text_equal_fold(op->spec.mode, "run") ? op->spec.image : ""};
+                                          cc_text_equal_fold(op->spec.mode, "run") ? op->spec.image : "",
+                                          op->entry->vm ? op->entry->vm->mounts : ""};
 
     return vk_pushed_image_confirm(op->provider, &image, annotations, &op->arena, err);
 }

@@ -34,6 +34,25 @@ static int check_network(struct vk_op *op, enum vk_path path, struct cc_err *err
     return 0;
 }
 
+static int check_reserved(const char *image, struct cc_err *err) {
+    if (!vk_image_is_reserved(image))
+        return 0;
+    return cc_err_set(err, CC_DENIED,
+                      "image %.200s: that name is reserved for prepared images; name the container image instead",
+                      image);
+}
+
+int vk_source_check_image(struct vk_op *op, const char *image, struct cc_err *err) {
+    if (check_reserved(image, err) != 0 ||
+        vk_access_check_image(&op->provider->options.grants, op->entry->namespace, image, err) != 0)
+        return err->code;
+    /* The registry's response would tell whether that guest exists. */
+    if (vk_name_is_hashed(vk_name_of_snapshot(image, &op->arena)))
+        return cc_err_set(err, CC_DENIED, "image %.200s names a guest's snapshot; use mode=clone instead of mode=run",
+                          image);
+    return 0;
+}
+
 int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
     const struct vk_grants *grants = &op->provider->options.grants;
     const char *namespace = op->entry->namespace;
@@ -50,15 +69,9 @@ int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, 
                           "namespace %s has too many local snapshots on node %s that no registry is known to have; "
                           "resume those guests, or ask an administrator to remove them or raise VK_LOCAL_COPIES_MIB",
                           namespace, op->provider->options.node_name);
-    if (path != VK_PATH_RESTORE && vk_image_is_reserved(op->spec.image))
-        return cc_err_set(err, CC_DENIED,
-                          "image %.200s: that name is reserved for prepared images; name the container image instead",
-                          op->spec.image);
-    if (path == VK_PATH_RUN && vk_access_check_image(grants, namespace, op->spec.image, err) != 0)
+    if (path == VK_PATH_RUN)
+        return vk_source_check_image(op, op->spec.image, err);
+    if (path != VK_PATH_RESTORE && check_reserved(op->spec.image, err) != 0)
         return err->code;
-    /* The registry's response would tell whether that guest exists. */
-    if (path == VK_PATH_RUN && vk_name_is_hashed(vk_name_of_snapshot(op->spec.image, &op->arena)))
-        return cc_err_set(err, CC_DENIED, "image %.200s names a guest's snapshot; use mode=clone instead of mode=run",
-                          op->spec.image);
     return path == VK_PATH_FORK ? check_fork(op, err) : 0;
 }

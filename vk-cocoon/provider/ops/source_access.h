@@ -12,5 +12,7 @@
  * Asks neither the host nor the registry. */
 CC_YIELDS CC_MUST_USE int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory,
                                           struct cc_err *err);
+/* The part of it for the name of an image that a guest boots or mounts. DENIED, with the remedy. */
+CC_MUST_USE int vk_source_check_image(struct vk_op *op, const char *image, struct cc_err *err);
 
 #endif

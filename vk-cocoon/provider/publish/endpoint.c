@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/patch.h"
+#include "meta/mounts.h"
 #include "provider/host/address.h"
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
@@ -45,6 +46,9 @@ static json_t *patch_of(struct vk_entry *entry, const json_t *extras, char **ret
     vk_guest_facts_patch(entry, patch);
     if (wanted && vk_vm_is_macos(entry->vm))
         copy_annotation(patch, entry->pod, CC_KEY_VNC_PORT);
+    /* It outlasts the id, since the mounts of a hibernated guest are those of its last VM. */
+    if (wanted && (*entry->vm->mounts || *vk_entry_annotation(entry, CC_KEY_MOUNTED)))
+        cc_patch_annotation(patch, CC_KEY_MOUNTED, *entry->vm->mounts ? entry->vm->mounts : NULL);
     if (extras)
         json_object_update(cc_json_path(patch, "metadata", "annotations", NULL), (json_t *)extras);
     *ret_shown = cc_take(wanted);

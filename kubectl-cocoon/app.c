@@ -1,8 +1,10 @@
 #include "app.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
@@ -11,12 +13,14 @@
 #include "aio/signal.h"
 #include "api/summary.h"
 #include "args/home.h"
+#include "args/sandbox_commands.h"
 #include "args/usage.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "base/version.h"
 #include "cluster/connection.h"
+#include "cluster/kubectl_exec.h"
 #include "cluster/requests.h"
 #include "cluster/set_names.h"
 #include "commands/commands.h"
@@ -59,6 +63,19 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_image_unused(app, err);
     case KC_DOCTOR:
         return kc_doctor(app, err);
+    case KC_CREATE:
+        return kc_create(app, err);
+    case KC_EXEC:
+    case KC_SHELL:
+    case KC_CP:
+    case KC_PORT_FORWARD:
+    case KC_LOGS:
+        return kc_session(app, err);
+    case KC_DELETE:
+        return kc_delete(app, err);
+    case KC_BUILD:
+    case KC_DIFF:
+    case KC_EXPORT:
     case KC_VERSION:
     case KC_HELP:
         break; /* need no cluster: kc_main */
@@ -92,6 +109,7 @@ int kc_run(struct kc_app *app, struct cc_err *err) {
 struct program {
     struct kc_app app;
     struct cc_fiber *main_fiber;
+    int signal; /* that has interrupted it */
 };
 
 CC_YIELDS static int connect_and_run(struct kc_app *app, struct cc_err *err) {
@@ -114,9 +132,8 @@ CC_YIELDS static int connect_and_run(struct kc_app *app, struct cc_err *err) {
 
 CC_YIELDS static void await_signals(void *arg) {
     struct program *program = (struct program *)arg;
-    int number;
 
-    if (cc_signal_wait_interactive(&number, NULL) == 0)
+    if (cc_signal_wait_interactive(&program->signal, NULL) == 0)
         cc_fiber_cancel(program->main_fiber);
 }
 
@@ -130,11 +147,15 @@ CC_YIELDS static void main_fiber(void *arg) {
     int rc = is_load ? run_command(&program->app, &err) : connect_and_run(&program->app, &err);
     cc_fiber_cancel(signals);
     cc_fiber_join(signals);
-    if (rc != 0) {
+    if (rc == CC_CANCELED && kc_command_is_session(program->app.arguments.command)) {
+        program->app.exit_code = KC_EXIT_SIGNAL_BASE + program->signal;
+    } else if (rc != 0) {
         fprintf(stderr, "%s\n", rc == CC_CANCELED ? "interrupted" : kc_error_text(&err, &program->app.arena));
         if (program->app.hint && rc == CC_NOT_FOUND)
             fprintf(stderr, "%s\n", program->app.hint);
         program->app.exit_code = rc == CC_TIMEOUT && program->app.wait_timed_out ? KC_EXIT_TIMEOUT : KC_EXIT_FAILED;
+        if (kc_command_runs_program(program->app.arguments.command))
+            program->app.exit_code = KC_EXIT_NOT_RUN;
     }
     if (is_load && rc == CC_NOT_FOUND)
         program->app.exit_code = KC_EXIT_NO_IMAGE;
@@ -171,14 +192,33 @@ static const char *user_at_host(struct cc_arena *arena) {
     return cc_created_by_printable(cc_arena_printf(arena, "%s@%s", name, host), arena);
 }
 
+/* The script gets all words but the command. Returns only after a failure. */
+static int run_script(const struct kc_arguments *arguments, char **argv) {
+    const char *script = kc_command_script(arguments->command), *command = argv[arguments->command_index];
+    char *name cc_cleanup(cc_free_p) = cc_xstrdup(script);
+
+    memmove(argv + 1, argv, (size_t)arguments->command_index * sizeof *argv);
+    argv[1] = name;
+    execvp(script, argv + 1);
+    fprintf(
+        stderr,
+        "error: cannot run %s: %s\n"
+        "`kubectl cocoon %s` is part of the Python package. In Cocoon's source, run `pip install './python[build]'`, "
+        "and keep that environment's programs in the PATH.\n",
+        script, strerror(errno), command);
+    return KC_EXIT_FAILED;
+}
+
 int kc_main(int argc, char **argv) {
     struct program program = {.app = {.out = stdout, .progress = stderr, .is_terminal = isatty(STDERR_FILENO)}};
     struct cc_err err = {0};
 
     if (kc_arguments_parse(argc, argv, &program.app.arguments, &err) != 0) {
         fprintf(stderr, "error: %s\nSee 'kubectl cocoon help' for usage.\n", err.msg);
-        return KC_EXIT_USAGE;
+        return kc_command_runs_program(kc_arguments_command(argc, argv)) ? KC_EXIT_NOT_RUN : KC_EXIT_USAGE;
     }
+    if (kc_command_script(program.app.arguments.command))
+        return run_script(&program.app.arguments, argv);
     if (program.app.arguments.command == KC_HELP) {
         kc_usage_print(program.app.arguments.help_topic, stdout);
         return 0;

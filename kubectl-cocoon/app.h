@@ -7,7 +7,8 @@
 #define KC_EXIT_FAILED 1
 #define KC_EXIT_USAGE 2
 #define KC_EXIT_TIMEOUT 3
-#define KC_EXIT_NO_IMAGE 3 /* of `image load`, which never waits */
+#define KC_EXIT_NO_IMAGE 3  /* of `image load`, which never waits */
+#define KC_EXIT_NOT_RUN 125 /* replaces all of these for exec and shell, whose other codes are their command's */
 
 /* The program. */
 int kc_main(int argc, char **argv);

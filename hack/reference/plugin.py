@@ -45,7 +45,7 @@ def parse_flags(text: str) -> list[tuple[str, str]]:
         match = FLAGS.fullmatch(entry)
         if not match:
             raise ValueError(f"the plugin's help has a flag in an unknown form: {entry}")
-        meaning = re.sub(r"^(?!default)[a-z]+(, [a-z]+)*: ", "", " ".join(match[2].split()))
+        meaning = re.sub(r"^(?!default)(image load|[a-z-]+)(, [a-z-]+)*: ", "", " ".join(match[2].split()))
         found.append((match[1], meaning if re.match(r"json|host\[", meaning) else meaning[0].upper() + meaning[1:]))
     return found
 
@@ -96,7 +96,7 @@ def generate_page() -> str:
     overview, commands = read_help()
     common = common_flags(commands)
     table, _, names = overview.description.removeprefix("Commands:\n").partition("\nNames ")
-    result = ["The plugin shows and changes sets from the command line. It is one program, `kubectl-cocoon`, which is "
+    result = ["The plugin creates, enters, changes and deletes sandboxes from the command line. It is one program, `kubectl-cocoon`, which is "
               "[installed](building.md#the-kubectl-plugin) anywhere in the `PATH`. `kubectl cocoon help COMMAND` prints the same text as this page.",
               fenced("text", f"kubectl cocoon {overview.syntax}\n\n{table}"), prose(f"Names {names}")]
     for command in commands:
@@ -126,7 +126,7 @@ def generate_man_page() -> str:
     overview, commands = read_help()
     common = common_flags(commands)
     lines = [f'.\\" {GENERATED.strip("<!-> ")}', '.TH KUBECTL-COCOON 1 "" "cocoon" "User commands"', ".SH NAME",
-             r"kubectl-cocoon \- show, suspend, resume, move, snapshot, fork and claim cocoon microVMs", ".SH SYNOPSIS",
+             r"kubectl-cocoon \- create, enter, suspend, snapshot, fork and delete cocoon microVMs", ".SH SYNOPSIS",
              f".B kubectl cocoon\n{overview.syntax}", ".SH DESCRIPTION", "A plugin for\n.BR kubectl (1),\nwhich finds it in the PATH.",
              roff("Names " + overview.description.partition("\nNames ")[2]), *blocks(overview.details), ".SH COMMANDS"]
     for command in commands:

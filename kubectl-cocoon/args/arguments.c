@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "args/sandbox_commands.h"
 #include "args/sizes.h"
 #include "base/alloc.h"
 #include "base/quantity.h"
@@ -93,14 +94,22 @@ static int set_request_timeout(struct kc_arguments *arguments, const char *value
     return 0;
 }
 
-static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+static int set_seconds(const char *flag, const char *value, int64_t *ret_s, struct cc_err *err) {
     int64_t ms = 0;
 
     if (!parse_duration(value, CC_DURATION_SECONDS_MAX * 1000, &ms) || ms < 1000)
-        return cc_err_set(err, CC_INVALID, "--ttl=%s: expected a duration from 1s to 87600h, such as 1h30m or 7d",
+        return cc_err_set(err, CC_INVALID, "--%s=%s: expected a duration from 1s to 87600h, such as 1h30m or 7d", flag,
                           value);
-    arguments->ttl_s = (ms + 999) / 1000;
+    *ret_s = (ms + 999) / 1000;
     return 0;
+}
+
+static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return set_seconds("ttl", value, &arguments->ttl_s, err);
+}
+
+static int set_idle(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return set_seconds("idle", value, &arguments->create.idle_s, err);
 }
 
 static int set_registry(struct kc_arguments *arguments, const char *value, struct cc_err *err CC_UNUSED) {
@@ -166,6 +175,10 @@ static int add_credential(struct kc_arguments *arguments, const char *value, str
     return kc_arguments_add_credential(&arguments->credential, value, err);
 }
 
+static int add_mount(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    return kc_create_add_mount(&arguments->create, value, err);
+}
+
 static int add_skips(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     for (const char *at = value; *at;) {
         size_t length = strcspn(at, ", ");
@@ -190,6 +203,16 @@ static int refuse_entry(struct kc_arguments *arguments, const char *value, struc
 
 /* --- flags -------------------------------------------------------------------------------------------------------- */
 
+struct scope {
+    unsigned commands;
+    const char *names;
+};
+static const struct scope of_create = {KC_ONLY(KC_CREATE), "create"};
+static const struct scope of_new_sets = {KC_ONLY(KC_CREATE) | KC_ONLY(KC_FORK), "create and fork"};
+static const struct scope of_exec = {KC_ONLY(KC_EXEC) | KC_ONLY(KC_SHELL), "exec and shell"};
+static const struct scope of_port_forward = {KC_ONLY(KC_PORT_FORWARD), "port-forward"};
+static const struct scope of_logs = {KC_ONLY(KC_LOGS), "logs"};
+
 struct flag {
     const char *name;
     char letter;    /* 0 = none */
@@ -198,10 +221,29 @@ struct flag {
     bool is_pair;   /* of a list: KEY=VALUE */
     size_t offset;  /* of the bool, string or kc_values, unless there is a function */
     int (*set)(struct kc_arguments *arguments, const char *value, struct cc_err *err);
+    /* The commands that have it, which it must follow; NULL = it is checked after all flags are read. */
+    const struct scope *scope;
 };
 
 #define AT(field) offsetof(struct kc_arguments, field)
+/* Of two flags with the same name or letter, the one with a scope comes first. */
 static const struct flag flags[] = {
+    {"image", .offset = AT(create.image), .scope = &of_create},
+    {"pool", .offset = AT(create.pool), .scope = &of_create},
+    {"snapshot", .offset = AT(create.snapshot), .scope = &of_create},
+    {"idle", .set = set_idle, .scope = &of_create},
+    {"no-egress", .is_switch = true, .offset = AT(create.has_no_egress), .scope = &of_create},
+    {"mount", .set = add_mount, .scope = &of_create},
+    {"label", .is_list = true, .is_pair = true, .offset = AT(labels), .scope = &of_new_sets},
+    {"workdir", 'w', .offset = AT(session.workdir), .scope = &of_exec},
+    {"user", 'u', .offset = AT(session.user), .scope = &of_exec},
+    {"interactive", .is_switch = true, .offset = AT(claim.has_stdin), .scope = &of_exec},
+    {"address", .offset = AT(session.address), .scope = &of_port_forward},
+    {"follow", 'f', .is_switch = true, .offset = AT(session.follows), .scope = &of_logs},
+    {"tail", .offset = AT(session.tail), .scope = &of_logs},
+    {"since", .offset = AT(session.since), .scope = &of_logs},
+    {"timestamps", .is_switch = true, .offset = AT(session.has_timestamps), .scope = &of_logs},
+    {"previous", 'p', .is_switch = true, .offset = AT(session.shows_previous), .scope = &of_logs},
     {"namespace", 'n', .offset = AT(namespace)},
     {"all-namespaces", 'A', .is_switch = true, .offset = AT(all_namespaces)},
     {"selector", 'l', .offset = AT(selector)},
@@ -262,7 +304,7 @@ static const struct flag flags[] = {
 struct parser {
     char *const *argv;
     int argc, index;
-    struct kc_arguments arguments;
+    struct kc_arguments arguments; /* its command is KC_HELP until one is read */
 };
 
 static bool has_control_character(const char *text) {
@@ -273,14 +315,18 @@ static bool has_control_character(const char *text) {
     return false;
 }
 
-/* Whether KEY of KEY=VALUE is a name that a shell takes. */
+/* Whether KEY of KEY[=VALUE] is a name that a shell takes. */
 static bool is_variable(const char *pair) {
     size_t length = strspn(pair, DIGITS "_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ");
 
-    return pair[length] == '=' && strspn(pair, DIGITS) == 0;
+    return length > 0 && (pair[length] == '=' || !pair[length]) && strspn(pair, DIGITS) == 0;
 }
 
-static int add_value(const struct flag *flag, struct kc_values *values, const char *value, struct cc_err *err) {
+static int add_value(enum kc_command command, const struct flag *flag, struct kc_values *values, const char *value,
+                     struct cc_err *err) {
+    /* As in Docker, that passes on the caller's own variable. */
+    bool is_inherited = kc_command_runs_program(command) && cc_text_equal(flag->name, "env") && is_variable(value);
+
     if (values->count == KC_VALUES_MAX)
         return cc_err_set(err, CC_INVALID, "--%s is given more than %d times", flag->name, KC_VALUES_MAX);
     size_t type_length = strlen(flag->name);
@@ -290,18 +336,19 @@ static int add_value(const struct flag *flag, struct kc_values *values, const ch
         value += type_length + 1;
     else if (cc_text_equal(flag->name, "configmap") && cc_text_starts_with(value, "cm/"))
         value += strlen("cm/");
-    if (cc_text_equal(flag->name, "env") && strchr(value, '=') && !is_variable(value))
+    if (cc_text_equal(flag->name, "env") && *value != '=' && strchr(value, '=') && !is_variable(value))
         return cc_err_set(err, CC_INVALID, "--env: a name has letters, digits and _, and no digit first: MY_KEY=value");
     if (cc_text_equal(flag->name, "pod-label") && strchr(value, ','))
         return cc_err_set(err, CC_INVALID, "--pod-label takes one label; repeat it: --pod-label a=1 --pod-label b=2");
-    if (flag->is_pair && (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
+    if (flag->is_pair && !is_inherited &&
+        (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
         return cc_err_set(err, CC_INVALID, "--%s: expected KEY=VALUE in UTF-8, such as --%s mode=test", flag->name,
                           flag->name);
     if (!flag->is_pair && !cc_name_is_dns1123_subdomain(value))
         return cc_err_set(err, CC_INVALID, "--%s: expected the name of one object; repeat the flag for several",
                           flag->name);
     values->items[values->count++] = value;
-    return 0;
+    return cc_text_equal(flag->name, "label") ? kc_check_label(value, err) : 0;
 }
 
 /* With `credential`, a key may follow a flag's "=". Flags may also precede the command. */
@@ -317,10 +364,27 @@ static int quotable_bytes(const struct parser *parser) {
     return (int)strcspn(parser->argv[parser->index], may_hold_key(parser) ? "=" : "");
 }
 
+static bool applies(const struct flag *flag, enum kc_command command) {
+    return !flag->scope || (flag->scope->commands & KC_ONLY(command));
+}
+
+/* By its name, or by its letter if the name is empty. One of another command is returned if there is no other. */
+static const struct flag *find_flag(const struct parser *parser, const char *name, size_t length, char letter) {
+    const struct flag *found = NULL;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags) && !(found && applies(found, parser->arguments.command)); i++)
+        if (is_word(name, length, flags[i].name) || (letter && flags[i].letter == letter))
+            found = &flags[i];
+    return found;
+}
+
 /* value: what was attached to the flag, or NULL. A flag that needs one takes the next argument then. */
 static int set_flag(struct parser *parser, const struct flag *flag, const char *value, struct cc_err *err) {
     void *field = (char *)&parser->arguments + flag->offset;
 
+    if (!applies(flag, parser->arguments.command))
+        return cc_err_set(err, CC_INVALID, "--%s belongs to %s, and comes after the command", flag->name,
+                          flag->scope->names);
     if (!value && flag->is_switch)
         value = "true";
     if (!value && parser->index + 1 >= parser->argc)
@@ -330,7 +394,7 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
     if (*value == '\0')
         return cc_err_set(err, CC_INVALID, "--%s needs a value", flag->name);
     if (flag->is_list)
-        return add_value(flag, (struct kc_values *)field, value, err);
+        return add_value(parser->arguments.command, flag, (struct kc_values *)field, value, err);
     /* Some values become HTTP headers. */
     if (has_control_character(value))
         return cc_err_set(err, CC_INVALID, "the value of --%s contains a control character", flag->name);
@@ -349,20 +413,11 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
 static int read_long_flag(struct parser *parser, struct cc_err *err) {
     const char *name = parser->argv[parser->index] + 2;
     size_t length = strcspn(name, "=");
+    const struct flag *flag = find_flag(parser, name, length, 0);
 
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++) {
-        if (is_word(name, length, flags[i].name))
-            return set_flag(parser, &flags[i], name[length] == '=' ? name + length + 1 : NULL, err);
-    }
+    if (flag)
+        return set_flag(parser, flag, name[length] == '=' ? name + length + 1 : NULL, err);
     return cc_err_set(err, CC_INVALID, "unknown flag: %.*s", quotable_bytes(parser), parser->argv[parser->index]);
-}
-
-static const struct flag *find_letter(char letter) {
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++) {
-        if (flags[i].letter == letter)
-            return &flags[i];
-    }
-    return NULL;
 }
 
 /* -n value, -nvalue or -n=value, after any number of switches: -Awojson. */
@@ -371,7 +426,7 @@ static int read_short_flags(struct parser *parser, struct cc_err *err) {
     int rc = 0;
 
     for (const char *at = argument + 1; *at && rc == 0; at++) {
-        const struct flag *flag = find_letter(*at);
+        const struct flag *flag = find_flag(parser, "", 0, *at);
         if (!flag)
             return cc_err_set(err, CC_INVALID, "unknown flag: %.*s", quotable_bytes(parser), argument);
         if (!flag->is_switch || at[1] == '=')
@@ -386,14 +441,16 @@ static int read_short_flags(struct parser *parser, struct cc_err *err) {
 struct type {
     const char *singular, *plural, *short_name;
     const char *group; /* NULL = core */
+    const char *alias; /* a spelling of the plugin's own, also with an s; may be NULL */
 };
-static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io"};
-static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io"};
-static const struct type pool_type = {"cocoonpool", "cocoonpools", "cpool", "cocoonset.cocoonstack.io"};
-static const struct type claim_type = {"cocoonclaim", "cocoonclaims", "cclaim", "cocoonset.cocoonstack.io"};
-static const struct type pod_type = {"pod", "pods", "po", NULL};
-static const struct type secret_type = {"secret", "secrets", "secret", NULL};
-static const struct type node_type = {"node", "nodes", "no", NULL};
+static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io", NULL};
+static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io",
+                                          "snapshot"};
+static const struct type pool_type = {"cocoonpool", "cocoonpools", "cpool", "cocoonset.cocoonstack.io", NULL};
+static const struct type claim_type = {"cocoonclaim", "cocoonclaims", "cclaim", "cocoonset.cocoonstack.io", "claim"};
+static const struct type pod_type = {"pod", "pods", "po", NULL, NULL};
+static const struct type secret_type = {"secret", "secrets", "secret", NULL, NULL};
+static const struct type node_type = {"node", "nodes", "no", NULL, NULL};
 
 static const struct command {
     const char *name;
@@ -421,7 +478,18 @@ static const struct command {
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
     {"credential", KC_CREDENTIAL, 1, 1, &secret_type,
      "NAME --domain DOMAIN or --git URL, and the key on standard input", NULL},
-    {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
+    {"snapshots", KC_SNAPSHOTS, 0, 1, &set_type, "SET, or no name", &set_type},
+    {"create", KC_CREATE, 0, 1, NULL, "[NAME], and --image IMAGE, --pool POOL or --snapshot SNAPSHOT", NULL},
+    {"exec", KC_EXEC, 1, 1, &set_type, "SANDBOX COMMAND...", NULL},
+    {"shell", KC_SHELL, 1, 1, &set_type, "SANDBOX; for a command, use `exec`", NULL},
+    {"cp", KC_CP, 0, 0, NULL, "SOURCE DESTINATION", NULL},
+    {"port-forward", KC_PORT_FORWARD, 1, 1, &set_type, "SANDBOX PORT...", NULL},
+    {"logs", KC_LOGS, 1, 1, &set_type, "SANDBOX", NULL},
+    {"delete", KC_DELETE, 1, KC_NAMES_MAX, NULL, "SANDBOX..., snapshot/NAME..., -l LABELS or --all", NULL},
+    {"rm", KC_DELETE, 1, KC_NAMES_MAX, NULL, "SANDBOX..., snapshot/NAME..., -l LABELS or --all", NULL},
+    {"build", KC_BUILD, 0, 0, NULL, "-t NAME DIRECTORY", NULL},
+    {"diff", KC_DIFF, 0, 0, NULL, "SANDBOX", NULL},
+    {"export", KC_EXPORT, 0, 0, NULL, "SANDBOX FILE", NULL},
     {"image", KC_IMAGE_LOAD, 1, 3, NULL, "load SOURCE [NAME[:TAG]], or unused", NULL},
     {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
     {"version", KC_VERSION, 0, 0, NULL, "no argument", NULL},
@@ -431,10 +499,11 @@ static const struct command {
 /* For the verbs of kubectl, Docker and the Python client that are no command here; "" for other words. */
 static const char *remedy_for_verb(const char *name) {
     static const char *const remedies[][2] = {
-        {" delete rm ", "; use `kubectl delete cocoonset NAME` or `kubectl delete cocoonclaim NAME`"},
-        {" exec logs attach cp port-forward describe ",
-         "; use it with kubectl itself, on a pod that `kubectl cocoon status` shows"},
-        {" create apply run ", "; use `kubectl cocoon claim POOL`, or `kubectl apply` with a CocoonSet"},
+        {" kill remove rmi ", "; use `kubectl cocoon delete`"},
+        {" attach connect ssh ", "; use `kubectl cocoon shell`"},
+        {" describe inspect ", "; use `kubectl cocoon status`"},
+        {" apply run new ", "; use `kubectl cocoon create`"},
+        {" images builds ", "; use `kubectl cocoon snapshots`"},
         {" stop sleep ", "; use `kubectl cocoon suspend`"},
         {" start unpause ", "; use `kubectl cocoon wake`"},
         {" clone copy ", "; use `kubectl cocoon fork`"},
@@ -479,6 +548,12 @@ static bool is_type(const char *text, size_t length, const struct type *type) {
            cc_text_equal(word, type->short_name);
 }
 
+/* Of TYPE/NAME. Alone, the alias may be a name. */
+static bool is_prefix(const char *text, size_t length, const struct type *type) {
+    return is_type(text, length, type) ||
+           (type->alias && is_word(text, length - (length > 0 && text[length - 1] == 's'), type->alias));
+}
+
 /* `snapshot pod/demo-1` or `snapshot pod demo-1`. */
 static bool names_a_pod(const struct kc_arguments *arguments) {
     if (arguments->name_count == 0)
@@ -508,7 +583,7 @@ static bool drop_leading_type(const struct command *command, const struct type *
 static int read_name(const char **name, const struct type *type, struct cc_err *err) {
     const char *slash = strchr(*name, '/');
 
-    if (slash && !is_type(*name, (size_t)(slash - *name), type))
+    if (slash && !is_prefix(*name, (size_t)(slash - *name), type))
         return cc_err_set(err, CC_INVALID, "\"%s\" is not a name of a %s: expected NAME or %s/NAME", *name,
                           type->singular, type->singular);
     if (slash)
@@ -525,7 +600,7 @@ static int read_set_name(const char **name, const struct type *type, enum kc_nam
     size_t length = slash ? (size_t)(slash - *name) : 0;
 
     *ret = !slash ? leading : is_type(*name, length, &set_type) ? KC_NAME_OF_SET : KC_NAME_OF_OTHER;
-    if (slash && (is_type(*name, length, &claim_type) || is_word(*name, length, "claim"))) {
+    if (slash && is_prefix(*name, length, &claim_type)) {
         *ret = KC_NAME_OF_CLAIM;
         *name = slash + 1;
     }
@@ -554,24 +629,91 @@ static enum kc_name_type read_leading_type(const struct command *command, const 
     return KC_NAME_UNTYPED;
 }
 
+/* The type of a name or a word that `delete` takes. */
+static enum kc_name_type deleted_type(const char *text, size_t length) {
+    if (is_prefix(text, length, &snapshot_type))
+        return KC_NAME_OF_OTHER;
+    if (is_prefix(text, length, &claim_type))
+        return KC_NAME_OF_CLAIM;
+    return is_type(text, length, &set_type) ? KC_NAME_OF_SET : KC_NAME_UNTYPED;
+}
+
+/* `delete snapshot before` and `delete snapshots --all`. A lone word stays a name. */
+static void read_deleted_type(struct kc_arguments *arguments) {
+    if (arguments->name_count <= (arguments->selector || arguments->all ? 0 : 1))
+        return;
+    arguments->selected = deleted_type(arguments->names[0], strlen(arguments->names[0]));
+    if (arguments->selected == KC_NAME_UNTYPED)
+        return;
+    arguments->name_count--;
+    memmove(arguments->names, arguments->names + 1, (size_t)arguments->name_count * sizeof *arguments->names);
+}
+
+static int read_deleted_names(struct kc_arguments *arguments, struct cc_err *err) {
+    static const struct type *const types[] = {[KC_NAME_UNTYPED] = &set_type,
+                                               [KC_NAME_OF_SET] = &set_type,
+                                               [KC_NAME_OF_CLAIM] = &claim_type,
+                                               [KC_NAME_OF_OTHER] = &snapshot_type};
+    int rc = 0;
+
+    for (int i = 0; i < arguments->name_count && rc == 0; i++) {
+        const char *name = arguments->names[i], *slash = strchr(name, '/');
+
+        arguments->name_types[i] = slash ? deleted_type(name, (size_t)(slash - name)) : arguments->selected;
+        rc = read_name(&arguments->names[i], types[arguments->name_types[i]], err);
+    }
+    return rc;
+}
+
+static int read_create_names(struct kc_arguments *arguments, struct cc_err *err) {
+    struct kc_create_arguments *create = &arguments->create;
+
+    if (arguments->name_count > 0 && strpbrk(arguments->names[0], ":/"))
+        return cc_err_set(err, CC_INVALID, "\"%s\" is not a name; for an image, write --image %s", arguments->names[0],
+                          arguments->names[0]);
+    int rc = arguments->name_count > 0 ? read_name(&arguments->names[0], &set_type, err) : 0;
+
+    if (rc == 0 && create->pool)
+        rc = read_name(&create->pool, &pool_type, err);
+    return rc == 0 && create->snapshot ? read_name(&create->snapshot, &snapshot_type, err) : rc;
+}
+
+static int read_copy_name(struct kc_arguments *arguments, struct cc_err *err) {
+    struct kc_session_arguments *session = &arguments->session;
+    char *typed cc_cleanup(cc_free_p) = cc_xstrndup(session->remote, strcspn(session->remote, ":"));
+    const char *name = typed;
+    int rc = read_set_name(&name, &set_type, KC_NAME_UNTYPED, &arguments->name_types[0], err);
+
+    session->name_offset = (size_t)(name - typed);
+    return rc;
+}
+
 static int check_names(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     bool is_selected = arguments->selector || arguments->all;
     bool can_select = command->command == KC_STATUS || command->command == KC_SUSPEND || command->command == KC_WAKE ||
-                      command->command == KC_LIST;
+                      command->command == KC_LIST || command->command == KC_DELETE;
     int rc = 0;
 
+    if (command->command == KC_DELETE)
+        read_deleted_type(arguments);
     arguments->source_is_pod = command->command == KC_SNAPSHOT && names_a_pod(arguments);
     const struct type *type = arguments->source_is_pod ? &pod_type : command->type;
     enum kc_name_type leading = read_leading_type(command, type, arguments);
     if (command->command == KC_CLAIM && arguments->name_count > 1)
         return cc_err_set(err, CC_INVALID, "claim takes %s; the command follows --", command->syntax);
     if (is_selected && !can_select)
-        return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake, and to list");
+        return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake, and to list and delete");
     if (is_selected && arguments->name_count > 0)
         return cc_err_set(err, CC_INVALID, "a name cannot be combined with -l or --all");
     if (!is_selected &&
         (arguments->name_count < least_names(command, arguments) || arguments->name_count > command->names_max))
         return cc_err_set(err, CC_INVALID, "%s takes %s", command->name, command->syntax);
+    if (command->command == KC_DELETE)
+        return read_deleted_names(arguments, err);
+    if (command->command == KC_CREATE)
+        return read_create_names(arguments, err);
+    if (command->command == KC_CP)
+        return read_copy_name(arguments, err);
     for (int i = 0; type && i < arguments->name_count && rc == 0; i++) {
         const struct type *expected = i == 0 ? type : command->other_type;
         bool may_be_set = command->command == KC_FORK ? i == 0 : expected == &set_type;
@@ -617,8 +759,8 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "--wake belongs to hibernate; to resume a set, use `wake SET`");
     if (arguments->is_shared && (command != KC_IMAGE_LOAD || arguments->namespace))
         return cc_err_set(err, CC_INVALID, "--shared belongs to image load, and cannot be combined with -n");
-    if (arguments->ttl_s > 0 && command != KC_SNAPSHOT)
-        return cc_err_set(err, CC_INVALID, "--ttl belongs to snapshot");
+    if (arguments->ttl_s > 0 && command != KC_SNAPSHOT && command != KC_CREATE)
+        return cc_err_set(err, CC_INVALID, "--ttl belongs to snapshot and create");
     if (arguments->node && command != KC_FORK)
         return cc_err_set(err, CC_INVALID, "--node belongs to fork; to move a set, use `migrate SET NODE`");
     if (arguments->wait && command == KC_STATUS)
@@ -639,12 +781,23 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
     return check_connection(&arguments->connection, err);
 }
 
+static bool makes_sandbox(enum kc_command command) {
+    return command == KC_CREATE || command == KC_CLAIM || command == KC_FORK;
+}
+
 static int check_claim(const struct kc_arguments *arguments, struct cc_err *err) {
     const struct kc_claim_arguments *claim = &arguments->claim;
+    bool runs_program = kc_command_runs_program(arguments->command);
 
-    if (arguments->command != KC_CLAIM && arguments->command != KC_FORK &&
-        claim->env.count + claim->secrets.count + claim->config_maps.count + claim->pod_labels.count > 0)
-        return cc_err_set(err, CC_INVALID, "--env, --secret, --configmap and --pod-label belong to claim and fork");
+    if (!makes_sandbox(arguments->command) && (runs_program ? 0 : claim->env.count) + claim->secrets.count +
+                                                      claim->config_maps.count + claim->pod_labels.count >
+                                                  0)
+        return cc_err_set(err, CC_INVALID,
+                          "--env, --secret, --configmap and --pod-label belong to claim and fork, and to create");
+    if (runs_program)
+        return 0;
+    if ((claim->has_stdin || claim->has_tty) && arguments->command != KC_CLAIM)
+        return cc_err_set(err, CC_INVALID, "-i and -t belong to exec, shell and claim");
     if ((claim->command || claim->has_stdin || claim->has_tty) && claim->command_count == 0)
         return cc_err_set(err, CC_INVALID, "a command is missing: claim POOL [-i] [-t] -- COMMAND...");
     if (claim->command && arguments->output != KC_OUTPUT_TEXT)
@@ -655,12 +808,14 @@ static int check_claim(const struct kc_arguments *arguments, struct cc_err *err)
 static int check_credentials(const struct kc_arguments *arguments, struct cc_err *err) {
     const struct kc_credential_arguments *own = &arguments->credential;
 
-    if (own->replacement_count > 0 && arguments->command != KC_CLAIM && arguments->command != KC_FORK)
-        return cc_err_set(err, CC_INVALID, "--credential belongs to claim and fork");
+    if (own->replacement_count > 0 && !makes_sandbox(arguments->command))
+        return cc_err_set(err, CC_INVALID, "--credential belongs to claim and fork, and to create");
     if (arguments->command != KC_CREDENTIAL)
-        return own->domain_count > 0 || own->repository_count > 0 || own->header || own->username || own->is_bearer
+        return (own->domain_count > 0 && arguments->command != KC_CREATE) || own->repository_count > 0 || own->header ||
+                       own->username || own->is_bearer
                    ? cc_err_set(err, CC_INVALID,
-                                "--domain, --git, --header, --username and --bearer belong to credential")
+                                "--domain, --git, --header, --username and --bearer belong to credential, and --domain "
+                                "also to create")
                    : 0;
     if (own->domain_count + own->repository_count == 0)
         return cc_err_set(err, CC_INVALID,
@@ -682,14 +837,14 @@ static int check_size(const char *flag, const char *value, const char *example, 
     return 0;
 }
 
-static int check_reboot(const struct kc_arguments *arguments, struct cc_err *err) {
+static int check_sizes(const struct kc_arguments *arguments, struct cc_err *err) {
     const struct kc_size_arguments *size = &arguments->size;
 
-    if (arguments->command != KC_REBOOT)
+    if (arguments->command != KC_REBOOT && arguments->command != KC_CREATE)
         return size->cpu || size->memory || size->storage
-                   ? cc_err_set(err, CC_INVALID, "--cpu, --memory and --storage belong to reboot")
+                   ? cc_err_set(err, CC_INVALID, "--cpu, --memory and --storage belong to reboot and create")
                    : 0;
-    if (arguments->dry_run)
+    if (arguments->dry_run && arguments->command == KC_REBOOT)
         return cc_err_set(err, CC_INVALID, "reboot has no dry run; a request that is refused changes nothing");
     struct cc_quantity cpus;
     if (size->cpu && (cc_quantity_parse(size->cpu, &cpus, NULL) != 0 || cc_quantity_units(&cpus) < 1))
@@ -720,19 +875,22 @@ static enum kc_command help_topic_of(const char *name) {
 static bool waits(const struct kc_arguments *arguments) {
     enum kc_command command = arguments->command;
     bool is_change = command == KC_SUSPEND || command == KC_WAKE || command == KC_MIGRATE || command == KC_HIBERNATE ||
-                     command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_FORK;
+                     command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_FORK || command == KC_CREATE ||
+                     command == KC_DELETE;
 
-    return arguments->wait || (is_change && !arguments->has_wait) || command == KC_CLAIM || command == KC_REBOOT;
+    return arguments->wait || (is_change && !arguments->has_wait) || command == KC_CLAIM || command == KC_REBOOT ||
+           (kc_command_is_session(command) && command != KC_LOGS);
 }
 
 static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
-    arguments->command = command->command;
     arguments->help_topic = help_topic_of(command->command == KC_HELP ? arguments->names[0] : NULL);
     if (arguments->watch && command->command != KC_STATUS) {
         arguments->watch = false;
         arguments->wait = true;
     }
-    int rc = check_names(command, arguments, err);
+    int rc = kc_session_split_words(arguments, err);
+    if (rc == 0)
+        rc = check_names(command, arguments, err);
     if (rc == 0 && command->command == KC_IMAGE_LOAD)
         rc = check_image(command, arguments, err);
     if (rc == 0)
@@ -742,54 +900,88 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
     if (rc == 0)
         rc = check_credentials(arguments, err);
     if (rc == 0)
-        rc = check_reboot(arguments, err);
+        rc = check_sizes(arguments, err);
+    if (rc == 0)
+        rc = kc_check_sandbox_command(arguments, err);
     /* What is not stored never completes. */
     arguments->wait = waits(arguments) && !arguments->dry_run;
     return rc;
 }
 
-int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, struct cc_err *err) {
-    struct parser parser = {.argv = argv, .argc = argc, .arguments = {.timeout_ms = KC_DEFAULT_TIMEOUT_MS}};
-    struct kc_arguments *arguments = &parser.arguments;
+const char *kc_command_script(enum kc_command command) {
+    static const char *const scripts[KC_HELP + 1] = {
+        [KC_BUILD] = "kubectl-cocoon-build", [KC_DIFF] = "kubectl-cocoon-diff", [KC_EXPORT] = "kubectl-cocoon-export"};
+
+    return scripts[command];
+}
+
+/* As in Docker, the command of exec needs no --. Flags may still follow the sandbox's name, as in kubectl. */
+static bool begins_guest_command(const struct kc_arguments *arguments, const char *word, bool is_flag) {
+    if (arguments->command == KC_EXEC)
+        return arguments->name_count > 0 && (!is_flag || cc_text_equal(word, "--"));
+    return arguments->command == KC_CLAIM && cc_text_equal(word, "--");
+}
+
+static int read_line(struct parser *parser, struct cc_err *err) {
+    struct kc_arguments *arguments = &parser->arguments;
     const struct command *command = NULL;
     bool flags_ended = false;
     int rc = 0;
 
-    for (parser.index = 1; parser.index < argc && rc == 0; parser.index++) {
-        const char *word = argv[parser.index];
+    *arguments = (struct kc_arguments){.command = KC_HELP, .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
+    for (parser->index = 1; parser->index < parser->argc && rc == 0; parser->index++) {
+        const char *word = parser->argv[parser->index];
         bool is_flag = !flags_ended && word[0] == '-' && word[1];
         bool is_help = cc_text_equal(word, "-h") || cc_text_equal(word, "--help");
 
         if (is_flag && (is_help || cc_text_equal(word, "--version"))) {
-            *ret = (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION,
-                                         .help_topic = help_topic_of(command                   ? command->name
-                                                                     : parser.index + 1 < argc ? argv[parser.index + 1]
-                                                                                               : NULL),
-                                         .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
+            const char *next = parser->index + 1 < parser->argc ? parser->argv[parser->index + 1] : NULL;
+
+            *arguments = (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION,
+                                               .help_topic = help_topic_of(command ? command->name : next),
+                                               .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
             return 0;
         }
-        if (command && command->command == KC_CLAIM && cc_text_equal(word, "--")) {
-            arguments->claim.command = argv + parser.index + 1;
-            arguments->claim.command_count = argc - parser.index - 1;
+        if (begins_guest_command(arguments, word, is_flag)) {
+            int first = parser->index + cc_text_equal(word, "--");
+
+            arguments->claim.command = parser->argv + first;
+            arguments->claim.command_count = parser->argc - first;
             break;
         }
-        if (is_flag && cc_text_equal(word, "--"))
+        if (is_flag && cc_text_equal(word, "--")) {
             flags_ended = true;
-        else if (is_flag)
-            rc = word[1] == '-' ? read_long_flag(&parser, err) : read_short_flags(&parser, err);
-        else if (!command)
+        } else if (is_flag) {
+            rc = word[1] == '-' ? read_long_flag(parser, err) : read_short_flags(parser, err);
+        } else if (!command) {
             rc = find_command(word, &command, err);
-        else if (arguments->name_count == KC_NAMES_MAX)
+            arguments->command = command ? command->command : KC_HELP;
+            arguments->command_index = parser->index;
+            if (kc_command_script(arguments->command))
+                return 0;
+        } else if (arguments->name_count == KC_NAMES_MAX) {
             rc = cc_err_set(err, CC_INVALID, "more than %d names; select sets with -l or --all", KC_NAMES_MAX);
-        else
+        } else {
             arguments->names[arguments->name_count++] = word;
+        }
     }
     if (rc != 0)
         return rc;
-    if (!command)
-        return cc_err_set(err, CC_INVALID, "no command was given");
-    rc = finish(command, arguments, err);
+    return command ? finish(command, arguments, err) : cc_err_set(err, CC_INVALID, "no command was given");
+}
+
+int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, struct cc_err *err) {
+    struct parser parser = {.argv = argv, .argc = argc};
+    int rc = read_line(&parser, err);
+
     if (rc == 0)
-        *ret = *arguments;
+        *ret = parser.arguments;
     return rc;
+}
+
+enum kc_command kc_arguments_command(int argc, char *const *argv) {
+    struct parser parser = {.argv = argv, .argc = argc};
+
+    cc_ignore(read_line(&parser, NULL), "the command is kept");
+    return parser.arguments.command;
 }

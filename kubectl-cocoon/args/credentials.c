@@ -25,6 +25,11 @@ static struct cc_pair split(const char *assignment, struct cc_arena *arena) {
     return (struct cc_pair){domain, cc_text_starts_with(secret, TYPE_PREFIX) ? secret + strlen(TYPE_PREFIX) : secret};
 }
 
+struct cc_pair kc_replaced_credential(const struct kc_credential_arguments *arguments, int index,
+                                      struct cc_arena *arena) {
+    return split(arguments->replacements[index], arena);
+}
+
 struct cc_strmap kc_replaced_credentials(const struct kc_credential_arguments *arguments, struct cc_arena *arena) {
     struct cc_strmap secrets = {0};
 

@@ -12,7 +12,7 @@
 struct kc_credential_arguments {
     const char *domains[KC_DOMAINS_MAX];
     const char *repositories[KC_REPOSITORIES_MAX];       /* URLs */
-    const char *replacements[CC_EGRESS_CREDENTIALS_MAX]; /* claim, fork: each is DOMAIN=SECRET */
+    const char *replacements[CC_EGRESS_CREDENTIALS_MAX]; /* create, claim, fork: each is DOMAIN=SECRET */
     int domain_count, repository_count, replacement_count;
     const char *header, *username;
     bool is_bearer;
@@ -27,6 +27,9 @@ CC_MUST_USE int kc_arguments_add_credential(struct kc_credential_arguments *argu
                                             struct cc_err *err);
 /* The Secret's key `domains` for --domain and --git, in the arena. */
 const char *kc_credential_domains(const struct kc_credential_arguments *arguments, struct cc_arena *arena);
+/* The lower-case domain and the Secret of the --credential with that index, in the arena. */
+struct cc_pair kc_replaced_credential(const struct kc_credential_arguments *arguments, int index,
+                                      struct cc_arena *arena);
 /* The Secrets of --credential by lower-case domain, in the arena. */
 struct cc_strmap kc_replaced_credentials(const struct kc_credential_arguments *arguments, struct cc_arena *arena);
 

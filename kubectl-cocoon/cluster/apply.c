@@ -54,9 +54,9 @@ static void report(struct batch *batch, const struct kc_change *change) {
     if (kc_output_is_document(arguments->output))
         cc_json_append_new(batch->objects, json_incref(change->object));
     else if (arguments->output == KC_OUTPUT_NAME)
-        fprintf(batch->app->out, "%s/%s\n", batch->kind->type, change->name);
+        fprintf(batch->app->out, "%s/%s\n", change->type, change->name);
     else
-        fprintf(batch->app->out, "%s/%s %s%s\n", batch->kind->type, change->name, change->result,
+        fprintf(batch->app->out, "%s/%s %s%s\n", change->type, change->name, change->result,
                 arguments->dry_run ? " (server dry run)" : "");
     fflush(batch->app->out);
 }
@@ -64,7 +64,7 @@ static void report(struct batch *batch, const struct kc_change *change) {
 /* As in kubectl, the command line decides between an object and a List, not the number of results. */
 static void print_objects(const struct batch *batch, size_t count) {
     const struct kc_arguments *arguments = &batch->app->arguments;
-    bool is_single = arguments->name_count > 0 && count == 1;
+    bool is_single = (arguments->name_count > 0 || arguments->command == KC_CREATE) && count == 1;
     json_t *list cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s, s:s, s:O}", "apiVersion", "v1", "kind", "List", "items", batch->objects);
     const json_t *document = is_single ? json_array_get(batch->objects, 0) : list;
@@ -81,7 +81,8 @@ int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *
 
     for (; written < count && batch.last_error.code != CC_CANCELED; written++) {
         struct cc_err why = {0};
-        changes[written] = (struct kc_change){.app = app, .ctx = kind->ctx, .name = names[written]};
+        changes[written] = (struct kc_change){
+            .app = app, .ctx = kind->ctx, .name = names[written], .type = kind->type, .index = written};
         int rc = kind->write(&changes[written], &why);
         if (rc != 0)
             fail(&batch, &changes[written], rc, &why);

@@ -10,11 +10,13 @@ struct kc_change {
     struct kc_app *app;
     const void *ctx;     /* of its kind */
     const char *name;    /* from the command line; the write may replace it by the name of the object that it wrote */
+    const char *type;    /* the write may replace that of the kind */
     const char *result;  /* set by the write: "is being suspended" */
     json_t *object;      /* set by the write: the API server's response. kc_apply releases it */
     int64_t generation;  /* of that object */
     const char *outcome; /* set by the write before it sends: how the request continues, and how to undo it; or NULL */
     bool is_deferred;    /* set by the write: it takes effect later, so the wait ends when the operator has seen it */
+    size_t index;        /* among the names */
     bool has_failed;
 };
 

@@ -1,11 +1,31 @@
-/* Commands in guests go through `kubectl exec`, which has the streaming protocols and handles the terminal. */
+/* Sessions with guests go through kubectl, which has the streaming protocols and handles the terminal. */
 #ifndef KC_CLUSTER_KUBECTL_EXEC_H
 #define KC_CLUSTER_KUBECTL_EXEC_H
 
+#include "base/strmap.h"
 #include "cluster/context.h"
+#include "aio/io.h"
 
-/* Runs app->arguments.claim.command on this process's standard streams, with the same connection flags. An exit code
- * other than 0 is not an error. NOT_FOUND when kubectl is not in the PATH; on CANCELED it has been ended. */
-CC_YIELDS CC_MUST_USE int kc_kubectl_exec(struct kc_app *app, const char *pod, int *ret_exit_code, struct cc_err *err);
+#define KC_EXIT_SIGNAL_BASE 128
+
+/* Runs `kubectl VERB WORD...` on this process's standard streams, with the same connection flags. An exit code other
+ * than 0 is not an error. NOT_FOUND when kubectl is not in the PATH; on CANCELED it has been ended. */
+CC_YIELDS CC_MUST_USE int kc_kubectl_run(struct kc_app *app, const char *verb, const struct cc_strlist *words,
+                                         int *ret_exit_code, struct cc_err *err);
+/* The same for an exec of the prefix, which may be NULL, followed by app->arguments.claim.command. */
+CC_YIELDS CC_MUST_USE int kc_kubectl_exec(struct kc_app *app, const char *pod, const struct cc_strlist *prefix,
+                                          int *ret_exit_code, struct cc_err *err);
+/* The same for an exec of `test OPERATOR PATH`, but without streams. */
+CC_YIELDS CC_MUST_USE int kc_kubectl_test_path(struct kc_app *app, const char *pod, const char *operator_word,
+                                               const char *path, int *ret_exit_code, struct cc_err *err);
+
+struct kc_input {
+    CC_YIELDS int (*produce)(void *ctx, const struct cc_writer *sink, struct cc_err *err);
+    void *ctx;
+};
+/* The same for an exec of `command`, which ends with NULL, that reads what `input` produces. An error of the input
+ * ends kubectl. If kubectl fails before it has read everything, only its exit code says so. */
+CC_YIELDS CC_MUST_USE int kc_kubectl_feed(struct kc_app *app, const char *pod, const char *const *command,
+                                          const struct kc_input *input, int *ret_exit_code, struct cc_err *err);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/builds.h"
 #include "cluster/cluster.h"
 
 void kc_named_snapshot_done(struct kc_named_snapshot *snapshot) {
@@ -18,7 +19,7 @@ int kc_named_snapshot_get(struct kc_app *app, const char *name, struct kc_named_
 
     if (rc == CC_NOT_FOUND)
         return cc_err_set(err, CC_NOT_FOUND,
-                          "CocoonSnapshot %s does not exist in namespace %s; `kubectl get cocoonsnapshots -n %s` lists "
+                          "CocoonSnapshot %s does not exist in namespace %s; `kubectl cocoon snapshots -n %s` lists "
                           "those that do",
                           name, app->namespace, app->namespace);
     if (rc == 0)
@@ -32,6 +33,20 @@ int kc_named_snapshot_get(struct kc_app *app, const char *name, struct kc_named_
         return cc_err_set(err, CC_INVALID, "CocoonSnapshot %s has failed (%s); name another one", name,
                           cc_cocoonsnapshot_message(ret->object));
     return 0;
+}
+
+int kc_named_snapshot_resolve(struct kc_app *app, const char **name, struct cc_err *err) {
+    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, *name);
+    struct cc_object_list builds cc_cleanup(cc_object_list_done) = {0};
+    int rc = cc_kube_get(&app->kube, &ref, NULL, err);
+
+    if (rc == CC_NOT_FOUND)
+        rc = kc_builds_list(app, *name, &builds, err);
+    const struct cc_object *current = kc_builds_current(&builds, *name);
+
+    if (current)
+        *name = cc_arena_strdup(&app->arena, current->meta.name);
+    return rc == CC_DENIED || rc == CC_NOT_FOUND ? 0 : rc;
 }
 
 int kc_named_snapshot_check(struct kc_app *app, const char *name, struct cc_err *err) {

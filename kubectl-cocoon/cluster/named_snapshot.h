@@ -1,4 +1,4 @@
-/* Looking up the CocoonSnapshot that restore and fork are given. */
+/* Looking up the CocoonSnapshot that create, restore and fork are given. */
 #ifndef KC_CLUSTER_NAMED_SNAPSHOT_H
 #define KC_CLUSTER_NAMED_SNAPSHOT_H
 
@@ -15,7 +15,10 @@ void kc_named_snapshot_done(struct kc_named_snapshot *snapshot);
  * of a read. *ret must be zeroed, and the caller kc_named_snapshot_done()s it, also after an error. */
 CC_YIELDS CC_MUST_USE int kc_named_snapshot_get(struct kc_app *app, const char *name, struct kc_named_snapshot *ret,
                                                 struct cc_err *err);
-/* The same check alone. It passes for a user who may not read CocoonSnapshots. */
+/* Replaces the name of a build by that of its CocoonSnapshot, in the arena, unless a CocoonSnapshot has that very name.
+ * A name that is neither, or that the user may not read, stays for the command to report. */
+CC_YIELDS CC_MUST_USE int kc_named_snapshot_resolve(struct kc_app *app, const char **name, struct cc_err *err);
+/* The check of kc_named_snapshot_get alone. It passes for a user who may not read CocoonSnapshots. */
 CC_YIELDS CC_MUST_USE int kc_named_snapshot_check(struct kc_app *app, const char *name, struct cc_err *err);
 
 #endif

@@ -1,6 +1,7 @@
 #include "cluster/set_names.h"
 
 #include "api/cocoonclaim.h"
+#include "args/sandbox_commands.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
@@ -47,7 +48,7 @@ static const char *hint_at_syntax(const char *name) {
         {" claim ", "write claim/NAME, or the claim's name alone"},
         {" claims cocoonclaims sandboxes sets ", "`kubectl cocoon list` shows claims and sets"},
         {" list pools cocoonpools snapshots cocoonsnapshots pods ",
-         "use `kubectl get cocoonpools`, `cocoonsnapshots` or `pods`"},
+         "use `kubectl cocoon snapshots`, or `kubectl get cocoonpools` or `pods`"},
     };
     char *word cc_cleanup(cc_free_p) = cc_xasprintf(" %s ", name);
     int64_t seconds;
@@ -97,9 +98,14 @@ int kc_resolve_set_names(struct kc_app *app, struct cc_err *err) {
     enum kc_command command = app->arguments.command;
     bool takes_sets = command == KC_STATUS || command == KC_SUSPEND || command == KC_WAKE || command == KC_MIGRATE ||
                       command == KC_SNAPSHOT || command == KC_RESTORE || command == KC_REBOOT ||
-                      command == KC_SNAPSHOTS;
+                      command == KC_SNAPSHOTS || kc_command_is_session(command);
     int rc = 0;
 
+    if (command == KC_CP) {
+        const char *name = app->arguments.session.remote + app->arguments.session.name_offset;
+
+        app->arguments.names[app->arguments.name_count++] = cc_arena_strndup(&app->arena, name, strcspn(name, ":"));
+    }
     for (int i = 0; takes_sets && i < app->arguments.name_count && rc == 0; i++)
         rc = kc_resolve_set_name(app, i, err);
     return rc;

@@ -96,6 +96,8 @@ void kc_progress_describe_set(struct kc_progress *progress, const struct cc_coco
 }
 
 void kc_progress_add_transfers(struct kc_app *app, const char *set_name, struct kc_progress *progress) {
+    if (!progress->is_slow)
+        return;
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
     char *selector cc_cleanup(cc_free_p) = cc_xasprintf("%s=%s", CC_KEY_SET_NAME, set_name);
     struct cc_err err = {0};

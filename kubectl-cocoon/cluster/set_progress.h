@@ -14,7 +14,7 @@ CC_YIELDS CC_MUST_USE int kc_set_has_settled(struct kc_app *app, const struct cc
                                              struct cc_err *err);
 /* Replaces the text by the set's phase and counters. is_seen: the operator has observed the awaited generation. */
 void kc_progress_describe_set(struct kc_progress *progress, const struct cc_cocoonset *set, bool is_seen);
-/* Appends the snapshot transfers of the set's pods; nothing when they cannot be listed. */
+/* Appends the snapshot transfers of the set's pods; nothing before the wait is slow, or when they cannot be listed. */
 CC_YIELDS void kc_progress_add_transfers(struct kc_app *app, const char *set_name, struct kc_progress *progress);
 
 #endif

@@ -1,6 +1,7 @@
 #include "cluster/wait.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "aio/fiber.h"
 #include "base/text.h"
@@ -9,6 +10,9 @@
 #include "view/output.h"
 
 #define LOST_BEFORE_NOTICE 3
+#define FIRST_POLL_MS 10
+#define POLL_SHARE 12
+#define SLOW_MS 2000
 
 /* A terminal shows one line that changes; elsewhere each change is a line. */
 static void tell(struct kc_app *app, const struct kc_progress *progress, char last[sizeof progress->text],
@@ -34,6 +38,11 @@ void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod 
                  message + strlen(CC_MESSAGE_PROGRESS));
 }
 
+/* Failed probes are counted, so they always get the longest interval. */
+static int64_t interval_ms(int64_t waited_ms, bool has_failed) {
+    return has_failed ? KC_WAIT_POLL_MS : MIN(MAX(waited_ms / POLL_SHARE, FIRST_POLL_MS), KC_WAIT_POLL_MS);
+}
+
 static bool is_final(int rc) {
     return rc == CC_NOT_FOUND || rc == CC_DENIED || rc == CC_INVALID || rc == CC_CANCELED;
 }
@@ -42,10 +51,12 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
                                      struct cc_err *err) {
     struct kc_progress progress = {.text = ""};
     char last[sizeof progress.text] = "";
+    const struct cc_mono began = cc_now_mono();
     int lost = 0;
 
     for (;;) {
         struct cc_err failure = {0};
+        progress.is_slow = cc_mono_diff_ms(cc_now_mono(), began) >= SLOW_MS;
         int rc = probe(ctx, &progress, &failure);
 
         lost = rc == 0 ? 0 : lost + 1;
@@ -61,12 +72,12 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
         if (rc == 0 && progress.is_done)
             return 0;
         int64_t left_ms = app->arguments.timeout_ms - cc_mono_diff_ms(cc_now_mono(), start);
-        if (progress.poll_ms == 0 || progress.poll_ms > KC_WAIT_POLL_MS)
-            progress.poll_ms = KC_WAIT_POLL_MS;
-        rc = cc_sleep_ms(left_ms < progress.poll_ms ? left_ms : progress.poll_ms, err);
+        int64_t poll_ms = interval_ms(cc_mono_diff_ms(cc_now_mono(), began), rc != 0);
+
+        rc = cc_sleep_ms(MIN(left_ms, poll_ms), err);
         if (rc != 0)
             return rc;
-        if (left_ms <= progress.poll_ms) {
+        if (left_ms <= poll_ms) {
             app->wait_timed_out = true;
             return cc_err_set(err, CC_TIMEOUT, "timed out waiting for the condition: %s",
                               cc_text_or(last, failure.msg));

@@ -5,20 +5,21 @@
 #include "api/pod.h"
 #include "cluster/context.h"
 
-#define KC_WAIT_POLL_MS 1000
-#define KC_WAIT_LOST_MAX 30 /* probes in a row that may fail: an API server that restarts is waited for */
+#define KC_WAIT_POLL_MS 1000 /* the longest interval */
+#define KC_WAIT_LOST_MAX 30  /* probes in a row that may fail: an API server that restarts is waited for */
 
 struct kc_progress {
     bool is_done;
-    int64_t poll_ms; /* until the next probe, which finds it here; 0 and the maximum are KC_WAIT_POLL_MS */
-    char text[400];  /* "demo: Suspending, 1/3 ready" */
+    bool is_slow;   /* set for the probe: the wait has lasted long enough for details that cost further requests */
+    char text[400]; /* "demo: Suspending, 1/3 ready" */
 };
 /* Appends what the pod's node reports of a transfer of its snapshot or its image, if anything. */
 void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod);
 /* One poll. NOT_FOUND, DENIED and INVALID end the wait, other errors are tried again. */
 typedef CC_YIELDS int (*kc_probe_fn)(void *ctx, struct kc_progress *ret, struct cc_err *err);
 
-/* TIMEOUT with the last progress once --timeout has passed since `start`. It probes at least once. */
+/* TIMEOUT with the last progress once --timeout has passed since `start`. It probes at least once, and then at
+ * intervals of a twelfth of the time that it has waited. */
 CC_YIELDS CC_MUST_USE int kc_wait(struct kc_app *app, struct cc_mono start, kc_probe_fn probe, void *ctx,
                                   struct cc_err *err);
 

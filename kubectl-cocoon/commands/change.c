@@ -1,8 +1,6 @@
 /* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set, and the wait for it. */
 #include "commands/commands.h"
 
-#include <inttypes.h>
-
 #include "aio/fiber.h"
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
@@ -10,28 +8,12 @@
 #include "base/text.h"
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
+#include "cluster/set_edits.h"
 #include "cluster/set_progress.h"
 #include "meta/keys.h"
 #include "meta/program.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
-
-/* The status counts too, because the operator's clock may be ahead of this one. */
-static int check_not_expired(const struct cc_cocoonset *set, struct cc_err *err) {
-    bool is_reported = cc_text_equal(set->activity.suspend_reason, CC_SUSPEND_EXPIRED) &&
-                       set->status.observed_generation >= set->base.meta.generation;
-    char time[CC_RFC3339_BYTES];
-
-    /* It may come from a backup, and the operator is then about to start its limit again. */
-    if (set->status.observed_generation == 0 &&
-        (set->expiry.duration_s > 0 || set->expiry.time.ns == set->fork.deadline.ns))
-        return 0;
-    if (!cc_wall_is_set(set->expiry.time) || (!is_reported && set->expiry.time.ns > cc_now_wall().ns))
-        return 0;
-    return cc_err_set(err, CC_INVALID,
-                      "CocoonSet %s expired at %s: to resume it, move or remove spec.lifecycle.shutdownTime",
-                      set->base.meta.name, cc_rfc3339_seconds(set->expiry.time, time));
-}
 
 /* --- waiting ------------------------------------------------------------------------------------------------------ */
 
@@ -73,17 +55,7 @@ static int check_still_wanted(const struct kc_change *change, const struct cc_co
     if (field)
         return cc_err_set(err, CC_INVALID, "stopped waiting: another client changed spec.%s of CocoonSet %s", field,
                           change->name);
-    return arguments->command == KC_WAKE ? check_not_expired(set, err) : 0;
-}
-
-/* A wake request changes no generation. A later request, such as a connection's, does the work of ours. */
-static bool is_observed(const struct kc_change *change, const struct cc_cocoonset *set) {
-    const char *request = cc_strmap_text(&set->base.meta.annotations, CC_KEY_WAKE_REQUEST);
-
-    if (change->app->arguments.command == KC_WAKE && set->idle.suspend_after_s > 0 && !cc_text_is_empty(request) &&
-        !cc_text_equal(request, set->activity.wake_request))
-        return false;
-    return set->status.observed_generation >= change->generation;
+    return arguments->command == KC_WAKE ? kc_check_not_expired(set, err) : 0;
 }
 
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
@@ -93,7 +65,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 
     if (rc != 0)
         return rc;
-    bool is_seen = is_observed(change, set);
+    bool is_seen = set->status.observed_generation >= change->generation &&
+                   (change->app->arguments.command != KC_WAKE || kc_wake_is_observed(set));
     kc_progress_describe_set(ret, set, is_seen);
     ret->is_done = false;
     rc = check_still_wanted(change, set, err);
@@ -107,47 +80,6 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 
 /* --- writing ------------------------------------------------------------------------------------------------------ */
 
-CC_YIELDS static int patch_set(struct kc_change *change, json_t *take_patch, struct cc_err *err) {
-    struct cc_kube_ref ref = kc_ref(change->app, &cc_cocoonset_resource, change->name);
-    json_t *patch cc_cleanup(cc_json_decref_p) = take_patch;
-
-    return cc_kube_patch(&change->app->kube, &ref, CC_PATCH_MERGE, patch, &change->object, err);
-}
-
-CC_YIELDS static int patch_spec(struct kc_change *change, const char *field, json_t *take_value, struct cc_err *err) {
-    return patch_set(change, json_pack("{s:{s:o}}", "spec", field, take_value), err);
-}
-
-/* New reference. Also for a set that still runs, because the operator may be about to suspend it. */
-static json_t *wake_request_patch(const struct cc_cocoonset *set, struct cc_arena *arena) {
-    json_t *patch = json_pack("{s:{s:{s:s}}}", "metadata", "annotations", CC_KEY_WAKE_REQUEST,
-                              cc_arena_printf(arena, "kubectl-%016" PRIx64, cc_random()));
-
-    if (set->suspend)
-        cc_json_set_new(patch, "spec", json_pack("{s:b}", "suspend", false));
-    return patch;
-}
-
-CC_YIELDS static int write_wake(struct kc_change *change, struct cc_err *err) {
-    const struct cc_cocoonset *set = NULL;
-    int rc = kc_get_set(change->app, change->name, &set, err);
-
-    /* The right to patch is enough for a set without spec.idle. */
-    if (rc == CC_DENIED) {
-        *err = (struct cc_err){0};
-        return patch_spec(change, "suspend", json_false(), err);
-    }
-    if (rc != 0)
-        return rc;
-    rc = check_not_expired(set, err);
-    if (rc == 0 && set->idle.suspend_after_s > 0)
-        rc = patch_set(change, wake_request_patch(set, &change->app->arena), err);
-    else if (rc == 0)
-        rc = patch_spec(change, "suspend", json_false(), err);
-    cc_object_unref(&set->base);
-    return rc;
-}
-
 CC_YIELDS static int write_suspend(struct kc_change *change, struct cc_err *err) {
     bool suspend = change->app->arguments.command == KC_SUSPEND;
 
@@ -159,7 +91,7 @@ CC_YIELDS static int write_suspend(struct kc_change *change, struct cc_err *err)
                                       "CocoonSet %s is still being %s. To undo that, run `kubectl cocoon %s -n %s %s`.",
                                       change->name, suspend ? "suspended" : "woken", suspend ? "wake" : "suspend",
                                       change->app->namespace, change->name);
-    return suspend ? patch_spec(change, "suspend", json_true(), err) : write_wake(change, err);
+    return suspend ? kc_patch_spec(change, "suspend", json_true(), err) : kc_write_wake(change, err);
 }
 
 int kc_suspend(struct kc_app *app, struct cc_err *err) {
@@ -205,7 +137,7 @@ CC_YIELDS static int write_node(struct kc_change *change, struct cc_err *err) {
     change->outcome = cc_arena_printf(
         &app->arena, "CocoonSet %s is still being migrated. To move it back, run `kubectl cocoon migrate -n %s %s %s`.",
         change->name, app->namespace, change->name, node_of_main(app, change->name));
-    rc = patch_spec(change, "nodeName", json_string(app->arguments.names[1]), err);
+    rc = kc_patch_spec(change, "nodeName", json_string(app->arguments.names[1]), err);
     if (rc != 0)
         return rc;
     change->is_deferred = cc_json_bool(cc_json_member(change->object, "spec"), "suspend") ||

@@ -3,7 +3,9 @@
 #include <inttypes.h>
 
 #include "aio/fiber.h"
+#include "api/cocoonclaim.h"
 #include "base/json.h"
+#include "base/text.h"
 #include "cluster/cluster.h"
 #include "cluster/set_names.h"
 #include "commands/latest.h"
@@ -52,28 +54,47 @@ int kc_fork_source_open_latest(struct kc_app *app, const char *set_name, struct 
     return kc_named_snapshot_get(app, original, &ret->snapshot, err);
 }
 
+/* As `list` prints it. In the arena. */
+CC_YIELDS static const char *sandbox_of(struct kc_app *app, const char *set_name) {
+    const struct cc_object *set = NULL;
+    int rc = kc_get(app, &cc_cocoonset_resource, set_name, &set, &(struct cc_err){0});
+    const struct cc_owner_reference *owner = rc == 0 ? cc_object_controller(&set->meta) : NULL;
+    bool is_claimed = owner && cc_text_equal(owner->kind, cc_cocoonclaim_resource.kind);
+    const char *name = cc_arena_strdup(&app->arena, is_claimed ? owner->name : set_name);
+
+    cc_object_unref(set);
+    return name;
+}
+
+int kc_fork_source_open_snapshot(struct kc_app *app, const char *name, struct kc_fork_source *ret, struct cc_err *err) {
+    int rc = kc_named_snapshot_resolve(app, &name, err);
+
+    ret->shown = cc_arena_printf(&app->arena, "snapshot/%s", name);
+    return rc != 0 ? rc : kc_named_snapshot_get(app, name, &ret->snapshot, err);
+}
+
 int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err) {
     const enum kc_name_type *type = &app->arguments.name_types[0];
-    const char *deleted = kc_latest_set_of(app->arguments.names[0], &app->arena);
+    const char **name = &app->arguments.names[0];
+    const char *deleted = kc_latest_set_of(*name, &app->arena);
+    int rc = 0;
 
+    ret->shown = cc_arena_printf(&app->arena, "snapshot/%s", *name);
     if (deleted) {
-        int rc = kc_fork_source_open_latest(app, deleted, ret, err);
-
+        rc = kc_fork_source_open_latest(app, deleted, ret, err);
         if (rc == 0)
-            app->arguments.names[0] = cc_arena_strdup(&app->arena, ret->snapshot.object->base.meta.name);
+            *name = cc_arena_strdup(&app->arena, ret->snapshot.object->base.meta.name);
         return rc;
     }
-    if (*type == KC_NAME_UNTYPED || *type == KC_NAME_OF_OTHER) {
-        int rc = kc_named_snapshot_get(app, app->arguments.names[0], &ret->snapshot, err);
-
-        if (rc != CC_NOT_FOUND || *type == KC_NAME_OF_OTHER)
-            return rc;
-    }
-    int rc = kc_resolve_set_name(app, 0, err);
-
+    if (*type == KC_NAME_UNTYPED && (rc = kc_named_snapshot_get(app, *name, &ret->snapshot, err)) != CC_NOT_FOUND)
+        return rc;
+    rc = kc_resolve_set_name(app, 0, err);
     if (rc != 0)
         return rc;
-    return *type == KC_NAME_OF_SET ? capture(app, ret, err) : CC_NOT_FOUND; /* err is still that of the snapshot */
+    if (*type != KC_NAME_OF_SET)
+        return kc_fork_source_open_snapshot(app, *name, ret, err);
+    ret->shown = sandbox_of(app, *name);
+    return capture(app, ret, err);
 }
 
 void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed) {

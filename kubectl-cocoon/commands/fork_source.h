@@ -9,11 +9,16 @@
 struct kc_fork_source {
     struct kc_named_snapshot snapshot;
     const char *temporary; /* the name of a snapshot that may have been created for the forks; NULL = none */
+    const char *shown;     /* the value of KC_KEY_SOURCE for its forks */
 };
-/* Opens the first name. SET:latest is replaced by the name of its snapshot. That of a set or a claim is replaced by
+/* Opens the first name, which is tried as that of a snapshot, a sandbox and a build, in that order.
+ * SET:latest is replaced by the name of its snapshot. That of a set or a claim is replaced by
  * that of the new snapshot, which sets can start from, and the command then waits even with --wait=false. *ret must be
  * zeroed, and closed also after an error. */
 CC_YIELDS CC_MUST_USE int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err);
+/* The same for a CocoonSnapshot or a build. */
+CC_YIELDS CC_MUST_USE int kc_fork_source_open_snapshot(struct kc_app *app, const char *name, struct kc_fork_source *ret,
+                                                       struct cc_err *err);
 /* The same for a set's :latest: the CocoonSnapshot that its deletion has left, or else a temporary one. */
 CC_YIELDS CC_MUST_USE int kc_fork_source_open_latest(struct kc_app *app, const char *set_name,
                                                      struct kc_fork_source *ret, struct cc_err *err);

@@ -53,7 +53,8 @@ static void make_main(json_t *spec, const char *source_set, const struct cc_snap
         cc_json_set_new(spec, "agent", agent_of_toolbox(toolbox));
     else if (!is_agent_pod(source_set, member->pod_name))
         cc_json_set_new(spec, "agent", agent_of_removed_toolbox(cc_json_member(spec, "agent")));
-    json_object_del(spec, "toolboxes");
+    if (json_array_size(cc_json_member(spec, "toolboxes")) > 0)
+        json_object_del(spec, "toolboxes");
     json_t *agent = cc_json_member(spec, "agent");
     cc_json_set_int(agent, "replicas", 0);
     if (!cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX))

@@ -20,21 +20,27 @@ static json_t *field_of(json_t *parent, const char *key, json_t *(*make)(void)) 
     return cc_json_member(parent, key);
 }
 
-json_t *kc_own_labels(const struct kc_claim_arguments *given) {
+json_t *kc_own_labels(const struct kc_values *given) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     json_t *labels = json_object();
 
-    for (int i = 0; i < given->pod_labels.count; i++) {
-        struct cc_pair pair = split_assignment(given->pod_labels.items[i], &arena);
+    for (int i = 0; i < given->count; i++) {
+        struct cc_pair pair = split_assignment(given->items[i], &arena);
         cc_json_set_text(labels, pair.key, pair.value);
     }
     return labels;
 }
 
 static void add_sources(const struct kc_values *names, const char *kind, json_t *holder) {
-    for (int i = 0; i < names->count; i++)
-        cc_json_append_new(field_of(holder, "envFrom", json_array),
-                           json_pack("{s:{s:s}}", kind, "name", names->items[i]));
+    for (int i = 0; i < names->count; i++) {
+        json_t *sources = field_of(holder, "envFrom", json_array);
+        json_t *source = json_pack("{s:{s:s}}", kind, "name", names->items[i]);
+
+        for (size_t k = json_array_size(sources); k-- > 0;)
+            if (json_equal(json_array_get(sources, k), source))
+                json_array_remove(sources, k);
+        cc_json_append_new(sources, source);
+    }
 }
 
 void kc_own_variables_add(const struct kc_claim_arguments *given, json_t *holder) {
@@ -68,8 +74,7 @@ static int add_labels(const struct kc_claim_arguments *given, json_t *spec, cons
                               "--pod-label %s: a fork keeps its source's label %s=%s, because a NetworkPolicy may "
                               "select it; use another key",
                               given->pod_labels.items[i], pair.key, present);
-        if (!present)
-            cc_json_set_text(labels, pair.key, pair.value);
+        cc_json_set_text(labels, pair.key, pair.value);
     }
     return 0;
 }

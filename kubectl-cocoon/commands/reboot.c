@@ -23,6 +23,7 @@ struct request {
     char id[CC_UUID_BYTES];
     struct cc_mono acknowledged; /* when it was written, or last found in the operator's record or status */
     struct cc_mono turn;         /* it is not written before this time */
+    const char *answered;        /* the id in the set's status at the last check of the turn; NULL = no check */
     bool is_queued;              /* it waits for its turn, and is not on the set */
     bool may_be_written, is_completed, is_synced, is_suspended;
 };
@@ -40,15 +41,19 @@ static bool has_pending_request(const struct cc_cocoonset *set) {
 }
 
 /* Sets request->is_queued. Fails if the operator does not respond to the request of another client either. */
-static int check_turn(struct request *request, const struct cc_cocoonset *set, struct cc_err *err) {
+static int check_turn(struct request *request, const struct cc_cocoonset *set, struct cc_arena *arena,
+                      struct cc_err *err) {
     bool is_pending = has_pending_request(set) && !is_in(request, set, CC_KEY_REBOOT_REQUEST);
     bool is_under_way = cc_text_equal(set->reboot_status.phase, CC_REBOOT_REBOOTING);
     const char *name = set->base.meta.name;
+    const char *answered = cc_text_or(set->reboot_status.id, "");
+    bool has_missed_one = request->answered && !cc_text_equal(request->answered, answered); /* between two checks */
     struct cc_mono now = cc_now_mono();
 
+    request->answered = cc_arena_strdup(arena, answered);
     if (is_under_way || !is_pending || !request->is_queued)
         request->acknowledged = now;
-    if (is_under_way || is_pending)
+    if (is_under_way || is_pending || has_missed_one)
         request->turn = cc_mono_add_ms(now, HANDOVER_MS);
     request->is_queued = cc_mono_is_before(now, request->turn);
     if (cc_mono_diff_ms(now, request->acknowledged) > RESPONSE_MS)
@@ -76,7 +81,7 @@ CC_YIELDS static int try_write(struct kc_change *change, struct request *request
 
     if (rc != 0)
         return rc;
-    rc = check_turn(request, set, err);
+    rc = check_turn(request, set, &change->app->arena, err);
     if (rc != 0 || request->is_queued) {
         cc_object_unref(&set->base);
         return rc;
@@ -155,6 +160,7 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
              is_ours ? cc_text_or(set->reboot_status.message, set->reboot_status.phase) : "waiting for the operator");
     /* The spec has changed since the request was written, so the operator has done nothing. */
     bool is_outdated = is_ours && cc_text_equal(set->reboot_status.reason, "Outdated");
+    request->answered = NULL; /* that status was its own */
     rc = is_outdated ? write_request(change, err) : follow(request, set, err);
     if (request->is_completed)
         change->outcome = "The guest has been rebooted, and the set is not ready yet.";

@@ -91,8 +91,11 @@ int kc_restore(struct kc_app *app, struct cc_err *err) {
         names[1] = cc_arena_printf(&app->arena, "%s" KC_LATEST_SUFFIX, names[0]);
     const char *deleted = kc_latest_set_of(names[1], &app->arena);
 
-    if (!deleted)
-        return roll_back(app, err);
+    if (!deleted) {
+        int rc = kc_named_snapshot_resolve(app, &names[1], err);
+
+        return rc != 0 ? rc : roll_back(app, err);
+    }
     if (cc_text_equal(deleted, names[0]) && is_absent(app, &cc_cocoonset_resource, deleted)) {
         names[0] = names[1];
         names[1] = deleted;

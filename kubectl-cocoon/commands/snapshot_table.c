@@ -7,12 +7,14 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/builds.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "view/output.h"
 #include "view/tree.h"
 
-#define COLUMNS 9
+#define COLUMNS 10
+#define BUILD_COLUMN 1 /* only in the table of a namespace */
 
 /* --- rows --------------------------------------------------------------------------------------------------------- */
 
@@ -30,7 +32,8 @@ static bool has_pod(const struct cc_cocoonset *set, const char *pod_name) {
 }
 
 /* The status names the set only once the capture has begun. */
-static bool belongs_to(const struct cc_cocoonsnapshot *snapshot, const char *set_name, const struct cc_cocoonset *set) {
+bool kc_snapshot_belongs_to(const struct cc_cocoonsnapshot *snapshot, const char *set_name,
+                            const struct cc_cocoonset *set) {
     const char *known =
         cc_text_or(snapshot->status.set_name, cc_strmap_get(&snapshot->base.meta.labels, CC_KEY_SET_NAME));
 
@@ -83,6 +86,19 @@ static json_t *row_of(const struct cc_cocoonsnapshot *snapshot) {
     return row;
 }
 
+static void add_build_names(json_t *row, const struct cc_object *snapshot, const struct cc_object_list *all) {
+    json_t *names cc_cleanup(cc_json_decref_p) = json_array();
+
+    for (size_t i = 0; i < snapshot->meta.labels.count; i++) {
+        const char *name = kc_build_name_of_key(snapshot->meta.labels.items[i].key);
+
+        if (name && kc_builds_current(all, name) == snapshot)
+            cc_json_append_new(names, json_string(name));
+    }
+    if (json_array_size(names) > 0)
+        cc_json_set_new(row, "buildNames", json_incref(names));
+}
+
 static int compare_by_age(const void *a, const void *b) {
     const struct cc_object_meta *one = &(*(const struct cc_object *const *)a)->meta;
     const struct cc_object_meta *other = &(*(const struct cc_object *const *)b)->meta;
@@ -99,12 +115,17 @@ json_t *kc_snapshot_rows(const struct cc_object_list *snapshots, const char *set
     size_t count = 0;
 
     for (size_t i = 0; i < snapshots->count; i++) {
-        if (belongs_to(cc_cocoonsnapshot_of(snapshots->items[i]), set_name, set))
+        if (!cc_strmap_has(&snapshots->items[i]->meta.labels, KC_KEY_BUILD_STEP) &&
+            (!set_name || kc_snapshot_belongs_to(cc_cocoonsnapshot_of(snapshots->items[i]), set_name, set)))
             own[count++] = snapshots->items[i];
     }
     qsort(own, count, sizeof *own, compare_by_age);
-    for (size_t i = 0; i < count; i++)
-        cc_json_append_new(rows, row_of(cc_cocoonsnapshot_of(own[i])));
+    for (size_t i = 0; i < count; i++) {
+        json_t *row = row_of(cc_cocoonsnapshot_of(own[i]));
+
+        add_build_names(row, own[i], snapshots);
+        cc_json_append_new(rows, row);
+    }
     return rows;
 }
 
@@ -120,6 +141,15 @@ static struct cc_wall time_of(const json_t *row, const char *key) {
     return cc_rfc3339_parse(cc_text_or(cc_json_text(row, key), ""), &time) ? time : (struct cc_wall){0};
 }
 
+static const char *build_names_of(const json_t *row, struct cc_arena *arena) {
+    const json_t *names = cc_json_member(row, "buildNames");
+    const char *text = "";
+
+    for (size_t i = 0; i < json_array_size(names); i++)
+        text = cc_arena_printf(arena, "%s%s%s", text, i > 0 ? "," : "", json_string_value(json_array_get(names, i)));
+    return cc_text_or(text, "-");
+}
+
 static struct line line_of(const json_t *row, struct cc_wall now, struct cc_arena *arena) {
     const json_t *source = cc_json_member(row, "source");
     bool is_pod = cc_text_equal(cc_json_text(source, "kind"), cc_pod_resource.kind);
@@ -127,6 +157,7 @@ static struct line line_of(const json_t *row, struct cc_wall now, struct cc_aren
 
     return (struct line){{
         cc_json_text(row, "name"),
+        build_names_of(row, arena),
         cc_json_text(row, "kind"),
         cc_arena_printf(arena, "%s/%s", is_pod ? "pod" : "cocoonset", cc_json_text(source, "name")),
         cc_json_text(row, "state"),
@@ -140,17 +171,20 @@ static struct line line_of(const json_t *row, struct cc_wall now, struct cc_aren
 
 static void print_table(struct kc_app *app, const json_t *rows, struct cc_wall now) {
     static const struct line titles = {
-        {"SNAPSHOT", "KIND", "SOURCE", "STATE", "AGE", "STORED", "UPLOADED", "EXPIRES", "MESSAGE"}};
+        {"SNAPSHOT", "BUILD", "KIND", "SOURCE", "STATE", "AGE", "STORED", "UPLOADED", "EXPIRES", "MESSAGE"}};
     size_t count = json_array_size(rows) + 1;
     const char **cells = CC_ARENA_ARRAY(&app->arena, const char *, count *COLUMNS);
+    bool has_builds = app->arguments.name_count == 0;
+    size_t used = 0;
 
     for (size_t i = 0; i < count; i++) {
         struct line line = i == 0 ? titles : line_of(json_array_get(rows, i - 1), now, &app->arena);
 
         for (size_t column = 0; column < COLUMNS; column++)
-            cells[i * COLUMNS + column] = line.cells[column];
+            if (has_builds || column != BUILD_COLUMN)
+                cells[used++] = line.cells[column];
     }
-    kc_print_table(app->out, cells, count, COLUMNS, app->arguments.no_headers);
+    kc_print_table(app->out, cells, count, has_builds ? COLUMNS : COLUMNS - 1, app->arguments.no_headers);
 }
 
 void kc_snapshot_table_print(struct kc_app *app, const json_t *rows, struct cc_wall now) {

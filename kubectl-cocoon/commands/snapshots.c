@@ -1,5 +1,5 @@
-/* `kubectl cocoon snapshots SET`: the registry's tags of each VM of the set, and the set's CocoonSnapshots. The
- * registry is asked from here, with the caller's own credentials. */
+/* `kubectl cocoon snapshots [SET]`: the namespace's CocoonSnapshots, or the registry's tags of each VM of the set, and
+ * the set's CocoonSnapshots. The registry is asked from here, with the caller's own credentials. */
 #include "commands/commands.h"
 
 #include <inttypes.h>
@@ -284,12 +284,23 @@ CC_YIELDS static int read_rows(struct table *table, json_t **ret_objects, struct
     return rc;
 }
 
+CC_YIELDS static int read_namespace(struct kc_app *app, json_t **ret_objects, struct cc_err *err) {
+    struct cc_object_list objects cc_cleanup(cc_object_list_done) = {0};
+    int rc = kc_list(app, &cc_cocoonsnapshot_resource, NULL, &objects, err);
+
+    if (rc == 0)
+        *ret_objects = kc_snapshot_rows(&objects, NULL, NULL);
+    return rc;
+}
+
 static void print_text(const struct table *table, const json_t *objects) {
     struct kc_app *app = table->app;
     bool has_tags = json_array_size(table->rows) > 0, has_objects = json_array_size(objects) > 0;
     bool as_names = app->arguments.output == KC_OUTPUT_NAME;
 
-    if (!has_tags && !has_objects)
+    if (!has_objects && app->arguments.name_count == 0)
+        fprintf(app->progress, "No snapshots found in %s namespace.\n", app->namespace);
+    else if (!has_tags && !has_objects)
         fprintf(app->progress, "The registry has no snapshot of %s.\n", app->arguments.names[0]);
     if (has_tags && as_names)
         print_names(table);
@@ -304,12 +315,12 @@ static void print_text(const struct table *table, const json_t *objects) {
 int kc_snapshots(struct kc_app *app, struct cc_err *err) {
     struct table table = {.app = app, .rows = json_array()};
     json_t *objects cc_cleanup(cc_json_decref_p) = NULL;
-    int rc = read_rows(&table, &objects, err);
+    int rc = app->arguments.name_count > 0 ? read_rows(&table, &objects, err) : read_namespace(app, &objects, err);
 
     if (rc == 0 && kc_output_is_document(app->arguments.output)) {
         json_t *json cc_cleanup(cc_json_decref_p) = json_object();
         cc_json_set_new(json, "snapshots", json_incref(table.rows));
-        if (json_array_size(objects) > 0)
+        if (json_array_size(objects) > 0 || app->arguments.name_count == 0)
             cc_json_set_new(json, "cocoonSnapshots", json_incref(objects));
         kc_print_document(app->out, app->arguments.output, json);
     } else if (rc == 0) {

@@ -7,11 +7,13 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/builds.h"
 #include "cluster/cluster.h"
 #include "commands/commands.h"
 #include "meta/deferred_check.h"
 
 #define NAME_BYTES_MAX 253
+#define NAME_WAITS_MAX 10
 #define TIME_SUFFIX_BYTES (sizeof "-20260830-120000" - 1)
 
 /* "demo-20260830-120000", in UTC. */
@@ -71,7 +73,7 @@ int kc_snapshot_create(struct kc_change *change, bool is_for_fork, struct cc_err
     change->outcome =
         cc_arena_printf(&app->arena,
                         "CocoonSnapshot %s is still being taken, and may include what the guest does from "
-                        "now on. To cancel it, run `kubectl delete -n %s cocoonsnapshot %s`.",
+                        "now on. To cancel it, run `kubectl cocoon delete -n %s snapshot/%s`.",
                         change->name, app->namespace, change->name);
     rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
     if (rc == CC_EXISTS)
@@ -85,7 +87,30 @@ int kc_snapshot_create(struct kc_change *change, bool is_for_fork, struct cc_err
     return rc;
 }
 
+/* Another snapshot of the source may have been taken in the same second. */
+CC_YIELDS static int create_with_default_name(struct kc_change *change, struct cc_err *err) {
+    int rc = kc_snapshot_create(change, false, err);
+
+    for (int waits = 0; rc == CC_EXISTS && waits < NAME_WAITS_MAX; waits++) {
+        if (cc_sleep_ms(1000 - cc_now_wall().ns / CC_NS_PER_MS % 1000, err) != 0)
+            return err->code;
+        change->name = default_name(change->app->arguments.names[0], cc_now_wall(), &change->app->arena);
+        rc = kc_snapshot_create(change, false, err);
+    }
+    return rc;
+}
+
 CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
+    struct cc_object_list builds cc_cleanup(cc_object_list_done) = {0};
+
+    if (change->app->arguments.name_count == 1)
+        return create_with_default_name(change, err);
+    cc_ignore(kc_builds_list(change->app, change->name, &builds, &(struct cc_err){0}),
+              "taking a snapshot needs no right to list them");
+    /* The snapshot's memory would be handed out in place of that build. */
+    if (kc_builds_current(&builds, change->name))
+        return cc_err_set(err, CC_EXISTS, "%s is the name of a build; give another name, or delete it first",
+                          change->name);
     return kc_snapshot_create(change, false, err);
 }
 

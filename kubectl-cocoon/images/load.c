@@ -162,6 +162,7 @@ CC_YIELDS static int copy(struct kc_app *app, const struct kc_image_source *sour
                                 "--digestfile",
                                 digest_path,
                                 access.is_plain_http ? "--dest-tls-verify=false" : "--dest-tls-verify=true",
+                                source->keeps_digests ? "--preserve-digests=true" : "--preserve-digests=false",
                                 source->location,
                                 cc_arena_printf(arena, "docker://%s", target->reference),
                                 NULL};

@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/notice.h"
+#include "images/directory.h"
 
 #define TERM_GRACE_MS 2000
 #define OPEN_DIRECTORIES_MAX 8
@@ -122,10 +123,49 @@ CC_YIELDS static int read_format(struct kc_app *app, const char *path, bool is_l
     return cc_err_set(err, CC_INVALID, "expected one image, from `docker save` or in an OCI layout (%s)", first.msg);
 }
 
+CC_YIELDS static int open_engine_image(struct kc_app *app, const char *given, const char *path,
+                                       struct kc_image_source *source, struct cc_err *err) {
+    /* Without a tag, Docker would save every tag of the repository. */
+    source->name = strchr(basename(given), ':') ? given : cc_arena_printf(&app->arena, "%s:latest", given);
+    source->location = cc_arena_printf(&app->arena, "docker-archive:%s", path);
+    int rc = save_from_engine(app, source->name, path, err);
+
+    return rc == 0 ? check_platform(app, source, err) : rc;
+}
+
+/* No image has such a name. */
+static bool is_spelled_as_path(const char *given) {
+    return given[0] == '.' || given[0] == '/' || given[strlen(given) - 1] == '/';
+}
+
+static bool is_build_context(const char *directory, struct cc_arena *arena) {
+    return access(cc_arena_printf(arena, "%s/Dockerfile", directory), F_OK) == 0 ||
+           access(cc_arena_printf(arena, "%s/Containerfile", directory), F_OK) == 0;
+}
+
+/* `docker build -t app app` leaves an image and a directory with one name. The image comes first, and a build's files
+ * never stand in for it, since they would replace a working tag. */
+CC_YIELDS static int open_directory(struct kc_app *app, const char *given, const char *resolved, const char *path,
+                                    struct kc_image_source *source, struct cc_err *err) {
+    if (!is_spelled_as_path(given)) {
+        int rc = open_engine_image(app, given, path, source, err);
+
+        if (rc != CC_NOT_FOUND)
+            return rc;
+        if (app->arguments.name_count < 2 || is_build_context(given, &app->arena))
+            return cc_err_wrap(err, "for the files of that directory, write ./%s; as an image", given);
+    }
+    source->name = cc_arena_strdup(&app->arena, basename(resolved));
+    source->location = cc_arena_printf(&app->arena, "oci:%s", source->directory);
+    source->keeps_digests = true;
+    fprintf(app->progress, "packing the files of %s\n", resolved);
+    return kc_directory_pack(resolved, source->directory, app->progress, err);
+}
+
 int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_source *ret, struct cc_err *err) {
     struct cc_arena *arena = &app->arena;
     /* /tmp is often in memory, and an image can be large. */
-    const char *parent = cc_text_or(getenv("TMPDIR"), "/var/tmp"), *last = basename(given);
+    const char *parent = cc_text_or(getenv("TMPDIR"), "/var/tmp");
     char *file cc_cleanup(cc_free_p) = realpath(given, NULL);
 
     *ret = (struct kc_image_source){.directory = mkdtemp(cc_arena_printf(arena, "%s/cocoon-image-XXXXXX", parent))};
@@ -137,15 +177,10 @@ int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_
 
     if (cc_text_equal(given, "-") || (stat(given, &status) == 0 && S_ISFIFO(status.st_mode)))
         return cc_err_set(err, CC_INVALID, "skopeo cannot read a pipe; save the image to a file, or give its name");
-    /* `docker build -t app app` leaves an image and a directory with one name. */
-    if (!file || (S_ISDIR(status.st_mode) && !is_layout)) {
-        /* Without a tag, Docker would save every tag of the repository. */
-        ret->name = strchr(last, ':') ? given : cc_arena_printf(arena, "%s:latest", given);
-        ret->location = cc_arena_printf(arena, "docker-archive:%s", path);
-        int rc = save_from_engine(app, ret->name, path, err);
-
-        return rc == 0 ? check_platform(app, ret, err) : rc;
-    }
+    if (!file)
+        return open_engine_image(app, given, path, ret, err);
+    if (S_ISDIR(status.st_mode) && !is_layout)
+        return open_directory(app, given, file, path, ret, err);
     ret->name = cc_arena_strndup(arena, basename(file), strcspn(basename(file), "."));
     int rc = link_file(app, file, path, err);
 

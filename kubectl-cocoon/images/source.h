@@ -11,8 +11,10 @@ struct kc_image_source {
     const char *directory; /* private; it is removed with its files */
     const char *location;  /* TRANSPORT:PATH, for skopeo */
     const char *name;      /* what the engine or the archive calls it, else the file's name; not validated */
+    bool keeps_digests;    /* skopeo must not compress it, since the result depends on its version */
 };
-/* The caller closes it after an error too. NOT_FOUND: no file and no engine has it. INVALID: no image for amd64. */
+/* A directory that is no OCI layout becomes an image of its files. The caller closes the result after an error too.
+ * NOT_FOUND: no file and no engine has it. INVALID: no image for amd64. Otherwise as kc_directory_pack. */
 CC_YIELDS CC_MUST_USE int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_source *ret,
                                                struct cc_err *err);
 void kc_image_source_close(struct kc_image_source *source);

@@ -1,4 +1,4 @@
-/* A prepared image is in use while a pod's status or a snapshot's manifest names it. Each of its names ends with the
+/* A prepared image is in use while a pod or a snapshot's manifest names it. Each of its names ends with the
  * digits of its digest (contract/13), so those are what is compared. */
 #include "aio/fiber.h"
 #include "api/conditions.h"
@@ -8,6 +8,7 @@
 #include "cluster/registry.h"
 #include "images/images.h"
 #include "meta/keys.h"
+#include "meta/mounts.h"
 #include "oci/registry_admin.h"
 
 #define DIGITS (CC_SHA256_HEX_BYTES - 1)
@@ -34,6 +35,20 @@ static void mark_used(struct survey *survey, const char *name) {
         cc_strmap_set(&survey->used, &survey->app->arena, digits_of(name), "");
 }
 
+static int mark_mounts(struct survey *survey, const json_t *metadata, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_mounts mounts;
+
+    if (cc_mounts_parse(cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_MOUNTED), &arena, &mounts, err) !=
+        0)
+        return cc_err_wrap(err, "pod %s/%s has a malformed annotation " CC_KEY_MOUNTED ", so any image may be in use",
+                           cc_text_or(cc_json_text(metadata, "namespace"), "?"),
+                           cc_text_or(cc_json_text(metadata, "name"), "?"));
+    for (size_t i = 0; i < mounts.count; i++)
+        mark_used(survey, cc_text_or(mounts.items[i].prepared, ""));
+    return 0;
+}
+
 static int read_pod(void *ctx, const json_t *item, struct cc_err *err) {
     struct survey *survey = ctx;
     const json_t *metadata = cc_json_member(item, "metadata"), *condition;
@@ -41,6 +56,8 @@ static int read_pod(void *ctx, const json_t *item, struct cc_err *err) {
     const char *image = cc_text_or(cc_json_text(container, "imageID"), "");
     size_t i;
 
+    if (mark_mounts(survey, metadata, err) != 0)
+        return err->code;
     mark_used(survey, image);
     survey->starting_pods +=
         cc_text_equal(cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
@@ -106,7 +123,9 @@ CC_YIELDS static int add_if_unused(struct survey *survey, const char *tag, struc
         return 0;
     int rc =
         cc_registry_annotations(&survey->registry, KC_PREPARED_REPOSITORY, tag, arena, &is_found, &annotations, err);
-    const char *image = digits_of(cc_strmap_text(&annotations, ANNOTATION_RESULT));
+    /* A data image is built from no other prepared image. */
+    const char *image =
+        digits_of(cc_text_starts_with(tag, "data-") ? tag : cc_strmap_text(&annotations, ANNOTATION_RESULT));
 
     if (rc == 0 && *image && !cc_strmap_has(&survey->used, image))
         cc_strlist_add(unused, arena, tag);

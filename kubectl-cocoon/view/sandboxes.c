@@ -9,7 +9,7 @@
 #include "view/output.h"
 #include "view/tree.h"
 
-enum { NAMESPACE, NAME, KIND, STATE, CREATED_BY, CPUS, MEMORY, LAST_USE, END, AGE, SET, POOL, COLUMNS };
+enum { NAMESPACE, NAME, KIND, STATE, CREATED_BY, CPUS, MEMORY, LAST_USE, END, AGE, SET, POOL, SOURCE, COLUMNS };
 
 const struct cc_object_meta *kc_sandbox_meta(const struct kc_sandbox *sandbox) {
     return sandbox->claim ? &sandbox->claim->base.meta : &sandbox->set->base.meta;
@@ -34,6 +34,10 @@ static struct cc_summary summary_of(const struct kc_sandbox *sandbox, struct cc_
     return summary;
 }
 
+static const char *source_of(const struct kc_sandbox *sandbox, struct cc_arena *arena) {
+    return cc_created_by_printable(cc_strmap_get(&kc_sandbox_meta(sandbox)->annotations, KC_KEY_SOURCE), arena);
+}
+
 json_t *kc_sandboxes_json(const struct kc_sandbox *sandboxes, size_t count) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     json_t *rows = json_array();
@@ -50,6 +54,7 @@ json_t *kc_sandboxes_json(const struct kc_sandbox *sandboxes, size_t count) {
         cc_json_set_text(row, "state", state_of(sandbox));
         cc_json_set_text_nonempty(row, "setName", sandbox->set ? sandbox->set->base.meta.name : "");
         cc_json_set_text_nonempty(row, "poolName", sandbox->claim ? sandbox->claim->pool_name : "");
+        cc_json_set_text_nonempty(row, "source", source_of(sandbox, &arena));
         cc_json_set_text(row, "creationTimestamp", cc_rfc3339_seconds(meta->creation, time));
         json_object_update_new(row, cc_summary_encode(&summary));
         cc_json_append_new(rows, row);
@@ -77,17 +82,22 @@ static void fill_row(const struct kc_sandbox *sandbox, struct cc_wall now, struc
     cells[LAST_USE] = cc_wall_is_set(summary.last_use) ? kc_age(summary.last_use, now, arena) : "";
     cells[END] = end_text(summary.end, now, arena);
     cells[AGE] = kc_age(meta->creation, now, arena);
+    cells[SOURCE] = source_of(sandbox, arena);
     cells[SET] = sandbox->set ? sandbox->set->base.meta.name : "";
     cells[POOL] = sandbox->claim ? sandbox->claim->pool_name : "";
 }
 
 void kc_sandboxes_print(const struct kc_sandbox *sandboxes, size_t count, const struct kc_arguments *arguments,
                         struct cc_wall now, FILE *out) {
-    static const char *const titles[COLUMNS] = {"NAMESPACE", "NAME",     "KIND",    "STATE", "CREATED-BY", "CPUS",
-                                                "MEMORY",    "LAST-USE", "ENDS-IN", "AGE",   "SET",        "POOL"};
+    static const char *const titles[COLUMNS] = {"NAMESPACE", "NAME",   "KIND",     "STATE",   "CREATED-BY",
+                                                "CPUS",      "MEMORY", "LAST-USE", "ENDS-IN", "AGE",
+                                                "SET",       "POOL",   "SOURCE"};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    size_t first = arguments->all_namespaces ? NAMESPACE : NAME;
-    size_t width = (arguments->output == KC_OUTPUT_WIDE ? COLUMNS : SET) - first;
+    size_t shown[COLUMNS], width = 0;
+
+    for (size_t column = arguments->all_namespaces ? NAMESPACE : NAME; column < COLUMNS; column++)
+        if (arguments->output == KC_OUTPUT_WIDE || (column != SET && column != POOL))
+            shown[width++] = column;
     const char **cells = CC_ARENA_ARRAY(&arena, const char *, (count + 1) * width);
     const char *row[COLUMNS];
 
@@ -95,7 +105,7 @@ void kc_sandboxes_print(const struct kc_sandbox *sandboxes, size_t count, const 
         if (i > 0)
             fill_row(&sandboxes[i - 1], now, &arena, row);
         for (size_t column = 0; column < width; column++)
-            cells[i * width + column] = cc_text_or((i > 0 ? row : titles)[first + column], "-");
+            cells[i * width + column] = cc_text_or((i > 0 ? row : titles)[shown[column]], "-");
     }
     kc_print_table(out, cells, count + 1, width, arguments->no_headers);
 }

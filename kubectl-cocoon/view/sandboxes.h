@@ -7,6 +7,9 @@
 #include "api/cocoonclaim.h"
 #include "args/arguments.h"
 
+/* Annotation of a set: the sandbox that it was copied from, or snapshot/NAME. Any user can write it. */
+#define KC_KEY_SOURCE "client.cocoonstack.io/source"
+
 /* A claim with its set, or a set alone. Both are borrowed, and one may be NULL. */
 struct kc_sandbox {
     const struct cc_cocoonclaim *claim;

@@ -104,10 +104,10 @@ static const char *pod_waits_for(const struct kc_view *view, const struct cc_pod
     if (cc_object_is_deleting(&pod->base.meta))
         return "its node agent to remove the VM";
     if (!cc_text_is_empty(annotation(&pod->base.meta, CC_KEY_DEAD_LETTER)))
-        return "you: it was recreated too often; edit the set or delete the pod";
+        return "an edit of the set, or the pod's deletion; its rebuilds have failed";
     if (cc_text_is_empty(pod->node_name))
         return scheduled && !cc_text_is_empty(scheduled->message)
-                   ? cc_arena_printf(arena, "a seat: %s", scheduled->message)
+                   ? cc_arena_printf(arena, "a node: %s", scheduled->message)
                    : "the scheduler";
     if (cc_text_equal(lifecycle.state, CC_STATE_FAILED))
         return cc_text_or(lifecycle.message, "it failed; see its events");

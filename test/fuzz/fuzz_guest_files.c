@@ -4,9 +4,9 @@
 
 #include "fuzz/fuzz.h"
 #include "modules/index.h"
+#include "process/password.h"
 #include "process/user.h"
 #include "process/variables.h"
-#include "setup/password.h"
 
 static void check_image(const uint8_t *data, size_t size) {
     struct cg_image image = cg_image_parse((const char *)data, size);

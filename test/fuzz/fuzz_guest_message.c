@@ -4,6 +4,7 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 
+#include "serial/chunk.h"
 #include "agent/message.h"
 #include "fuzz/fuzz.h"
 #include "system/io.h"
@@ -27,7 +28,7 @@ static void compare_paths(const uint8_t *data, size_t size) {
 /* The input follows its own encoding in one stream. */
 static void read_stream(const uint8_t *data, size_t size) {
     int fd CG_AUTO_CLOSE = memfd_create("stream", 0);
-    size_t chunk = MIN(size, CG_CHUNK_BYTES), count = 0;
+    size_t chunk = MIN(size, CG_LINE_DATA_BYTES), count = 0;
     struct cg_reader reader = {.fd = fd};
     enum cg_next next = CG_NEXT_INCOMPLETE;
     struct cg_message message;
@@ -45,8 +46,33 @@ static void read_stream(const uint8_t *data, size_t size) {
     free(reader.buffer);
 }
 
+/* The input as one chunk, and then as it is. A small buffer splits both anywhere. */
+static void read_chunks(const uint8_t *data, size_t size) {
+    int fd CG_AUTO_CLOSE = memfd_create("stream", 0);
+    size_t chunk = MIN(size, CG_CHUNK_SEND_BYTES), taken = 0, capacity = CG_CHUNK_HEADER_BYTES + size % 13;
+    struct cg_reader reader = {.fd = fd, .has_chunks = true, .buffer = cg_resize(NULL, capacity), .capacity = capacity};
+    enum cg_next next = CG_NEXT_INCOMPLETE;
+    uint8_t header[CG_CHUNK_HEADER_BYTES];
+    struct cg_message message;
+
+    cg_chunk_put_header(header, STDIN_FILENO, chunk);
+    fuzz_require(cg_write_all(fd, header, sizeof header) && cg_write_all(fd, data, chunk) &&
+                 cg_write_all(fd, data, size) && lseek(fd, 0, SEEK_SET) == 0);
+    while (next == CG_NEXT_INCOMPLETE && cg_reader_fill(&reader)) {
+        while ((next = cg_reader_next(&reader, &message)) == CG_NEXT_MESSAGE) {
+            if (taken < chunk)
+                fuzz_require(message.bytes <= chunk - taken && memcmp(message.data, data + taken, message.bytes) == 0);
+            taken += message.bytes;
+            cg_message_done(&message);
+        }
+    }
+    fuzz_require(taken >= chunk && taken <= chunk + size);
+    free(reader.buffer);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     compare_paths(data, size);
     read_stream(data, size);
+    read_chunks(data, size);
     return 0;
 }

@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input input = fuzz_input_of(data, size);
     char *text cc_cleanup(cc_free_p) = fuzz_rest(&input, NULL);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct op_sizes present = {{"2", "500m"}, {"1Gi", ""}, ""};
+    const struct op_sizes present = {{"2", "500m"}, {"1Gi", ""}, "", ""};
     struct op_reboot_request request;
 
     if (op_reboot_request_parse(text, &arena, &request, &(struct cc_err){0}) == 0) {

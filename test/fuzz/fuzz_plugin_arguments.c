@@ -2,6 +2,8 @@
  * says why. The parser needs only the library, so its source is included. */
 #include "../../kubectl-cocoon/args/arguments.c"
 #include "../../kubectl-cocoon/args/credentials.c"
+#include "../../kubectl-cocoon/args/domains.c"
+#include "../../kubectl-cocoon/args/sandbox_commands.c"
 #include "../../kubectl-cocoon/args/sizes.c"
 
 #include "base/alloc.h"
@@ -9,6 +11,26 @@
 #include "fuzz/fuzz.h"
 
 #define ARGUMENTS_MAX (KC_NAMES_MAX + 8)
+
+/* A node accepts each entry. */
+static void check_domains(const struct kc_credential_arguments *given) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_egress parsed = {0};
+    json_t *domains = NULL;
+
+    fuzz_require(kc_domains_parse(given, &domains, NULL) == 0);
+    json_t *egress cc_cleanup(cc_json_decref_p) = json_pack("{s:o}", "domains", domains);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(egress);
+
+    fuzz_require(cc_egress_parse(text, &arena, &parsed, NULL) == 0 && parsed.count == json_array_size(domains));
+}
+
+static void check_copy(const struct kc_session_arguments *session) {
+    const char *start = session->remote + session->name_offset;
+    char *name cc_cleanup(cc_free_p) = cc_xstrndup(start, strcspn(start, ":"));
+
+    fuzz_require(cc_name_is_dns1123_subdomain(name) && start[strlen(name)] == ':' && !strchr(session->local_path, ':'));
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input input = fuzz_input_of(data, size);
@@ -24,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     }
     int rc = kc_arguments_parse(argc, argv, &arguments, &err);
     fuzz_require_error(rc, &err);
-    if (rc != 0)
+    if (rc != 0 || kc_command_script(arguments.command))
         return 0;
     fuzz_require(arguments.timeout_ms > 0 && arguments.timeout_ms <= KC_TIMEOUT_MAX_MS);
     fuzz_require(arguments.request_timeout_ms >= 0 && arguments.request_timeout_ms <= KC_TIMEOUT_MAX_MS);
@@ -37,9 +59,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require(arguments.command != KC_CLAIM || arguments.name_count == 1);
     fuzz_require(!arguments.claim.command == (arguments.claim.command_count == 0));
     for (int i = 0; i < arguments.claim.env.count; i++)
-        fuzz_require(strchr(arguments.claim.env.items[i], '='));
+        fuzz_require(strchr(arguments.claim.env.items[i], '=') || kc_command_runs_program(arguments.command));
+    fuzz_require(kc_arguments_command(argc, argv) == arguments.command);
+    if (arguments.command == KC_CREATE)
+        check_domains(&arguments.credential);
+    if (arguments.command == KC_CP)
+        check_copy(&arguments.session);
+    fuzz_require(!kc_command_is_session(arguments.command) || arguments.name_count == (arguments.command != KC_CP));
     /* Without a name these commands change every set of the namespace. */
-    if (arguments.command == KC_SUSPEND || arguments.command == KC_WAKE)
+    if (arguments.command == KC_SUSPEND || arguments.command == KC_WAKE || arguments.command == KC_DELETE)
         fuzz_require(arguments.name_count > 0 || arguments.all || arguments.selector);
     /* Its names are a path and an image, and reach no API server. */
     fuzz_require(arguments.command != KC_IMAGE_LOAD || arguments.name_count == 1 || arguments.name_count == 2);

@@ -19,7 +19,11 @@ static void check_flat(const char *directory) {
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
         int fd cc_cleanup(cc_fd_close_p) = open_file(directory, name, O_RDONLY);
-        fuzz_require(!cc_layered_owner(name) || (cc_text_ends_with(name, CC_LAYERED_HASHES) && file_size(fd) == 0));
+        /* Hashes may have one entry, that of the file's digest. */
+        struct run run = {0};
+        bool is_one_entry = next_run(fd, &run) && run.length <= (int64_t)CC_PAGE_BYTES && !next_run(fd, &run);
+        fuzz_require(!cc_layered_owner(name) ||
+                     (cc_text_ends_with(name, CC_LAYERED_HASHES) && (file_size(fd) == 0 || is_one_entry)));
     }
 }
 

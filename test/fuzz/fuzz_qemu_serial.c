@@ -91,10 +91,38 @@ static void check_sessions(struct cg_mux *host, struct cg_mux *guest, const uint
     fuzz_require(pending == 0);
 }
 
+static size_t count_frames(const uint8_t *end, size_t step, const uint8_t *payload, size_t payload_bytes) {
+    static struct cg_frame_decoder decoder;
+    size_t count = 0, bytes;
+    for (const uint8_t *at = wire; at < end;) {
+        if (!cg_frame_decode(&decoder, &at, at + MIN(step, (size_t)(end - at)), &bytes))
+            continue;
+        fuzz_require(bytes == payload_bytes && memcmp(decoder.frame.payload, payload, bytes) == 0);
+        count++;
+    }
+    return count;
+}
+
+/* However the stream is split, the largest frame that ends with the input arrives, and one more byte drops it. */
+static void check_largest_frame(const uint8_t *data, size_t size) {
+    static uint8_t payload[CG_FRAME_PAYLOAD_MAX + 1];
+    const struct cg_frame_header header = {0};
+    const size_t steps[] = {1, 1 + data[0] * (size_t)16, sizeof wire};
+    memset(payload, 0, sizeof payload);
+    memcpy(payload + sizeof payload - size, data, size);
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        for (size_t skipped = 0; skipped <= 1; skipped++) {
+            const uint8_t *end = wire + cg_frame_encode(wire, &header, payload + skipped, sizeof payload - skipped);
+            fuzz_require(count_frames(end, steps[i], payload + 1, CG_FRAME_PAYLOAD_MAX) == skipped);
+        }
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     int port[2];
     if (size == 0 || size > INPUT_BYTES_MAX)
         return 0;
+    check_largest_frame(data, size);
     open_pair(port);
     struct cg_mux *host = cg_mux_new_host(port[0], 1), *guest = cg_mux_new_guest(port[1], open_session);
     int earlier = connect_client(host, guest);

@@ -214,9 +214,10 @@ static char *help_for(const char *line) {
 }
 
 START_TEST(arguments__each_command_has_help_whose_examples_parse) {
-    static const char *const commands[] = {"status",    "list",     "suspend", "wake",    "migrate",
-                                           "hibernate", "snapshot", "restore", "fork",    "claim",
-                                           "snapshots", "image",    "doctor",  "version", "reboot"};
+    static const char *const commands[] = {"status",   "list",         "suspend", "wake",   "migrate",   "hibernate",
+                                           "snapshot", "restore",      "fork",    "claim",  "snapshots", "image",
+                                           "doctor",   "version",      "reboot",  "create", "exec",      "shell",
+                                           "cp",       "port-forward", "logs",    "delete"};
     static const char example[] = "\n  kubectl cocoon ";
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
@@ -227,7 +228,8 @@ START_TEST(arguments__each_command_has_help_whose_examples_parse) {
 
         ck_assert_str_eq(text, same);
         ck_assert(cc_text_starts_with(text, cc_arena_printf(&arena, "usage: kubectl cocoon %s", commands[i])));
-        ck_assert(cc_text_contains(text, "--ttl") == cc_text_equal(commands[i], "snapshot"));
+        ck_assert(cc_text_contains(text, "--ttl") ==
+                  (cc_text_equal(commands[i], "snapshot") || cc_text_equal(commands[i], "create")));
         ck_assert_ptr_nonnull(strstr(text, example));
         for (const char *at = strstr(text, example); at; at = strstr(at, example)) {
             at += strlen(example);
@@ -271,7 +273,7 @@ START_TEST(arguments__refused) {
         {"migrate demo pod/n1", "is not a name of a node"},
         {"suspend demo --all", "cannot be combined"},
         {"suspend --all -A", "only status and list work across all namespaces"},
-        {"delete demo", "kubectl delete cocoonset NAME"},
+        {"kill demo", "kubectl cocoon delete"},
         {"stop demo", "kubectl cocoon suspend"},
         {"status -n a,b", "expected one namespace"},
         {"claim p ls -la", "the command follows --"},

@@ -216,6 +216,8 @@ START_TEST(snapshot__is_named_by_its_source_and_the_time) {
     ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120000 is being taken\n");
     expect_posted_spec("{'source':{'kind':'Pod','name':'demo-0'},'ttlSecondsAfterFinished':2592000}");
     run("snapshot demo demo-0-20260830-120000", NULL, CC_EXISTS, "give another name");
+    run("snapshot pod/demo-0 --wait=false", NULL, 0, NULL);
+    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120001 is being taken\n");
 }
 END_TEST
 
@@ -286,9 +288,9 @@ static const struct cc_pair unfinished[] = {
     {"migrate demo n2", "`kubectl cocoon migrate -n prod demo n1`"},
     {"hibernate demo-0", "`kubectl cocoon hibernate -n prod demo-0 --wake`"},
     {"hibernate demo-0 --wake", "`kubectl cocoon hibernate -n prod demo-0`"},
-    {"snapshot demo t", "`kubectl delete -n prod cocoonsnapshot t`"},
+    {"snapshot demo t", "`kubectl cocoon delete -n prod snapshot/t`"},
     {"restore demo s", "`kubectl cocoon snapshots -n prod demo`"},
-    {"fork s a b", "`kubectl delete -n prod cocoonset b`"},
+    {"fork s a b", "`kubectl cocoon delete -n prod b`"},
 };
 
 START_TEST(changes__wait_by_default_and_say_what_a_timeout_leaves) {

@@ -99,7 +99,7 @@ START_TEST(tree__a_set_with_its_pods) {
         "be "
         "ready\n"
         "├─ demo-0       main        ready         yes     n1     vk-prod-demo-0-71ea62       10m   -\n"
-        "├─ demo-1       sub-agent   unscheduled   no      -      vk-prod-demo-1-99494c       10m   a seat: 0/2 nodes\n"
+        "├─ demo-1       sub-agent   unscheduled   no      -      vk-prod-demo-1-99494c       10m   a node: 0/2 nodes\n"
         "└─ demo-shell   toolbox     ready         yes     n1     vk-prod-demo-shell-c79ab8   10m   -\n");
     end(&f);
 }
@@ -137,7 +137,7 @@ START_TEST(tree__what_a_pod_waits_for) {
         {"'vm.cocoonstack.io/lifecycle-state':'failed','vm.cocoonstack.io/lifecycle-state-message':'push: 401'", READY,
          "failed", "push: 401"},
         {"'cocoonset.cocoonstack.io/dead-letter':'x'", READY, "parked",
-         "you: it was recreated too often; edit the set or delete the pod"},
+         "an edit of the set, or the pod's deletion; its rebuilds have failed"},
         {"", ",'status':{'phase':'Pending'}", "unscheduled", "the scheduler"},
         {"",
          ",'spec':{'nodeName':'n'},'status':{'phase':'Pending','conditions':[{'type':'Ready','status':'False','message'"

@@ -1,0 +1,17 @@
+/* The pod of a set's main agent, for a session with its guest. */
+#ifndef KC_COMMANDS_MAIN_POD_H
+#define KC_COMMANDS_MAIN_POD_H
+
+#include "cluster/context.h"
+
+/* Wakes the set if it is suspended, and waits until that guest can run commands. Its program need not be ready. Prints
+ * nothing if it runs already. NOT_FOUND; INVALID if it has expired, is being deleted or is held in hibernation; else
+ * the errors of kc_wait. */
+CC_YIELDS CC_MUST_USE int kc_main_pod_await(struct kc_app *app, const char *set_name, struct cc_err *err);
+/* Only reads. NOT_FOUND; INVALID, with the remedy, if the set is suspended. */
+CC_YIELDS CC_MUST_USE int kc_main_pod_check_awake(struct kc_app *app, const char *set_name, struct cc_err *err);
+/* After kubectl has exited with 1, which may or may not be the command's code. DENIED if the user may not exec in
+ * the pod, and UNAVAILABLE if its guest has stopped; else 0 or the error of a read. */
+CC_YIELDS CC_MUST_USE int kc_main_pod_check_exec(struct kc_app *app, const char *pod, struct cc_err *err);
+
+#endif

@@ -5,12 +5,14 @@
 """
 from . import aio
 from ._cells import Cell, CellFailure, Display
-from ._errors import (ApiError, BuildError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge,
-                      Paused, SandboxGone, Timeout, Unsupported)
+from ._changes import Change
+from ._errors import (ApiError, BuildError, CommandError, CommandLost, ConditionError, Error, FileError, NameTaken,
+                      OutputTooLarge, Paused, SandboxGone, Timeout, Unsupported)
 from ._kernels import Context, KernelError
 from ._reboot import Reboot
 from ._results import FileInfo, Output, Result
-from ._sandbox import Process, Sandbox, Watch, attach, build, claim, create, sandboxes
+from ._sandbox import Process, Sandbox, Watch, attach, build, claim, create, delete_snapshot, sandboxes, snapshots
+from ._snapshots import Snapshot
 from ._summary import Summary
 from ._watch import FileEvent
 
@@ -20,3 +22,4 @@ __all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error",
 __all__ += ["Cell", "CellFailure", "Context", "Display", "KernelError"]
 __all__ += ["BuildError", "build"]
 __all__ += ["Reboot"]
+__all__ += ["Change", "NameTaken", "Snapshot", "delete_snapshot", "snapshots"]

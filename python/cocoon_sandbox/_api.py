@@ -13,18 +13,20 @@ from kubernetes.client import ApiClient
 from . import _limits
 from ._access import access_of
 from ._deadline import NO_RESPONSE, Deadline, in_background
-from ._errors import ApiError, Disturbed, excerpt
+from ._errors import ApiError, Disturbed, NameTaken, excerpt
 from ._notices import OBSTACLE, ORDINARY, Wait
 from ._values import object_name
 
 Object = dict[str, Any]
 UNTIL_DELETED = "until-deleted"  # the default spec.snapshotPolicy of the sets that the client creates
 GROUP = "cocoonset.cocoonstack.io"
-OTHER_GROUPS = {"pods": "api", "secrets": "api", "serviceaccounts": "api",
+OTHER_GROUPS = {"pods": "api", "configmaps": "api", "secrets": "api", "serviceaccounts": "api", "resourcequotas": "api",
                 "roles": "apis/rbac.authorization.k8s.io", "rolebindings": "apis/rbac.authorization.k8s.io"}
+# An annotation with a random value, by which a client recognizes the object that it has created.
+TOKEN = "python.cocoonstack.io/creation-token"
 REQUEST_SECONDS = 30
 TRANSIENT = (429, 500, 502, 503, 504)
-# Each write can be repeated: objects are named by the client, and patches set absolute values.
+# Each write can be repeated: objects have a TOKEN, and patches set absolute values.
 RETRY = urllib3.Retry(total=5, backoff_factor=0.2, allowed_methods=None, status_forcelist=TRANSIENT, raise_on_status=False)
 # The reasons with which claims, sets and snapshots wait when nothing is wrong.
 ORDINARY_REASONS = frozenset({
@@ -93,6 +95,10 @@ def refusal(what: str, status: int, body: bytes) -> ApiError:
     return error
 
 
+def _has_token(found: Object, token: str) -> bool:
+    return bool(found["metadata"].get("annotations", {}).get(TOKEN) == token)
+
+
 def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
     with deadline.waiting(NO_RESPONSE):
         while True:
@@ -156,15 +162,42 @@ class Api:
         """Likewise. A request is not abandoned at the deadline, because a late retry could undo the caller's next change."""
         return _patiently(lambda: self.call("PATCH", path, body), deadline)
 
-    def create(self, kind: str, name: str, spec: Object, is_random_name: bool, metadata: Object) -> Object:
-        plural = kind.lower() + "s"
+    def delete(self, path: str, uid: str = "") -> None:
+        """With `uid`, another object of that name is left alone. An object that is gone is no error."""
         try:
-            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name, **metadata}, "spec": spec})
+            with Deadline(f"delete {path} in namespace {self.namespace}", None).waiting(NO_RESPONSE):
+                self.call("DELETE", path, {"preconditions": {"uid": uid}} if uid else None)
         except ApiError as error:
-            if error.status == 409 and is_random_name:
-                # The response to an earlier attempt may have been lost.
-                with contextlib.suppress(ApiError):
-                    return self.call("GET", f"{plural}/{name}")
+            if error.status != 404 and not (uid and error.status == 409):
+                raise
+
+    def _find(self, path: str) -> Object | None:
+        try:
+            return self.call("GET", path)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return None
+
+    def undo_create(self, path: str, token: str) -> None:
+        """Deletes the object if create() has made it with that token, also if that call has failed."""
+        with Deadline(f"delete {path} in namespace {self.namespace}", None).waiting(NO_RESPONSE):
+            found = self._find(path)
+        if found and _has_token(found, token):
+            self.delete(path, found["metadata"]["uid"])
+
+    def create(self, kind: str, name: str, spec: Object, token: str, metadata: Object) -> Object:
+        """`token` is random, and used for no other object. Raises NameTaken if the name is that of another object."""
+        plural = kind.lower() + "s"
+        metadata = {**metadata, "name": name, "annotations": {**metadata.get("annotations", {}), TOKEN: token}}
+        try:
+            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": metadata, "spec": spec})
+        except ApiError as error:
+            if error.status == 409 and (found := self._find(f"{plural}/{name}")):
+                if _has_token(found, token):  # the response to an earlier attempt was lost
+                    return found
+                raise NameTaken(f"create {kind} {name} in namespace {self.namespace}: the name is taken, since the object "
+                                "already exists; choose another name") from None
             if "spec.snapshotPolicy" in error._unsupported_fields and spec.get("snapshotPolicy") == UNTIL_DELETED:
                 raise ApiError(f"{error}; this client's default policy needs Cocoon 0.8.0 or later. Upgrade the cluster, or "
                                'pass spec={"snapshotPolicy": "never"}', error.status) from None
@@ -201,6 +234,14 @@ class Api:
                 if isinstance(error, ApiError) and error.status not in (410, *TRANSIENT):
                     raise
                 deadline.state = Wait(NO_RESPONSE.reason, f"{describe(found)}; then: {error}")
+
+    def await_removal(self, first: Object, deadline: Deadline) -> None:
+        """Waits until an object that is being deleted is gone."""
+        waiting = Wait("Terminating", f"the earlier {first['kind']} of that name is still being deleted", ORDINARY)
+        with deadline.waiting(waiting), contextlib.closing(self._versions(first, deadline)) as versions:
+            for found in versions:
+                if found["metadata"]["uid"] != first["metadata"]["uid"]:
+                    return
 
     def wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object | None:
         """The first version that is done, or None if the object is deleted before that."""

@@ -2,7 +2,9 @@
 and takes extensions of any size."""
 import contextlib
 import errno
+import itertools
 import logging
+import operator
 import os
 import pathlib
 import re
@@ -47,8 +49,14 @@ def _pack_children(directory: str, prefix: str) -> Iterator[bytes]:
 
 def pack(directory: str) -> Iterator[bytes]:
     """Links are copied as links. Devices, sockets and pipes are left out. Each entry has the present time."""
-    yield from filter(None, _pack_children(directory, ""))
-    yield bytes(2 * BLOCK)
+    pending = bytearray()  # small files share a chunk, since each chunk is a frame with its own cost
+    for part in itertools.chain(_pack_children(directory, ""), [bytes(2 * BLOCK)]):
+        pending += part
+        if len(pending) >= CHUNK_BYTES:
+            yield bytes(pending[:CHUNK_BYTES])
+            del pending[:CHUNK_BYTES]
+    if pending:
+        yield bytes(pending)
 
 
 def is_file_name(name: str) -> bool:
@@ -59,13 +67,18 @@ def _is_local_name(name: str) -> bool:
     return is_file_name(name) and not (os.name == "nt" and WINDOWS_SPECIAL.search(name))
 
 
-def _is_link(path: pathlib.Path) -> bool:
-    """A junction of Windows counts too."""
+def _status_of(path: pathlib.Path) -> os.stat_result | None:
+    """None for a link, which is never followed, and for a missing path. A junction of Windows counts as a link."""
     try:
-        status = path.lstat()
+        status = os.lstat(path)
     except OSError:
-        return False
-    return stat.S_ISLNK(status.st_mode) or getattr(status, "st_reparse_tag", 0) == WINDOWS_JUNCTION
+        return None
+    is_link = stat.S_ISLNK(status.st_mode) or getattr(status, "st_reparse_tag", 0) == WINDOWS_JUNCTION
+    return None if is_link else status
+
+
+def _is_link(path: pathlib.Path) -> bool:
+    return not _status_of(path) and os.path.lexists(path)
 
 
 def _take_owner(draft: pathlib.Path, old: os.stat_result) -> bool:
@@ -92,10 +105,9 @@ def _outdate_bytecode(path: pathlib.Path, old: os.stat_result) -> None:
 def _install(draft: pathlib.Path, path: pathlib.Path) -> None:
     """As `cp -f`: an existing file keeps its owner and mode, though without set-id bits, and becomes executable if the
     draft is. A link is replaced, and a file with other names is never written in place, since they may lie outside."""
-    if _is_link(path) or not path.exists():
-        draft.replace(path)
+    if not (old := _status_of(path)):
+        os.replace(draft, path)
         return
-    old = path.stat()
     mode = old.st_mode & 0o777
     if draft.stat().st_mode & ~mode & stat.S_IXUSR:
         mode |= (mode & 0o444) >> 2
@@ -176,6 +188,7 @@ class Extractor:
         self._file_name = file_name
         self._what, self._target, self._limit = what, pathlib.Path(target).resolve(), limit
         self._used, self._links = 0, _Links(self._target)
+        self._parent = "", self._target  # of the last entry: its name in the archive, and its path
         self._parser = self._parse()
 
     def restart(self) -> Sink:
@@ -227,16 +240,19 @@ class Extractor:
         raise self._malformed("data follows its end")
 
     def _locate(self, name: str) -> pathlib.Path:
-        """Asks the file system about each parent, since it may ignore case and may have had links before."""
+        """Asks the file system about each parent, since it may ignore case and may have had links before. No entry can
+        replace a directory, so that answer holds for the next entries with the same parent."""
         top, *parts = name.split("/")
-        path = self._target
         if top != "." or not all(map(_is_local_name, parts)):
             raise self._malformed(f"the name {name!r} could lead outside the target")
-        for part in parts:
-            if _is_link(path) or not path.is_dir():
-                raise self._malformed(f"the parent of {name!r} is not a directory")
-            path /= part
-        return path
+        if not parts:
+            return self._target
+        if (parent := name.rpartition("/")[0]) != self._parent[0]:
+            for path in itertools.accumulate(parts[:-1], operator.truediv, initial=self._target):
+                if not ((status := _status_of(path)) and stat.S_ISDIR(status.st_mode)):
+                    raise self._malformed(f"the parent of {name!r} is not a directory")
+            self._parent = parent, path
+        return self._parent[1] / parts[-1]
 
     def _locate_file(self) -> pathlib.Path:
         if not _is_local_name(self._file_name):
@@ -246,8 +262,9 @@ class Extractor:
     def _create(self, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
         path = self._locate(info.name)
         if info.type == tarfile.REGTYPE and info.size >= 0:
-            if path == self._target and self._file_name:
-                path = self._locate_file()
+            if info.name == ".":
+                path = self._locate_file() if self._file_name else path
+                path.parent.mkdir(parents=True, exist_ok=True)
             yield from self._write(path, info)
         elif info.isdir():
             if path.is_symlink():
@@ -262,10 +279,9 @@ class Extractor:
             self._skipped += 1
 
     def _write(self, path: pathlib.Path, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
-        if path.exists() and not path.is_symlink() and not path.is_file():
+        if (old := _status_of(path)) and not stat.S_ISREG(old.st_mode):
             raise Error(f"{self._what}: {path} exists and is not a regular file; choose another target, or end it "
                         "with / to download into a directory")
-        path.parent.mkdir(parents=True, exist_ok=True)
         draft = path.with_name(f".cocoon-download-{token_hex(8)}")
         try:
             with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, info.mode & 0o755 | 0o600)) as file:

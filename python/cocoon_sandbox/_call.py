@@ -205,7 +205,7 @@ class Call:
                 self.positions[stream], self._collector.truncated = channel.begins[stream], True
             if data:
                 self.positions[stream] += len(data)
-                await self._collector.take((stream, bytes(data)))
+                await self._collector.take((stream, data.take_bytes()))
 
 
 async def repeating(attempt: Callable[[], Awaitable[T]]) -> T:

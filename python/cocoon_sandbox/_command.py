@@ -64,7 +64,7 @@ class Command:
                     self._objects.await_retry(error, self._deadline)
 
     def _attempt(self, words: Sequence[str], source: Source, draft: str) -> int:
-        with contextlib.closing(exec_session(self._objects.api, self._objects.pod_name, words, self._deadline)) as session:
+        with contextlib.closing(exec_session(self._objects, words, self._deadline)) as session:
             try:
                 return self._communicate(session, source)
             except BaseException as error:

@@ -17,6 +17,7 @@ class Additions:
     labels: dict[str, str]
     credentials: dict[str, str]
     egress: Object
+    idle: Object
 
 
 def _with_variables(holder: Object, added: Object) -> Object:
@@ -62,4 +63,7 @@ def manifest_of(snapshot: Object, added: Additions) -> tuple[Object, Object]:
         _limits.check("env, together with that of the source's claim,", annotations[CLAIM_RECORD],
                       _limits.CLAIM_RECORD_BYTES_MAX, "bytes", "use a ConfigMap or Secret")
     spec = {**spec, "agent": _with_variables(spec["agent"], added.variables), **added.egress}
+    if added.idle:
+        spec["idle"] = {**spec.get("idle", {}), **added.idle["idle"]}
+    annotations[_specs.SOURCE] = f"snapshot/{name}"
     return _with_credentials(_with_labels(spec, record.get("labels", {}), added.labels), added.credentials), annotations

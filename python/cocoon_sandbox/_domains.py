@@ -36,8 +36,6 @@ def write(objects: Objects, decide: Decide, deadline: Deadline) -> Object:
     """Writes only to the version that `decide` has seen, so a delayed request cannot undo a later list."""
     while True:
         found = objects.read(deadline, objects.set_path)
-        if found["metadata"]["uid"] != objects.set_uid:
-            raise objects.gone(deadline.what)
         egress, annotations = decide(found)
         # A merge patch without the key would keep the old names.
         spec = {"confirmEgress": True, "egress": None if egress is None else {"domains": egress.get("domains", [])}}

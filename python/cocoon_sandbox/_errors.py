@@ -37,7 +37,7 @@ class Unsupported(Error):
     """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node.
 
     rename() and watch() raise it if a node before 0.5.0 booted the guest. It is also raised if the operator or its
-    CRDs ignore `credentials` or `domains`, and if the cluster cannot confirm set_domains()."""
+    CRDs ignore `credentials`, `domains` or `mounts`, and if the cluster cannot confirm set_domains()."""
 
 
 class CommandLost(Error):
@@ -53,6 +53,13 @@ class ApiError(Error):
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.status = status
+
+
+class NameTaken(ApiError):
+    """Another sandbox, or another snapshot, has the name that was asked for. It is left as it is. `status` is 409."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, 409)
 
 
 class FieldValueError(ApiError, ValueError):
@@ -75,8 +82,8 @@ def validating_fields() -> Iterator[None]:
 
 
 class ConditionError(Error):
-    """A claim, a snapshot, a reboot or a change of the domain list has failed. `reason` is that of its status, or
-    `Deleted` or `Superseded`.
+    """A claim, a snapshot, a rollback, a reboot or a change of the domain list has failed. `reason` is that of its
+    status, or `Deleted`, `Superseded` or `NoGuest`.
 
     The cause may be a missing pool or Secret; see docs/reference/conditions.md#cocoonclaim. A fork has the reason
     `DiskFull` if it does not fit on its host, and `VMStopped` if its VM stopped before it was ready."""
@@ -87,7 +94,8 @@ class ConditionError(Error):
 
 
 class SandboxGone(ApiError, ConditionError):
-    """The sandbox was deleted, has reached its time limit or never existed. `status` is 404."""
+    """The sandbox was deleted, has reached its time limit or never existed. A later sandbox of the same name is another
+    one. `status` is 404."""
 
     def __init__(self, message: str, reason: str = "Deleted") -> None:
         super().__init__(message, 404)
@@ -132,7 +140,9 @@ def local_errno(number: int) -> int:
 
 
 class BuildError(Error):
-    """A build was refused, or has failed. `step` is the number of the failed step in its log, or 0."""
+    """A build was refused, or has failed. `step` is the number of the failed step in its log, or 0.
+    With `keep_failed`, `sandbox` is the name of the guest that was kept."""
+    sandbox: str | None = None
 
     def __init__(self, message: str, step: int = 0) -> None:
         super().__init__(message)

@@ -14,6 +14,7 @@ from ._waiting import from_thread, offload
 
 User = str | int | None
 ERRNO_MAX = 125
+FROM_ROOT: Fields = [("cwd", "/")]  # for a tool with absolute paths, which would otherwise create a deleted WORKDIR again
 NEWER_TOOLS = ("rename", "watch", "describe", "account", "notes")  # since 0.5.0
 
 
@@ -60,7 +61,8 @@ async def execute(guest: Guest, deadline: Deadline, collector: Collector, words:
 async def run_tool(guest: Guest, deadline: Deadline, collector: Collector, tool: str, path: str, user: User,
                    *words: str | int | None, chunks: Iterator[bytes] | None = None) -> bytes:
     """Returns the output that `collector` has kept. Raises FileError with the tool's errno."""
-    fields: Fields = [("tool", 1), ("arg", tool), ("arg", path), *(("arg", word) for word in words), user_field(user)]
+    fields: Fields = [("tool", 1), ("arg", tool), ("arg", path), *(("arg", word) for word in words), user_field(user),
+                      *(FROM_ROOT if path.startswith("/") and tool != "rename" else ())]
     ended = await Call(guest, deadline, fields, feeder=Feeder(chunks) if chunks else None, collector=collector).run()
     check_tool(deadline, collector, ended, tool, path)
     return collector.kept()[0]

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 from ._errors import ApiError, Disturbed, Error, excerpt
 from ._objects import TIMEOUT, Objects
-from ._session import PING_SECONDS, Session
+from ._session import PING_SECONDS, Session, sandbox_session
 from ._streams import CHUNK_BYTES
 from ._values import integer
 
@@ -86,7 +86,7 @@ def port_session(objects: Objects, port: int, timeout: float) -> Session:
     with deadline.waiting(objects.silence):
         while True:
             try:
-                return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
+                return sandbox_session(objects, "portforward", [("ports", str(port))], deadline)
             except (ApiError, Disturbed) as error:
                 objects.await_retry(error, deadline)
 

@@ -104,7 +104,7 @@ class Guest:
         hello = records([("owner", objects.set_uid), ("client", self._client), ("session", self._attempts),
                          ("previous", last.number if last else 0)])
         try:
-            link = Link(exec_session(objects.api, objects.pod_name, COMMAND, deadline), hello, deadline)
+            link = Link(exec_session(objects, COMMAND, deadline), hello, deadline)
         except (Disturbed, ApiError, Timeout) as error:
             self._delay = min(RETRY_GROWTH * self._delay, RETRY_SECONDS_MAX)
             raise objects.diagnose(error, deadline.what) from None

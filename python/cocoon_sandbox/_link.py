@@ -11,7 +11,7 @@ from concurrent.futures import Future
 
 from ._deadline import Deadline
 from ._errors import Disturbed, Error, Unsupported
-from ._protocol import CLOSE, HEADER, HELLO, PING, VERSION, Channel, frame, take_frames
+from ._protocol import CLOSE, HEADER, HELLO, PAYLOAD_BYTES_MAX, PING, VERSION, Channel, frame, take_frames
 from ._session import STATUS, Session, exit_code_of
 from ._streams import CHUNK_BYTES, MESSAGE_BYTES_MAX, STDOUT
 
@@ -20,6 +20,7 @@ COMMAND = ["sh", "-c", ":", "cocoon-guest-session"]
 IDLE_SECONDS = 3  # an open session keeps a guest awake
 PING_SECONDS = 2
 SILENCE_SECONDS = 60
+GATHER_SECONDS = 0.002  # a wake-up for each TLS record of a large output would cost more than its data
 CHANNELS_MAX = 1024
 UNSENT_FRAMES_MAX = 8 * CHANNELS_MAX  # a guest that writes but never reads would pile up acknowledgements
 
@@ -104,12 +105,14 @@ class Link:
                 self._bell.send(b"\0")
 
     def _receive(self) -> None:
+        parts = []
         for stream, data in self._session.exchange():
             if stream == STDOUT:
-                self._received += data
-                self._heard = time.monotonic()
+                parts.append(data)
             elif stream == STATUS:
                 self._status = (self._status + data)[:MESSAGE_BYTES_MAX]
+        if parts:
+            self._received, self._heard = bytearray().join([self._received, *parts]), time.monotonic()
 
     def _await_more(self, deadline: Deadline) -> None:
         if self._session.has_ended:
@@ -146,15 +149,19 @@ class Link:
             for start in range(0, len(batch), 2 * CHUNK_BYTES):
                 self._session.send(batch[start:start + 2 * CHUNK_BYTES])
 
-    def _dispatch(self) -> None:
+    def _dispatch(self) -> bool:
+        """Returns whether a large output is arriving."""
+        is_bulk = False
         with self._lock:
             for kind, number, value, payload in take_frames(self._received):
                 if channel := self._channels.get(number):
                     channel.receive(kind, value, payload)
                     channel.notify()
+                    is_bulk = len(payload) >= PAYLOAD_BYTES_MAX // 4 and channel.is_bulk
             is_idle = not self._channels and time.monotonic() > self._used + IDLE_SECONDS
             if is_idle or len(self._unsent) > UNSENT_FRAMES_MAX:
                 self.is_closed = True
+        return is_bulk
 
     def _serve(self) -> None:
         with self._alarm, self._bell, contextlib.closing(self._session):
@@ -167,7 +174,8 @@ class Link:
                     if self._session.wait(1, self._alarm):
                         self._alarm.recv(4096)
                     self._receive()
-                    self._dispatch()
+                    if self._dispatch() and self._session.is_drained:
+                        time.sleep(GATHER_SECONDS)
             except ValueError as error:
                 self.violation = str(error)
             except Disturbed:

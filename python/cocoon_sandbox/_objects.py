@@ -2,25 +2,27 @@
 import concurrent.futures
 import contextlib
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator
 from secrets import token_hex
 
+from . import _names
 from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, describe, disturbance, wait_of
-from ._deadline import NO_RESPONSE, Deadline, in_background
+from ._deadline import Deadline, in_background
 from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
+from ._labels import MANAGED_BY, MANAGER
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
-from ._specs import CREATED_BY, FOR_FORK, RESTRICTED_CLAIM, inherited_lifecycle, maker, names_credentials
+from ._specs import CREATED_BY, FOR_FORK, RESTRICTED_CLAIM, has_mounts, inherited_lifecycle, maker, names_credentials
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
 CLAIM, SET, POOL = "CocoonClaim", "CocoonSet", "CocoonPool"
 TIMEOUT = 600
 RETRY_SECONDS = 0.5
+FRESH_SECONDS = 1  # no guest starts in so short a time after the deletion of its namesake
 WAKE_REQUEST = f"{GROUP}/wake-request"
-# Marks the sets that this client has created.
-MANAGED_BY, MANAGER = "app.kubernetes.io/managed-by", "cocoon-sandbox"
 # As in cc_claim_reason_is_error(). Any other reason means "wait".
 ERROR_REASONS = frozenset({
     "PoolNotFound", "InvalidClaim", "TemplateFailed", "GuestFailed", "SetDeleted", "UnsupportedGuest", "UnsupportedNode",
@@ -30,6 +32,7 @@ ERROR_REASONS = frozenset({
 CREDENTIAL_ERRORS = frozenset({"Forbidden", "SecretNotFound", "InvalidSecret", "Unsupported"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
 NO_POD = (400, 404)
+MOUNTED = "vm.cocoonstack.io/mounted"  # CC_KEY_MOUNTED
 LIFECYCLE = "vm.cocoonstack.io/lifecycle-"
 log = logging.getLogger(__package__)
 
@@ -39,17 +42,24 @@ def random_name(prefix: str) -> str:
 
 
 class Objects:
-    """`kind` and `name` are those of the object whose deletion ends the sandbox."""
+    """`kind` and `name` are those of the object whose deletion ends the sandbox. Names can be used again, so once its
+    `uid` and `set_uid` are known, no request reads or changes an object with another UID."""
     summary: Summary  # as of the last read of that object
 
     def __init__(self, api: Api, kind: str, name: str) -> None:
         self.api, self.kind, self.name, self.path = api, kind, name, f"{kind.lower()}s/{object_name('sandbox', name)}"
-        self.set_name = self.set_uid = ""
+        self.uid = self.set_name = self.set_uid = ""
         self.pod_name = f"{name}-0" if kind == SET else ""
-        self._is_deleted = False
+        self._is_deleted, self._token, self._seen = False, token_hex(16), -math.inf
+
+    def check_has_guest(self) -> None:
+        if not self.set_name:
+            raise ConditionError(f"sandbox {self.api.namespace}/{self.name}: the claim had no guest when it was listed; "
+                                 f"attach('claim/{self.name}') waits for one, and delete() deletes the claim", "NoGuest")
 
     @property
     def set_path(self) -> str:
+        self.check_has_guest()
         return f"cocoonsets/{self.set_name}"
 
     @property
@@ -71,9 +81,10 @@ class Objects:
             raise self.gone(what)
 
     def bind(self, found: Object) -> "Objects":
+        self.uid, self._seen = found["metadata"]["uid"], time.monotonic()
         if self.kind == SET:
-            self.set_name, self.set_uid = self.name, found["metadata"]["uid"]
-        else:
+            self.set_name, self.set_uid = self.name, self.uid
+        elif _has_guest(found):
             status = found["status"]
             self.set_name, self.set_uid = object_name("set", status["setName"]), status["setUID"]
             self.pod_name = status["podName"]
@@ -89,19 +100,45 @@ class Objects:
             if error.status == 404:
                 raise self.gone(what) from None
             raise
-        if "deletionTimestamp" in found["metadata"]:
+        known = self.uid if found["kind"] == self.kind else self.set_uid
+        if "deletionTimestamp" in found["metadata"] or known not in ("", found["metadata"]["uid"]):
+            self._seen = -math.inf
             raise self.gone(what)
         if condition(found).get("reason") == "SetDeleted":
             raise self.gone(what, "SetDeleted")
         if found["kind"] == self.kind:
-            self.summary = summary_of(found)
+            self.summary, self._seen = summary_of(found), time.monotonic()
         return found
 
+    def confirm(self, deadline: Deadline, may_trust_last_read: bool = False) -> None:
+        """Raises SandboxGone unless the sandbox still exists, so that `pod_name` is still the name of its pod."""
+        if not may_trust_last_read or time.monotonic() > self._seen + FRESH_SECONDS:
+            self._existing(lambda: deadline.result(in_background(lambda: self.api.call("GET", self.path))), deadline.what)
+        self.check_has_guest()
+
+    def _only_for_own(self, body: Object, path: str) -> Object:
+        """The API server refuses a patch that would change the UID."""
+        uid = self.uid if path == self.path else self.set_uid
+        return {**body, "metadata": {"uid": uid, **body.get("metadata", {})}} if uid else body
+
+    def _check_claim(self, path: str, deadline: Deadline) -> None:
+        """Before a request for `path`. A claim's set outlives it until the garbage collector comes."""
+        if path not in ("", self.path):
+            self.read(deadline)
+
     def read(self, deadline: Deadline, path: str = "") -> Object:
+        self._check_claim(path, deadline)
         return self._existing(lambda: self.api.get(path or self.path, deadline), deadline.what)
 
     def patch(self, body: Object, deadline: Deadline, path: str = "") -> Object:
-        return self._existing(lambda: self.api.patch(path or self.path, body, deadline), deadline.what)
+        self._check_claim(path, deadline)
+        path = path or self.path
+        try:
+            return self._existing(lambda: self.api.patch(path, self._only_for_own(body, path), deadline), deadline.what)
+        except ApiError as error:
+            if error.status in (409, 422):
+                self.read(deadline, path)
+            raise
 
     def wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object:
         """For the claim or set."""
@@ -132,10 +169,28 @@ class Objects:
         finally:
             ended.set()
 
-    def begin_create(self, spec: Object, annotations: Object | None) -> concurrent.futures.Future[Object]:
-        metadata = {"labels": {MANAGED_BY: MANAGER} if self.kind == SET else {},
+    def await_free_name(self, deadline: Deadline) -> None:
+        """For a name that a user has chosen, before begin_create(). Raises NameTaken."""
+        self.check_only_holder(deadline)
+        _names.await_free(self.api, self.kind, self.name, deadline)
+
+    def check_only_holder(self, deadline: Deadline) -> None:
+        """Raises NameTaken if a sandbox of the other kind has this name. If two clients create a claim and a set at the
+        same time, and each calls this afterwards, at least one of them finds the other's object."""
+        _names.check_free(self.api, CLAIM if self.kind == SET else SET, self.name, deadline)
+
+    def begin_create(self, spec: Object, annotations: Object | None, labels: Object | None = None) -> concurrent.futures.Future[Object]:
+        metadata = {"labels": {**(labels or {}), **({MANAGED_BY: MANAGER} if self.kind == SET else {})},
                     "annotations": {CREATED_BY: maker(), **(annotations or {})}}
-        return in_background(lambda: self.api.create(self.kind, self.name, spec, True, metadata))
+
+        def create() -> Object:
+            created = self.api.create(self.kind, self.name, spec, self._token, metadata)
+            self.uid = created["metadata"]["uid"]
+            if has_mounts(spec) and not has_mounts(created["spec"]):
+                raise Unsupported(f"create {self.kind} {self.name} in namespace {self.api.namespace}: the cluster ignores "
+                                  "mounts; they need the operator and CRDs of 0.8.0 or later")
+            return created
+        return in_background(create)
 
     def undo_create(self, creating: concurrent.futures.Future[Object]) -> None:
         # The deletion must not overtake the creation.
@@ -148,18 +203,20 @@ class Objects:
             return
         self.discard(self.path)
 
-    def delete(self, path: str) -> None:
-        try:
-            with Deadline(f"delete {path} in namespace {self.api.namespace}", None).waiting(NO_RESPONSE):
-                self.api.call("DELETE", path)
-        except ApiError as error:
-            if error.status != 404:
-                raise
-        self._is_deleted |= path == self.path
+    def delete(self, path: str, uid: str = "") -> None:
+        """The sandbox's own object is deleted only if it has its UID, or else the token of begin_create()."""
+        if path != self.path:
+            self.api.delete(path, uid)
+            return
+        if self.uid:
+            self.api.delete(path, self.uid)
+        else:
+            self.api.undo_create(path, self._token)
+        self._is_deleted = True
 
-    def discard(self, path: str) -> None:
+    def discard(self, path: str, uid: str = "") -> None:
         try:
-            self.delete(path)
+            self.delete(path, uid)
         except Error as error:
             log.warning("%s; if it exists, run: kubectl delete -n %s %s", error, self.api.namespace, path)
 
@@ -187,11 +244,19 @@ class Objects:
             return _is_usable(ready) and condition(found, "CredentialsReady").get("reason") != "Pending"
         is_new = not self.set_uid
         found = self.wait(first, is_done, deadline)
+        if is_new and not has_state and has_mounts(found["spec"]):
+            self._check_mounted(deadline)
         if (credentials := condition(found, "CredentialsReady") or condition(found)).get("status") != "True":
             log.warning("%s: the sandbox runs without its credentials: %s", deadline.what, credentials.get("message"))
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
             log.warning("%s: %s", deadline.what, warning)
         self.bind(found)
+
+    def _check_mounted(self, deadline: Deadline) -> None:
+        """While a cluster is upgraded, its CRDs know mounts before its operator does."""
+        pod = self.api.get(f"pods/{self.pod_name}", deadline)
+        if pod["metadata"].get("annotations", {}).get(MOUNTED, "[]") == "[]":
+            raise Unsupported(f"{deadline.what}: the guest has started without its mounts; they need the operator of 0.8.0 or later")
 
     def pause(self, deadline: Deadline, awaits_upload: bool = True) -> None:
         with deadline.requesting("The sandbox is still being paused; resume() undoes that"):
@@ -200,9 +265,9 @@ class Objects:
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
         self.wait(self.read(deadline), lambda found: not _is_usable(condition(found)), deadline)
 
-    def resume(self, deadline: Deadline) -> None:
+    def resume(self, deadline: Deadline, outcome: str = "The sandbox is still being resumed; pause() undoes that") -> None:
         is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
-        with deadline.requesting("The sandbox is still being resumed; pause() undoes that"):
+        with deadline.requesting(outcome):
             written = self.patch({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline, self.set_path)
         self.await_change(written, deadline, is_woken=is_idle)
         self.await_ready(self.read(deadline), deadline, has_state=True)
@@ -210,7 +275,8 @@ class Objects:
     def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
                  annotations: Object | None = None, labels: Object | None = None, may_be_local: bool = False,
                  outcome: str = "") -> Object:
-        """may_be_local: a capture that is only on the guest's host is enough.
+        """A name that is not random may be taken, or be that of a snapshot that is still being deleted.
+        may_be_local: a capture that is only on the guest's host is enough.
         outcome: as for Deadline.requesting(), from a caller that keeps an unfinished snapshot."""
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
@@ -222,21 +288,30 @@ class Objects:
         spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl,
                 **({"allowLocalCapture": True} if may_be_local else {})}
         metadata = {"annotations": annotations or {}, "labels": labels or {}}
+        if not is_random_name:
+            _names.await_free(self.api, "CocoonSnapshot", name, deadline)
         self.read(deadline)  # the snapshot of a deleted sandbox would wait for its source
+        self.check_has_guest()
         with deadline.requesting(outcome) if outcome else contextlib.nullcontext():
             created = deadline.result(in_background(
-                lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, metadata)))
-        with self._showing_progress(deadline):
-            ended = self.api.wait(created, is_done, deadline)
+                lambda: self.api.create("CocoonSnapshot", name, spec, token_hex(16), metadata)))
+        try:
+            self.read(deadline)
+            with self._showing_progress(deadline):
+                ended = self.api.wait(created, is_done, deadline)
+        except SandboxGone:
+            # It has no capture of this sandbox, and would take one of the next sandbox of that name.
+            self.discard(f"cocoonsnapshots/{name}", created["metadata"]["uid"])
+            raise
         if not ended:
             raise ConditionError(f"{deadline.what}: CocoonSnapshot {name} was deleted", "Deleted")
         if ended["status"]["phase"] == "Failed":
             raise ConditionError(f"{deadline.what}: {describe(ended)}", condition(ended).get("reason", ""))
         return ended
 
-    def prepare_fork(self, name: str, ttl: int, deadline: Deadline) -> tuple[Object, Object]:
+    def prepare_fork(self, name: str, ttl: int, deadline: Deadline, labels: Object | None = None) -> tuple[Object, Object]:
         """Takes a snapshot of that name, and returns the spec and annotations of its fork."""
-        taken = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, may_be_local=True)
+        taken = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, labels, may_be_local=True)
         if not (template := taken["status"].get("forkTemplate")):
             raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
                               "source's restrictions; that needs a spec of less than 384 KiB")
@@ -247,7 +322,7 @@ class Objects:
         try:
             deadline = Deadline("read the set", TIMEOUT, is_announced=False)
             # A rebooted guest responds before its loss is in the status.
-            found = self.api.wait(self.api.get(self.set_path, deadline),
+            found = self.api.wait(self.read(deadline, self.set_path),
                                   lambda version: version.get("status", {}).get("reboot", {}).get("reason") != "Booting", deadline)
         except Error:
             return object()
@@ -274,7 +349,7 @@ class Objects:
             if condition(found, "Reconciling").get("reason") == "DiskFull":
                 raise Paused(f"{what}: {describe(found)}")
             if reason == "Idle":
-                self.api.call("PATCH", self.set_path, wake_request())
+                self.api.call("PATCH", self.set_path, self._only_for_own(wake_request(), self.set_path))
             cause = wait_of(found)
             # A guest that is resuming or moving is expected to be unreachable, but one that is Ready is not.
             is_ordinary = cause.patience == ORDINARY and condition(found).get("status") != "True"
@@ -436,8 +511,9 @@ def find(api: Api, name: str, kind: str | None, deadline: Deadline) -> Objects:
     raise SandboxGone(f"{deadline.what}: not found{hint}; sandboxes() lists those that exist in this namespace")
 
 
-def find_all(api: Api) -> list[Objects]:
-    claims = filter(_has_guest, api.call("GET", "cocoonclaims")["items"])
-    sets = [found for found in api.call("GET", "cocoonsets")["items"] if not _owner(found)]
+def find_all(api: Api, query: str) -> list[Objects]:
+    """`query` is from _labels.query(). If it selects by labels, the claims without a guest are included."""
+    claims = [found for found in api.call("GET", f"cocoonclaims{query}")["items"] if query or _has_guest(found)]
+    sets = [found for found in api.call("GET", f"cocoonsets{query}")["items"] if not _owner(found)]
     return [Objects(api, found["kind"], found["metadata"]["name"]).bind(found)
             for found in [*claims, *sets] if "deletionTimestamp" not in found["metadata"]]

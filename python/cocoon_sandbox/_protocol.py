@@ -92,6 +92,11 @@ class Channel:
         else:
             raise ValueError(f"a frame of type {kind} is malformed")
 
+    @property
+    def is_bulk(self) -> bool:
+        """Its window is the largest, and more than that has arrived."""
+        return self._window == WINDOW_BYTES and not self.exit and sum(self._positions) - sum(self.begins) > WINDOW_BYTES
+
     def notify(self) -> None:
         if not self.changed.done():
             self.changed.set_result(None)

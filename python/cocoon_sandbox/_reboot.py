@@ -51,6 +51,7 @@ class _Request:
     def __init__(self, objects: Objects) -> None:
         self._objects, self._id = objects, f"python-{token_hex(8)}"
         self.may_be_written = False
+        self._answered: str | None = None  # the request whose status was last seen while this one waited for its turn
 
     def _is_in(self, found: Object, annotation: str) -> bool:
         return self._id in found["metadata"].get("annotations", {}).get(annotation, "")
@@ -61,10 +62,7 @@ class _Request:
         return status if status.get("id") == self._id else {}
 
     def _read(self, deadline: Deadline) -> Object:
-        found = self._objects.read(deadline, self._objects.set_path)
-        if found["metadata"]["uid"] != self._objects.set_uid:
-            raise self._objects.gone(deadline.what)
-        return found
+        return self._objects.read(deadline, self._objects.set_path)
 
     def _annotate(self, found: Object, value: str | None, deadline: Deadline) -> bool:
         """Returns False if the set has changed since the version `found`."""
@@ -89,7 +87,9 @@ class _Request:
                 now, earlier, pending = time.monotonic(), pending, _pending_request(found)
                 if is_under_way(found) or pending != earlier:
                     limit = now + RESPONSE_SECONDS
-                if is_under_way(found) or pending:
+                seen, self._answered = self._answered, found.get("status", {}).get("reboot", {}).get("id", "")
+                # A whole reboot may have passed between two reads.
+                if is_under_way(found) or pending or seen not in (None, self._answered):
                     turn = now + HANDOVER_SECONDS
                 if now >= turn:
                     break

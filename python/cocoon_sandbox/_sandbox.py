@@ -10,15 +10,18 @@ from kubernetes.client import ApiClient
 
 from . import aio
 from ._cells import CELL_BYTES, Cell, Display
+from ._changes import Change
 from ._execute import User
 from ._forward import forward
 from ._kernels import Context
+from ._labels import Selector
 from ._objects import TIMEOUT
 from ._paths import Path
 from ._process import OUTPUT_BYTES
 from ._programs import COLUMNS, ROWS
 from ._reboot import Reboot
 from ._results import FileInfo, Output, Result
+from ._snapshots import Snapshot
 from ._specs import Names
 from ._streams import Input, Sink
 from ._summary import Summary
@@ -116,7 +119,7 @@ class Watch:
 class Sandbox:
     """A microVM. If it is from claim(), create() or fork(), the end of a `with` block deletes it. If it is from
     attach() or sandboxes(), that only closes the connection.
-    Tasks and threads may share it. Once it is gone, its calls raise SandboxGone.
+    Tasks and threads may share it. Once it is gone, its calls raise SandboxGone, also if a new sandbox has its name.
 
     `name` is that of its CocoonClaim, or else of its CocoonSet. `set_name` and `pod_name` are those of the set and
     its main pod. In paths, a leading ~ is the home directory."""
@@ -285,6 +288,25 @@ class Sandbox:
         Each entry counts 4 KiB more towards `limit`. See docs/reference/client.md#files."""
         run_blocking(self.aio.download(remote, local, limit=limit, user=user, timeout=timeout))
 
+    def changes(self, path: Path = "/", *, limit: Size | None = 32 << 20,
+                timeout: Duration | None = TIMEOUT) -> builtins.list[Change]:
+        """What was added, changed or deleted since the image, at or below the absolute `path`, sorted by path. Times,
+        mounts and Cocoon's own files do not count. Root in the guest can hide a change.
+
+        A change takes its path and about 8 bytes of `limit`. See docs/reference/export.md."""
+        return run_blocking(self.aio.changes(path, limit=limit, timeout=timeout))
+
+    def export(self, file: Path, *, name: str | None = None, limit: Size | None = 64 << 30,
+               timeout: Duration | None = 3600) -> str:
+        """Streams up to `limit` bytes of the sandbox's files into `file`, as an image for `docker load` and
+        `kubectl cocoon image load`. Returns the image's `name`, by default the sandbox's with the tag latest.
+        After an error, `file` is as it was.
+
+        The image has the sandbox's variables, user, working directory and its image's command. It lacks mounts, the
+        variables from Secrets and the CA for credentials. Programs keep running, so stop those that write files.
+        See docs/reference/export.md."""
+        return run_blocking(self.aio.export(file, name=name, limit=limit, timeout=timeout))
+
     @property
     def summary(self) -> Summary:
         """Its state, maker, size, last use and end, as this object last read them. refresh() reads them again."""
@@ -331,29 +353,51 @@ class Sandbox:
         See docs/reference/client.md#changing-the-domain-list."""
         run_blocking(self.aio.set_domains(names, timeout=timeout))
 
-    def snapshot(self, name: str | None = None, *, ttl: Duration | None = None,
+    def snapshot(self, name: str | None = None, *, ttl: Duration | None = None, labels: Variables | None = None,
                  timeout: Duration | None = TIMEOUT) -> str:
         """Returns the name of a new CocoonSnapshot once it is ready. It outlives the sandbox, and expires after
-        `ttl`."""
-        return run_blocking(self.aio.snapshot(name, ttl=ttl, timeout=timeout))
+        `ttl`. snapshots() selects by `labels`, which are not inherited from the sandbox. A name that another snapshot
+        or a build has raises NameTaken."""
+        return run_blocking(self.aio.snapshot(name, ttl=ttl, labels=labels, timeout=timeout))
+
+    def snapshots(self, *, labels: Selector | None = None,
+                  timeout: Duration | None = TIMEOUT) -> builtins.list[Snapshot]:
+        """Those of snapshots() that have this sandbox's `set_name`, which includes those of an earlier sandbox of the same
+        name."""
+        return run_blocking(self.aio.snapshots(labels=labels, timeout=timeout))
+
+    def restore(self, snapshot: str | Snapshot, *, timeout: Duration | None = TIMEOUT) -> str | None:
+        """Rolls the guest's memory and disk back to a snapshot or a named build, and returns when it is Ready. It also
+        resumes a paused sandbox. The result names a snapshot of the replaced state, which is kept for a day, or until
+        the sandbox is deleted; it is None if the guest had no state. Calls that are under way raise CommandLost.
+
+        The snapshot may be of another sandbox with the same image and no more memory. This sandbox keeps its own spec,
+        and so its own restrictions. It needs the right to edit the set.
+
+        A snapshot that does not fit raises ConditionError. After an error, timeout or interrupt, the request is
+        cancelled unless the guest is already being replaced, and the message says which."""
+        return run_blocking(self.aio.restore(snapshot, timeout=timeout))
 
     @overload
-    def fork(self, count: None = None, *, timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
+    def fork(self, count: None = None, *, name: str | None = None, labels: Variables | None = None,
+             timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
 
     @overload
-    def fork(self, count: int, *, timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
+    def fork(self, count: int, *, name: str | None = None, labels: Variables | None = None,
+             timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
 
-    def fork(self, count: int | None = None, *,
+    def fork(self, count: int | None = None, *, name: str | None = None, labels: Variables | None = None,
              timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
         """A new sandbox with a copy of this one's memory and disk, including its secrets, and with its variables,
-        labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
-        Running programs continue in both, but only this one reports on them.
+        pod labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
+        Running programs continue in both, but only this one reports on them. `name` and `labels` are as for claim(), and
+        this sandbox's `labels` are not inherited.
 
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
-        After an error or interrupt, all of them are deleted.
+        They are named NAME-1, NAME-2 and so on. After an error or interrupt, all of them are deleted.
 
         A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture."""
-        made: Any = run_blocking(self.aio.fork(count, timeout=timeout))
+        made: Any = run_blocking(self.aio.fork(count, name=name, labels=labels, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
 
     def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
@@ -367,11 +411,16 @@ class Sandbox:
         run_blocking(self.aio.delete())
 
 
-def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), config_maps: Names = (),
-          pod_labels: Variables | None = None, shutdown_time: Moment | None = None, timeout: Duration | None = TIMEOUT,
-          namespace: str | None = None, api_client: ApiClient | None = None, sessions: bool | None = None,
+def claim(pool: str, *, name: str | None = None, labels: Variables | None = None, env: Variables | None = None,
+          secrets: Names = (), config_maps: Names = (), pod_labels: Variables | None = None,
+          shutdown_time: Moment | None = None, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
+          api_client: ApiClient | None = None, sessions: bool | None = None,
           credentials: Mapping[str, str] | None = None, domains: Names = None) -> Sandbox:
     """Takes a guest from a CocoonPool, and returns when it is Ready. After an error or interrupt, the claim is deleted.
+
+    `name` has up to 63 characters, and is random by default. If another sandbox has it, the call raises NameTaken; it
+    waits for one that is being deleted. `labels` are for sandboxes() and `kubectl cocoon list -l`. Only `pod_labels`
+    reach the pod, where a NetworkPolicy can select them.
 
     The keys of `config_maps`, `secrets` and `env` become its variables; the last wins. The cluster deletes the sandbox
     at `shutdown_time`, which is a time or a duration such as "2h". Without `api_client`, cluster and namespace come
@@ -381,49 +430,61 @@ def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), confi
     `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it.
     With `domains`, such as ["api.example.com", "*.example.com:80"], the guest reaches only those names, which the pool must
     allow too. An empty list allows none."""
-    made = run_blocking(aio.claim(pool, env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
-                                  shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,
-                                  api_client=api_client, sessions=sessions, credentials=credentials, domains=domains))
+    made = run_blocking(aio.claim(pool, name=name, labels=labels, env=env, secrets=secrets, config_maps=config_maps,
+                                  pod_labels=pod_labels, shutdown_time=shutdown_time, timeout=timeout,
+                                  namespace=namespace, api_client=api_client, sessions=sessions,
+                                  credentials=credentials, domains=domains))
     return Sandbox(made)
 
 
-def create(image: str | None = None, *, cpu: float | str | None = None, memory: Size | None = None,
+def create(image: str | None = None, *, name: str | None = None, labels: Variables | None = None,
+           cpu: float | str | None = None, memory: Size | None = None, storage: Size | None = None,
            spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
            config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
            timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
            sessions: bool | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
-           snapshot: str | None = None) -> Sandbox:
-    """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
-    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The sandbox admits no connection over
+           snapshot: str | Snapshot | None = None, idle: Duration | None = None,
+           mounts: Mapping[str, str] | None = None) -> Sandbox:
+    """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory`
+    and the disk's `storage` are sizes such as "4Gi" or "4GB". After `idle` without use, such as "10m", the guest is
+    suspended until the next call. `spec` has further fields of the set's spec. The sandbox admits no connection over
     the network but at the ports of its `service`, unless that spec has a false `denyIngress`.
     The other options are those of claim().
+
+    `mounts` maps directories of the guest to images whose files appear there read-only, as in {"/data": "weights:v1"}.
 
     `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
     reaches only these domains and those of `domains` or `spec`.
 
-    With `snapshot` instead of `image`, it starts a copy of that snapshot, such as one from build(). The copy has its
-    size, labels, variables and restrictions, so `cpu`, `memory` and `spec` are refused. `env`, `secrets`,
+    With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
+    pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
     credentials. See docs/reference/forks.md#values-of-its-own.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/images.md."""
-    made = run_blocking(aio.create(image, cpu=cpu, memory=memory, spec=spec, env=env, secrets=secrets,
-                                   config_maps=config_maps, pod_labels=pod_labels, shutdown_time=shutdown_time,
-                                   timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions,
-                                   credentials=credentials, domains=domains, snapshot=snapshot))
+    made = run_blocking(aio.create(image, name=name, labels=labels, cpu=cpu, memory=memory, storage=storage, spec=spec,
+                                   env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
+                                   shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,
+                                   api_client=api_client, sessions=sessions, credentials=credentials, domains=domains,
+                                   snapshot=snapshot, idle=idle, mounts=mounts))
     return Sandbox(made)
 
 
 def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variables | None = None,
           cpu: float | str | None = None, memory: Size | None = None, spec: Mapping[str, object] | None = None,
-          pod_labels: Variables | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
-          command: str | None = None, ready: str | None = None, force: bool = False,
-          on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600, namespace: str | None = None,
-          api_client: ApiClient | None = None, target: str | None = None, keep_processes: bool = False,
-          systemd: bool = False) -> str:
+          storage: Size | None = None, mounts: Mapping[str, str] | None = None, pod_labels: Variables | None = None,
+          credentials: Mapping[str, str] | None = None, domains: Names = None, command: str | None = None,
+          ready: str | None = None, force: bool = False, on_log: Callable[[str], object] | None = None,
+          timeout: Duration | None = 3600, namespace: str | None = None, api_client: ApiClient | None = None,
+          target: str | None = None, keep_processes: bool = False, systemd: bool = False, name: Names = None,
+          keep_failed: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
-    An equal build is reused, unless `force` is set. It needs the extra `build`, and raises BuildError.
+    It reuses an equal build, and the steps that earlier builds have kept, unless `force` is set. It needs the extra
+    `build`, and raises BuildError.
+
+    create(snapshot=...) also takes `name`, or each of a list, which moves here from an earlier build. With
+    `keep_failed`, the guest of a failed step stays for an hour, and the error's `sandbox` names it.
 
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
@@ -432,9 +493,10 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
     false. `timeout` includes planning. The other options are those of create(), and apply to the build and to its
     sandboxes. See docs/reference/builds.md."""
     return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
-                                  pod_labels=pod_labels, credentials=credentials, domains=domains, command=command,
-                                  ready=ready, force=force, on_log=on_log, timeout=timeout, namespace=namespace,
-                                  api_client=api_client, target=target, keep_processes=keep_processes, systemd=systemd))
+                                  storage=storage, mounts=mounts, pod_labels=pod_labels, credentials=credentials,
+                                  domains=domains, command=command, ready=ready, force=force, on_log=on_log,
+                                  timeout=timeout, namespace=namespace, api_client=api_client, target=target,
+                                  keep_processes=keep_processes, systemd=systemd, name=name, keep_failed=keep_failed))
 
 
 def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
@@ -448,10 +510,29 @@ def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | No
     return Sandbox(made)
 
 
-def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-              sessions: bool | None = None) -> list[Sandbox]:
+def sandboxes(*, labels: Selector | None = None, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
+              api_client: ApiClient | None = None, sessions: bool | None = None) -> list[Sandbox]:
     """All of the namespace, whoever made them: claims that have a guest, and every CocoonSet that is not a claim's
-    or a pool's, also one from a manifest. The `summary` of each has its state, maker, size, last use and end.
-    They are all read with two requests."""
-    made = run_blocking(aio.sandboxes(timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions))
+    or a pool's, also one from a manifest. The `summary` of each has its state, maker, size, last use, end, labels and
+    source. They are all read with two requests.
+
+    `labels` is a mapping such as {"run": "17"}, or a selector such as "run=17,attempt!=3". With it, the list also has
+    the matching claims without a guest, whose `pod_name` is empty. You can refresh(), extend() and delete() those."""
+    made = run_blocking(aio.sandboxes(labels=labels, timeout=timeout, namespace=namespace, api_client=api_client,
+                                      sessions=sessions))
     return [Sandbox(each) for each in made]
+
+
+def snapshots(*, labels: Selector | None = None, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
+              api_client: ApiClient | None = None) -> list[Snapshot]:
+    """The namespace's snapshots, oldest first, with builds and those that the cluster has taken by itself. It leaves out
+    the steps that builds keep, and snapshots that are being deleted. `labels` is as for sandboxes()."""
+    return run_blocking(aio.snapshots(labels=labels, timeout=timeout, namespace=namespace, api_client=api_client))
+
+
+def delete_snapshot(snapshot: str | Snapshot, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
+                    api_client: ApiClient | None = None) -> bool:
+    """Deletes a snapshot, or the build with that name, and returns whether it existed. A build that has another name
+    only loses this one. The cluster then deletes the snapshot's tags in the registry. Sandboxes that were started from
+    it, or rolled back to it, are not affected."""
+    return run_blocking(aio.delete_snapshot(snapshot, timeout=timeout, namespace=namespace, api_client=api_client))

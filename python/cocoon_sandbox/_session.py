@@ -20,6 +20,7 @@ from ._access import impersonation_of
 from ._api import Api, refusal
 from ._deadline import Deadline, in_background
 from ._errors import Disturbed
+from ._objects import Objects
 from ._values import object_name
 
 STATUS = 3
@@ -74,7 +75,8 @@ class Session:
         self._socket.setblocking(False)
         self._what, self._channel, self._sent = deadline.what, 0, time.monotonic()
         self._unsent, self._received, self._failure = bytearray(), bytearray(), ""
-        self.has_ended = False
+        self._taken = 0  # bytes of _received
+        self.has_ended = self.is_drained = False  # the latter: exchange() has read all that had arrived
 
     def close(self) -> None:
         self._socket.close()
@@ -89,14 +91,15 @@ class Session:
 
     def wait(self, seconds: float, source: socket.socket | None = None) -> bool:
         """Until exchange() has work, or `source` is readable. Returns whether it is."""
-        if self._failure or (isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()):
-            seconds = 0
+        has_work = self._failure or (isinstance(self._socket, ssl.SSLSocket) and self._socket.pending())
         with Selector() as selector:
             selector.register(self._socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if self._unsent else 0))
             if source:
                 selector.register(source, selectors.EVENT_READ)
-            ready = selector.select(min(seconds, PING_SECONDS))
-        if self.can_send and time.monotonic() >= self._sent + PING_SECONDS:
+            ready = selector.select(0 if has_work else min(seconds, PING_SECONDS))
+        # A peer that has sent everything and closed would answer a ping with a reset, which discards what is unread.
+        has_work = has_work or any(key.fileobj is self._socket for key, _ in ready)
+        if not has_work and self.can_send and time.monotonic() >= self._sent + PING_SECONDS:
             self._send_frame(ABNF.OPCODE_PING, bytearray())
         return any(key.fileobj is source for key, _ in ready)
 
@@ -107,17 +110,21 @@ class Session:
         self._flush()
         self._fill()
         while frame := self._take_frame():
-            opcode, data = frame
+            opcode, start, end = frame
             if opcode == ABNF.OPCODE_CLOSE:
                 self.has_ended = True
                 return
             if opcode == ABNF.OPCODE_PING and self.can_send:
-                self._send_frame(ABNF.OPCODE_PONG, data)
-            if opcode == ABNF.OPCODE_BINARY and data:
-                self._channel = data[0]
-                del data[:1]
-            if opcode in (ABNF.OPCODE_BINARY, ABNF.OPCODE_CONT) and data:
-                yield self._channel, bytes(data)
+                self._send_frame(ABNF.OPCODE_PONG, self._received[start:end])
+            if opcode == ABNF.OPCODE_BINARY and start < end:
+                self._channel = self._received[start]
+                start += 1
+            if opcode in (ABNF.OPCODE_BINARY, ABNF.OPCODE_CONT) and start < end:
+                with memoryview(self._received) as view:
+                    data = view[start:end].tobytes()
+                yield self._channel, data
+        del self._received[:self._taken]  # only once, since a bytearray is copied when it shrinks
+        self._taken = 0
 
     def _send_frame(self, opcode: int, data: bytearray) -> None:
         """Masks `data` in place, which is faster than the library's way."""
@@ -138,34 +145,51 @@ class Session:
             pass  # The socket is full, or broken. Reading reports the latter, after the peer's last frames.
 
     def _fill(self) -> None:
-        wanted = len(self._received) + BYTES_AT_ONCE
+        """Joins the records once, since a bytearray that grows with each is copied many times."""
+        records, wanted, self.is_drained = [], BYTES_AT_ONCE, False
         try:
-            while len(self._received) < wanted:
+            while wanted > 0:
                 if not (data := self._socket.recv(1 << 16)):
                     raise ConnectionError("it was closed")
-                self._received += data
+                records.append(data)
+                wanted -= len(data)
         except WOULD_BLOCK:
-            pass
+            self.is_drained = True
         except OSError as error:
             self._failure = str(error) or repr(error)
+        if records:
+            self._received = bytearray().join([self._received, *records])
 
-    def _take_frame(self) -> tuple[int, bytearray] | None:
-        received = self._received
-        if len(received) < 2 or len(received) < (start := {126: 4, 127: 10}.get(received[1], 2)):
+    def _take_frame(self) -> tuple[int, int, int] | None:
+        """Its opcode, and the range of its payload in _received."""
+        head = self._received[self._taken:self._taken + 10]
+        if len(head) < 2 or len(head) < (head_bytes := {126: 4, 127: 10}.get(head[1], 2)):
             return None
-        size = int.from_bytes(received[2:start], "big") if start > 2 else received[1]
-        if size > FRAME_BYTES_MAX or received[1] & 0x80:
+        size = int.from_bytes(head[2:head_bytes], "big") if head_bytes > 2 else head[1]
+        if size > FRAME_BYTES_MAX or head[1] & 0x80:
             raise Disturbed(f"{self._what}: a WebSocket frame is masked, or exceeds {FRAME_BYTES_MAX} bytes")
-        if len(received) < start + size:
+        if len(self._received) < (start := self._taken + head_bytes) + size:
             return None
-        frame = received[0] & 0x0f, received[start:start + size]
-        del received[:start + size]
-        return frame
+        self._taken = start + size
+        return head[0] & 0x0f, start, self._taken
 
 
-def exec_session(api: Api, pod: str, words: Sequence[str], deadline: Deadline) -> Session:
+def sandbox_session(objects: Objects, route: str, query: Sequence[tuple[str, str]], deadline: Deadline) -> Session:
+    """These routes take no UID, and a later sandbox of the same name has a pod of the same name. So nothing is sent until
+    the sandbox is known to have outlasted the opening. The check before it spares that other guest a wake-up."""
+    objects.confirm(deadline, may_trust_last_read=True)
+    session = Session(objects.api, objects.pod_name, route, query, deadline)
+    try:
+        objects.confirm(deadline)
+    except BaseException:
+        session.close()
+        raise
+    return session
+
+
+def exec_session(objects: Objects, words: Sequence[str], deadline: Deadline) -> Session:
     query = [(stream, "true") for stream in ("stdin", "stdout", "stderr")] + [("command", word) for word in words]
-    return Session(api, pod, "exec", query, deadline)
+    return sandbox_session(objects, "exec", query, deadline)
 
 
 def exit_code_of(what: str, sent: bytes) -> int:

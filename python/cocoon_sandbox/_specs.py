@@ -2,18 +2,24 @@
 import contextlib
 import datetime
 import getpass
+import importlib.resources
+import json
+import math
 import re
 import socket
 from collections.abc import Mapping, Sequence, Set
 
 from . import _limits, _values
-from ._api import UNTIL_DELETED, Object
+from ._api import Object
 from ._errors import validating_fields
-from ._values import Moment, Variables
+from ._values import Duration, Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
+SOURCE, SOURCE_MAX = "client.cocoonstack.io/source", len("snapshot/") + _limits.NAME_CHARS_MAX
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
 RESTRICTED_CLAIM = "cocoon-restricted-claim"  # CC_LABEL_RESTRICTED_CLAIM
+# The spec of a set that boots an image, before any option. The plugin embeds the same file.
+_DEFAULTS = importlib.resources.files(__name__).joinpath("sandbox.json").read_bytes()
 Names = str | Sequence[str] | None
 _DOMAIN = re.compile(r"(?P<name>(\*\.)?([-a-z0-9]{1,63}\.){0,126}[a-z][-a-z0-9]{0,62})\.?(:(?P<port>[0-9]{1,5}))?")
 
@@ -142,11 +148,6 @@ def names_credentials(spec: Object) -> bool:
     return bool(spec.get("credentials")) or any(entry.get("credential") for entry in domains)
 
 
-def as_build_input(spec: Object) -> Object:
-    """A set's spec for the digest of a build. The default policy counts as `never`, which earlier builds have recorded."""
-    return {**spec, "snapshotPolicy": "never"} if spec.get("snapshotPolicy") == UNTIL_DELETED else spec
-
-
 def without_empty(fields: Object) -> Object:
     return {key: value for key, value in fields.items() if value}
 
@@ -202,6 +203,43 @@ def resources(cpu: object, memory: object) -> Object:
     return without_empty({"limits": limits})
 
 
+@validating_fields()
+def disk(storage: object) -> Object:
+    """The field of an agent for the argument `storage`; none for None."""
+    return {} if storage is None else {"storage": _values.memory("storage", storage)}
+
+
+@validating_fields()
+def mounts(images: Mapping[str, str] | None) -> Object:
+    """The field of an agent for the argument `mounts`; none if that is empty. The API server checks the rest."""
+    form = 'mounts must map absolute paths in the guest to container images, as in {"/data": "weights:v1"}'
+    if images is not None and not isinstance(images, Mapping):
+        raise TypeError(form)
+    _limits.check("mounts", images or {}, _limits.MOUNTS_MAX, "paths")
+    listed = []
+    for path, reference in (images or {}).items():
+        if not (text := _values.word("a path in mounts", path)).startswith("/"):
+            raise ValueError(f"{form}; not {path!r:.100}")
+        listed.append({"image": image(reference), "mountPath": text.rstrip("/") or "/"})
+    return without_empty({"mounts": listed})
+
+
+def has_mounts(spec: Object) -> bool:
+    return bool(spec.get("agent", {}).get("mounts"))
+
+
+@validating_fields()
+def idle(after: Duration | None) -> Object:
+    """The field of a set's spec for the argument `idle`; none for None."""
+    if after is None:
+        return {}
+    if not _limits.IDLE_SECONDS_MIN <= (seconds := _values.duration("idle", after)) <= _limits.IDLE_SECONDS_MAX:
+        raise ValueError(f'idle must be from 10 seconds to 30 days, such as "10m", not {after!r:.100}')
+    minutes, seconds = divmod(math.ceil(seconds), 60)
+    parts = zip((*divmod(minutes, 60), seconds), "hms", strict=True)
+    return {"idle": {"suspendAfter": "".join(f"{count}{unit}" for count, unit in parts if count)}}
+
+
 def _merged(base: Object, more: Mapping[str, object]) -> Object:
     return {**base, **{key: _merged(base.get(key, {}), value) if isinstance(value, Mapping) else value
                        for key, value in more.items()}}
@@ -211,15 +249,17 @@ def booting(name: str, cpu: object, memory: object, settings: Object, pod_labels
             more: Mapping[str, object] | None, secrets: Mapping[str, str] | None, domains: Names,
             ending: Object | None = None) -> Object:
     """The spec of a set that boots the image `name`. `settings` has further fields of its agent, and `ending` is from
-    lifecycle(). The others are arguments of create()."""
-    agent = without_empty({"mode": "run", "image": name, "lockRootPassword": True, "resources": resources(cpu, memory)})
-    own = without_empty({"agent": _merged(agent, settings), "snapshotPolicy": UNTIL_DELETED,
+    lifecycle() and idle(). The others are arguments of create()."""
+    defaults = json.loads(_DEFAULTS)
+    denies_ingress = defaults.pop("denyIngress")
+    agent = {**defaults["agent"], **without_empty({"image": name, "resources": resources(cpu, memory)})}
+    own = without_empty({**defaults, "agent": _merged(agent, settings),
                          "podMetadata": pod_labels and {"labels": pod_labels}, **(ending or {}), **egress(domains)})
     whole = with_credentials(with_fields(own, more), credentials(secrets))
     if not whole.get("service"):
-        whole = {"denyIngress": True, **whole}
+        whole = {"denyIngress": denies_ingress, **whole}
     elif "denyIngress" not in whole:
-        whole = {**whole, "service": {"exclusive": True, **whole["service"]}}
+        whole = {**whole, "service": {"exclusive": denies_ingress, **whole["service"]}}
     if domains is not None and "egress" in (more or {}):
         raise ValueError("domains and the egress of spec say the same; pass only one of them")
     return whole

@@ -16,7 +16,7 @@ import cocoon_sandbox
 import kubernetes
 from cases_envd import raised
 from cocoon_sandbox import BuildError
-from cocoon_sandbox._build import job
+from cocoon_sandbox._build import job, kept
 from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
@@ -46,8 +46,9 @@ def folder_with(case, files):
 
 
 def live(case, path):
+    """Without kept steps, which depend on how long each step has taken."""
     return sorted(item["metadata"]["name"] for item in case.api.get(path)["items"]
-                  if "deletionTimestamp" not in item["metadata"])
+                  if "deletionTimestamp" not in item["metadata"] and kept.STEP not in item["metadata"].get("labels", {}))
 
 
 def access_of(case):
@@ -183,7 +184,8 @@ def a_lost_guest_ends_its_build(case):
            lambda line: line == "waiting" and lose_guest())
     with mock.patch.object(Builder, "capture", capture_another):
         raised(BuildError, "lost before its snapshot", build, "true", len)
-    expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], []))
+    expect("the sets that are left", live(case, case.sets), [])
+    wait("no snapshot is left", PATIENCE, lambda: not live(case, case.snapshots))  # the operator deletes those of lost guests
 
 
 CONTEXT = {"a.txt": "a", "b.txt": ("b", 0o600), ".hidden.txt": "h", "with space.md": "s", "run.sh": ("#!/bin/sh\n", 0o755),

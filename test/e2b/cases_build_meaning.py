@@ -72,7 +72,6 @@ def stages_are_planned(case):
     expect("a mount with variables of its image", guests("FROM a\nRUN --mount=type=cache,dst=$CACHE,uid=$UID true"), [("a", None, 1)])
     variables = plan("FROM a AS one\nENV V=1\nARG V=2 W=2\nFROM one AS Last\nARG TARGETSTAGE\nENV SEEN=$V$W$TARGETSTAGE").stages[0].variables
     expect("in a later stage, ENV wins again", variables["SEEN"], "12last")
-    expect("the images that a source may depend on", plan("FROM a\nCOPY --from=c a $B\nFROM b\nCOPY --from=0 $A .").images_to_read, {"b"})
     raised(BuildError, "a target other than /", plan, "FROM a\nWORKDIR /app\nRUN --mount=target=.. true")
     expect("warnings of Docker's own syntax", plan("# syntax=docker/dockerfile:1\nFROM a").warnings, [])
 
@@ -168,13 +167,9 @@ COPY --from=other /file .
     raised(BuildError, "line 9: RUN false", builds.build, text.replace("echo other > /file", "false"))
 
     def interrupt(line):
-        if line.startswith(("Continuing an earlier stage", f"Booting {TOOLBOX_IMAGE}")):
-            seen.append(live(case, case.snapshots))
         if "line 9: RUN" in line:
             raise KeyboardInterrupt
-    seen = []
     raised(KeyboardInterrupt, "", builds.build, text, on_log=interrupt)
-    expect("snapshots during that build", list(map(len, seen)), [2, 2])
     expect("what is left", (live(case, case.sets), live(case, case.snapshots)), ([], [name]))
 
 
@@ -375,19 +370,18 @@ USER nobody
     raised(BuildError, "The image has no systemd", build)
 
 
-def the_default_policy_misses_no_build(case):
-    """The client of 0.7.0 built with `never`."""
+def a_build_has_the_policy_that_was_asked_for(case):
     builds, never = Builds(case), {"spec": {"nodePool": case.pool, "snapshotPolicy": "never"}}
     text = f"FROM {IMAGE}\n"
     with builds.sandbox(text) as box:
         expect("the policy of a new build's sandbox", case.cocoonset(box.name)["spec"]["snapshotPolicy"], "until-deleted")
     expect("`never` reuses the default's build", builds.build(text) == builds.build(text, **never), False)
     earlier = builds.build(text + "ENV A=1\n", **never)
-    expect("the build that is reused", builds.build(text + "ENV A=1\n"), earlier)
+    expect("the default reuses the build of `never`", builds.build(text + "ENV A=1\n") == earlier, False)
 
 
 QUICK = [stages_are_planned]
 CASES = [*QUICK, instructions_mean_the_same, stages_pass_their_files, processes_end_with_their_step, the_log_is_bounded,
-         one_match_is_a_file, processes_of_a_template_end_with_their_step, the_default_policy_misses_no_build]
+         one_match_is_a_file, processes_of_a_template_end_with_their_step, a_build_has_the_policy_that_was_asked_for]
 REAL = [images_and_mounts_take_effect, processes_end_in_real_guests, steps_stay_off_the_disk, builds_end_with_systemd,
         losses_fail_the_build]

@@ -40,7 +40,7 @@ def unsupported_is_refused(case):
         expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "base", **body}), 400, words)
     expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "../secrets"}), 404)
     expect_response(tenant.rest("POST", "/sandboxes", b" " * ((256 << 10) + 1)), 413)
-    for method, path, words in (("GET", "/templates", "kubectl"), ("GET", "/sandboxes/metrics", "kubectl"),
+    for method, path, words in (("GET", "/templates/base", "kubectl"), ("GET", "/sandboxes/metrics", "kubectl"),
                                 ("GET", "/files?signature=x", "signed")):
         expect_response(tenant.rest(method, path), 501, words)
     expect("claims and sets", claims(case) + case.api.get(case.sets)["items"], [])

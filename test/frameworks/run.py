@@ -19,7 +19,7 @@ from tenants import User, install_roles  # noqa: E402
 def inspect_deepagents_mcp_examples(case):
     install_roles(case.cluster)
     case.pool = "default"  # where a sandbox runs unless it names a node pool
-    case.add_node()
+    case.add_node(VK_GUEST_NETWORK="Enforce")  # a sample of Inspect has no network by default
     image, _ = case.cluster.publish(plain_images.debian)
     user = User(case.cluster, case.namespace)
     case.cluster.kubectl(f"--kubeconfig={user.kubeconfig}", "config", "set-context", "--current", f"--namespace={case.namespace}")

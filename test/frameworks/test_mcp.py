@@ -43,6 +43,27 @@ async def test_tools_in_an_attached_sandbox():
         assert (await box.stat(path)).size == 22
 
 
+async def test_a_rollback_reaches_only_own_snapshots():
+    before = {box.name for box in await aio.sandboxes()}
+    async with connect("--pool", "python") as client:
+        assert await call(client, "list_snapshots") == "[no snapshots]"
+        await call(client, "write_file", path="/work", content="clean")
+        name = await call(client, "take_snapshot", timeout=600)
+        await call(client, "write_file", path="/work", content="broken")
+        box, = [box for box in await aio.sandboxes() if box.name not in before]
+        foreign = await box.snapshot()
+        for tool in ("restore_snapshot", "delete_snapshot"):
+            assert "has no snapshot" in await call(client, tool, fails=True, name=foreign)
+        assert (await call(client, "list_snapshots")).split()[:2] == [name, "Ready"]
+        await call(client, "restore_snapshot", name=name, timeout=600)
+        assert await call(client, "read_file", path="/work") == "clean"
+        await call(client, "delete_snapshot", name=name)
+        assert await call(client, "list_snapshots") == "[no snapshots]"
+        await call(client, "take_snapshot", timeout=600)
+    assert await aio.snapshots(labels="cocoon-sandbox-mcp") == []
+    assert await aio.delete_snapshot(foreign)
+
+
 async def test_a_signal_deletes_the_claimed_sandbox(tmp_path):
     async def names():
         return {box.name for box in await aio.sandboxes()}

@@ -10,17 +10,18 @@ from .._api import Object
 from .._call import Feeder, repeating
 from .._deadline import Deadline
 from .._errors import BuildError, CommandError
-from .._execute import check_tool, run_tool
+from .._execute import FROM_ROOT, check_tool, run_tool
 from .._files import Files
 from .._guest import Guest
 from .._objects import TIMEOUT, Objects
+from .._process import Process
 from .._programs import Programs
 from .._relay import NarrowCall
 from .._streams import Collector
 from .._waiting import offload, wait
 from .plan import Image
 from .script import FILE_LINES, IMAGE_RECORD, LINE_BYTES, LOG_FILES, PATH, PROGRESS
-from .steps import Step, script
+from .steps import Step, heading, script
 
 # A pod annotation, which copies inherit. Commands of such a guest have the USER of its build.
 BUILT = "cocoon-build"
@@ -45,10 +46,12 @@ class Progress:
     def check(self, what: str, steps: Sequence[Step]) -> None:
         """Raises BuildError if the steps have failed. It quotes the end of that step's output in `lines`."""
         if self.has_ended and self.state != "0":
-            title = steps[self.step - 1].short_title if 0 < self.step <= len(steps) else "the start of the build"
+            is_known = 0 < self.step <= len(steps)
+            title = steps[self.step - 1].short_title if is_known else "the start of the build"
             cause = "was interrupted, as by a reboot or the loss of the guest" if self.state == "lost" else (
                 f"failed with exit code {self.state}")
-            of_step = "\n".join([*self.lines, ""]).rpartition(f"[{self.step}/{len(steps)}] {title}\n")[2]
+            output = "\n".join([*self.lines, ""])
+            of_step = output.rpartition(f"{heading(steps, self.step - 1)}\n")[2] if is_known else output
             lines = list(filter(None, of_step.split("\n")))
             output = " | ".join(line[-200:] for line in lines[-10:])
             raise BuildError(f"{what}: {title} {cause}: {output or 'no output'}", self.step)
@@ -66,7 +69,7 @@ async def pause(seconds: float) -> None:
 async def write_stream(guest: Guest, deadline: Deadline, path: str, chunks: Chunks) -> None:
     """As root. The file appears only when it is complete."""
     collector = Collector(deadline.what)
-    ended = await NarrowCall(guest, deadline, [("tool", 1), ("arg", "write"), ("arg", path), ("user", 0)],
+    ended = await NarrowCall(guest, deadline, [("tool", 1), ("arg", "write"), ("arg", path), ("user", 0), *FROM_ROOT],
                              feeder=Feeder(chunks), collector=collector).run()
     check_tool(deadline, collector, ended, "write", path)
 
@@ -74,16 +77,20 @@ async def write_stream(guest: Guest, deadline: Deadline, path: str, chunks: Chun
 def is_capture_of(snapshot: Object, set_name: str) -> bool:
     """A snapshot that claims to be from a backup can name one set, and hold the guest of another."""
     status = snapshot.get("status", {})
-    return (status.get("phase") == "Ready" and "forkTemplate" in status and status.get("setName") == set_name
+    return ("forkTemplate" in status and status.get("setName") == set_name
             and [member.get("podName") for member in status.get("members", [])] == [f"{set_name}-0"])
 
 
 class Builder(Programs, Files):
-    """`objects` is a set that is Ready."""
+    """`objects` is a set that is Ready. `script` names the script that the calls are about."""
 
     def __init__(self, objects: Objects) -> None:
-        self._guest, self._directory = Guest(objects, has_sessions=True), f"/.cocoon/builds/{objects.name}"
-        self._memory = f"/dev/.cocoon-{objects.name}"
+        self.objects, self._guest = objects, Guest(objects, has_sessions=True)
+        self.turn_to(objects.name)
+
+    def turn_to(self, script: str) -> None:
+        """A script's start removes the traces of all earlier ones."""
+        self.script, self._directory, self._memory = script, f"/.cocoon/builds/{script}", f"/dev/.cocoon-{script}"
         self._step: int | None = None  # the last that was seen, once the guest has had the script
 
     def close(self) -> None:
@@ -104,14 +111,42 @@ class Builder(Programs, Files):
     async def begin(self, steps: Sequence[Step], content_of: Callable[[str], Chunks], deadline: Deadline) -> None:
         """Sends each archive, and starts the steps unless they have started."""
         for name in dict.fromkeys(name for step in steps for name in step.archives):
-            await write_stream(self._guest, deadline, f"{self._directory}/archives/{name}", content_of(name))
+            await self.send_archive(name, content_of(name), deadline)
+        await self.launch(script(steps), deadline)
+
+    async def send_archive(self, name: str, content: Chunks, deadline: Deadline) -> None:
+        await write_stream(self._guest, deadline, f"{self._directory}/archives/{name}", content)
+
+    async def send_part(self, code: bytes) -> None:
+        await self.write(f"{self._memory}/part", code, in_place=True, user=0)
+
+    async def launch(self, text: bytes, deadline: Deadline, workdir: str = "") -> Process:
+        """`workdir` is the present WORKDIR, if that is known. It is then not created, should a step have deleted it."""
         await self.mkdir(self._directory, user=0)
         self._step = self._step or 0
         try:
-            shell = await self.start(["/bin/sh", "-s", self._directory, self._memory], user=0)
+            shell = await self.start(["/bin/sh", "-s", self._directory, self._memory, workdir], cwd="/" if workdir else ".", user=0)
         except CommandError as error:
             raise BuildError(f"{deadline.what}: steps need an image with /bin/sh: {error}") from None
-        await shell.write(script(steps))
+        await shell.write(text)
+        return shell
+
+    async def has_succeeded(self) -> bool:
+        """Whether the script has ended without an error, and no later one has run a step. It needs no shell."""
+        with contextlib.suppress(FileNotFoundError):
+            return await self.read(f"{self._directory}/code", user=0, limit=LINE_BYTES) == b"0\n"
+        return False
+
+    async def has_workdir(self) -> bool:
+        """If a step has deleted it, a copy of the guest would differ, since its start creates that directory."""
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+            return bool(await self.stat((await self.image()).workdir or "/", user=0))
+        return False
+
+    async def remove_log(self) -> None:
+        for path in (self._memory, f"{self._directory}/archives"):
+            with contextlib.suppress(FileNotFoundError):
+                await self.remove(path, recursive=True, user=0)
 
     async def _log_file(self, first: int, timeout: float) -> list[str]:
         """Returns the complete lines of the log file that begins after `first` lines, or none if later lines have
@@ -130,7 +165,7 @@ class Builder(Programs, Files):
         words, earlier = ["/bin/sh", "-c", PROGRESS, "sh", self._directory, self._memory], self._step
         done = await repeating(lambda: self.run(words, user=0, cwd="/", timeout=timeout, limit=LINE_BYTES))
         if not (found := _HEAD.fullmatch(done.text.strip())):
-            raise BuildError(f"build in {self._guest.objects.name}: the guest does not report its progress; the image "
+            raise BuildError(f"build in {self.objects.name}: the guest does not report its progress; the image "
                              "needs /bin/sh, and the steps must not remove it")
         if found[1] == "absent":  # a set whose guest is lost boots a new one, with an empty disk
             return Progress("new" if earlier is None else "lost", earlier or 0, first or 0, [])
@@ -161,16 +196,13 @@ class Builder(Programs, Files):
             file.write(data)
         await repeating(attempt)
 
-    async def capture(self, name: str, deadline: Deadline, seconds: int = UNFINISHED_SECONDS) -> Object:
-        """Removes the log, and takes a snapshot of the guest. It expires after `seconds`, unless the caller removes
+    async def capture(self, name: str, deadline: Deadline) -> Object:
+        """Removes the log, and takes a snapshot of the guest. It expires, unless the caller removes
         ttlSecondsAfterFinished. After an error, the caller must delete it."""
-        objects = self._guest.objects
-        for path in (self._memory, f"{self._directory}/archives"):
-            with contextlib.suppress(FileNotFoundError):
-                await self.remove(path, recursive=True, user=0)
-        taken = await offload(lambda: objects.snapshot(name, False, seconds, deadline), deadline)
-        if not is_capture_of(taken, objects.name):
+        await self.remove_log()
+        taken = await offload(lambda: self.objects.snapshot(name, False, UNFINISHED_SECONDS, deadline), deadline)
+        if not is_capture_of(taken, self.objects.name):
             raise BuildError(f"{deadline.what}: CocoonSnapshot {name} is not a capture of the build's guest")
-        if (await self.progress(0, 0)).state != "0":
+        if not await self.has_succeeded():
             raise BuildError(f"{deadline.what}: the guest was lost before its snapshot was taken; build again")
         return taken

@@ -58,7 +58,6 @@ class Recipe:
             raise BuildError(str(error)) from None
         self.archives: dict[str, Archive] = {}
         self.warnings: list[str] = []
-        self.images_to_read: set[str] = set()
         self._given, self._context, self._images, self._escape = arguments, context, images, tree.escape_token
         self._proxies = {spelling(name): value for name, value in sorted(arguments.items()) if value and _PROXY.fullmatch(name)
                          for spelling in (str.lower, str.upper)}
@@ -170,6 +169,7 @@ class Recipe:
             stage.has_triggers |= name == "ONBUILD"
             return stage.steps.append(Step(f"line {instruction.start_line}: {name} has no effect", steps.NOTHING))
         flags = self._flags(stage, instruction)
+        title = f"line {instruction.start_line}: {instruction.original}"
         archives: list[str] = []
         match name, words:
             case "ARG", [_, *_]:
@@ -177,7 +177,7 @@ class Recipe:
             case "SHELL", [_, *_] if instruction.json:
                 stage.shell, code = words, steps.NOTHING
             case "RUN", [_, *_]:
-                code = self._run(stage, instruction, flags, archives)
+                return stage.steps.append(self._run(stage, instruction, flags, title))
             case "ENV", [_, _, _, *_]:
                 code = self._set(stage, {_name(self._expand(stage, key)): self._expand(stage, value)
                                          for key, value in zip(words[::3], words[1::3], strict=True)})
@@ -193,7 +193,7 @@ class Recipe:
                 raise ValueError("its arguments are missing or malformed")
             case _:
                 raise ValueError(f"this instruction is not supported; {_INSTEAD}")
-        return stage.steps.append(Step(f"line {instruction.start_line}: {instruction.original}", code, tuple(archives)))
+        return stage.steps.append(Step(title, code, tuple(archives), may_be_slow=bool(archives)))
 
     def _declare(self, stage: Stage, words: list[str]) -> None:
         for word in words:
@@ -215,8 +215,6 @@ class Recipe:
     def _archive(self, stage: Stage, instruction: DockerfileInstruction, origin: str | None, patterns: list[str],
                  unpacks: bool = False) -> str:
         if origin:
-            if stage.image not in self._images and "$" in "".join(instruction.flags if instruction.name == "RUN" else instruction.args[:-1]):
-                self.images_to_read.add(stage.image)
             origin, sources = self._origin(stage, origin), [posixpath.normpath("/" + each.lstrip("/")) for each in patterns]
             for part in filter(has_wildcard, (part for source in sources for part in source.split("/"))):
                 matcher(part)  # the client compiles it again, without a limit
@@ -230,20 +228,25 @@ class Recipe:
                                                origin, sources, unpacks, is_mounted))
         return name
 
-    def _run(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], archives: list[str]) -> str:
+    def _run(self, stage: Stage, instruction: DockerfileInstruction, flags: Mapping[str, str], title: str) -> Step:
+        """As in BuildKit, the arguments for proxies invalidate no kept step unless ARG declares them."""
+        def code_with(variables: Mapping[str, str]) -> str:
+            code = steps.run(instruction.args if instruction.json else [*stage.shell, line], "", variables, mounts)
+            return f"{steps.with_program(line, program, code) if program else code}\n{steps.END_PROCESSES}"
+        archives: list[str] = []
         if flags.get("network", "default") not in ("default", "host"):
             raise ValueError(f"--network={flags['network']} is not supported; {_INSTEAD}")
         found = [self._mount(stage, instruction, flag.removeprefix("--mount="), archives)
                  for flag in instruction.flags if flag.startswith("--mount")]
         mounts = sorted(filter(None, found), key=lambda mount: (mount.target.count("/") if mount.target != "." else -1))
-        variables = {**stage.arguments, **self._proxies}
         line, documents, program = " ".join(instruction.args), instruction.heredocs, ""
         if len(documents) != 1 or not parse_heredoc(line):
             line += "".join(f"\n{document.content}{document.name}" for document in documents)
         elif (line := _text_of(instruction, 0)).startswith("#!"):
             program, line = line, "/dev/pipes/" + posixpath.basename(documents[0].name)
-        code = steps.run(instruction.args if instruction.json else [*stage.shell, line], "", variables, mounts)
-        return f"{steps.with_program(line, program, code) if program else code}\n{steps.END_PROCESSES}"
+        return Step(title, code_with({**stage.arguments, **self._proxies}), tuple(archives),
+                    code_with(stage.arguments) if self._proxies else None, may_be_slow=True,
+                    has_cache_mount=any(mount.is_cache for mount in mounts))
 
     def _mount(self, stage: Stage, instruction: DockerfileInstruction, text: str, archives: list[str]) -> Mount | None:
         options = {}

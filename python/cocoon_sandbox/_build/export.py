@@ -1,6 +1,7 @@
 """Exports the files that COPY --from and RUN --mount take from the guest of another stage. This needs no program of
 that stage's image."""
 import contextlib
+import hashlib
 import pathlib
 import posixpath
 import re
@@ -28,6 +29,27 @@ _MALFORMED = "the guest sent a malformed archive"
 # The paths that a guest has in addition to those of its image.
 _ADDED = re.compile(r"/(\.cocoon|dev|proc|sys|run/cocoon[^/]*|boot/[^/]+-cocoon|etc/(hostname|hosts|machine-id|resolv\.conf)"
                     r"|(usr/)?lib/modules/[^/]+-cloud-amd64)(/.*)?", re.DOTALL)
+
+
+class _Digest:
+    """Of an archive's entries, without their times. It is their sum, because a guest lists a directory in no fixed
+    order, and so wide that nobody can find other entries with that sum."""
+    _BYTES = 512
+
+    def __init__(self) -> None:
+        self._sum, self._entry = 0, hashlib.shake_256()
+
+    def update(self, data: bytes) -> None:
+        self._entry.update(data)
+
+    def end_entry(self, entry: tarfile.TarInfo) -> None:
+        content = self._entry.digest(32)
+        described = ascii((content, entry.name, entry.type, entry.mode, entry.uid, entry.gid, entry.linkname))
+        self._sum += int.from_bytes(hashlib.shake_256(described.encode()).digest(self._BYTES))
+        self._entry = hashlib.shake_256()
+
+    def text(self) -> str:
+        return hashlib.sha256(hex(self._sum).encode()).hexdigest()
 
 
 async def _matches(builder: Builder, pattern: str, deadline: Deadline) -> list[str]:
@@ -60,7 +82,7 @@ def _inner(name: str) -> str:
 
 
 def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: BinaryIO, limit: int,
-            omit: Omit) -> None:
+            omit: Omit, digest: _Digest) -> None:
     """Appends `packed`, the guest's archive of `path`, under `name`. The headers are parsed here, because tarfile's
     reader accepts extended headers of any size. Each entry must follow its directory, so that a hostile image cannot
     write elsewhere in the guest that gets the files."""
@@ -98,17 +120,21 @@ def _append(packed: BinaryIO, path: str, name: str, archive: BinaryIO, links: Bi
             if not (data := packed.read(min(left, CHUNK_BYTES))):
                 raise ValueError(_MALFORMED)
             left -= len(data)
-            archive.write(data if is_wanted else b"")
+            if is_wanted:
+                archive.write(data)
+                digest.update(data)
+        if is_wanted:
+            digest.end_entry(entry)
 
 
 async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path, deadline: Deadline,
-                 omit: Omit) -> None:
-    """Writes an archive for steps.from_archive(). The patterns are absolute. `omit` is as for Context.pack().
-    Raises ValueError, OSError and TarError."""
+                 omit: Omit) -> str:
+    """Writes an archive for steps.from_archive(), and returns its digest. The patterns are absolute. `omit` is as for
+    Context.pack(). Raises ValueError, OSError and TarError."""
     async def add(path: str, name: str) -> None:
         await builder.pack(path, packed, limit - archive.tell() - links.tell(), deadline)
-        await complete(lambda: _append(packed, path, name, archive, links, limit, omit))
-    limit = space_in(target.parent)
+        await complete(lambda: _append(packed, path, name, archive, links, limit, omit, digest))
+    limit, digest = space_in(target.parent), _Digest()
     paths = [path for pattern in patterns for path in await _matches(builder, pattern, deadline)]
     with (open(target, "wb") as archive, tempfile.TemporaryFile(dir=target.parent) as packed,
           tempfile.TemporaryFile(dir=target.parent) as links):
@@ -123,6 +149,7 @@ async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path
                     link.type, link.linkname = tarfile.SYMTYPE, child.target
                     archive.write(link.tobuf(tarfile.GNU_FORMAT, "utf-8"))
                     links.write(own_link(link.name, child.uid, child.gid))
+                    digest.end_entry(link.replace(uid=child.uid, gid=child.gid))
                 elif not _ADDED.fullmatch(f"/{child.name}"):
                     await add(f"/{child.name}", f"{name}/{child.name}")
         script = tarfile.TarInfo(LINKS)
@@ -131,3 +158,4 @@ async def export(builder: Builder, patterns: Sequence[str], target: pathlib.Path
         archive.write(script.tobuf(tarfile.GNU_FORMAT))
         shutil.copyfileobj(links, archive)
         archive.write(bytes(-script.size % BLOCK + 2 * BLOCK))
+    return digest.text()

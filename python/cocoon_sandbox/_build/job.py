@@ -1,4 +1,6 @@
 """The client's build(): from a directory with a Dockerfile to the name of a snapshot."""
+import contextlib
+import dataclasses
 import functools
 import hashlib
 import inspect
@@ -6,16 +8,16 @@ import json
 import pathlib
 import sys
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
-from .._api import UNTIL_DELETED, Api, Object
+from .._api import Api, Object
 from .._deadline import Deadline
-from .._errors import Unsupported
-from .._objects import Objects, random_name
-from .._specs import as_build_input
+from .._errors import BuildError, Error, Unsupported
+from .._objects import random_name
 from .._waiting import complete, offload
-from . import steps
+from . import kept, names, steps
 from .builder import BUILT, Builder, is_capture_of
+from .prefixes import Prefix
 
 DIGEST = "build.cocoonstack.io/digest"  # a label of the snapshot, by which an equal build finds it
 _FORMAT = 3  # raise it when equal inputs give a different result
@@ -27,6 +29,23 @@ def _to_stderr(line: str) -> None:
     print("".join(c for c in line.rstrip("\r").rpartition("\r")[2] if c.isprintable() or c == "\t"), file=sys.stderr)
 
 
+@dataclasses.dataclass(frozen=True)
+class Choices:
+    """The arguments of build() that do not count for its result."""
+    names: Sequence[str]
+    force: bool
+    keep_failed: bool
+    on_log: LogSink | None
+
+    def __post_init__(self) -> None:
+        for name in self.names:
+            names.checked(name)
+
+    async def log(self, line: str) -> None:
+        if inspect.iscoroutine(pending := (self.on_log or _to_stderr)(line)):
+            await pending
+
+
 class Job:
     """Reads the Dockerfile, and raises BuildError for what it does not support. Nothing starts before run()."""
 
@@ -34,69 +53,95 @@ class Job:
                  target: str | None, has_systemd: bool, command: str | None, ready: str | None, deadline: Deadline) -> None:
         try:
             from .planner import Planner
-            from .stages import Stages
         except ModuleNotFoundError as error:
             raise Unsupported(f"build: {error}; install cocoon-sandbox[build]") from None
-        self._planner = Planner(directory, dockerfile, arguments, target, deadline)
+        self._planner, self._deadline = Planner(directory, dockerfile, arguments, target, deadline), deadline
         self._draft = self._planner.plan({})
-        self._stages = functools.partial(Stages, plan_for=self._planner.plan, plan=self._draft)
         self._last_steps = lambda stage: [*([steps.systemd(is_required=True)] if has_systemd else []),
                                           *([steps.start(stage.shell, command, ready)] if command or ready else [])]
         self._inputs = [_FORMAT, self._planner.text, dict(arguments), target, has_systemd, command, ready]
         self.image = self._draft.stages[-1].image
 
-    async def run(self, api: Api, spec_for: Callable[[str], Object], force: bool, on_log: LogSink | None,
-                  deadline: Deadline) -> str:
+    async def run(self, api: Api, spec_for: Callable[[str], Object], choices: Choices) -> str:
         """`spec_for` gives the set of a stage for its image, with the build's size, restrictions and credentials."""
-        async def log(line: str) -> None:
-            if inspect.iscoroutine(pending := (on_log or _to_stderr)(line)):
-                await pending
+        deadline, spec = self._deadline, spec_for(self.image)
+        for name in choices.names:
+            await offload(functools.partial(names.check_is_free, api, name, deadline), deadline)
         with tempfile.TemporaryDirectory(prefix="cocoon-build-") as path:
             folder = pathlib.Path(path)
-            contents, warnings = await offload(lambda: self._planner.pack(self._draft, folder), deadline, cleans_up=True)
-            spec = spec_for(self.image)
-            digest = hashlib.sha224(json.dumps([self._inputs, as_build_input(spec), contents], sort_keys=True).encode()).hexdigest()
+            digests, warnings = await offload(lambda: self._planner.pack(self._draft, folder), deadline, cleans_up=True)
+            inputs = [self._inputs, spec, list(digests.values())]
+            digest = hashlib.sha224(json.dumps(inputs, sort_keys=True).encode()).hexdigest()
             for warning in self._draft.warnings + warnings:
-                await log(f"Warning: {warning}")
-            if not force and (found := await offload(lambda: _find(api, digest, spec, deadline), deadline)):
-                await log(f"Reusing the snapshot {found}")
-                return found
-            name = random_name("built")
-            await self._stages(api, spec_for, folder=folder, log=log, deadline=deadline).run(
-                self._last_steps, lambda builder, objects: _keep(builder, objects, name, digest, deadline))
-        await log(f"Built the snapshot {name}")
-        return name
+                await choices.log(f"Warning: {warning}")
+            found = None if choices.force else await offload(lambda: _find(api, digest, deadline), deadline)
+            snapshot = found or await self._build(api, spec_for, choices, folder, digests, digest)
+        for name in choices.names:
+            await offload(functools.partial(names.assign, api, name, snapshot, deadline), deadline)
+        await choices.log(f"{'Reusing' if found else 'Built'} the snapshot {snapshot}")
+        return snapshot
+
+    async def _build(self, api: Api, spec_for: Callable[[str], Object], choices: Choices, folder: pathlib.Path,
+                     digests: dict[str, str], digest: str) -> str:
+        from .guests import Guests  # they need the extra, as the planner does
+        from .stages import Stages
+        deadline = self._deadline
+        guests = Guests(api, spec_for, choices.log, deadline)
+        earlier = kept.KeptSteps(api, choices.force, _has_secrets(spec_for(self.image)), deadline)
+        try:
+            stages = Stages(guests, earlier, spec_for, self._planner.plan, self._draft, folder, digests, choices.log, deadline)
+            builder, prefix = await stages.run(self._last_steps)
+            await complete(earlier.drop_temporary)
+            await offload(earlier.make_room, deadline)
+            return await _finish(builder, digest, prefix, deadline)
+        except BuildError as error:
+            if choices.keep_failed and error.step:
+                with contextlib.suppress(Error):
+                    error.sandbox = await guests.leave()
+                    error.args = (f"{error}. Its guest stays for an hour; to look at it, run: kubectl cocoon shell -n "
+                                  f"{api.namespace} {error.sandbox}",)
+            raise
+        finally:
+            try:
+                await guests.delete()
+            finally:
+                await complete(earlier.drop_temporary)
+
+
+def _has_secrets(spec: Object) -> bool:
+    """Whether the guest gets variables from Secrets. The host keeps the keys of credentials to itself."""
+    sources = [*(spec["agent"].get("envFrom") or ()), *(each.get("valueFrom") or {} for each in spec["agent"].get("env") or ())]
+    return any("secretRef" in source or "secretKeyRef" in source for source in sources)
 
 
 def _proof(digest: str, name: str) -> str:
     return f"{digest}/{name}"
 
 
-async def _keep(builder: Builder, objects: Objects, name: str, digest: str, deadline: Deadline) -> None:
+async def _finish(builder: Builder, digest: str, prefix: Prefix | None, deadline: Deadline) -> str:
     """Anybody who may write snapshots can set a label. So the set's spec names the finished build and its snapshot,
-    and the operator copies that into the snapshot's status."""
-    def note_end() -> None:
-        patch = {"spec": {"podMetadata": {"annotations": {BUILT: _proof(digest, name)}}}}
-        objects.await_change(objects.patch(patch, deadline), deadline)
+    and the operator copies that into the snapshot's status. With `prefix`, it also serves as a kept step."""
+    objects, name = builder.objects, random_name("built")
+    proofs = {BUILT: _proof(digest, name), kept.PROOF: kept.proof_of(name, prefix, builder.script) if prefix else None}
     try:
-        await offload(note_end, deadline)
+        await offload(lambda: kept.annotate(objects, proofs, deadline), deadline)
         taken = await builder.capture(name, deadline)
-        patch = {"metadata": {"uid": taken["metadata"]["uid"], "labels": {DIGEST: digest}},
+        patch = {"metadata": {"uid": taken["metadata"]["uid"], "labels": {DIGEST: digest, **(kept.labels_of(prefix) if prefix else {})}},
                  "spec": {"ttlSecondsAfterFinished": None}}
         await offload(lambda: objects.api.patch(f"cocoonsnapshots/{name}", patch, deadline), deadline)
     except BaseException:
         await complete(lambda: objects.discard(f"cocoonsnapshots/{name}"))
         raise
+    return name
 
 
-def _find(api: Api, digest: str, wanted: Object, deadline: Deadline) -> str | None:
-    """The newest build with that digest. A copy of a build has its annotation, but not the name of its family. A build
-    that asks for the policy `never` gets no snapshot with the default policy, although their digests are equal."""
+def _find(api: Api, digest: str, deadline: Deadline) -> str | None:
+    """The newest build with that digest. A copy of a build has its annotation, but not the name of its family."""
     def is_build(found: Object) -> bool:
         spec = found.get("status", {}).get("forkTemplate", {}).get("spec", {})
         return (spec.get("podMetadata", {}).get("annotations", {}).get(BUILT) == _proof(digest, found["metadata"]["name"])
-                and (spec.get("snapshotPolicy") != UNTIL_DELETED or wanted["snapshotPolicy"] == UNTIL_DELETED)
-                and is_capture_of(found, spec["fork"]["family"]) and "deletionTimestamp" not in found["metadata"])
+                and found["status"].get("phase") == "Ready" and is_capture_of(found, spec["fork"]["family"])
+                and "deletionTimestamp" not in found["metadata"])
     builds = filter(is_build, api.get(f"cocoonsnapshots?labelSelector={DIGEST}%3D{digest}", deadline)["items"])
     newest = max(builds, key=lambda found: found["metadata"]["creationTimestamp"], default=None)
     return str(newest["metadata"]["name"]) if newest else None

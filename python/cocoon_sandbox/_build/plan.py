@@ -20,9 +20,9 @@ class Image:
 
 @dataclasses.dataclass(eq=False)
 class Stage:
-    """The work of one guest, which boots `image` or is a copy of `parent`. `key` is the same each time the Dockerfile
-    is parsed. The other fields describe the stage after its last step. `arguments` override `variables` during the
-    build."""
+    """Steps that begin with `image`, or continue those of `parent`, which something else needs too.
+    `key` is the same each time the Dockerfile is parsed. The other fields describe the stage after its last step.
+    `arguments` override `variables` during the build."""
     key: str
     image: str
     parent: "Stage | None" = None
@@ -34,6 +34,11 @@ class Stage:
     has_triggers: bool = False
     user: str = ""
     workdir: str = ""  # as in Image
+
+    @property
+    def all_steps(self) -> list[Step]:
+        """From the image on."""
+        return [*(self.parent.all_steps if self.parent else ()), *self.steps]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,10 +54,9 @@ class Archive:
 @dataclasses.dataclass(frozen=True)
 class Plan:
     """`stages` are those that the target needs, in an order in which they can run, with the target last. `archives` are
-    those that their steps name. `images_to_read` must be known before the first stage runs."""
+    those that their steps name."""
     stages: list[Stage]
     archives: dict[str, Archive]
-    images_to_read: set[str]
     warnings: list[str]
 
 

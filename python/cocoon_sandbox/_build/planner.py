@@ -47,10 +47,10 @@ class Planner:
         self.text, plan = self._call(planning.plan, *self._paths, self.text, self._arguments, images, self._target)
         return plan
 
-    def pack(self, plan: Plan, folder: pathlib.Path) -> tuple[list[str], list[str]]:
+    def pack(self, plan: Plan, folder: pathlib.Path) -> tuple[dict[str, str], list[str]]:
         """See planning.pack()."""
         if all(archive.origin for archive in plan.archives.values()):
-            return [], []
+            return {}, []
         return self._call(planning.pack, *self._paths, plan.archives, folder)
 
     def _call(self, function: Callable[..., T], *arguments: object) -> T:

@@ -35,19 +35,19 @@ def plan(directory: pathlib.Path, dockerfile: pathlib.Path, text: str | None, ar
             steps.script(stage.steps)  # the client makes it again, without a limit
     except UnicodeEncodeError as error:
         raise BuildError(f"the Dockerfile or an argument has an invalid character: {error.reason}") from None
-    return text, Plan(recipe.stages, recipe.archives, recipe.images_to_read, recipe.warnings)
+    return text, Plan(recipe.stages, recipe.archives, recipe.warnings)
 
 
 def pack(directory: pathlib.Path, dockerfile: pathlib.Path, archives: Mapping[str, Archive],
-         folder: pathlib.Path) -> tuple[list[str], list[str]]:
-    """Writes the archives of the context into `folder`. Returns their digests, and warnings."""
-    context, digests, warnings = _context(directory, dockerfile), [], []
+         folder: pathlib.Path) -> tuple[dict[str, str], list[str]]:
+    """Writes the archives of the context into `folder`. Returns their digests by name, and warnings."""
+    context, digests, warnings = _context(directory, dockerfile), {}, []
     for name, archive in archives.items():
         if not archive.origin:
             budget.at(archive.title)
             omissions = Omissions(archive)
             try:
-                digests.append(context.pack(archive.sources, archive.unpacks, folder / name, omissions.add))
+                digests[name] = context.pack(archive.sources, archive.unpacks, folder / name, omissions.add)
             except (ValueError, OSError, RecursionError) as error:
                 raise BuildError(f"{archive.title}: {error}") from None
             warnings += omissions.warnings

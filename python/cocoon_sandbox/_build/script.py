@@ -1,8 +1,10 @@
 """The shell script that runs the steps of a build in the guest, and the one that reports on it.
 
-The script needs no client once it has started. It arrives on standard input, and its log is in memory, so neither
-reaches the disk. Steps may remove programs, so the log, the progress and the outcome need only the shell."""
+A script that has all its steps needs no client once it has started. Otherwise it asks for them, a part at a time. It
+arrives on standard input, and its parts and log are in memory, so none of them reaches the disk.
+Steps may remove programs, so the log, the progress and the outcome need only the shell."""
 import re
+from collections.abc import Iterable
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 IMAGE_RECORD, RECORD_BYTES = "/.cocoon/image", 256 << 10  # a guest does not boot with a record of more than 1 MiB
@@ -155,7 +157,7 @@ place() {
         [ -L "$2" ] || { chown "$(stat -c %u:%g "$1")" "$2"; chmod "0000$(stat -c %a "$1")" "$2"; }
         each "$1" place_in "$2"
     else
-        rm -f "$2"
+        if [ -e "$2" ] || [ -L "$2" ]; then rm -f "$2"; fi
         mv "$1" "$2"
     fi
 }
@@ -227,18 +229,29 @@ remove_stubs() {
 
 # The script's parent process is cocoon-guest, unless it runs below an init system. Steps write to a pipe, because
 # another user cannot open root's file as /dev/stdout. A daemon may keep that pipe open, so a special line marks the end
-# of the output.
+# of the output. Descriptors 3 and 4 are the script's own input and output, which no step gets. The client numbers its
+# parts, so a guest that has gone back to an earlier state skips none.
 _MAIN = r"""
+parts() {
+    performed=0 is_last=
+    while [ -z "$is_last" ]; do
+        echo >&4
+        read -r number <&3
+        [ "$number" = $performed ] || fail "The guest has lost a part of the build"
+        performed=$((performed + 1))
+        . "$memory/part" 3<&- 4>&-
+    done
+}
+tidy() { { rm -rf "$work" "$caches"; sync; (echo 3 >/proc/sys/vm/drop_caches); } 2>/dev/null || :; }
 steps() {
-    as 0 /bin/sh -c : || fail "This guest cannot run builds: it needs a node of 0.6.0 or later"
     for earlier in "${state%/*}"/*; do [ "$earlier" = "$state" ] || rm -rf "$earlier"; done
     find_orphans
     known=$orphans
 @STEPS@
 }
 main() {
-    state=$1 memory=$2 work=$1/archives files=$1/archives/files mark="[${1##*/}]" guest=/proc/$PPID/exe directory=$PWD
-    known= stubs= enter= init=
+    state=$1 memory=$2 work=$1/archives files=$1/archives/files mark="[${1##*/}]" guest=/proc/$PPID/exe directory=${3:-$PWD}
+    caches=/.cocoon/build-caches known= stubs= enter= init=
     [ $PPID != 0 ] || guest=/.cocoon/cocoon-guest
     (set -C; echo $$ >"$state/pid") 2>/dev/null || exit 0
     PATH=@PATH@
@@ -250,18 +263,20 @@ main() {
     {
         (set -e; steps)
         code=$?
-        { rm -rf "$work"; sync; (echo 3 >/proc/sys/vm/drop_caches); } 2>/dev/null
+        { rm -rf "$work"; sync; } 2>/dev/null
         say "exit $code"
-    } 2>&1 | keep_log
+    } 2>&1 | keep_log 3<&- 4>&-
     exit
 }
-main "$@" </dev/null
+main "$@" 3<&0 4>&1 </dev/null
 """
 
 
-def around(code: str) -> bytes:
-    """Wraps the code in the script, which runs nothing until all of it has arrived."""
+def around(code: str, hidden: Iterable[str] = ()) -> bytes:
+    """Wraps the code in the script, which runs nothing until all of it has arrived. The script's own programs do not get
+    the variables `hidden`. Each RUN gets them again from the record."""
     parts = {"PATH": PATH, "IMAGE_RECORD": IMAGE_RECORD, "RECORD_BYTES": RECORD_BYTES, "READY_ATTEMPTS": READY_ATTEMPTS,
              "LOG_FILES": LOG_FILES, "FILE_LINES": FILE_LINES, "LINE_BYTES": LINE_BYTES, "STEPS": code}
     text = re.sub("@([A-Z_]+)@", lambda found: str(parts[found[1]]), _LOG + _PROCESSES + _SYSTEMD + _FILES + _MAIN)
-    return text.encode(errors="surrogateescape")
+    names = " ".join(filter(re.compile(r"[A-Za-z_]\w*", re.ASCII).fullmatch, set(hidden) - {"PATH"}))
+    return f"command unset -v {names} _ 2>/dev/null\n{text}".encode(errors="surrogateescape")

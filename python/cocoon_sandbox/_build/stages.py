@@ -1,141 +1,200 @@
-"""Runs the stages of a Dockerfile, one guest at a time. Files pass between them through this machine."""
-import contextlib
+"""Runs the stages of a Dockerfile that its target needs, each from its longest kept prefix. Files pass between them
+through this machine."""
 import dataclasses
-import functools
 import pathlib
 import tarfile
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from .. import _specs
-from .._api import Api, Object, condition
+from .._api import Object
 from .._deadline import Deadline
-from .._errors import ApiError, BuildError, Timeout, printable
-from .._objects import SET, Objects, credentials_ignored, random_name
-from .._waiting import complete, offload
-from .builder import LINES_AT_ONCE, Builder, pause
-from .context import chunks_of
+from .._errors import BuildError, Error
+from .._objects import random_name
+from .._waiting import offload
+from .builder import Builder
 from .export import export
+from .guests import Guests
+from .kept import BY_CONTENT, BY_DEFINITION, Kept, KeptSteps
+from .parts import Log, Parts
 from .plan import Image, Omissions, Plan, Stage
-from .steps import NOTHING, Step
+from .prefixes import Prefix, Thrift, keys_after, root_key
+from .steps import Ending, Step, heading
 
-_LONGEST_SECONDS = 24 * 3600
-_GRACE_SECONDS = 60
+_PATIENCE_SECONDS = 60  # the least for which a build waits for a kept step, to take it or to start from it
+
+
+@dataclasses.dataclass(frozen=True)
+class _Start:
+    """A guest that has the first `count` steps of a stage."""
+    builder: Builder
+    count: int
+    content: str
+    seconds: float
 
 
 @dataclasses.dataclass
 class Stages:
-    """`spec_for` returns the set's spec for an image. `folder` has the archives of the context, and those of the stages
-    are added to it."""
-    api: Api
+    """`spec_for` returns the set's spec for an image. `folder` has the archives of the context, and `digests` what
+    counts of each. Those of the stages are added to both."""
+    guests: Guests
+    kept: KeptSteps
     spec_for: Callable[[str], Object]
     plan_for: Callable[[Mapping[str, Image]], Plan]
     plan: Plan
     folder: pathlib.Path
-    log: Callable[[str], Awaitable[None]]
+    digests: dict[str, str]
+    log: Log
     deadline: Deadline
-    _images: dict[str, Image] = dataclasses.field(default_factory=dict)
-    _snapshots: dict[str, Object] = dataclasses.field(default_factory=dict)  # by the key of their stage
+    _thrift: Thrift = dataclasses.field(default_factory=Thrift)
+    _roots: dict[str, str] = dataclasses.field(default_factory=dict)  # keys, by image
+    _unused: dict[str, Builder] = dataclasses.field(default_factory=dict)  # the present guest by its image, if it is untouched
 
-    @property
-    def _lifetime(self) -> int:
-        return int(min(max(self.deadline.left(), 0), _LONGEST_SECONDS)) + _GRACE_SECONDS
+    async def run(self, last_steps: Callable[[Stage], Sequence[Step]]) -> tuple[Builder, Prefix | None]:
+        """Returns the target's guest, and its state if a later build can continue from that."""
+        await self._read_images()
+        target = self.plan.stages[-1]
+        steps, last = target.all_steps, last_steps(target)
+        # If one step needs another stage, all do, or the files of two different runs of that stage could meet.
+        copies = max((count for count, step in enumerate(steps, 1) if any(self._origins([step]))), default=0)
+        start = await self._resume(target, BY_DEFINITION, self._definitions(target), copies) if copies else None
+        start = start or await self._start(target)
+        is_prefix = not last and not any(step.has_cache_mount for step in steps)  # the end of a build empties its caches
+        parts, prefix = await self._perform(target, start, last, Ending.FINAL if is_prefix else Ending.MORE)
+        if not is_prefix:
+            await parts.perform(range(len(steps), len(steps) + len(last)), Ending.FINAL)
+        return start.builder, prefix if is_prefix and not self.kept.has_secrets and await start.builder.has_workdir() else None
 
-    async def run(self, last_steps: Callable[[Stage], Sequence[Step]],
-                  keep: Callable[[Builder, Objects], Awaitable[None]]) -> None:
-        """`keep` gets the guest of the last stage. No guest and no snapshot of another stage outlasts this call."""
-        for image in sorted(self.plan.images_to_read - {self.plan.stages[0].image}):
-            async with self._guest(Stage(image, image)) as (builder, _):
-                await self._read_image(image, builder)
-        async with contextlib.AsyncExitStack() as snapshots:
-            for number in range(len(self.plan.stages)):
-                async with self._guest(self.plan.stages[number]) as (builder, objects):
-                    await self._read_image(self.plan.stages[number].image, builder)
-                    self._check_archives(stage := self.plan.stages[number])
-                    if stage is self.plan.stages[-1]:
-                        await self._follow(builder, [*stage.steps, *last_steps(stage)])
-                        return await keep(builder, objects)
-                    is_parent = any(other.parent is stage for other in self.plan.stages)
-                    if is_parent or any(step.code != NOTHING for step in stage.steps):
-                        await self._follow(builder, stage.steps)
-                    await self._export(builder, stage)
-                    if is_parent:
-                        name = random_name("stage")
-                        snapshots.push_async_callback(complete, functools.partial(objects.discard, f"cocoonsnapshots/{name}"))
-                        self._snapshots[stage.key] = (await builder.capture(name, self.deadline, self._lifetime))["metadata"]
-
-    @contextlib.asynccontextmanager
-    async def _guest(self, stage: Stage) -> AsyncIterator[tuple[Builder, Objects]]:
-        objects, deadline = Objects(self.api, SET, random_name("build")), self.deadline
-        parent = self._snapshots[stage.parent.key] if stage.parent else {}
-        spec = {**self.spec_for(stage.image), **_specs.lifecycle(SET, self._lifetime),
-                **({"fromSnapshot": parent["name"]} if parent else {})}
-        await self.log(f"Continuing an earlier stage as {objects.name}" if parent else f"Booting {stage.image} as {objects.name}")
-        creating = objects.begin_create(spec, None)
-        try:
-            created = await offload(lambda: deadline.result(creating), deadline)
-            if _specs.names_credentials(spec) and not _specs.names_credentials(created["spec"]):
-                raise credentials_ignored(deadline)
-            is_only_read = not stage.steps and stage is not self.plan.stages[-1]
-            check = functools.partial(self._check_command, stage.image) if is_only_read else None
-            await offload(lambda: objects.await_ready(created, deadline, bool(parent), check), deadline)
-            if parent:  # a user who may write snapshots could have put another in its place
-                now = await offload(lambda: self.api.get(f"cocoonsnapshots/{parent['name']}", deadline), deadline)
-                if now["metadata"]["uid"] != parent["uid"]:
-                    raise BuildError(f"{deadline.what}: CocoonSnapshot {parent['name']} was replaced; build again")
-            with contextlib.closing(Builder(objects)) as builder:
-                yield builder, objects
-        finally:
-            await complete(lambda: objects.undo_create(creating))
-
-    def _check_command(self, image: str, found: Object) -> None:
-        """A set would wait for ever for a pod whose command has failed, so this raises BuildError instead."""
-        if condition(found, "Reconciling").get("reason") == "PodNotReady":
-            with contextlib.suppress(ApiError):
-                ready = condition(self.api.get(f"pods/{found['metadata']['name']}-0", self.deadline))
-                if ready.get("reason") == "CommandFailed":
-                    raise BuildError(f"{self.deadline.what}: a copy from {image} needs a node of 0.7.0 or later, unless "
-                                     f"that image has `sleep`: {printable(ready.get('message', ''))}")
-
-    async def _read_image(self, image: str, builder: Builder) -> None:
-        """Only a guest knows the settings of its image."""
-        if image not in self._images:
-            self._images[image], known = await builder.image(), set(self.plan.warnings)
-            self.plan = await offload(lambda: self.plan_for(self._images), self.deadline)
-            for warning in self.plan.warnings:
-                if warning not in known:
-                    await self.log(f"Warning: {warning}")
-
-    def _check_archives(self, stage: Stage) -> None:
-        for name in (name for step in stage.steps for name in step.archives if not (self.folder / name).exists()):
-            raise BuildError(f"{self.plan.archives[name].title}: its sources have changed, or depend on a variable of "
-                             "the image; set that variable with ARG or ENV")
-
-    async def _export(self, builder: Builder, stage: Stage) -> None:
+    async def _read_images(self) -> None:
+        """Only a guest knows the settings of its image, and what its tag means now. The last one may run the first stage."""
+        images, known = {}, set(self.plan.warnings)
+        for image in reversed(dict.fromkeys(stage.image for stage in self.plan.stages)):
+            self._unused = {image: await self._boot(image)}
+            images[image] = await self._unused[image].image()
+        self.plan = await offload(lambda: self.plan_for(images), self.deadline)
+        for warning in self.plan.warnings:
+            if warning not in known:
+                await self.log(f"Warning: {warning}")
         for name, archive in self.plan.archives.items():
-            if archive.origin == stage.key:
-                omissions = Omissions(archive)
-                try:
-                    await export(builder, archive.sources, self.folder / name, self.deadline, omissions.add)
-                except (ValueError, OSError, tarfile.TarError) as error:
-                    raise BuildError(f"{archive.title}: in the stage or image {stage.key}: {error}") from None
-                for warning in omissions.warnings:
-                    await self.log(f"Warning: {warning}")
+            if not archive.origin and name not in self.digests:
+                raise BuildError(f"{archive.title}: its sources have changed, or depend on a variable of the image; set "
+                                 "that variable with ARG or ENV")
 
-    async def _follow(self, builder: Builder, steps: Sequence[Step]) -> None:
-        deadline, position = self.deadline, 0
-        await builder.begin(steps, lambda name: chunks_of(self.folder / name), deadline)
-        while True:
-            progress = await builder.progress(position)
-            if progress.first > position:
-                await self.log(f"({progress.first - position} lines were dropped, because the steps print too fast)")
-            for line in progress.lines:
-                await self.log(line)
-            is_behind = progress.first > position or len(progress.lines) == LINES_AT_ONCE
-            position = progress.first + len(progress.lines)
-            if not is_behind:
-                if progress.has_ended:
-                    return (await builder.progress(None)).check(deadline.what, steps)
-                await pause(0.5)
-            if deadline.left() <= 0:
-                title = steps[progress.step - 1].short_title if 0 < progress.step <= len(steps) else "its start"
-                raise Timeout(f"{deadline.expired()}. It was at {title}")
+    async def _boot(self, image: str) -> Builder:
+        """If a tag means two images in one build, nothing that follows is for another build."""
+        self._unused.clear()
+        builder = await self.guests.boot(image)
+        key = root_key(self.spec_for(image), await self.guests.image_id(builder))
+        if self._roots.setdefault(image, key) != key:
+            self._roots[image] = random_name("mixed")
+        return builder
+
+    def _origins(self, steps: Sequence[Step]) -> Iterator[str]:
+        """The keys of the stages that they take files from."""
+        return filter(None, (self.plan.archives[name].origin for step in steps for name in step.archives))
+
+    def _definitions(self, wanted: Stage) -> list[str]:
+        def digest_of(name: str) -> str:
+            archive = self.plan.archives[name]
+            return ascii([keys[archive.origin][-1], archive.sources]) if archive.origin else self.digests[name]
+        keys: dict[str, list[str]] = {}
+        for stage in self.plan.stages[:self.plan.stages.index(wanted) + 1]:
+            before = keys[stage.parent.key] if stage.parent else [self._roots[stage.image]]
+            keys[stage.key] = before[:-1] + keys_after(before[-1], stage.steps, digest_of)
+        return keys[wanted.key]
+
+    async def _start(self, stage: Stage) -> _Start:
+        """Runs the stages that it takes files from, and then starts its own guest."""
+        steps, origins = stage.all_steps, set(self._origins(stage.all_steps))
+        for origin in (each for each in self.plan.stages if each.key in origins):
+            wanted = [name for name, archive in self.plan.archives.items() if archive.origin == origin.key and name not in self.digests]
+            if wanted:
+                start = await self._start(origin)
+                await self._perform(origin, start, [], Ending.INTERIM)
+                await self._export(start.builder, origin, wanted)
+        contents = keys_after(self._roots[stage.image], steps, self.digests.__getitem__)
+        if resumed := await self._resume(stage, BY_CONTENT, contents, 1):
+            return resumed
+        builder = self._unused.pop(stage.image, None) or await self._boot(stage.image)
+        return _Start(builder, 0, self._roots[stage.image], 0)
+
+    async def _resume(self, stage: Stage, label: str, keys: Sequence[str], least: int) -> _Start | None:
+        """From the longest prefix of at least `least` steps that works."""
+        counts = {key: count for count, key in enumerate(keys) if count >= least and key != keys[0]}
+        for kept in await offload(lambda: self.kept.find(label, counts), self.deadline):
+            self._unused.clear()
+            try:
+                return await self._resume_from(stage, kept)
+            except Error as error:
+                self.deadline.step()
+                await self.log(f"Warning: the build continues without {kept.name}: {error}")
+        return None
+
+    async def _resume_from(self, stage: Stage, kept: Kept) -> _Start:
+        builder = await self.guests.resume(stage.image, kept.name, lambda: self._patience(f"start from {kept.name}", kept.prefix.seconds))
+        builder.turn_to(kept.script)
+        if not await offload(lambda: self.kept.confirm_use(kept), self.deadline) or not await builder.has_succeeded():
+            raise BuildError("it is not the snapshot that its build took")
+        return _Start(builder, kept.count, kept.prefix.content, kept.prefix.seconds)
+
+    def _patience(self, what: str, saved: float) -> Deadline:
+        """Waiting longer than the steps took would save nothing."""
+        self.deadline.step()
+        return Deadline(what, min(max(saved, _PATIENCE_SECONDS), max(self.deadline.left(), 1)))
+
+    def _shared_counts(self, stage: Stage) -> set[int]:
+        """The numbers of its steps after which another stage continues."""
+        parents, counts = {other.parent for other in self.plan.stages}, set()
+        each: Stage | None = stage
+        while each:
+            counts |= {len(each.all_steps)} if each in parents else set()
+            each = each.parent
+        return counts
+
+    async def _perform(self, stage: Stage, start: _Start, last: Sequence[Step], ending: Ending) -> tuple[Parts, Prefix]:
+        """Runs the rest of its steps, of which the last ends with `ending`. `last` only counts for their numbers."""
+        own, definitions, shared = stage.all_steps, self._definitions(stage), self._shared_counts(stage)
+        steps, done, kept = [*own, *last], start.count, Prefix(definitions[start.count], start.content, start.seconds)
+        contents = keys_after(start.content, own[done:], self.digests.__getitem__)
+        parts, prefix = Parts(start.builder, steps, self.folder, self.log, self.deadline), kept
+        for index in range(done):
+            await self.log(f"CACHED {heading(steps, index)}")
+        if ending is Ending.INTERIM and contents[-1] == start.content:  # an image that is only read needs no shell
+            return parts, prefix
+        ends = {count for count in range(done + 1, len(own)) if own[count - 1].may_be_slow or count in shared}
+        for count in sorted({*ends, len(own)}):
+            begun, its_ending = time.monotonic(), ending if count == len(own) else Ending.MORE
+            await parts.perform(range(done, count), its_ending)
+            self._thrift.worked += (seconds := time.monotonic() - begun)
+            done, prefix = count, Prefix(definitions[count], contents[count - start.count], round(prefix.seconds + seconds, 1))
+            is_wanted = count in shared or self._thrift.is_worth_keeping(prefix.seconds - kept.seconds)
+            if is_wanted and its_ending is not Ending.FINAL and prefix.content != kept.content:
+                await self._keep(start.builder, parts if its_ending is Ending.MORE else None, prefix, count in shared)
+                kept = prefix
+        return parts, prefix
+
+    async def _keep(self, builder: Builder, waiting: Parts | None, prefix: Prefix, is_shared: bool) -> None:
+        """`waiting` has a script that must end first. A step that `is_shared` is kept at least for this build."""
+        begun, name = time.monotonic(), random_name("step")
+        lasts = await builder.has_workdir() and await offload(self.kept.may_last, self.deadline)
+        if not lasts and not is_shared:
+            return
+        if waiting:
+            await waiting.perform(range(0), Ending.INTERIM)
+        await builder.remove_log()
+        deadline = self._patience("keep the step", prefix.seconds)
+        try:
+            await offload(lambda: self.kept.add(builder.objects, name, prefix, builder.script, lasts, deadline), deadline, cleans_up=True)
+            await self.log(f"Kept the steps so far as {name}")
+        except Error as error:
+            await self.log(f"Warning: the steps so far are not kept: {error}")
+        self._thrift.note_cost(time.monotonic() - begun)
+
+    async def _export(self, builder: Builder, stage: Stage, names: Sequence[str]) -> None:
+        for name in names:
+            omissions = Omissions(archive := self.plan.archives[name])
+            try:
+                self.digests[name] = await export(builder, archive.sources, self.folder / name, self.deadline, omissions.add)
+            except (ValueError, OSError, tarfile.TarError) as error:
+                raise BuildError(f"{archive.title}: in the stage or image {stage.key}: {error}") from None
+            for warning in omissions.warnings:
+                await self.log(f"Warning: {warning}")

@@ -3,8 +3,9 @@
 ENV, USER and WORKDIR are appended to the guest's record of its image, so they apply to later steps and to every command
 in every copy."""
 import dataclasses
+import enum
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NewType
 
 from .._errors import printable
@@ -20,15 +21,26 @@ _TITLE_MAX = 200
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    """`title` is for the log and for errors. `archives` names the tar archives that `code` needs."""
+    """`title` is for the log and for errors. `archives` names the tar archives that `code` needs.
+    `meaning` is the code without what does not count for a kept step, or None if all of it counts."""
     title: str
     code: str
     archives: tuple[str, ...] = ()
+    meaning: str | None = None
+    may_be_slow: bool = False
+    has_cache_mount: bool = False
 
     @property
     def short_title(self) -> str:
         text = printable(" ".join(self.title.split()))
         return text if len(text) <= _TITLE_MAX else text[:_TITLE_MAX] + "..."
+
+
+class Ending(enum.StrEnum):
+    """The code with which a part ends."""
+    MORE = NOTHING
+    INTERIM = "is_last=1"  # the script ends, and another may continue the build
+    FINAL = "is_last=1; tidy"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,6 +50,7 @@ class Mount:
     source: Word
     is_writable: bool
     preparation: str = NOTHING
+    is_cache: bool = False
 
 
 def literal(text: str) -> Word:
@@ -80,10 +93,10 @@ def bind_mount(target: str, is_writable: bool, archive: str, number: int) -> Mou
 
 
 def cache_mount(target: str, is_writable: bool, name: str, owner: str, mode: str) -> Mount:
-    """The steps of a guest share the directory `name`."""
-    directory = Word(f'"$work"/caches/{name}')
+    """The steps of a stage share the directory `name`."""
+    directory = Word(f'"$caches"/{name}')
     return Mount(target, directory, is_writable, f"[ -d {directory} ] || {{ mkdir -p {directory}; "
-                 f"chown {literal(owner)} {directory}; chmod {literal(mode)} {directory}; }}")
+                 f"chown {literal(owner)} {directory}; chmod {literal(mode)} {directory}; }}", is_cache=True)
 
 
 def variable(name: str, value: Word) -> str:
@@ -142,7 +155,25 @@ def start(shell: Sequence[str], command: str | None, ready: str | None) -> Step:
     return Step("the start command", f"{begin}await {shlex.join([*shell, ready or ':'])}")
 
 
+def heading(steps: Sequence[Step], index: int) -> str:
+    """The line of the log with which that step begins."""
+    return f"[{index + 1}/{len(steps)}] {steps[index].short_title}"
+
+
+def _code_of(steps: Sequence[Step], indices: range) -> str:
+    return "".join(f"step {index + 1} {shlex.quote(heading(steps, index))} "
+                   f"{shlex.quote(steps[index].short_title.partition(':')[0])}\n{steps[index].code}\n" for index in indices)
+
+
 def script(steps: Sequence[Step]) -> bytes:
-    return around("\n".join(f"step {number} {shlex.quote(f'[{number}/{len(steps)}] {step.short_title}')} "
-                            f"{shlex.quote(step.short_title.partition(':')[0])}\n{step.code}"
-                            for number, step in enumerate(steps, 1)))
+    return around(f"{{\n{_code_of(steps, range(len(steps)))}tidy\n}} 3<&- 4>&-")
+
+
+def script_for_parts(variables: Iterable[str]) -> bytes:
+    """It prints a line when it waits for a part, and then reads the number of the parts before that one.
+    `variables` are those of ENV so far, which must not affect a script that begins after a kept step."""
+    return around("parts", variables)
+
+
+def part(steps: Sequence[Step], indices: range, ending: Ending) -> bytes:
+    return f"{_code_of(steps, indices)}{ending}\n".encode(errors="surrogateescape")

@@ -15,7 +15,7 @@ from typing import Any
 from mcp.server.mcpserver import Context, Image, MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 
-from .. import Display, Error, OutputTooLarge, SandboxGone, Timeout, aio
+from .. import Display, Error, OutputTooLarge, SandboxGone, Snapshot, Timeout, aio
 from .._specs import resources
 from ._output import with_memory_note
 
@@ -26,6 +26,8 @@ PROGRESS_SECONDS = 5
 RESPONSE_BYTES = 64 << 10
 FILE_BYTES = 16 << 20
 PICTURES_MAX, PICTURE_BYTES = 8, 3 << 20
+SNAPSHOTS_MAX, SNAPSHOT_SECONDS = 20, 24 * 3600
+SNAPSHOT_LABEL = "cocoon-sandbox-mcp"  # its value is the sandbox's UID, because a name may be that of an earlier sandbox
 SIGNATURES = {"png": b"\x89PNG\r\n\x1a\n", "jpeg": b"\xff\xd8\xff"}
 
 
@@ -99,11 +101,34 @@ class _Server(MCPServer):
                         "It may have had an effect, so check that before you repeat it")
 
 
+def _snapshot_labels(box: aio.Sandbox) -> dict[str, str]:
+    return {SNAPSHOT_LABEL: box._objects.uid}
+
+
+async def _snapshots_of(box: aio.Sandbox) -> list[Snapshot]:
+    """Only those that a server has taken of this sandbox, so that a model reaches no other state."""
+    return await aio.snapshots(labels=_snapshot_labels(box), namespace=box.namespace)
+
+
+async def _own_snapshot(box: aio.Sandbox, name: str) -> Snapshot:
+    for snapshot in await _snapshots_of(box):
+        if snapshot.name == name:
+            return snapshot
+    raise ToolError(f"this sandbox has no snapshot {name!r:.300}; list_snapshots shows those that it has")
+
+
+async def _delete(box: aio.Sandbox) -> None:
+    await box.delete()
+    with contextlib.suppress(Error):  # they expire anyway, and a user of claims may have no right to snapshots
+        for snapshot in await _snapshots_of(box):
+            await aio.delete_snapshot(snapshot, namespace=box.namespace)
+
+
 class Tools:
     """The docstrings of the tools are what the model reads."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        self._options, self._editing = options, asyncio.Lock()
+        self._options, self._editing, self._saving = options, asyncio.Lock(), asyncio.Lock()
         self._opening: asyncio.Task[aio.Sandbox] | None = None
 
     async def _open(self) -> aio.Sandbox:
@@ -143,7 +168,7 @@ class Tools:
         if self._opening is opening:
             self._opening = None
             with contextlib.suppress(Error):
-                await box.delete()  # a claim outlives a set that was deleted alone
+                await _delete(box)  # a claim outlives a set that was deleted alone
         return f"{news} The next call gets a new, empty sandbox: create there again what you need."
 
     async def close(self) -> None:
@@ -151,7 +176,7 @@ class Tools:
             self._opening.cancel()
             box, = await asyncio.gather(self._opening, return_exceptions=True)
             if isinstance(box, aio.Sandbox) and not self._options.attach:
-                await box.delete()
+                await _delete(box)
 
     async def run_command(self, command: str, cwd: str = ".", timeout: float = 120) -> CommandResult:
         """Runs a shell command in a Linux VM, and kills it after `timeout` seconds. Returns the first 64 KiB of each stream.
@@ -206,6 +231,37 @@ class Tools:
             lines = [f"{stat.filemode(entry.mode)} {entry.size} {entry.name}\n" for entry in await box.list(path, limit=RESPONSE_BYTES)]
         return "".join(lines).encode(errors="replace").decode()
 
+    async def take_snapshot(self, timeout: float = 600) -> str:
+        """Saves the VM's files and running processes for 24 hours, and returns a name for restore_snapshot.
+        Use it before a step that may break something. A sandbox can have 20 snapshots."""
+        async with self._sandbox(limit := _Limit(timeout)) as box, self._saving:
+            if len(await _snapshots_of(box)) >= SNAPSHOTS_MAX:
+                raise ToolError(f"the sandbox has {SNAPSHOTS_MAX} snapshots, which is the limit; call delete_snapshot first")
+            try:
+                return await box.snapshot(ttl=SNAPSHOT_SECONDS, labels=_snapshot_labels(box), timeout=limit.for_work())
+            except Timeout:
+                raise ToolError("the snapshot is still being taken, and may include what you do from now on; wait until "
+                                "list_snapshots shows it as Ready") from None
+
+    async def list_snapshots(self) -> str:
+        """Lists the name, state and time of each snapshot from take_snapshot, oldest first."""
+        async with self._sandbox(_Limit()) as box:
+            await box.refresh()
+            return "".join(f"{each.name} {each.state} {each.created}\n" for each in await _snapshots_of(box)) or "[no snapshots]"
+
+    async def restore_snapshot(self, name: str, timeout: float = 600) -> str:
+        """Rolls the VM's files and processes back to a snapshot from take_snapshot. All later changes in the VM are lost,
+        so take another snapshot first if you may need them. It does not undo what the VM did over the network."""
+        async with self._sandbox(limit := _Limit(timeout)) as box, self._editing:
+            await box.restore(await _own_snapshot(box, name), timeout=limit.for_work())
+        return f"Rolled back to {name}"
+
+    async def delete_snapshot(self, name: str) -> str:
+        """Deletes a snapshot from take_snapshot. The VM is not changed."""
+        async with self._sandbox(_Limit()) as box:
+            await aio.delete_snapshot(await _own_snapshot(box, name), namespace=box.namespace)
+        return f"Deleted {name}"
+
 
 def _with_short_timeout(method: Callable[..., Any]) -> Callable[..., Any]:
     """Gives the tool a default timeout that suits MCP clients. Callers in Python keep the method's own default."""
@@ -217,7 +273,8 @@ def _with_short_timeout(method: Callable[..., Any]) -> Callable[..., Any]:
 async def _serve(options: argparse.Namespace) -> None:
     server, tools, is_over = _Server("cocoon-sandbox", log_level="WARNING"), Tools(options), asyncio.Event()
     for tool in (_with_short_timeout(tools.run_command), tools.read_file, tools.write_file, tools.edit_file,
-                 tools.list_directory):
+                 tools.list_directory, _with_short_timeout(tools.take_snapshot), tools.list_snapshots,
+                 _with_short_timeout(tools.restore_snapshot), tools.delete_snapshot):
         server.add_tool(tool)
     server.add_tool(_with_short_timeout(tools.run_code), structured_output=False)
     if os.name == "posix":

@@ -3,6 +3,7 @@ import contextlib
 import hashlib
 import json
 import re
+import secrets
 import time
 import uuid
 
@@ -33,7 +34,7 @@ _FORMAT = 3  # raise it when equal inputs give a different result
 
 def _create(call: Call, kind: str, name: str, spec: Object, seconds: int) -> Object:
     metadata = {"annotations": {_specs.CREATED_BY: f"{call.grant.account}@e2b"}}
-    return call.api.create(kind, name, {**spec, **_specs.lifecycle(kind, seconds)}, True, metadata)
+    return call.api.create(kind, name, {**spec, **_specs.lifecycle(kind, seconds)}, secrets.token_hex(16), metadata)
 
 
 def _tags(given: list[str]) -> list[str]:
@@ -136,7 +137,7 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     spec = {name: value for name, value in rules.spec(machine).items() if name not in ("idle", "checkpoints")}
     # The server does not unpack uploads, so it takes a key's word for their hashes, and only for that key's builds.
     inputs = plan.model_dump(exclude={"force": True, "steps": {"__all__": {"force", "force_upload"}}})
-    digest = hashlib.sha256(json.dumps([_FORMAT, inputs, _specs.as_build_input(spec), parent and parent.uid, call.grant.account],
+    digest = hashlib.sha256(json.dumps([_FORMAT, inputs, spec, parent and parent.uid, call.grant.account],
                                        sort_keys=True).encode()).hexdigest()
     fields: Object = {"machine": machine, "digest": digest, "parent": parent}
     equal = [each for each in store.all(Built, build.name)

@@ -6,7 +6,7 @@ import dataclasses
 import hashlib
 import re
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import ClassVar, Generic, TypeVar
 
 from pydantic import BaseModel
@@ -162,12 +162,16 @@ class Store:
             if error.status not in (404, 409):
                 raise
 
+    def every(self, kind: type[C], selector: str = LABEL) -> Iterator[Stored[C]]:
+        """By default, those of all templates. Only one page of them is in memory."""
+        return filter(None, (self.opened(kind, found) for found in records.selected(self.api, kind.plural, selector, self.allowance)))
+
     def all(self, kind: type[C], name: str) -> list[Stored[C]]:
         """Those of one template, oldest first."""
         kept, size = [], 0
-        for found in records.selected(self.api, kind.plural, f"{LABEL}={_label(name)}", self.allowance):
-            if (stored := self.opened(kind, found)) and stored.content.name == name:
-                self.allowance.need(kind.plural, size := size + records.memory_of(found))
+        for stored in self.every(kind, f"{LABEL}={_label(name)}"):
+            if stored.content.name == name:
+                self.allowance.need(kind.plural, size := size + records.memory_of(stored.found))
                 kept.append(stored)
         return sorted(kept, key=lambda stored: stored.found["metadata"]["creationTimestamp"])
 

@@ -12,7 +12,7 @@ import urllib3
 
 from ..._api import GROUP, REQUEST_SECONDS, Api, Object
 from ..._errors import ApiError, Error, excerpt
-from ..._objects import MANAGED_BY
+from ..._labels import MANAGED_BY
 
 PROGRAM = "cocoon-sandbox-e2b"
 TOKEN_SECONDS = 10 * 365 * 24 * 3600

@@ -9,7 +9,7 @@ from starlette.routing import compile_path
 
 from ..._api import Object
 from ..._errors import Error
-from . import build_routes, build_store, lifecycle, limits, options, records, snapshots, specs, views
+from . import build_routes, build_store, lifecycle, limits, options, records, snapshots, specs, templates, views
 from .call import Call
 from .errors import Refusal, not_supported, refusal_of
 from .options import parse
@@ -147,6 +147,7 @@ ROUTES: list[tuple[str, str, Callable[..., Response]]] = [
     ("POST", "/sandboxes/{sandbox}/fork", fork),
     ("POST", "/sandboxes/{sandbox}/snapshots", take_snapshot),
     ("GET", "/snapshots", list_snapshots),
+    ("GET", "/templates", templates.list_all),
     ("POST", "/templates", build_routes.request_build),
     ("GET", "/templates/aliases/{name}", build_routes.alias),
     ("GET", "/templates/{name}/files/{hash}", build_routes.upload_link),

@@ -20,7 +20,7 @@ from .target import ENVD_VERSION
 _NEVER = datetime.datetime(9999, 1, 1, tzinfo=datetime.timezone.utc)  # the SDKs require a time
 
 
-def _mebibytes(quantity: object) -> int:
+def mebibytes(quantity: object) -> int:
     """0 if it is unknown."""
     try:
         return int(min(abs(parse_quantity(quantity or 0)), 1 << 50)) >> 20
@@ -39,8 +39,8 @@ def listed(entry: Entry, claim_deadline: datetime.datetime | None) -> Object:
         "envdVersion": ENVD_VERSION, "metadata": record.metadata, "state": _state(entry),
         "startedAt": (record.started or _NEVER).isoformat(timespec="milliseconds"),
         "endAt": min(end_of(entry.set) or _NEVER, claim_deadline or _NEVER).isoformat(),
-        "cpuCount": summary.cpus or 0, "memoryMB": _mebibytes(summary.memory),
-        "diskSizeMB": _mebibytes(entry.set["spec"]["agent"].get("storage")),
+        "cpuCount": summary.cpus or 0, "memoryMB": mebibytes(summary.memory),
+        "diskSizeMB": mebibytes(entry.set["spec"]["agent"].get("storage")),
         "volumeMounts": [], "pausedRetentionSeconds": None, "expiresAt": None}
 
 

@@ -1,0 +1,80 @@
+"""The calls of a sandbox that compare it with its image, and make a new image of it. Both only read, so one that the
+guest has lost is started again."""
+import builtins
+import contextlib
+import errno
+import posixpath
+
+from ._call import repeating
+from ._changes import Change, parse_changes
+from ._deadline import Deadline
+from ._errors import FileError, Unsupported
+from ._execute import run_tool
+from ._guest import Guest
+from ._image_archive import ImageArchive, image_name
+from ._image_settings import RECORD_BYTES_MAX, image_settings, public_variables
+from ._notices import TRANSFER, Wait
+from ._objects import TIMEOUT
+from ._paths import Path, expand, guest_path, local_path
+from ._streams import MESSAGE_BYTES_MAX, Collector, Sink
+from ._values import Duration, Size, byte_limit
+from ._waiting import offload
+
+_LINUX_ENOTSUP = 95
+
+
+async def _read_disks(guest: Guest, deadline: Deadline, tool: str, path: str = "/", limit: int = RECORD_BYTES_MAX,
+                      sink: Sink | None = None) -> bytes:
+    collector = Collector(deadline.what, limit, on_stdout=sink, stderr_limit=MESSAGE_BYTES_MAX)
+
+    def progress() -> Wait | None:
+        return Wait("Transfer", f"{collector.received / (1 << 20):.1f} MiB", TRANSFER) if sink else None
+    try:
+        with deadline.notices.about(progress):
+            return await run_tool(guest, deadline, collector, tool, path, 0)
+    except FileError as error:
+        if error.errno == errno.ENOSYS:
+            raise Unsupported(f"{deadline.what}: this needs a guest that a node of 0.8.0 or later has booted; use a new "
+                              "sandbox from an image, and copy files out of this one with download() or kubectl cp") from None
+        if error.errno == _LINUX_ENOTSUP:
+            raise Unsupported(f"{deadline.what}: this needs a plain image, and the sandbox's has its own kernel; copy "
+                              "files out of it with download() or kubectl cp") from None
+        raise
+
+
+class Exports:
+    _guest: Guest
+
+    async def changes(self, path: Path = "/", *, limit: Size | None = 32 << 20,
+                      timeout: Duration | None = TIMEOUT) -> builtins.list[Change]:
+        """What was added, changed or deleted since the image, at or below the absolute `path`, sorted by path. Times,
+        mounts and Cocoon's own files do not count. Root in the guest can hide a change.
+
+        A change takes its path and about 8 bytes of `limit`. See docs/reference/export.md."""
+        text, most = guest_path(path), byte_limit(limit)
+        deadline = self._guest.objects.deadline("list the changes", timeout)
+        top = await expand(self._guest, text, None, deadline)
+        if not top.startswith("/"):
+            raise ValueError(f'{text!r} must be an absolute path such as "/work", or begin with ~')
+        top = "/" + posixpath.normpath(top).lstrip("/")
+        output = await repeating(lambda: _read_disks(self._guest, deadline, "changes", top, most))
+        return parse_changes(deadline.what, output)
+
+    async def export(self, file: Path, *, name: str | None = None, limit: Size | None = 64 << 30,
+                     timeout: Duration | None = 3600) -> str:
+        """Streams up to `limit` bytes of the sandbox's files into `file`, as an image for `docker load` and
+        `kubectl cocoon image load`. Returns the image's `name`, by default the sandbox's with the tag latest.
+        After an error, `file` is as it was.
+
+        The image has the sandbox's variables, user, working directory and its image's command. It lacks mounts, the
+        variables from Secrets and the CA for credentials. Programs keep running, so stop those that write files.
+        See docs/reference/export.md."""
+        guest, objects = self._guest, self._guest.objects
+        tag, deadline = image_name(objects.name if name is None else name), objects.deadline("export", timeout)
+        with contextlib.closing(ImageArchive(deadline.what, local_path(file), byte_limit(limit))) as archive:
+            record = await repeating(lambda: _read_disks(guest, deadline, "image-config"))
+            variables = await offload(lambda: public_variables(deadline.what, objects.read(deadline, objects.set_path),
+                                                               lambda path: objects.api.get(path, deadline)), deadline)
+            await repeating(lambda: _read_disks(guest, deadline, "export", sink=archive.restart()))
+            await offload(lambda: archive.finish(tag, image_settings(record, variables)), deadline, cleans_up=True)
+        return tag

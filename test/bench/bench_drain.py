@@ -104,7 +104,7 @@ def measure(cluster):
 
 if __name__ == "__main__":
     enter_namespace()
-    os.environ["COCOON_SIM_MEMORY_MIB"] = "1"  # the daemons are measured here, and transfers in bench_snapshots
+    os.environ["COCOON_SIM_MEMORY_MIB"] = "1"  # the daemons are measured here, and transfers in bench_calls
     # At the usual 50 ticks a second, the guests that wait for their turn would take the CPU from those that move.
     os.environ.setdefault("COCOON_SIM_TICK_MS", "500")
     os.environ.update(GO_DEFAULTS)

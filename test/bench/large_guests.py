@@ -16,8 +16,8 @@ from node_meter import Cost, NodeMeter
 from pages_image import push_pages_image
 from tenants import User
 
-FULL_MIB = {"memory": 2000, "disk": 1000, "default": 0, "pool": 1000}
-SIZE_VARIABLES = {"memory": "BENCH_LARGE_MIB", "disk": "BENCH_DISK_MIB", "pool": "BENCH_DISK_MIB"}
+FULL_MIB = {"memory": 2000, "disk": 1000}
+SIZE_VARIABLES = {"memory": "BENCH_LARGE_MIB", "disk": "BENCH_DISK_MIB"}
 MIB = FULL_MIB | {guest: int(os.environ[variable]) for guest, variable in SIZE_VARIABLES.items() if variable in os.environ}
 PATIENCE = 600 + max(MIB.values())
 DATA, SAMPLE_STEP = "/held/data", 101
@@ -32,9 +32,13 @@ def load_client(source: pathlib.Path, name: str) -> Any:
     return sys.modules[name]
 
 
+def memory_for(mib: int) -> str:
+    """The size of a guest that holds so much in its memory."""
+    return f"{max(512, mib + mib // 16 + 448)}Mi"
+
+
 def size_of(guest: str) -> dict[str, Any]:
-    mib = MIB[guest]
-    return {"cpu": 1, "memory": f"{max(512, mib + mib // 16 + 448) if guest == 'memory' else 512}Mi"}
+    return {"cpu": 1, "memory": memory_for(MIB[guest] if guest == "memory" else 0)}
 
 
 def medians(costs: list[Cost]) -> Cost:
@@ -78,9 +82,9 @@ class LargeGuests:
     def verify(self, box: Any) -> None:
         expect(f"the data of {box.name}", self.shell(box, self.sample_script), self.sample)
 
-    def await_vms(self, count: int) -> None:
+    def await_vms(self, count: int, interval: float = 0.3) -> None:
         wait(f"the host has {count} VMs", PATIENCE, lambda: len(self.node.records("vms")) == count
-             and len(self.cluster.api.must("GET", SET_PATH)["items"]) == count, 0.3)
+             and len(self.cluster.api.must("GET", SET_PATH)["items"]) == count, interval)
 
     @contextlib.contextmanager
     def filled(self, guest: str, **options: Any) -> Iterator[Any]:

@@ -9,7 +9,6 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from typing import Any
 
 from bench import cpu_seconds, memory
 from cluster import Node, wait
@@ -90,13 +89,3 @@ class NodeMeter:
         cost["cpu"] = sum(cost[part] for part in CPU_PARTS)
         if address:
             cost["stopped"] = max(last - first for first, last in itertools.pairwise([begin, *replies, end]))
-
-    def footprint(self, vm: dict[str, Any]) -> Cost:
-        """The MiB of memory and disk that only this VM of cocoon-qemu uses. vm: its record.
-
-        Shared bases are left out: in memory they are mapped files, and on the disk they have further links."""
-        descriptors = pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir()
-        memfds = {fd.stat().st_ino: fd.stat().st_blocks for fd in descriptors if os.readlink(fd).startswith("/memfd:")}
-        files = [path.lstat() for path in (self.node.root / "run/qemu" / vm["id"]).rglob("*")]
-        return {"memory": memory(vm["pid"], "RssAnon") + memory(vm["pid"], "VmSwap") + sum(memfds.values()) / 2048,
-                "disk": sum(file.st_blocks for file in files if file.st_nlink == 1) / 2048}

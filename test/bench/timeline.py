@@ -1,6 +1,5 @@
 """Where the time of one operation went, from the logs of the API server, the registry and the runtime's CLI."""
 import datetime
-import itertools
 import json
 import pathlib
 import re
@@ -9,15 +8,12 @@ from typing import NamedTuple
 
 from cluster import Cluster, http_get, wait
 
-# A moment counts for the first of these that is at work.
-PARTS = RUNTIME, REGISTRY, API_SERVER, REST = "runtime", "registry", "API server", "the rest"
 SECONDS = {"µs": 1e-6, "ms": 1e-3, "s": 1}
 
 
 class Span(NamedTuple):
     begin: float
     end: float
-    part: str
     what: str
 
 
@@ -50,27 +46,21 @@ class Timeline:
         running = {}
         for pid, moment, *words in map(str.split, self.calls.read_text().replace(",", ".").splitlines()):
             if words:
-                running[pid] = Span(float(moment), float("inf"), RUNTIME, " ".join(words))
+                running[pid] = Span(float(moment), float("inf"), " ".join(words))
             elif pid in running:
                 yield running.pop(pid)._replace(end=float(moment))
         yield from running.values()
         for entry in map(json.loads, re.findall(r"^{.*response\.duration.*}$", self.cluster.registry.log.read_text(), re.M)):
             end, (number, unit) = seconds_of(entry["time"]), re.findall(r"([\d.]+)(\D+)", entry["http.response.duration"])[0]
-            yield Span(end - float(number) * SECONDS[unit], end, REGISTRY, f"{entry['http.request.method']} {entry['http.request.uri'][:90]}")
+            yield Span(end - float(number) * SECONDS[unit], end, f"{entry['http.request.method']} {entry['http.request.uri'][:90]}")
         for entry in map(json.loads, (self.cluster.dir / "audit.log").read_text().split("\n")[:-1]):
             path = entry["requestURI"].split("?")[0].split("/namespaces/")[-1]
             if entry["verb"] != "watch" and not path.endswith("/exec"):
-                yield Span(seconds_of(entry["requestReceivedTimestamp"]), seconds_of(entry["stageTimestamp"]), API_SERVER,
+                yield Span(seconds_of(entry["requestReceivedTimestamp"]), seconds_of(entry["stageTimestamp"]),
                            f"{entry['user']['username'].split(':')[-1]} {entry['verb']} {path} {entry['responseStatus']['code']}")
 
     def spans(self, begin: float, end: float) -> list[Span]:
         return sorted(span._replace(end=min(span.end, end)) for span in self.all_spans() if begin <= span.begin < end)
-
-    def split_ms(self, begin: float, end: float) -> dict[str, float]:
-        spans, split = self.spans(begin, end), dict.fromkeys(PARTS, 0.0)
-        for first, last in itertools.pairwise(sorted({begin, end, *(moment for span in spans for moment in span[:2])})):
-            split[min((span.part for span in spans if span.begin <= first < span.end), key=PARTS.index, default=REST)] += (last - first) * 1000
-        return split
 
     def show(self, title: str, begin: float, end: float) -> None:
         print(f"--- {title}: {(end - begin) * 1000:.1f} ms", *(

@@ -17,13 +17,14 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 import kubelet_suite  # noqa: E402
-from bench import REGRESSION, baseline, cpu_ms, in_turns  # noqa: E402
+from bench import REGRESSION, cpu_ms, in_turns, previous_release  # noqa: E402
 from cases import cocoonset, is_ready  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 
 ROUNDS = int(os.environ.get("BENCH_EXECS", "200"))
 MIB = int(os.environ.get("BENCH_FORWARD_MIB", "512"))
 SESSIONS, FORWARD_ROUNDS, WARM_UPS = 100, 5, 5
+RELEASE = "0.7.0"  # its agent runs beside this operator, which refuses that of bench.BASELINE
 rows, missed = [], 0
 
 
@@ -136,7 +137,7 @@ class Bench(kubelet_suite.Suite):
         super().__init__(cluster, certificates)
         self.context = certificates.context("apiserver")
         node = kubelet_suite.RealNode(cluster, len(cluster.nodes) + 1)
-        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(baseline() / "vk-cocoon"), "previous"
+        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release(RELEASE) / "vk-cocoon"), "previous"
         cluster.nodes.append(node.start())
         cluster.apply(cocoonset("previous", nodePool="previous"))
         self.before, self.after = Guest(self, node, "previous-0"), Guest(self, self.node, kubelet_suite.POD)
@@ -183,7 +184,7 @@ class Bench(kubelet_suite.Suite):
             raise Mismatch(f"{total} bytes of {MIB} MiB came")
         return MIB / took
 
-    def through_mbedtls(self):
+    def through_libssl(self):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             raw = socket.create_connection(listener.getsockname(), timeout=60)
             with listener.accept()[0] as accepted:
@@ -238,12 +239,12 @@ class Bench(kubelet_suite.Suite):
                 if guest:
                     self.through_node(guest, port)
                 else:
-                    alone.append(self.through_mbedtls())
+                    alone.append(self.through_libssl())
             rate, cpu = map(statistics.median, zip(*alone, strict=True))
-            row(f"mbedTLS alone, {MIB} MiB from memory", rate, "MiB/s")
+            row(f"libssl alone, {MIB} MiB from memory", rate, "MiB/s")
             row("  its CPU for a GiB", cpu * 1.024 / MIB, "s")
             self.compare("port-forward at the node", lambda guest: guest.median("rate"), "MiB/s")
-            row("  of mbedTLS alone", self.after.median("rate") / rate, "ratio", least=0.8)
+            row("  of libssl alone", self.after.median("rate") / rate, "ratio", least=0.8)
             self.compare("  vk-cocoon's CPU for a GiB", lambda guest: guest.median("forward CPU") * 1.024 / MIB, "s", REGRESSION)
             row("port-forward by kubectl through kube-apiserver", self.through_kubectl(port), "MiB/s")
         finally:

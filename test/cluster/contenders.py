@@ -18,6 +18,7 @@ import bench
 import rights
 from activators import SYSTEM, ActivatorCluster
 from cluster import REPO, Mismatch, Node, wait
+from cpu_account import CpuAccount
 from real_guests import kubelet_access
 from tenants import helm_program
 
@@ -30,15 +31,15 @@ ENFORCE = {"VK_GUEST_NETWORK": "Enforce"}
 class BuildCluster(ActivatorCluster):
     """`source` has the chart and the Python client of the build in `folder`."""
 
-    def __init__(self, folder: pathlib.Path) -> None:
+    def __init__(self, folder: pathlib.Path, cpu: CpuAccount) -> None:
         super().__init__(tempfile.mkdtemp(prefix="cocoon-bench-"))
-        self.source, self.node_class = REPO, Node
+        self.source, self.node_class, self.cpu = REPO, Node, cpu
         self.env.update(KUBE_APISERVER_FLAGS=kubelet_access(self.dir))
         if folder != THIS_BUILD:
             self.source, self.crds, self.build = folder / "source", folder / "crds", self.dir / "bin"
             self.build.mkdir()
             self.env.update(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")  # the defaults of this build
-            own = ("cocoon-operator", "vk-cocoon", "cocoon-guest", "cocoon-qemu", "boot-layer.tar")
+            own = ("cocoon-operator", "vk-cocoon", "cocoon-guest", "cocoon-qemu", "kubectl-cocoon", "boot-layer.tar")
             for program in (*(folder / name for name in own), THIS_BUILD / "cocoon-sim"):
                 (self.build / program.name).symlink_to(program)
 
@@ -62,7 +63,7 @@ def serve(pipe: multiprocessing.connection.Connection, folder: pathlib.Path, sub
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
         raise OSError(ctypes.get_errno(), "create a network namespace")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    cluster = BuildCluster(folder)
+    cluster = BuildCluster(folder, CpuAccount())
     try:
         cluster.start_servers()
         cluster.start_daemons()

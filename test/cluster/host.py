@@ -75,16 +75,16 @@ class QemuHost(Host):
         self.build = build
         self.env.update(qemu_settings(self.root, f"host{number}", self.subnet))
 
-    def prepare(self, layout):
-        """The tar that a node would import for this OCI layout."""
+    def prepare(self, layout, is_data=False):
+        """The tar that a node would import for this OCI layout, to boot it or to mount it."""
         def blob(descriptor):
             return (layout / "blobs" / descriptor["digest"].replace(":", "/")).read_bytes()
         manifest = json.loads(blob(json.loads((layout / "index.json").read_text())["manifests"][0]))
         with tempfile.TemporaryFile() as blobs:
             sizes = [str(blobs.write(blob(part))) for part in (manifest["config"], *manifest["layers"])]
             blobs.flush()
-            merged = subprocess.run([self.build / "cocoon-image", "merge", self.build / "boot-layer.tar", *sizes],
-                                    stdin=blobs, capture_output=True, check=True).stdout
+            verb = ["data"] if is_data else ["merge", self.build / "boot-layer.tar"]
+            merged = subprocess.run([self.build / "cocoon-image", *verb, *sizes], stdin=blobs, capture_output=True, check=True).stdout
         return subprocess.check_output(["zstd", "-d"], input=merged)
 
     def import_image(self, name, layout):

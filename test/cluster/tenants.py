@@ -57,7 +57,7 @@ class Account:
         self.cluster, self.namespace = cluster, namespace
         spec = {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": pod}} if pod else {}
         token = cluster.api.must("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
-                                 {"spec": spec})["status"]["token"]
+                                 {"spec": {**spec, "expirationSeconds": 24 * 3600}})["status"]["token"]
         self.api = copy.copy(cluster.api)
         self.api.token, self.api.kept = token, threading.local()
         self.kubeconfig = cluster.dir / f"{namespace}.{pod or name}.kubeconfig"

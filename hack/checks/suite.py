@@ -28,7 +28,7 @@ class Check(enum.Enum):
     CI = ".ci/run"
     SLOW = "make check-long"
     RELEASE = "make check-release"
-    BENCH = "make bench"
+    BENCH = "make bench BENCHES='bench*'"
     ALONE = "only test/run"  # it changes the machine itself, so no check runs it, and its row has no subjects
 
 

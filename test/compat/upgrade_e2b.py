@@ -17,10 +17,13 @@ from upgrade_daemons import previous_folder, upgrade_node
 
 STATES = ("running", "paused")
 KEPT_FIELDS = ("sandboxID", "templateID", "envdAccessToken", "trafficAccessToken", "metadata", "startedAt")
+MODULE = "cocoon_sandbox.integrations.e2b"
+# The server of 0.5.0 needs a constant that some builds of Python lack.
+RELEASED_SERVER = f"import runpy, socket; socket.TCP_NOTSENT_LOWAT = 25; runpy.run_module('{MODULE}', run_name='__main__')"
 
 
 def program_of(checkout):
-    return ["env", "-C", checkout / "python", python_of(), "-m", "cocoon_sandbox.integrations.e2b"]
+    return ["env", "-C", checkout / "python", python_of(), *(("-m", MODULE) if checkout == REPO else ("-c", RELEASED_SERVER))]
 
 
 def start_server(case, checkout):

@@ -45,6 +45,7 @@ class Guest:
     boot_id: str = ""
     mark: int = 0  # of the last call, which only grows
     former_boot_id: str = ""  # which it must not have, since it was rebooted
+    program: str = "/bin/churn"
     is_heavy: bool = False  # it fills its disk and memory
     losses: tuple = ()  # the entries of status.stateLosses that the test has caused
     files: str = ""  # their size at the last check
@@ -57,7 +58,7 @@ class Guest:
     def _call(self, verb, mark, words=()):
         """Raises Mismatch if the guest cannot be reached, after which the call may be repeated."""
         try:
-            output = run("kubectl", "exec", f"{self.name}-0", "--", "/bin/churn", verb, str(mark), *map(str, words))
+            output = run("kubectl", "exec", f"{self.name}-0", "--", self.program, verb, str(mark), *map(str, words))
         except Mismatch as failure:
             raise StateLost(str(failure)) if "churn: " in str(failure) else failure from None
         boot_id, last, *rest = output.split()

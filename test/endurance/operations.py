@@ -13,10 +13,12 @@ from laboratory import AMPLE_MIB, SERVERS_MIB
 
 
 def boot(lab, memory_mib, is_heavy):
-    guest = Guest(f"guest-{next(lab.numbers)}", memory_mib, is_heavy=is_heavy)
+    """The guest runs its program from a mount of its image, so each check needs that mount."""
+    guest = Guest(f"guest-{next(lab.numbers)}", memory_mib, program="/mounted/churn", is_heavy=is_heavy)
     lab.guests.append(guest)
     lab.set_level(AMPLE_MIB)
-    agent = {"mode": "run", "image": lab.image, "resources": {"requests": {"cpu": "100m", "memory": f"{memory_mib}Mi"}}}
+    agent = {"mode": "run", "image": lab.image, "resources": {"requests": {"cpu": "100m", "memory": f"{memory_mib}Mi"}},
+             "mounts": [{"image": lab.image, "mountPath": "/mounted", "subPath": "bin"}]}
     metadata = {"name": guest.name, "labels": {"app.kubernetes.io/managed-by": "cocoon-sandbox"}}
     lab.host.call("POST", SETS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": metadata,
                                  "spec": {"agent": agent, "snapshotPolicy": "until-deleted"}})

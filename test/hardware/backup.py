@@ -10,7 +10,7 @@ from installation import expect
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 PLATFORM = "cocoonstack.snapshot.platform"
-PREPARED = ("cocoonstack.snapshot.prepared-image", "cocoonstack.snapshot.prepared-disk")
+PREPARED = "cocoonstack.snapshot.prepared-"  # each annotation with this prefix names a tag
 INDEX = "backup.json"  # the set, and the text of each manifest by its tag. The other files are blobs
 
 
@@ -61,7 +61,7 @@ def save(here, name, folder):
     for tag in tags:
         manifests[tag] = registry.manifest(tag)
         annotations = json.loads(manifests[tag]).get("annotations", {})
-        tags += [annotations[key] for key in PREPARED if annotations.get(key, tag) not in tags]
+        tags += sorted({value for key, value in annotations.items() if key.startswith(PREPARED)} - set(tags))
         for digest in digests(manifests[tag]):
             with open(folder / digest.replace(":", "-"), "wb") as file:
                 shutil.copyfileobj(registry.call("GET", registry.path(tag, f"blobs/{digest}")), file)

@@ -63,7 +63,7 @@ def seconds_of(call):
 
 
 def time_claim():
-    """The client's connection is opened before the timing starts, as in bench_waits."""
+    """The client's connection is opened before the timing starts."""
     sandboxes()
     begun = time.monotonic()
     with claim("python") as box:
@@ -73,7 +73,7 @@ def time_claim():
 
 
 def holding(image):
-    """A guest of the size in bench_large, with incompressible data and its checksum in memory."""
+    """A guest of the size in bench_calls, with incompressible data and its checksum in memory."""
     spec = {"agent": {"resources": {"requests": {"cpu": "100m"}}}}  # a machine with two CPUs offers only one
     box = create(image, cpu=1, memory=f"{HELD_MIB + HELD_MIB // 16 + 448}Mi", spec=spec, timeout=PATIENCE)
     # The image has no program `mount`.

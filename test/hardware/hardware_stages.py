@@ -50,9 +50,9 @@ def ensure_up(here):
 
 
 def readme(here):
-    """the README's commands, and its Python example in the same shell"""
-    commands, example = documented.blocks("README.md")[:2]
-    output = here.run(f"{commands.script()}echo ===\n{example.script()}").rpartition("===\n")[2]
+    """the README's commands, and its two examples in the same shell"""
+    commands, with_plugin, example = documented.blocks("README.md")[:3]
+    output = here.run(f"{commands.script()}{with_plugin.script()}echo ===\n{example.script()}").rpartition("===\n")[2]
     note_start(here)
     expect("the example's output", output, example.output)
 

@@ -10,17 +10,21 @@ import json
 import os
 import pathlib
 import re
+import select
 import signal
 import socket
 import subprocess
 import sys
 import time
+import types
+from unittest import mock
 
 import cocoon_sandbox
 import kubernetes
 import urllib3
 import yaml
-from cocoon_sandbox import ApiError, CommandError, ConditionError, Error, OutputTooLarge, Paused, Result, Timeout, attach, claim
+from cocoon_sandbox import ApiError, CommandError, ConditionError, Error, OutputTooLarge, Paused, Result, Timeout, _session, attach, claim
+from cocoon_sandbox._deadline import Deadline
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, expect, expect_in
@@ -118,6 +122,7 @@ def readme(case):
 def package(_):
     installed = pathlib.Path(cocoon_sandbox.__file__).parent
     expect("it is installed, and typed", (installed.is_relative_to(sys.prefix), (installed / "py.typed").exists()), (True, True))
+    expect("it has the defaults of a sandbox", (installed / "sandbox.json").read_text(), (REPO / "python/cocoon_sandbox/sandbox.json").read_text())
     expect("its version", importlib.metadata.version("cocoon-sandbox"),
            yaml.safe_load((REPO / "charts/cocoon/Chart.yaml").read_text())["appVersion"])
     needed = next(item for item in importlib.metadata.requires("cocoon-sandbox") if item.startswith("kubernetes"))
@@ -240,6 +245,20 @@ def ports(case):
             raised(ConnectionResetError, "", fetch, port)
 
 
+def pings(_case):
+    """The peer may have closed once it has sent everything, and a ping would then reset the rest of a download."""
+    near, far = socket.socketpair()
+    api, deadline = types.SimpleNamespace(server="http://peer", namespace="default"), Deadline("ping", PATIENCE)
+    with near, far, mock.patch.object(_session, "_connect", return_value=near), mock.patch.object(_session, "PING_SECONDS", 0):
+        session = _session.Session(api, "pod", "portforward", [], deadline)
+        far.sendall(b"\x82\x02\x00x")
+        session.wait(0)
+        expect("whether it pings while data is unread", select.select([far], [], [], 0)[0], [])
+        expect("the data", list(session.exchange()), [(0, b"x")])
+        session.wait(0)
+        expect("the frame on a quiet connection", far.recv(1, socket.MSG_DONTWAIT), b"\x89")
+
+
 def pause_and_snapshot(case):
     user = start(case, template={"hibernatePolicy": "release", "idle": {"suspendAfter": "1h"}})
     with user.claim(secrets=["keys"]) as box:
@@ -335,4 +354,4 @@ def plugin(case):
     expect("completion", user.run(REPO / "packaging/completions/kubectl_complete-cocoon", "claim", "")[1], "empty\npool\n:4\n")
 
 
-CASES = [readme, package, commands, commands_are_ended, files, ports, pause_and_snapshot, failed_claims, bad_connection, plugin]
+CASES = [readme, package, commands, commands_are_ended, files, ports, pings, pause_and_snapshot, failed_claims, bad_connection, plugin]

@@ -14,6 +14,7 @@ import sys
 
 import client_cases
 import client_effects
+import client_exports
 import client_hostile
 import client_mistakes
 import client_reboots
@@ -296,6 +297,6 @@ def cluster_without_the_default_policy(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES,
-                        *client_effects.CASES, sessions, replaced_program, credentials, forks_and_images],
+                        *client_effects.CASES, *client_exports.CASES, sessions, replaced_program, credentials, forks_and_images],
                        [*client_reboots.ALONE, *client_effects.ALONE, cluster_without_the_default_policy], prepare=prepare,
                        cluster_class=TenantCluster))

@@ -36,6 +36,11 @@ def hostile_archives(case):
                 entry("./a", tarfile.SYMTYPE, str(outside)) + entry("./a/file"), b"x" * 512, bytes(MIB)):
         raised(Error, "refused", extract, "t", root, bad)
     expect("what the refused archives left", tree_of(top / "targets/t"), {"old": str(outside)})
+    used = entry("./d", tarfile.DIRTYPE) + entry("./d/first")
+    raised(OSError, "/d'", extract, "used", root, used, entry("./d", tarfile.SYMTYPE, "."), entry("./d/file"))
+    raised(Error, "not a regular file", extract, "used", root, used, entry("./d"))
+    (top / "targets/used/old").symlink_to(outside)
+    raised(Error, "refused", extract, "used", root, used, entry("./old/file"))
     raised(OutputTooLarge, "limit", extract, "t", entry("./a", size=1 << 60))
     raised(OutputTooLarge, "limit", extract, "t", *(entry(f"./{number}") for number in range(300)))
 

@@ -23,6 +23,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "test/cluster"))
+import rights  # noqa: E402
 from api import Api  # noqa: E402
 from cluster import Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, wait  # noqa: E402
 
@@ -265,6 +266,10 @@ def round_case(verb, action, stage):
     def run(lane):
         name = verb.replace(".", "-")
         if not lane.set(name):
+            if verb == "snapshot.export":  # a push that finds the snapshot's files does not read the export to its end
+                lane.node.vk.stop()
+                lane.node.vk.env["VK_COCOON_SNAPSHOT_DIR"] = str(lane.node.dir / "no-snapshots")
+                lane.node.vk.start()
             lane.create(name)
         lane.settled(name, "Running")
         vm_name = lane.vm_of(name + "-0")
@@ -1372,6 +1377,8 @@ def api_server_restarted(lane):
     lane.mark()
     lane.suspend("served")
     time.sleep(0.3)
+    if problems := world.unexpected_refusals():
+        raise Mismatch("; ".join(problems))
     os.kill(pid, signal.SIGKILL)
     time.sleep(4)
     lane.check_alive()
@@ -1382,6 +1389,8 @@ def api_server_restarted(lane):
         again = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, start_new_session=True)
     (world.dir / "kube/kube-apiserver.pid").write_text(f"{again.pid}\n")
     wait("the API server", 60, lambda: lane.api.call("GET", "/readyz")[0] == 200)
+    # Until it is ready, it has not read the roles, and refuses every request.
+    world.expected_refusals += [f"^{re.escape(request)}$" for request in rights.refusals(world.dir)]
     lane.settled("served", "Suspended")
     expect_hibernated(lane, "served")
     lane.suspend("served", False, "Running")

@@ -376,7 +376,8 @@ class Suite:
         keys = {row.key for row in ROWS if row.place != "field"}
         expect(f"keys in the source that {TABLE.name} lacks", sorted(named - keys - NOT_KEYS), [])
         selectors = (CHART / "values.yaml").read_text()
-        expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source and key not in selectors), [])
+        plugin = "".join(path.read_text() for path in (REPO / "kubectl-cocoon").rglob("*.[ch]"))
+        expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source + plugin and key not in selectors), [])
         decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
         expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
         offered = (REPO / "docs/reference/annotations.md").read_text().split("## Set by you")[1]
@@ -665,7 +666,7 @@ class Suite:
         wait("the seat of parked-seat is free", 60, lambda: not c.get("pods", "-n", namespace, "--field-selector",
                                                                      "metadata.name=parked-seat-0")["items"], 0.2)
         wait("gpu-job has no seat", 30, lambda: all(
-            part in self.plugin("status", "-A", admin=True).stdout for part in ("a seat: ", "cannot be scheduled")), 0.5)
+            part in self.plugin("status", "-A", admin=True).stdout for part in ("a node: ", "cannot be scheduled")), 0.5)
         text = self.plugin("status", "-A", admin=True).stdout
         c.kubectl("delete", "cocoonset", "--all", "-n", namespace, "--timeout=60s")
         # The local copy of a released main, whose tag is gone, is kept for a day (decision 49).

@@ -179,6 +179,26 @@ def a_fraction_without_quotes_is_refused_with_the_remedy(s):
             s.created(spec)
 
 
+@case()
+def mounts_have_clean_distinct_paths(s):
+    def mounting(*paths, image='weights:v1', **more):
+        return with_agent(mounts=[{'image': image, 'mountPath': path, **more} for path in paths])
+    s.created(mounting('/data', '/a b/...', '/.cache', '/etc/x', '/process', '/' + 'l' * 254, subPath='a/..b'))
+    s.created({'template': {'spec': mounting(*(f'/{number}' for number in range(16)), subPath='')}}, 'CocoonPool')
+    for path in ('', '/', 'data', '/a/', '//a', '/a/./b', '/a/..', '/a\n', '/a"', '/a\\', '/' + '\u00e9' * 128):
+        s.refused(mounting(path), 'must be an absolute path')
+    for path in ('/proc', '/sys/x', '/dev/shm', '/run', '/var/run/x', '/.cocoon', '/etc', '/usr', '/lib/modules/x'):
+        s.refused(mounting(path), 'needs that directory')
+    for path in ('/a', '..', 'a/../b', 'a/'):
+        s.refused(mounting('/data', subPath=path), 'must be a relative path')
+    s.refused(mounting('/a', '/a'), 'Duplicate value')
+    s.refused(mounting('/a/b', '/a'), 'within another')
+    s.refused(mounting(*(f'/{number}' for number in range(17))), 'at most 16')
+    s.refused(mounting(*(f'/{number}' for number in range(8)), image='a' * 511), 'at most 4096 bytes')
+    s.refused(mounting('/data', image='-a b'), 'should match')
+    s.refused(with_agent(os='windows', mounts=[{'image': 'a', 'mountPath': '/a'}]), 'mounts require os linux')
+
+
 @case('01-10.1.8')
 def toolbox_names(s):
     s.refused(with_toolbox(name='Bad_'), 'should match')

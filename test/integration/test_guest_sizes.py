@@ -141,10 +141,10 @@ def sub_agent_of_an_older_guest(case):
     case.edit("fork", agent={"replicas": 1})
     wait("the refusal", PATIENCE, lambda: "resources.limits.memory to 2Gi" in str(case.pod_history.versions("fork-1")))
     expect("VMs", len(node.vms()), 2)
-    case.suspend("fork")
     case.edit("fork", agent=memory("2Gi"))
-    resume(case, "fork")
-    case.expect_kept({**guests, "fork-1": guests["fork-0"]})
+    case.await_condition("pod fork-0 keeps its old size and its guest", name="fork")
+    case.edit("fork", agent={"replicas": 0})
+    case.expect_kept(guests)
 
 
 def guests_of_0_4(case):

@@ -530,6 +530,8 @@ def agent_during_a_removal(case):
     case.api.merge(path, {"metadata": {"labels": {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}}})
     await_pods("cocoon-network", "vk-cocoon")
     wait("its subnet", PATIENCE, lambda: "leaving" in case.cluster.table())
+    # The operator writes the two in separate jobs, and a conflict on the new Node delays the label.
+    wait("its label", PATIENCE, lambda: "cocoonstack.io/keep-agent" in case.api.get(path)["metadata"]["labels"])
     before = pods()
     case.api.merge(path, {"metadata": {"labels": {"cocoonstack.io/vm-host": "remove"}}})
     await_pods(*everything)

@@ -11,7 +11,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, expect, expect_in, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
-from oci_layout import copy, entry, tar_of, write_layout  # noqa: E402
+from oci_layout import copy, entry, tar_of, unpacked_files, write_layout  # noqa: E402
 from tenants import TenantCluster  # noqa: E402
 from test_images import Scene  # noqa: E402
 
@@ -80,8 +80,45 @@ def sources(case):
     expect_in("without skopeo", "skopeo is not installed", admin.image("load", "plain", code=1))
 
 
+def directories(case):
+    admin, names = Administrator(case), ["sub/" + "n" * 200, "sub/é", "tool"]
+    for folder, order, mode in (("data", names, 0o600), ("other", names[::-1], 0o664)):
+        (admin.dir / folder / "sub").mkdir(0o700, parents=True)
+        for name in order:
+            (admin.dir / folder / name).write_text(name)
+            (admin.dir / folder / name).chmod(mode | (0o4100 if name == "tool" else 0))
+            os.utime(admin.dir / folder / name, (mode, mode))
+        (admin.dir / folder / "outside").symlink_to(admin.dir)
+    [loaded] = admin.image("load", "data", "data:v1")
+    expect("the same files elsewhere", admin.image("load", "./other", "data:v1"), [loaded])
+    copy(f"docker://{case.cluster.oci_registry}/namespaces/default/data:v1", f"oci:{admin.dir}/back:latest")
+    expect("modes and owners", {name: (file.mode, file.uid, file.gid) for name, file in unpacked_files(admin.dir / "back").items()},
+           {name: (mode, 0, 0) for name, mode in {"/": 0o40755, "/sub": 0o40755, "/tool": 0o100755, "/outside": 0o120777,
+                                                  f"/{names[0]}": 0o100644, f"/{names[1]}": 0o100644}.items()})
+    (admin.dir / "other/tool").write_text("TOOL")
+    expect("other content has that digest", admin.image("load", "other/", "data:v1") == [loaded], False)
+
+    (admin.dir / "other/Dockerfile").touch()
+    expect_in("a build's directory", "write ./other", admin.image("load", "other", "data:v1", code=3))
+    admin.install_engine("docker", "data:latest")
+    expect("an engine's image comes first", admin.image("load", "data", "data:v1") == [loaded], False)
+
+    def sparse(path):
+        path.touch()
+        os.truncate(path, 64 << 30)
+    for name, make, words in (("empty", lambda _: None, "is empty"), ("pipe", os.mkfifo, "not a file, directory or symbolic link"),
+                              (".wh.a", pathlib.Path.touch, "rename it"), ("large", sparse, "at most 68719476736 bytes"),
+                              ("deep", lambda path: path.joinpath(*"a" * 128).mkdir(parents=True), "at most 128 levels")):
+        (admin.dir / name).mkdir()
+        make(admin.dir / name / name)
+        expect_in(name, words, admin.image("load", f"./{name}", "data:v1", code=1))
+
+
 def unused(case):
     admin, scene, registry, tags = Administrator(case), Scene(case), f"docker://{case.cluster.oci_registry}", {}
+
+    def own_unused():  # the cases share the registry
+        return [tag for tag in admin.image("unused") if tag in tags.values()]
     for name in ("running", "paused", "golden", "deleted"):
         admin.image("load", admin.build(name), "-n", case.namespace)
         tags[name] = "prepared-images:plain-" + scene.boot(name, name).split(":")[1]
@@ -91,11 +128,11 @@ def unused(case):
     copy(f"{registry}/{case.vm_name('golden-0')}:hibernate", f"{registry}/shared/base:v1")
     for tag in ("v1", "v2"):
         expect_in("over a snapshot", "holds a snapshot", admin.image("load", "running", f"base:{tag}", "--shared", code=1))
-    expect("while all are used", admin.image("unused"), [])
+    expect("while all are used", own_unused(), [])
     for name in ("golden", "deleted"):
         case.delete(name=name)
         case.await_deleted(name)
-    expect("after two deletions", admin.image("unused"), [tags["deleted"]])
+    expect("after two deletions", own_unused(), [tags["deleted"]])
     expect_in("as a tenant", "Forbidden", admin.image("unused", f"--kubeconfig={scene.user.kubeconfig}", code=1))
 
     scene.node.vk.kill()
@@ -107,9 +144,24 @@ def unused(case):
     expect_in("the status that 0.4.0 writes", "does not report its image", admin.image("unused", code=1))
     scene.node.vk.start()
     wait("the image is reported", PATIENCE, lambda: case.pods()["running-0"]["status"]["containerStatuses"][0]["imageID"])
-    expect("after the upgrade", admin.image("unused"), [tags["deleted"]])
+    expect("after the upgrade", own_unused(), [tags["deleted"]])
+
+
+def unused_data(case):
+    admin, scene, tags = Administrator(case), Scene(case, COCOON_SIM_PROFILE="cocoon-qemu"), {}
+    root = scene.publish("root")
+    for name in ("running", "paused", "deleted"):
+        scene.boot(name, root, mounts=[{"image": scene.publish(name), "mountPath": "/data"}])
+        tags[name] = scene.node.vms()[case.vm_name(f"{name}-0")]["config"]["mounts"][0]["prepared"]
+        case.edit(name, snapshotPolicy="never", hibernatePolicy="release")
+    case.suspend("paused")
+    wait("the paused guest has no pod", PATIENCE, lambda: "paused-0" not in case.pods())
+    expect("while all are used", set(admin.image("unused")) & set(tags.values()), set())
+    case.delete(name="deleted")
+    case.await_deleted("deleted")
+    expect("after a deletion", set(admin.image("unused")) & set(tags.values()), {tags["deleted"]})
 
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([sources, unused], cluster_class=TenantCluster))
+    sys.exit(run_suite([sources, directories, unused_data], alone=[unused], cluster_class=TenantCluster))

@@ -164,6 +164,25 @@ def backup(case):
     case.expect_kept(guests)
 
 
+def backup_of_mounts(case):
+    """After the backup, the data's tag moves, and the registry and the host lose the data."""
+    scene = Scene(case, COCOON_SIM_PROFILE="cocoon-qemu")
+    scene.boot("demo", scene.publish("app"), mounts=[{"image": scene.publish(name), "mountPath": f"/{name}"} for name in ("one", "two")])
+    guests, mounts = case.boot_ids(), scene.node.vms()[case.vm_name()]["config"]["mounts"]
+    shell = user_shell(case, scene.dir / "backup")
+    shell(block("reference/backup.md", "Back up"))
+    case.kubectl("delete", "cocoonsnapshots,cocoonsets", "--all")
+    scene.publish("one")
+    for path in [*(blob_file(case.cluster.dir, mount["prepared"][-64:]) for mount in mounts), *scene.node.root.glob("sim/images/*.json")]:
+        path.unlink()
+    shell(block("reference/backup.md", "Restore"))
+    case.await_running()
+    case.expect_kept(guests)
+    expect("the mounts", scene.node.vms()[case.vm_name()]["config"]["mounts"], mounts)
+    expect("the host's data images", {image["name"] for image in scene.node.records("images") if image["type"] == "data"},
+           {mount["prepared"] for mount in mounts})
+
+
 def merged_image_follows_its_tag(case):
     scene, other = Scene(case), case.add_node()
     image = scene.publish("os", [*KERNEL, entry("key")], [entry(".wh.key")])
@@ -208,8 +227,8 @@ def cli_that_cannot_import(case):
         expect("SOURCE_DATE_EPOCH", (scene.dir / "epoch").read_text().strip(), epoch)
 
 
-SUITE = Suite([resumes_without_source, bad_images, lost_image, backup, merged_image_follows_its_tag, cli_that_cannot_import],
-              cluster_class=TenantCluster)
+SUITE = Suite([resumes_without_source, bad_images, lost_image, backup, backup_of_mounts, merged_image_follows_its_tag,
+               cli_that_cannot_import], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

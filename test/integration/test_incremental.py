@@ -98,6 +98,8 @@ def only_changes_move(case):
     assert moved(case, away, "downloaded") > DATA
     case.suspend()
     assert 0 < listed(case)["uploadedBytes"] < DELTA
+    assert moved(case, away, "checked") < DELTA, "the pull has verified these packs, so their read-back can wait"
+    assert "cocoonstack.snapshot.deferred-check" in case.cluster.manifest(case.vm_name(), "hibernate")[0]["annotations"]
     resume(case, home)
     assert 0 < moved(case, home, "downloaded") < DELTA and moved(case, home, "cached") > DATA
     expect("transfers from a peer, although the packs were cached", peer_restores(case, home), {})

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """A private image belongs to the namespaces that were given it: real registries, the real merge, and process guests."""
+import json
 import pathlib
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, Suite, cocoonset, expect, is_ready, run_suites
+from cases import PATIENCE, SET, VM, Suite, cocoonset, expect, is_ready, run_suites
 from cluster import enter_namespace, wait
 from oci_layout import entry, tar_of, write_layout
 from private_registry import PrivateRegistry, Stranger
@@ -21,13 +22,13 @@ exec {sim} "$@"
 """
 
 
-def private_scene(case, address):
+def private_scene(case, address, **environment):
     """Returns a Scene whose hosts have the registry's login, the registry, and the digest of its image team/app:1."""
     subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)  # unlike loopback, open to every namespace
     registry = PrivateRegistry(case.cluster, case.stack, address)
     digest = registry.push(write_layout(registry.dir / "layout", [tar_of([entry("secret", address.encode())])]), "team/app:1")
     items = f"{case.namespace}=http://{registry.host}/team"
-    return Scene(case, DOCKER_CONFIG=str(registry.dir), VK_ALLOWED_IMAGE_REGISTRIES=items), registry, digest
+    return Scene(case, DOCKER_CONFIG=str(registry.dir), VK_ALLOWED_IMAGE_REGISTRIES=items, **environment), registry, digest
 
 
 def second_namespace(case):
@@ -52,6 +53,28 @@ def second_namespace(case):
     stranger.api.must("DELETE", f"{stranger.base}/cocoonpools/pool")
     wait("the shared image", PATIENCE, lambda: is_ready(stranger.pods()["common-0"]))
     expect("the stranger's VMs", sum(stranger.namespace in name for name in scene.node.vms()), 1)
+
+
+def mounts_of_a_second_namespace(case):
+    """The host has prepared the private data for its owner, and the stranger knows the name of the result."""
+    scene, registry, digest = private_scene(case, "10.78.0.3", COCOON_SIM_PROFILE="cocoon-qemu")
+    stranger, image, own = Stranger(case), f"{registry.host}/team/app", case.cluster.oci_registry
+    scene.publish("mine:1", base=f"{own}/namespaces/{case.namespace}")
+    scene.publish("common:1", base=f"{own}/shared")
+    scene.boot("demo", "common:1", mounts=[{"image": f"{image}:1", "mountPath": "/a"}, {"image": "mine:1", "mountPath": "/b"}])
+    prepared = json.loads(case.pods()["demo-0"]["metadata"]["annotations"][VM + "mounted"])[0]["prepared"]
+    item = f"add {stranger.namespace}={image} to node.allowed.imageRegistries"
+    attempts = {"tag": (f"{image}:1", item), "digest": (f"{image}@{digest}", item), "result": (prepared, "reserved"),
+                "stored": (f"{own}/{prepared}", "reserved"), "blob": (f"{own}/prepared-images@sha256:{prepared[-64:]}", "reserved"),
+                "short": (f"namespaces/{case.namespace}/mine:1", f"={own}/namespaces/{case.namespace}/mine to")}
+    for name, (wanted, _) in (attempts | {"common": ("common:1", "")}).items():
+        stranger.create(name, {"image": "common:1", "mounts": [{"image": wanted, "mountPath": "/data"}]})
+    for name, (_, part) in attempts.items():
+        stranger.await_refusal(name, part)
+    wait("the shared image", PATIENCE, lambda: is_ready(stranger.pods()["common-0"]))
+    expect("the stranger's VMs", sum(stranger.namespace in name for name in scene.node.vms()), 1)
+    forged = {"metadata": {"annotations": {VM + "mounted": "[]"}}}
+    expect("a tenant may hide a mount", scene.user.api.call("PATCH", f"{case.core}/pods/demo-0", forged, "application/merge-patch+json")[0] < 300, False)
 
 
 def the_cli_gets_no_login(case):
@@ -95,7 +118,7 @@ def guests_outlast_their_item(case):
     case.await_running("fork")
 
 
-SUITE = Suite([second_namespace, the_cli_gets_no_login, guests_outlast_their_item], cluster_class=TenantCluster)
+SUITE = Suite([second_namespace, mounts_of_a_second_namespace, the_cli_gets_no_login, guests_outlast_their_item], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

@@ -29,6 +29,8 @@ RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re
 ELSEWHERE = {
     "make down DELETE_DATA=1": ("test/local/stages.py", "make down DELETE_DATA=1"),
     "make up IMAGE=app:dev": ("test/local/images.py", "make up IMAGE=app:dev"),
+    "kubectl cocoon shell dev": ("test/vm/workspace.py", '["shell", "dev"]'),
+    "kubectl cocoon port-forward dev :8000": ("test/vm/workspace.py", '"port-forward", "dev", ":8000"'),
     "make demo": ("test/suites.py", "test/cluster/demo.py"),
     "make check": (".ci/run", "make check"),
     "helm test cocoon -n cocoon-system": ("test/e2e/e2e.py", '"test", "cocoon", "-n", "cocoon-system"'),
@@ -143,7 +145,7 @@ def readme_commands():
     check("make help", [] if listed[:5] == ["up", "down", "quick", "check", "lint"] and sorted(listed) == sorted(described)
           else [done.stdout + done.stderr])
     run = {line for match in RUN_BLOCK.finditer(DEMO.read_text()) for line in lines_of(match.group(2))}
-    on_make_up = [block.code for block in documented.blocks("docs/quick-start.md") if not block.exemption]
+    on_make_up = [block.code for page in documented.PAGES[:2] for block in documented.blocks(page) if not block.exemption]
     run |= {"make demo KEEP=1", "make help"} | {line for line in install_commands() if not line.startswith("helm test ")}
     run |= {command for command, (file, text) in ELSEWHERE.items() if text in (ROOT / file).read_text()}
     run |= {line for block in (documented.FIRST, documented.HASHES, *on_make_up) for line in lines_of(block)}

@@ -229,9 +229,10 @@ class PacksStory(OneSetStory):
     """Packs grow to 64 MiB unless the registry refuses that, and 0.7.0 resumes the guest from them."""
     suffix = "packs"
 
-    def restart_node(self, build):
+    def restart_node(self, build, registry):
         expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
         self.node.vk.argv[0] = str(build / "vk-cocoon")
+        self.node.vk.env["OCI_REGISTRY"] = registry
         self.node.vk.start()
 
     def run(self):
@@ -245,11 +246,11 @@ class PacksStory(OneSetStory):
                [16] * 8 if isinstance(self.registry, SmallUploads) else [16, 16, 16, 16, 64])
         for snapshot in self.node.snapshots():
             self.node.cocoon("snapshot", "rm", snapshot)
-        self.restart_node(previous_release("0.7.0"))
+        self.restart_node(previous_release("0.7.0"), self.cluster.oci_registry)  # it accepts no scheme
         self.api.merge(f"{SETS}/{self.name}", {"spec": {"suspend": False}})
         expect("boot id and data after the wake", (self.boot_id(self.name), self.memory().read_bytes().endswith(data)), (first, True))
         self.delete()
-        self.restart_node(self.cluster.build)
+        self.restart_node(self.cluster.build, self.cluster.registry_setting)
 
 
 class LimitsStory(OneSetStory):
@@ -304,11 +305,18 @@ def configure(cluster, front):
         AWS_ENDPOINT_URL_STS=f"http://{front.host}/sts", AWS_ENDPOINT_URL_ECR=f"http://{front.host}/ecr")
 
 
+class FrontedCluster(Cluster):
+    @property
+    def registry_setting(self):
+        """The imitated object store has plain HTTP outside loopback, which only this scheme allows."""
+        return f"http://{self.oci_registry}"
+
+
 def main():
     chosen, results = choose(REGISTRIES | PROXIES), Results()
     previous_release("0.7.0")  # its build may need the machine's network
     enter_namespace()
-    cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-registries-"), os.environ.get("VARIANT") or "release")
+    cluster = FrontedCluster(tempfile.mkdtemp(prefix="cocoon-registries-"), os.environ.get("VARIANT") or "release")
     try:
         cluster.start_servers()
         front = Front(cluster, NODE_ADDRESS)

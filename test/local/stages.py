@@ -78,11 +78,12 @@ def cancelled(m):
 
 
 def first(m):
-    """the README's first commands, and then its Python example in the same shell"""
-    commands, example = documented.blocks("README.md")[:2]
-    output = m.run(f"{commands.script()}echo '{reader.SEPARATOR}'\n{example.script()}")
+    """the README's first commands, and then its two examples in the same shell"""
+    _, with_plugin, example = blocks = documented.blocks("README.md")[:3]
+    output = m.run(f"echo '{reader.SEPARATOR}'\n".join(block.script() for block in blocks))
     print(output)
-    of_commands, of_example = output.split(reader.SEPARATOR)
+    of_commands, of_plugin, of_example = output.split(reader.SEPARATOR)
+    contains(of_plugin, f"\n{with_plugin.output}")
     contains(of_commands, "Runtime: ")
     contains(of_commands, "Hello from Linux")
     expect("the counts before the pause, after it, and in the fork and its source",

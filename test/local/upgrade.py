@@ -36,14 +36,14 @@ def fill_cache(version, wants_e2b=False):
                        stdout=subprocess.DEVNULL)
 
 
-def _expect_programs(m, folder):
-    m.run(f"for name in vk-cocoon cocoon-operator cocoon-qemu; do cmp {folder}/$name {m.data}/bin/$name; done")
+def _expect_programs(m, folder, runtime):
+    m.run(f"for name in vk-cocoon cocoon-operator; do cmp {folder}/$name {m.data}/bin/$name || exit; done; cmp {folder}/{runtime} {m.data}/bin/cocoon-qemu")
 
 
 def _up_with(m, version, settings=""):
     old = m.folder / "old"
     m.run(f"cp -a {folder_of(version)}/source {old}; make -C {old} up VARIANT=release {settings}")
-    _expect_programs(m, old / "build/release")
+    _expect_programs(m, old / "build/release", "cocoon-qemu")
     m.run(f"rm -r {old}")
 
 
@@ -54,7 +54,7 @@ def _install(m, version, settings=""):
 
 def _upgrade(m, running):
     m.run("make up")
-    _expect_programs(m, m.build)
+    _expect_programs(m, m.build, "cocoon-qemu-static")
     m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
 
 

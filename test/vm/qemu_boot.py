@@ -13,8 +13,8 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images
 import qemu_bundles
 from cluster import enter_namespace, wait
-from qemu_runtime import (MIB, PATIENCE, boot, clear, folder, is_intact, main, nearly_full, processes, released, says, set_up,
-                          shell, snapshots)
+from qemu_runtime import (MIB, PATIENCE, address, boot, clear, folder, is_intact, main, nearly_full, processes, released, says,
+                          set_up, shell, snapshots)
 from qemu_sharing import MAPPED, change, form, has, layered
 from scenario import expect
 
@@ -73,6 +73,20 @@ def doubles_a_guest_which_then_hibernates_and_forks(one, _two):
         expect(f"the size of {vm}", size(one, vm), (4, 2, 20))
     expect("the first snapshot", digests(snapshots(one)["small"]), before)
     is_intact(one)
+
+
+def boots_with_its_own_mac_at_the_same_address(one, _two):
+    """The guests' firewall drops what comes from another MAC."""
+    one.cocoon("snapshot", "save", "--name", "first", "main")
+    boot_copy(one, "first")
+    set_up(one, "copy")
+    shell(one, "copy", "sync")
+    before = address(one, "copy")
+    one.cocoon("vm", "hibernate", "--name", "second", "copy")
+    one.cocoon("vm", "rm", "--force", "copy")
+    boot_copy(one, "second")
+    expect("its address and MAC", (address(one, "copy"), one.ask("copy", "cat", "/sys/class/net/eth0/address")),
+           (before, one.record("copy")["network_configs"][0]["mac"]))
 
 
 def leaves_a_layered_snapshot_and_its_guests_unchanged(one, _two):
@@ -261,7 +275,8 @@ def gives_a_guest_of_0_6_more_memory_but_no_more_storage(one, two):
 if __name__ == "__main__":
     qemu_bundles.debian()
     enter_namespace()
-    sys.exit(main([doubles_a_guest_which_then_hibernates_and_forks, leaves_a_layered_snapshot_and_its_guests_unchanged,
+    sys.exit(main([doubles_a_guest_which_then_hibernates_and_forks, boots_with_its_own_mac_at_the_same_address,
+                   leaves_a_layered_snapshot_and_its_guests_unchanged,
                    replays_the_journal_of_a_full_disk, no_write_succeeds_between_the_sync_and_the_save,
                    boots_without_a_free_inode, a_hibernate_tells_whether_the_disk_was_frozen,
                    grows_to_the_largest_disk_through_power_cuts,

@@ -1,10 +1,13 @@
 """The Python client and kubectl on real VMs of cocoon-qemu, as a user with the role `edit`."""
 import contextlib
+import hashlib
 import json
 import pathlib
+import random
 import re
 import shutil
 import sys
+import tempfile
 import time
 
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
@@ -15,6 +18,7 @@ from cocoon_sandbox import CommandError, CommandLost, ConditionError, Paused, Re
 import plain_images
 from cases import cocoonset, run_suite
 from cluster import enter_namespace, http_get
+from old_releases import OLDEST_SUPPORTED, run_by
 from plain_guests import ImageCluster, agent_of
 from small_disk import MIB, leave_free, small_disk
 from tenants import TenantCluster
@@ -80,6 +84,47 @@ def connections_are_cut(case):
     with booted(case) as (user, box):
         proxy = Proxy(user)
         append_through_cuts(attach(box.name, **proxy.access), proxy)
+
+
+def check_bulk_data(case, user, box):
+    """The data has the bytes that delimit the serial port's frames, the agent's lines and its chunks."""
+    data = random.randbytes(9 * MIB) + b"\xff" * MIB + b"\xff\x00\xff\x01\xff\x02\n{\x01" * 100_000
+    box.write("/bulk", data)
+    expect("the guest's digest", box.run(["md5sum", "/bulk"]).stdout[:32].decode(), hashlib.md5(data).hexdigest())
+    expect("read() returns it", box.read("/bulk") == data, True)
+    echoed = box.run(["tee", "/dev/stderr"], stdin=data, limit=len(data))
+    expect("both outputs return the input", (echoed.stdout == data, echoed.stderr == data), (True, True))
+    with tempfile.TemporaryDirectory(dir=case.cluster.dir) as folder:
+        sent, received = pathlib.Path(folder, "sent"), pathlib.Path(folder, "received")
+        sent.write_bytes(data)
+        user.kubectl("cp", str(sent), f"{box.pod_name}:/copied")
+        user.kubectl("cp", f"{box.pod_name}:/copied", str(received))
+        expect("kubectl cp returns it", received.read_bytes() == data, True)
+
+
+def bulk_data_with_the_last_release(case):
+    """Each release's guest program is reached through each release's relay and `vm exec`."""
+    node, user = case.add_node(), Tenant(case)
+
+    def boot():
+        return create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access)
+
+    with contextlib.ExitStack() as stack:
+        new = stack.enter_context(boot())
+        check_bulk_data(case, user, new)
+        with run_by(case, node, OLDEST_SUPPORTED):
+            check_bulk_data(case, user, new)
+            new.pause()
+            new.resume()
+            check_bulk_data(case, user, new)
+            old = stack.enter_context(boot())
+        expect("the guests have the same program", old.read("/.cocoon/cocoon-guest") == new.read("/.cocoon/cocoon-guest"), False)
+        check_bulk_data(case, user, new)
+        check_bulk_data(case, user, old)
+        old.pause()
+        old.resume()
+        check_bulk_data(case, user, old)
+        expect("losses", case.losses(), {})
 
 
 def forks_and_rollbacks(case):
@@ -316,5 +361,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut,
                             clocks_are_right_after_a_fork, full_disk_pauses_only_the_writer, paused_guest_resumes_on_a_small_disk,
-                            paused_guest_resumes_without_the_mapping, forks_leave_the_reserve, forks_leave_the_reserve_without_the_mapping],
+                            paused_guest_resumes_without_the_mapping, forks_leave_the_reserve, forks_leave_the_reserve_without_the_mapping,
+                            bulk_data_with_the_last_release],
                        cluster_class=Cluster))

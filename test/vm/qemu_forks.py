@@ -9,13 +9,16 @@ import threading
 
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
+import client_pipeline
 from client_cases import PATIENCE, Tenant, expect, wait
 from qemu_client import Cluster
 from cocoon_sandbox import attach, create
 
 import plain_images
 from cases import run_suite
+from claims import cocoonpool
 from cluster import enter_namespace
+from plain_guests import agent_of
 
 FILL = "head -c 8000000 /dev/urandom | tee /dev/shm/data > /data; sync"
 CHECKSUM = "cat /proc/sys/kernel/random/boot_id /dev/shm/data /data /dev/shm/stamp | md5sum"
@@ -98,6 +101,13 @@ def more_forks_than_fit(case):
     print(f"     2 forks on each host, and one resumed on a third, have the checksum {sums.pop().split()[0]}")
 
 
+def a_killed_pipeline_leaves_nothing(case):
+    case.add_node()
+    image = case.cluster.image_of(plain_images.busybox)
+    pool = cocoonpool(case, template={"agent": agent_of(image), "snapshotPolicy": "never"}, replicas=0)
+    client_pipeline.kill_and_clean_up(case, Tenant(case), pool, {"image": image, "cpu": 0.1, "memory": "512Mi", "spec": {"nodePool": case.pool}})
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([], [no_blob_is_sent, more_forks_than_fit], cluster_class=Cluster))
+    sys.exit(run_suite([], [no_blob_is_sent, more_forks_than_fit, a_killed_pipeline_leaves_nothing], cluster_class=Cluster))

@@ -283,7 +283,7 @@ def syncs_the_snapshot_before_it_ends_the_guest(one, _two):
 @case
 def survives_a_hibernate_that_is_killed(one, _two):
     seen = set()
-    for call, step in (("fsync", 1), ("ftruncate", 1), ("pidfd_send_signal", 1), ("sendmsg", 37), ("write", 201)):
+    for call, step in (("fsync", 1), ("ftruncate", 1), ("pidfd_send_signal", 1), ("sendmsg", 4), ("write", 201)):
         for _ in interrupted(one, call, "signal=KILL", "vm", "hibernate", "--name", "saved", "main", step=step):
             is_saved = "saved" in snapshots(one)
             seen.add((one.record("main")["state"], is_saved))

@@ -24,7 +24,8 @@ static int get_key(void *base64, const char *name, struct cc_snapshot_key *ret, 
 
 static void pull(void *arg) {
     char **words = arg;
-    const struct cc_http_registry_options server = {.base = {words[HOST], "", false}, .user_agent = "snapshot-pull"};
+    const struct cc_http_registry_options server = {.base = {.host = words[HOST], .path = ""},
+                                                    .user_agent = "snapshot-pull"};
     const struct cc_snapshot_pull_options options = {.repository = words[REPOSITORY],
                                                      .tag = words[TAG],
                                                      .spool_directory = words[SPOOL],

@@ -48,7 +48,7 @@ def use_host(case, number):
 
 
 @contextlib.contextmanager
-def booted(case, name="workloads", command=None, env=None):
+def booted(case, name="workloads", command=None, env=None, mount_paths=()):
     cluster, case.nodes = case.cluster, case.cluster.nodes
     if name not in cluster.images:
         layout = workload_image.layout() if name == "workloads" else plain_images.busybox(cluster.dir / name)
@@ -56,6 +56,8 @@ def booted(case, name="workloads", command=None, env=None):
     use_host(case, 0)
     spec = {"nodePool": POOL, "hibernatePolicy": "release", "egress": EGRESS}
     spec |= {"agent": {"command": ["sh", "-ec", command]}} if command else {}
+    for path in mount_paths:
+        spec["agent"].setdefault("mounts", []).append({"image": cluster.images[name], "mountPath": path, "subPath": "etc"})
     with create(cluster.images[name], cpu=1, memory="1Gi", spec=spec, env=env, timeout=3 * PATIENCE,
                 **Tenant(case).access) as box:
         yield box
@@ -190,8 +192,9 @@ POSTGRES = ("install -d -o postgres /run/postgresql;"
 
 
 def systemd_is_process_1(case):
-    with booted(case, command=SYSTEMD) as box:
+    with booted(case, command=SYSTEMD, mount_paths=("/data", "/tmp/data")) as box:
         until(box, "systemctl is-active multi-user.target")
+        sh(box, "systemd-run --wait -q cmp /data/passwd /tmp/data/passwd")
         expect("failed units", sh(box, "systemctl --failed --no-legend"), "")
         sh(box, "systemctl start app")
         unit = sh(box, "systemctl show -p MainPID -p InvocationID app")

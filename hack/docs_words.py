@@ -2,15 +2,12 @@
 
 As for `wc -w`, a word is whatever stands between white space, also in an example or a table, whose bars count too.
 Pages that hack/generate-docs writes are left out."""
-import re
 import subprocess
-from collections.abc import Iterator
 
 from reference.markdown import GENERATED, ROOT
 
-# The part, a pattern for the names of its pages, and its budget in words.
-PARTS = [("the manual", r"docs/(?!README)[^/]+", 9_500), ("the reference", r"docs/reference/.+", 74_000), ("all of docs/", r".+", 124_000)]
-TABLES_PERCENT = 33
+# The handwritten words of release 0.7.0. The docs must have fewer.
+BUDGET = 135_750
 
 
 def read_pages(commit: str) -> dict[str, str]:
@@ -26,23 +23,9 @@ def read_pages(commit: str) -> dict[str, str]:
     return {name: text for name, text in pages.items() if GENERATED not in text}
 
 
-def words(text: str) -> int:
-    return len(text.split())
+def of_each_page(commit: str = "") -> dict[str, int]:
+    return {name: len(text.split()) for name, text in read_pages(commit).items()}
 
 
-def words_in_tables(text: str) -> int:
-    return words("\n".join(re.findall(r"^ *\|.*", text, re.M)))
-
-
-def each_page(commit: str = "") -> Iterator[str]:
-    for name, text in read_pages(commit).items():
-        yield f"{words(text):6} words, {words_in_tables(text):5} in tables: {name}"
-
-
-def sums(commit: str = "") -> Iterator[str]:
-    pages = read_pages(commit)
-    for part, pattern, budget in PARTS:
-        count = sum(words(text) for name, text in pages.items() if re.fullmatch(pattern, name))
-        yield f"handwritten words in {part}: {count:,} (budget {budget:,})"
-    reference = "\n".join(text for name, text in pages.items() if name.startswith("docs/reference/"))
-    yield f"of those in the reference, in tables: {100 * words_in_tables(reference) / words(reference):.1f} % (budget {TABLES_PERCENT} %)"
+def summary(counts: dict[str, int]) -> str:
+    return f"handwritten words in docs/: {sum(counts.values()):,} (budget: fewer than release 0.7.0's {BUDGET:,})"

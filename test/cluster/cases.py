@@ -22,6 +22,8 @@ from guest_watch import GuestWatch
 from scenario import expect
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
+# More cases would only queue for the processors, until their requests and the product's own time limits run out.
+CASES_AT_ONCE = 3 * len(os.sched_getaffinity(0))
 SET, VM = "cocoonset.cocoonstack.io/", "vm.cocoonstack.io/"
 KEEP_AWAKE, FAR_FUTURE = SET + "keep-awake-until", "2099-01-01T00:00:00Z"
 
@@ -414,7 +416,7 @@ def run_suites(*suites):
             if cluster.operator:
                 cluster.clear()
             cluster.start_daemons()
-            with concurrent.futures.ThreadPoolExecutor(max(len(suite.side_by_side), 1)) as pool:
+            with concurrent.futures.ThreadPoolExecutor(CASES_AT_ONCE) as pool:
                 list(pool.map(run, suite.side_by_side))
             for function in suite.alone:
                 run(function)

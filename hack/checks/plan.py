@@ -1,6 +1,7 @@
 """Turns rows of test/suites.py into the steps of a check."""
 import dataclasses
 import pathlib
+import random
 from collections.abc import Sequence
 
 from .step import ALL_SLOTS, BACKGROUND, Step
@@ -23,6 +24,13 @@ class Part:
         """With the builds that they wait for, so that none tests an old program."""
         builds = {other for step in self.steps if step.name in names for other in step.after if other.startswith("build-")}
         return [step for step in self.steps if step.name in {*names, *builds}]
+
+    def in_turns(self, seed: str) -> list[Step]:
+        """For a check with a time limit. The deferrable steps come last, in an order that differs for each seed, so that
+        a slow machine does not always leave out the same ones."""
+        deferrable = [step for step in self.steps if step.is_deferrable]
+        random.Random(seed).shuffle(deferrable)
+        return [step for step in self.steps if not step.is_deferrable] + deferrable
 
 
 def deadline(suite: Suite) -> int:
@@ -53,17 +61,22 @@ def joined(suites: Sequence[Suite]) -> list[Suite]:
     return found
 
 
+def is_deferrable(suite: Suite) -> bool:
+    """The integration suites of make check-long are, but not the simulator or the unit tests with the sanitizers."""
+    return suite.check in (Check.LONG, Check.SLOW) and suite.slots == 1
+
+
 def rank(suite: Suite) -> tuple[bool, bool, bool, bool, int]:
     """Suites with VMs start first, and then the longest, so that none runs alone at the end. Those that take the whole
     machine or wait for the sanitizers' build come last."""
-    is_by_length = suite.check in (Check.LONG, Check.SLOW) and suite.slots == 1
     return (suite.check == Check.RELEASE, suite.slots == ALL_SLOTS, SANITIZERS in suite.prepare and suite.slots != BACKGROUND,
-            suite.check != Check.CI, -suite.seconds if is_by_length else 0)
+            suite.check != Check.CI, -suite.seconds if is_deferrable(suite) else 0)
 
 
 def part_of(suites: Sequence[Suite]) -> Part:
     steps = [Step(suite.name, suite.script(prepared=SHARED), ALL_SLOTS if suite.check == Check.RELEASE else suite.slots,
-                  suite.needs, suite.after + ("build-asan",) * (SANITIZERS in suite.prepare), suite.outside, deadline(suite))
+                  suite.needs, suite.after + ("build-asan",) * (SANITIZERS in suite.prepare), suite.outside, deadline(suite),
+                  suite.seconds, is_deferrable(suite))
              for suite in sorted(joined(suites), key=rank)]
     if any(SANITIZERS in suite.prepare for suite in suites):
         steps.insert(0, Step("build-asan", SANITIZERS, BACKGROUND, deadline=PREPARATION_SECONDS))

@@ -30,17 +30,19 @@ def print_times(results: list[Result]) -> None:
 def summarize(results: list[Result], skips_fail: bool) -> bool:
     """Returns whether the check has passed."""
     print_times(results)
-    skips = collections.defaultdict(list)
+    skips, omissions = collections.defaultdict(list), collections.defaultdict(list)
     for result in results:
         if result.failed:
             print(f"FAILED: {result.name}: " + "\n    ".join(result.excerpt))
     for result in results:
         for text in result.left_out:
-            print(f"left out: {result.name}: {text}")
+            omissions[text].append(result.name)
         for text in result.optional_skips:
             print(f"skipped (optional): {result.name}: {text}")
         for text in result.skipped:
             skips[text].append(result.name)
+    for text, names in omissions.items():
+        print(f"left out: {', '.join(names)}: {text}")
     for text, names in skips.items():
         print(f"skipped: {', '.join(names)}: {text}")
     passed, failed = sum(result.passed for result in results), sum(result.failed for result in results)

@@ -1,6 +1,7 @@
 """Runs steps side by side, in their order, as slots become free. Each one's output is printed when it ends."""
 import dataclasses
 import functools
+import math
 import os
 import pathlib
 import re
@@ -12,6 +13,7 @@ import time
 from .step import ALL_SLOTS, BACKGROUND, Result, Step, result_of
 
 SUPERVISE = pathlib.Path(__file__).with_name("supervise.py")
+NO_TIME = "it does not fit into the time limit on this machine; make check-long runs it"
 
 
 @functools.cache
@@ -48,6 +50,21 @@ def next_step(waiting: list[Step], running: list[Step], slots: int) -> Step | No
     return next((step for step in ready if step.slots == BACKGROUND), None)
 
 
+def pace(steps: list[Step], results: list[Result]) -> float:
+    """How many times their usual time the finished steps have taken, and at least 1. Background steps mostly wait."""
+    usual = {step.name: step.usual_seconds for step in steps if step.usual_seconds and step.slots != BACKGROUND}
+    timed = [result for result in results if result.name in usual and result.seconds]
+    return max(sum(result.seconds for result in timed) / sum(usual[result.name] for result in timed), 1) if timed else 1
+
+
+def deferral_of(step: Step, results: list[Result], usual_seconds_left: float) -> Result | None:
+    if step.is_deferrable and step.usual_seconds > usual_seconds_left:
+        return Result(step.name, left_out=[NO_TIME])
+    if any(result.name in step.after and NO_TIME in result.left_out for result in results):
+        return Result(step.name, left_out=[NO_TIME])
+    return None
+
+
 @dataclasses.dataclass
 class Job:
     step: Step
@@ -76,8 +93,10 @@ def finish(job: Job, status: int, cpu_seconds: float) -> Result:
     return result
 
 
-def run(steps: list[Step], logs: pathlib.Path) -> list[Result]:
-    """When it is interrupted, it interrupts the running steps, shows where they were, and waits for them."""
+def run(steps: list[Step], logs: pathlib.Path, end: float = math.inf) -> list[Result]:
+    """It starts no deferrable step that would probably run beyond `end`, a time of time.monotonic(), and no step that comes
+    after such a step. A step that has started always counts.
+    When it is interrupted, it interrupts the running steps, shows where they were, and waits for them."""
     results = [result for step in steps if (result := skip_of(step))]
     waiting = [step for step in steps if step.name not in {result.name for result in results}]
     jobs: dict[int, Job] = {}
@@ -85,8 +104,13 @@ def run(steps: list[Step], logs: pathlib.Path) -> list[Result]:
         while waiting or jobs:
             while step := next_step(waiting, [job.step for job in jobs.values()], ALL_SLOTS):
                 waiting.remove(step)
-                job = start(step, logs)
-                jobs[job.process.pid] = job
+                if deferral := deferral_of(step, results, (end - time.monotonic()) / pace(steps, results)):
+                    results.append(deferral)
+                else:
+                    job = start(step, logs)
+                    jobs[job.process.pid] = job
+            if not jobs:
+                break
             pid, status, usage = os.wait4(-1, 0)
             if pid in jobs:
                 results.append(finish(jobs.pop(pid), os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime))

@@ -1,8 +1,10 @@
 """Runs a part from its preparation to its summary. The working directory is the checkout."""
+import math
 import os
 import pathlib
 import signal
 import sys
+import time
 from collections.abc import Callable
 
 from . import plan, schedule
@@ -21,14 +23,15 @@ def set_environment() -> None:
     os.environ.update(CC_VECTORS_LOG=os.path.abspath(plan.VECTORS), CC_OBSERVED_LOG=os.path.abspath(plan.OBSERVED))
 
 
-def run(preparation: list[Step], steps: list[Step], logs: pathlib.Path) -> list[Result]:
+def run(preparation: list[Step], steps: list[Step], logs: pathlib.Path, seconds: float = math.inf) -> list[Result]:
+    end = time.monotonic() + seconds
     logs.mkdir(parents=True, exist_ok=True)
     set_environment()
     results = schedule.run(preparation, logs)
     if any(result.failed for result in results):
         print("No test was run, because the preparation failed.")
         return results
-    return results + schedule.run(steps, logs)
+    return results + schedule.run(steps, logs, end)
 
 
 def exit_with(main: Callable[[list[str]], bool], program: str) -> None:

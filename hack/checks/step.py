@@ -28,6 +28,8 @@ class Step:
     after: tuple[str, ...] = ()  # steps that must have ended, with any result
     outside: tuple[str, ...] = ()  # variables with the paths of outside programs; without one, the step is skipped
     deadline: int = 15 * 60  # seconds, after which it is reported as hung and ended
+    usual_seconds: int = 0  # 0 = unknown
+    is_deferrable: bool = False  # a check with a time limit may leave it to a longer check
 
 
 @dataclasses.dataclass

@@ -14,8 +14,9 @@ import unittest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / "hack"), str(REPO / "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
-from checks.schedule import next_step  # noqa: E402
-from checks.step import BACKGROUND, Step  # noqa: E402
+from checks.plan import Part  # noqa: E402
+from checks.schedule import next_step, pace  # noqa: E402
+from checks.step import BACKGROUND, Result, Step  # noqa: E402
 
 GOOD = Step("good", "echo 1 passed, 7 failed; echo 3 passed, 0 failed")
 
@@ -120,6 +121,14 @@ class Runner(Copy):
         self.plan(GOOD, preparation=[Step("build", "false")])
         self.check(1, "0 passed, 1 failed")
 
+    def test_a_time_limit_leaves_out_only_deferrable_steps(self):
+        self.plan(Step("long", "false", usual_seconds=9000, is_deferrable=True), Step("total", "true", after=("long", "short")),
+                  Step("short", "true", usual_seconds=1, is_deferrable=True), Step("needed", "true", usual_seconds=9000))
+        self.assertIn("left out: long, total: it does not fit", self.check(0, "2 passed, 0 failed", "--within", "3000", "ci"))
+        self.check(0, "1 passed, 0 failed", "--within", "-5", "ci")
+        self.check(1, "3 passed, 1 failed", "--within", "90000", "ci")
+        self.check(1, "3 passed, 1 failed", "ci")
+
     def test_a_repeated_step_is_rebuilt_and_other_logs_stay(self):
         self.plan(GOOD, Step("build-it", "touch built"), Step("it", "rm built", after=("build-it", "good")))
         self.check(0, "5 passed, 0 failed")
@@ -221,6 +230,21 @@ class Plan(unittest.TestCase):
                                                   ([large], [], 2, large), ([large, idle], [large], 4, idle), ([idle], [idle], 4, None),
                                                   ([late, small], [large], 4, small), ([late], [], 4, late)]:
             self.assertEqual(next_step(waiting, running, slots), expected, (waiting, running))
+
+    def test_the_pace_is_that_of_the_steps_that_have_worked(self):
+        steps = [Step("a", "", usual_seconds=10), Step("b", "", usual_seconds=30), Step("left", "", usual_seconds=60),
+                 Step("idle", "", BACKGROUND, usual_seconds=1), Step("build", "")]
+        others = [Result("left"), Result("idle", seconds=900), Result("build", seconds=900)]
+        self.assertEqual(pace(steps, others), 1)
+        self.assertEqual(pace(steps, [Result("a", seconds=2)]), 1)
+        self.assertEqual(pace(steps, [Result("a", seconds=20), Result("b", seconds=100), *others]), 3)
+
+    def test_each_deferrable_step_gets_its_turn(self):
+        part = Part([], [*(Step(name, "", is_deferrable=True) for name in "abcd"), GOOD])
+        orders = [[step.name for step in part.in_turns(str(seed))] for seed in range(40)]
+        self.assertEqual({(order[0], *sorted(order[1:])) for order in orders}, {("good", *"abcd")})
+        self.assertEqual({order[1] for order in orders}, set("abcd"))
+        self.assertEqual(part.in_turns("7"), part.in_turns("7"))
 
 
 if __name__ == "__main__":

@@ -55,9 +55,7 @@ def vm(name: str, seconds: int, subjects: str, runner: str = "python3", file: st
 
 
 def sim(name: str, check: Check, seconds: int, command: str, prepare: tuple[str, ...] = (PACKAGES, SIMULATOR)) -> Suite:
-    """A long one gets only the processor time that the other suites leave, so its deadline covers their time too."""
-    return Suite(name, command, check, seconds, SIMULATED if check != RELEASE else "test/sim/",
-                 prepare, slots=BACKGROUND, extra_seconds=30 * 60 if check == LONG else 0)
+    return Suite(name, command, check, seconds, SIMULATED if check != RELEASE else "test/sim/", prepare, slots=BACKGROUND)
 
 
 def up(name: str, check: Check, seconds: int, subjects: str, words: str, **columns: Any) -> Suite:

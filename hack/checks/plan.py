@@ -27,15 +27,20 @@ class Part:
 
     def in_turns(self, seed: str) -> list[Step]:
         """For a check with a time limit. The deferrable steps come last, in an order that differs for each seed, so that
-        a slow machine does not always leave out the same ones."""
-        deferrable = [step for step in self.steps if step.is_deferrable]
+        a slow machine does not always leave out the same ones. They wait for the background steps, which they would
+        otherwise push beyond the limit."""
+        background = tuple(step.name for step in self.steps if step.slots == BACKGROUND)
+        deferrable = [dataclasses.replace(step, after=step.after + background) for step in self.steps if step.is_deferrable]
         random.Random(seed).shuffle(deferrable)
         return [step for step in self.steps if not step.is_deferrable] + deferrable
 
 
-def deadline(suite: Suite) -> int:
-    """In seconds. It leaves room for a busy machine, and for the downloads of a first run."""
-    return 15 * 60 + 4 * suite.seconds + suite.extra_seconds
+def deadline(suite: Suite, suites: Sequence[Suite]) -> int:
+    """In seconds. It leaves room for a busy machine, and for the downloads of a first run. A background suite may get no
+    processor time until the others have ended, except for those of a release, which take the machine in turn."""
+    is_starved = suite.slots == BACKGROUND and suite.check != Check.RELEASE
+    others = sum(other.seconds for other in suites if is_starved and other.check != Check.RELEASE)
+    return 15 * 60 + 4 * suite.seconds + suite.extra_seconds + 4 * others // min(ALL_SLOTS, 4)
 
 
 def preparation(suites: Sequence[Suite]) -> list[Step]:
@@ -75,8 +80,8 @@ def rank(suite: Suite) -> tuple[bool, bool, bool, bool, int]:
 
 def part_of(suites: Sequence[Suite]) -> Part:
     steps = [Step(suite.name, suite.script(prepared=SHARED), ALL_SLOTS if suite.check == Check.RELEASE else suite.slots,
-                  suite.needs, suite.after + ("build-asan",) * (SANITIZERS in suite.prepare), suite.outside, deadline(suite),
-                  suite.seconds, is_deferrable(suite))
+                  suite.needs, suite.after + ("build-asan",) * (SANITIZERS in suite.prepare), suite.outside,
+                  deadline(suite, suites), suite.seconds, is_deferrable(suite))
              for suite in sorted(joined(suites), key=rank)]
     if any(SANITIZERS in suite.prepare for suite in suites):
         steps.insert(0, Step("build-asan", SANITIZERS, BACKGROUND, deadline=PREPARATION_SECONDS))

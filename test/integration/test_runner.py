@@ -246,6 +246,10 @@ class Plan(unittest.TestCase):
         self.assertEqual({order[1] for order in orders}, set("abcd"))
         self.assertEqual(part.in_turns("7"), part.in_turns("7"))
 
+    def test_deferrable_steps_do_not_starve_the_background(self):
+        idle, late = Part([], [Step("late", "", is_deferrable=True), Step("idle", "", BACKGROUND)]).in_turns("")
+        self.assertEqual((next_step([late], [idle], 4), next_step([late], [], 4)), (None, late))
+
 
 if __name__ == "__main__":
     sys.exit(run_unittests(__name__))

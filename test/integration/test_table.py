@@ -61,6 +61,12 @@ class Table(unittest.TestCase):
         self.assertEqual([suite.name for suite in SUITES if ran[suite.name] != (suite.check not in (Check.BENCH, Check.ALONE))], [])
         self.assertEqual([step.name for step in steps if sum(other.name == step.name for other in steps) > 1], [])
 
+    def test_a_background_step_may_wait_for_all_the_others(self):
+        for name in ("quick", "long", "ci"):
+            steps = plan.named_part(name, SUITES).steps
+            others = sum(step.usual_seconds for step in steps)
+            self.assertEqual([step.name for step in steps if step.usual_seconds and not step.slots and step.deadline < others], [])
+
     def test_make_bench_runs_the_benchmarks(self):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])
 

@@ -109,7 +109,7 @@ def run(steps: list[Step], logs: pathlib.Path, end: float = math.inf) -> list[Re
                 else:
                     job = start(step, logs)
                     jobs[job.process.pid] = job
-            if not jobs:
+            if not (waiting or jobs):  # the last ones were left out
                 break
             pid, status, usage = os.wait4(-1, 0)
             if pid in jobs:

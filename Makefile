@@ -44,7 +44,7 @@ CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 CFLAGS   := -std=gnu23 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS) "-fdebug-prefix-map=$$PWD=."
 LDFLAGS  := -pthread
 LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
-	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -Wl,--no-as-needed
+	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
 CFLAGS  += -O2 -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt
@@ -230,7 +230,7 @@ $(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LI
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-# libssl alone, for bench_kubelet.
+# The TLS server alone, for bench_kubelet.
 $(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -354,7 +354,7 @@ check: ## unit tests, tree rules, 60 simulator seeds, the demo, a real VM and a 
 check-long: deps ## the other integration tests; more seeds and sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
 	@hack/check long
-toolchains: deps ## the oldest libraries, and gcc 14 from conda-forge; ONLY=minimums or gcc
+toolchains: deps ## the oldest libraries, and mbedTLS 3.6 and gcc 14 from conda-forge; ONLY=minimums, mbedtls or gcc
 	@hack/check-toolchains $(ONLY)
 check-release: ## all of CI, and the slow suites that it leaves out
 	@.ci/run release

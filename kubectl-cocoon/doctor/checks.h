@@ -12,6 +12,8 @@
 /* Each check reports through kc_doctor_add, also its errors. */
 CC_YIELDS void kc_doctor_check_crds(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
+/* A part of the check `operator`. */
+CC_YIELDS void kc_doctor_check_placement(struct kc_doctor *doctor);
 /* The checks nodes, cli and kubelet, except those that are skipped. */
 CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
 /* A part of the check `nodes`. */
@@ -20,6 +22,8 @@ CC_YIELDS void kc_doctor_check_refusals(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_certificates(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
+/* A part of the check `network`. */
+CC_YIELDS void kc_doctor_check_allowances(struct kc_doctor *doctor);
 /* Lists all pods of the cluster. */
 CC_YIELDS void kc_doctor_check_drain(struct kc_doctor *doctor);
 /* Creates a CocoonSet and deletes it. Each step may take --timeout. */
@@ -29,7 +33,9 @@ CC_YIELDS void kc_doctor_check_keys(struct kc_doctor *doctor, const struct cc_re
  */
 CC_YIELDS CC_MUST_USE int kc_doctor_check_upgrade(struct kc_doctor *doctor, struct cc_err *err);
 
-extern const struct cc_kube_resource kc_deployment_resource;
+extern const struct cc_kube_resource kc_deployment_resource, kc_daemon_set_resource;
+/* That of the node agents, according to the operator's Deployment, or else the default. */
+CC_YIELDS const char *kc_doctor_node_namespace(struct kc_doctor *doctor);
 /* A variable of the operator's Deployment, or a flag if name is "--FLAG=", in the app's arena; NULL when it cannot be
  * read. */
 CC_YIELDS const char *kc_doctor_operator_setting(struct kc_doctor *doctor, const char *name);

@@ -28,16 +28,20 @@ CC_YIELDS static void check_cluster_once(struct kc_doctor *doctor) {
     json_array_clear(doctor->findings);
     if (!skip[KC_CHECK_CRDS])
         kc_doctor_check_crds(doctor);
-    if (!skip[KC_CHECK_OPERATOR])
+    if (!skip[KC_CHECK_OPERATOR]) {
         kc_doctor_check_operator(doctor);
+        kc_doctor_check_placement(doctor);
+    }
     if (!skip[KC_CHECK_NODES] || !skip[KC_CHECK_CLI] || !skip[KC_CHECK_KUBELET])
         kc_doctor_check_nodes(doctor);
     if (!skip[KC_CHECK_KUBELET] && !doctor->app->arguments.direct_kubelet)
         kc_doctor_check_certificates(doctor);
     if (!skip[KC_CHECK_NODES])
         kc_doctor_check_refusals(doctor);
-    if (!skip[KC_CHECK_NODES] && !skip[KC_CHECK_NETWORK])
+    if (!skip[KC_CHECK_NODES] && !skip[KC_CHECK_NETWORK]) {
         kc_doctor_check_network(doctor);
+        kc_doctor_check_allowances(doctor);
+    }
 }
 
 /* --wait serves `helm test` right after an installation, when the daemons are still starting. */

@@ -47,6 +47,10 @@ const char *kc_doctor_operator_setting(struct kc_doctor *doctor, const char *nam
     return NULL;
 }
 
+const char *kc_doctor_node_namespace(struct kc_doctor *doctor) {
+    return cc_text_or(kc_doctor_operator_setting(doctor, "--node-namespace="), "cocoon-node");
+}
+
 static const char *lease_field(const json_t *lease, const char *name) {
     return cc_json_text(cc_json_member(lease, "spec"), name);
 }

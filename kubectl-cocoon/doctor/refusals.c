@@ -14,7 +14,7 @@
 #define OF_CHART "app.kubernetes.io/part-of=cocoon"
 #define EXEMPT "if an admission policy or a quota is the cause, exempt Cocoon from it; the request is retried"
 
-static const struct cc_kube_resource daemon_sets = {
+const struct cc_kube_resource kc_daemon_set_resource = {
     .api_version = "apps/v1", .kind = "DaemonSet", .plural = "daemonsets", .namespaced = true};
 
 /* Adds a failure for each object whose condition is True. */
@@ -57,8 +57,8 @@ void kc_doctor_check_refusals(struct kc_doctor *doctor) {
     check_condition(doctor, hosts, CC_NODE_CONDITION_UNPROTECTED, "host", "is not protected");
     check_condition(doctor, workloads, "ReplicaFailure", "Deployment", "cannot create a pod");
     /* Any tenant can give a DaemonSet that label, so only the agents' namespace is read. */
-    workloads.resource = &daemon_sets;
-    workloads.namespace = cc_text_or(kc_doctor_operator_setting(doctor, "--node-namespace="), "cocoon-node");
+    workloads.resource = &kc_daemon_set_resource;
+    workloads.namespace = kc_doctor_node_namespace(doctor);
     if (cc_kube_list(&doctor->app->kube, &workloads, check_daemon_set, NULL, doctor, NULL, &why) != 0)
         kc_doctor_add(doctor, KC_CHECK_NODES, KC_SKIPPED, NULL, "not checked: %s", why.msg);
 }

@@ -22,6 +22,7 @@ from cluster import IMAGE, REPO, Daemon, Mismatch, enter_namespace, free_ports, 
 from kubelet_suite import Certificates
 from network_lab import add_host  # noqa: E402
 from scenario import describe_failure, expect
+from tenants import render
 
 CHART = REPO / "charts/cocoon"
 SYSTEM = "cocoon-system"
@@ -341,11 +342,11 @@ class Suite:
         contains("without the set", done.stdout + done.stderr, "cocoonsnapshot.cocoonset.cocoonstack.io/before\n", "warning: ")
         contains("without the set or its snapshots", cocoon("snapshots", "other", code=1).stderr, "Error from server (NotFound)")
 
-    def test_doctor_names_a_pending_certificate_request(self):
+    def test_doctor_names_pending_and_denied_certificate_requests(self):
         c, agent = self.cluster, "system:serviceaccount:cocoon-node:vk-cocoon"
         pem = subprocess.run(["openssl", "req", "-new", "-newkey", "ed25519", "-nodes", "-keyout", c.dir / "request.key",
                               "-subj", "/O=system:nodes/CN=system:node:a"], check=True, capture_output=True).stdout
-        for name, user in (("of-agent", agent), ("of-jane", "jane"), ("a; reboot", agent)):
+        for name, user in (("of-agent", agent), ("denied", agent), ("of-jane", "jane"), ("a; reboot", agent)):
             c.kubectl("create", "-f-", f"--as={user}", "--as-group=system:masters", input=json.dumps({
                 "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": name},
                 "spec": {"request": base64.b64encode(pem).decode(), "signerName": "kubernetes.io/kubelet-serving",
@@ -354,9 +355,31 @@ class Suite:
         def commands():
             report = self.plugin("doctor", "--skip=" + ",".join(check for check in CHECKS if check != "kubelet")).stdout
             return re.findall(r"run `kubectl (certificate approve .*)`", report)
+        path = "/apis/certificates.k8s.io/v1/certificatesigningrequests/denied"
+        denial = {"type": "Denied", "status": "True", "reason": "kubelet-serving cert denied", "message": "the user is not system:node:*"}
+        c.api.must("PUT", f"{path}/approval", c.api.must("GET", path) | {"status": {"conditions": [denial]}})
+        self.diagnosis("kubelet", "warning", f"request denied for a serving certificate was denied (1 of 1): {denial['message']}",
+                       "ignoreNonSystemNode=true")
+        c.api.must("DELETE", path)
         expect("doctor's commands", commands(), ["certificate approve of-agent"])
         c.kubectl(*commands()[0].split())
         expect("doctor's commands after the approval", commands(), [])
+
+    def test_doctor_warns_of_whole_private_ranges(self):
+        c = self.cluster
+
+        def warnings(allow):
+            c.apply(render(["node-daemonset"], "node.guestNetwork.cidrs={10.90.0.0/16}", f"node.guestNetwork.allow={{{allow}}}"))
+            report = json.loads(self.run_hook("-ojson", "--skip=registry,drain,operator").stdout)
+            return [f"{f['message']}; {f['remedy']}" for f in report["checks"] if f["check"] == "network" and f["status"] == "warning"]
+        try:
+            [warning] = warnings("10.20.0.5:5432,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10")
+            contains("the warning", warning, "all of 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10,", "replace these ranges")
+            [warning] = warnings("10.0.0.0/9,192.0.0.0/8")
+            contains("the warning", warning, "all of 192.168.0.0/16,")
+            expect("warnings about a narrowed list", warnings("10.0.0.0/8:443,a=172.16.0.0/12,192.168.1.0/24,hosts"), [])
+        finally:
+            c.kubectl("delete", "-n", "cocoon-node", "daemonset/vk-cocoon")
 
     # Last, because the operator's watches do not survive it.
     def test_doctor_with_a_missing_crd(self):

@@ -59,6 +59,10 @@ rules:
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, list]
+# To find those that run on a VM host.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

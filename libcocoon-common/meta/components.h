@@ -1,0 +1,16 @@
+/* The chart's Deployments whose tokens are too strong for a VM host: the operator, the activator and the E2B server.
+ * Pure. */
+#ifndef CC_META_COMPONENTS_H
+#define CC_META_COMPONENTS_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#define CC_COMPONENT_LABEL "app.kubernetes.io/name"
+/* Selects their pods and ReplicaSets in the release's namespace. */
+#define CC_COMPONENT_SELECTOR CC_COMPONENT_LABEL " in (cocoon-operator,cocoon-activator,cocoon-e2b)"
+
+/* Whether a ReplicaSet would count the pod: it has not ended, and is not being deleted. */
+bool cc_component_pod_is_live(const json_t *pod);
+
+#endif

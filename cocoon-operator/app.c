@@ -229,7 +229,7 @@ static int set_up_registry(struct app *app, struct cc_err *err) {
         return rc;
     app->registry = cc_http_registry_port(app->http_registry);
     app->has_registry = true;
-    if (!app->options->accepts_open_registry && !app->options->requires_encryption)
+    if (!app->options->accepts_open_registry)
         app->gate = (struct op_gate){.registry = &app->registry, .on_change = on_gate_change, .ctx = app};
     return 0;
 }

@@ -215,8 +215,7 @@ CC_YIELDS static void check_exposure(struct kc_doctor *doctor, const struct cc_r
     const char *declared = kc_doctor_operator_setting(doctor, CC_EXPOSURE_VARIABLE);
     bool is_open = false;
 
-    if (is_true(declared ? declared : getenv(CC_EXPOSURE_VARIABLE)) ||
-        is_true(declared ? kc_doctor_operator_setting(doctor, "REQUIRE_ENCRYPTION") : getenv("REQUIRE_ENCRYPTION")))
+    if (is_true(declared ? declared : getenv(CC_EXPOSURE_VARIABLE)))
         return;
     cc_ignore(cc_exposure_probe(registry, &is_open, &(struct cc_err){0}), "the other probe reports what fails");
     if (is_open)

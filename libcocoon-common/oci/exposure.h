@@ -12,8 +12,8 @@
 #define CC_EXPOSURE_VARIABLE "OCI_REGISTRY_OPEN" /* true: the administrator accepts an open registry */
 #define CC_EXPOSURE_CAUSE "the registry serves snapshots without a login"
 #define CC_EXPOSURE_REMEDY                                                                                             \
-    "make all its repositories private, also " CC_EXPOSURE_REPOSITORY " and new ones, or set the chart's "             \
-    "encryption.mode=Encrypt, or accept that anyone can read the guests' memory with registry.open=true"
+    "make all its repositories private, also " CC_EXPOSURE_REPOSITORY " and new ones, or accept that anyone "          \
+    "can read the tenants' images, and their snapshots unless encrypted, with registry.open=true"
 
 /* Reads a small artifact without a login, and pushes it first if it is absent. It stays in the registry.
  * *ret_is_open is written only on success. Any error means that the probe is unclear; err must not be NULL.

@@ -104,9 +104,10 @@ def accepted(case):
         case.start(cocoonset())
     with case.cluster.operator_with(REQUIRE_ENCRYPTION="true"):
         case.apply(cocoonset("encrypted"))
-        wait("its pod, which waits for a node with keys", PATIENCE, lambda: case.pods("encrypted"))
-    for setting in ("OCI_REGISTRY_OPEN", "REQUIRE_ENCRYPTION"):
-        expect(f"doctor with {setting}", doctor(case, case.cluster.oci_registry, **{setting: "true"})[0], 0)
+        case.await_condition("RegistryOpen", REMEDY, name="encrypted")  # images are never encrypted
+        expect("its pods", case.pods("encrypted"), {})
+    for setting, status in (("OCI_REGISTRY_OPEN", 0), ("REQUIRE_ENCRYPTION", 1)):
+        expect(f"doctor with {setting}", doctor(case, case.cluster.oci_registry, **{setting: "true"})[0], status)
 
 
 class FailsForStrangers(Registry):

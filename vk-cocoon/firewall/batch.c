@@ -19,22 +19,30 @@ CC_NO_YIELD static void encode_table(struct vk_batch *batch, uint16_t type) {
     vk_batch_append(batch, batch->message);
 }
 
-/* Both families number their hooks in this order. */
-static void read_hook(struct vk_syntax *syntax, struct nlmsghdr *chain) {
+/* The families inet and bridge number their hooks in this order. */
+static uint32_t read_hook_number(struct vk_syntax *syntax) {
     static const char *const hooks[] = {"prerouting", "input", "forward", "output", "postrouting"};
-    uint32_t hook = 0;
 
+    for (uint32_t hook = 0; hook < CC_ARRAY_LENGTH(hooks); hook++) {
+        if (vk_syntax_take(syntax, hooks[hook]))
+            return hook;
+    }
+    vk_syntax_fail(syntax);
+    return 0;
+}
+
+static void read_hook(struct vk_syntax *syntax, struct nlmsghdr *chain) {
     mnl_attr_put_strz(chain, NFTA_CHAIN_TYPE, vk_syntax_name(syntax).text);
     vk_syntax_expect(syntax, "hook");
-    while (hook < CC_ARRAY_LENGTH(hooks) && !vk_syntax_take(syntax, hooks[hook]))
-        hook++;
-    if (hook == CC_ARRAY_LENGTH(hooks))
-        vk_syntax_fail(syntax);
+    struct nlattr *nest = mnl_attr_nest_start(chain, NFTA_CHAIN_HOOK);
+    bool has_device = vk_syntax_take(syntax, "ingress device");
+
+    vk_batch_put_number(chain, NFTA_HOOK_HOOKNUM, has_device ? NF_NETDEV_INGRESS : read_hook_number(syntax));
+    if (has_device)
+        mnl_attr_put_strz(chain, NFTA_HOOK_DEV, vk_syntax_name(syntax).text);
     vk_syntax_expect(syntax, "priority");
     int32_t sign = vk_syntax_take(syntax, "-") ? -1 : 1;
-    struct nlattr *nest = mnl_attr_nest_start(chain, NFTA_CHAIN_HOOK);
 
-    vk_batch_put_number(chain, NFTA_HOOK_HOOKNUM, hook);
     vk_batch_put_number(chain, NFTA_HOOK_PRIORITY, (uint32_t)(sign * (int32_t)vk_syntax_number(syntax, INT32_MAX)));
     mnl_attr_nest_end(chain, nest);
     vk_syntax_expect(syntax, "; }");
@@ -69,6 +77,15 @@ static const struct command {
     {"delete table", encode_table, NFT_MSG_DELTABLE},
 };
 
+static uint8_t read_family(struct vk_syntax *syntax) {
+    if (vk_syntax_take(syntax, "bridge"))
+        return NFPROTO_BRIDGE;
+    if (vk_syntax_take(syntax, "netdev"))
+        return NFPROTO_NETDEV;
+    vk_syntax_expect(syntax, "inet");
+    return NFPROTO_INET;
+}
+
 static void encode_line(struct vk_batch *batch) {
     struct vk_syntax *syntax = &batch->syntax;
 
@@ -76,9 +93,7 @@ static void encode_line(struct vk_batch *batch) {
     for (const struct command *command = commands; command < commands + CC_ARRAY_LENGTH(commands); command++) {
         if (!vk_syntax_take(syntax, command->words))
             continue;
-        batch->family = vk_syntax_take(syntax, "bridge") ? NFPROTO_BRIDGE : NFPROTO_INET;
-        if (batch->family == NFPROTO_INET)
-            vk_syntax_expect(syntax, "inet");
+        batch->family = read_family(syntax);
         batch->table = vk_syntax_name(syntax);
         if (command->encode != encode_table)
             batch->name = vk_syntax_name(syntax);

@@ -2,7 +2,8 @@
  *
  * libnftables is not used: it reads all tables of the host first, and crashes on sets that a newer release has written.
  * Nor is libnftnl, which would put the program under the GPL.
- * Only the words that our renderers write are known here. A unit test compares the result with that of nft. */
+ * Only the words of our renderers and of kernel/probe.c are known here. A unit test compares the result with that of
+ * nft. */
 #ifndef VK_FIREWALL_BATCH_H
 #define VK_FIREWALL_BATCH_H
 

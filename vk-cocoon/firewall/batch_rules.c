@@ -321,8 +321,14 @@ static void read_addition(struct rule *rule) {
                       NFTA_DYNSET_SET_NAME, set.text);
 }
 
-/* As iptables-nft writes it, and unlike nft: some kernels have this target but not nftables' own expression. */
 static void read_queue(struct rule *rule) {
+    uint16_t number = (uint16_t)vk_syntax_number(rule->syntax, UINT16_MAX);
+
+    mnl_attr_put_u16(add(rule, "queue", &(struct setting){0}), NFTA_QUEUE_NUM, htons(number));
+}
+
+/* As iptables-nft writes it; nft has no words for that. See vk_nft_probe_queue. */
+static void read_queue_target(struct rule *rule) {
     union {
         struct xt_NFQ_info info;
         uint64_t padded;
@@ -341,6 +347,12 @@ static void read_statement(struct rule *rule) {
     } else if (vk_syntax_take(rule->syntax, "redirect to :")) {
         load_value(rule, VK_VALUE_PORT, sizeof(uint16_t));
         ADD(rule, "redir", {NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1}, {NFTA_REDIR_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED});
+    } else if (vk_syntax_take(rule->syntax, "masquerade")) {
+        add(rule, "masq", &(struct setting){0});
+    } else if (vk_syntax_take(rule->syntax, "snat ip to")) {
+        load(rule, read_field(rule->syntax), NFT_REG_1);
+        ADD(rule, "nat", {NFTA_NAT_TYPE, NFT_NAT_SNAT}, {NFTA_NAT_FAMILY, NFPROTO_IPV4},
+            {NFTA_NAT_REG_ADDR_MIN, NFT_REG_1});
     } else if (vk_syntax_take(rule->syntax, "tcp window set")) {
         require_header(rule, (struct field){.protocol = TCP, .source = TRANSPORT});
         load_value(rule, VK_VALUE_INTEGER, sizeof(uint16_t));
@@ -358,6 +370,8 @@ static void read_statement(struct rule *rule) {
                         NFT_REJECT_ICMPX_PORT_UNREACH);
     } else if (vk_syntax_take(rule->syntax, "queue to")) {
         read_queue(rule);
+    } else if (vk_syntax_take(rule->syntax, "xt NFQUEUE to")) {
+        read_queue_target(rule);
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
         vk_batch_put_limit(add(rule, "limit", &(struct setting){0}), rule->syntax);
     } else if (vk_syntax_take(rule->syntax, "add @")) {

@@ -127,6 +127,7 @@ struct vk_model {
     bool has_proxy;         /* see vk_admission */
     bool can_write_packets; /* see vk_nft_can_write_packets */
     bool can_check_names;   /* see vk_nft_probe_name_rules */
+    bool uses_xt_queue;     /* see vk_nft_probe_queue */
     struct vk_links bridges;
     struct vk_guest_bridges gated; /* as of the last update with a closed gate */
     /* References, or NULL. gateways: the bridges' addresses. private: what no domain list opens. */

@@ -120,7 +120,8 @@ static struct check *add_check(struct vk_firewall *firewall, struct cc_err *err)
 static int give_queue(struct vk_firewall *firewall, struct vk_firewall_guest *guest, struct cc_err *err) {
     struct check *check = firewall->checks->first;
 
-    if (!firewall->model.can_check_names && vk_nft_probe_name_rules(firewall->nft_fd, err) != 0)
+    if (!firewall->model.can_check_names &&
+        vk_nft_probe_name_rules(firewall->nft_fd, &firewall->model.uses_xt_queue, err) != 0)
         return err->code;
     firewall->model.can_check_names = true;
     while (check && check->guest)
@@ -163,8 +164,8 @@ void vk_name_checks_update(struct vk_firewall *firewall) {
     }
     cc_err_wrap(&err, "ports 80 and 443 are closed to guests with a domain list, because the node cannot check names");
     vk_problem_set(&firewall->names_problem, CC_GUEST_NETWORK_NO_NAME_CHECK, err.msg,
-                   "its kernel needs the modules nfnetlink_queue, nft_compat, xt_NFQUEUE and nft_reject_inet, and "
-                   "CONFIG_NF_CONNTRACK_LABELS");
+                   "its kernel needs the modules nfnetlink_queue, nft_queue and nft_reject_inet, and "
+                   "CONFIG_NF_CONNTRACK_LABELS; the Node's condition VMHostReady names what is missing");
 }
 
 /* into: NULL only counts. */

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <string.h>
 
@@ -10,6 +11,11 @@
 #include "firewall/batch.h"
 
 #define READ_ATTEMPTS 10
+#define COMPAT_TARGET 1 /* for NFTA_COMPAT_TYPE; 0 is a match */
+/* A transaction that succeeds if the kernel accepts the rule, and leaves nothing behind. */
+#define TRIAL(rule)                                                                                                    \
+    "add table inet cocoon_probe\nadd chain inet cocoon_probe unused\n"                                                \
+    "add rule inet cocoon_probe unused " rule "\ndelete table inet cocoon_probe\n"
 
 struct transaction {
     int fd;
@@ -27,22 +33,38 @@ int vk_nft_apply(int fd, const char *script, struct cc_err *err) {
 }
 
 bool vk_nft_can_write_packets(int fd) {
-    static const char script[] = "add table inet cocoon_probe\n"
-                                 "add chain inet cocoon_probe unused\n"
-                                 "add rule inet cocoon_probe unused tcp window set 1\n"
-                                 "delete table inet cocoon_probe\n";
-
-    return vk_batch_apply(fd, script, &(struct cc_err){0}) == 0;
+    return vk_batch_apply(fd, TRIAL("tcp window set 1"), &(struct cc_err){0}) == 0;
 }
 
-int vk_nft_probe_name_rules(int fd, struct cc_err *err) {
-    static const char script[] = "add table inet cocoon_probe\n"
-                                 "add chain inet cocoon_probe unused\n"
-                                 "add rule inet cocoon_probe unused ct label set 0 queue to 0\n"
-                                 "add rule inet cocoon_probe unused meta l4proto tcp reject with tcp reset\n"
-                                 "delete table inet cocoon_probe\n";
+/* The kernel derives a target's module from the table's family, and knows no module for `inet`. So this asks about the
+ * target for IPv4, which loads the module that serves all families. */
+static void load_queue_target(int fd) {
+    struct vk_netlink_request request;
 
-    return vk_batch_apply(fd, script, err);
+    vk_netlink_init(&request, NFNL_SUBSYS_NFT_COMPAT << 8 | NFNL_MSG_COMPAT_GET, NLM_F_ACK,
+                    &(struct nfgenmsg){.nfgen_family = NFPROTO_IPV4}, sizeof(struct nfgenmsg));
+    mnl_attr_put_strz(&request.header, NFTA_COMPAT_NAME, "NFQUEUE");
+    mnl_attr_put_u32(&request.header, NFTA_COMPAT_REV, 0);
+    mnl_attr_put_u32(&request.header, NFTA_COMPAT_TYPE, htonl(COMPAT_TARGET));
+    cc_ignore(vk_netlink_call(fd, &request, NULL, NULL, &(struct cc_err){0}), "the rule with the target fails too");
+}
+
+int vk_nft_probe_queue(int fd, bool *ret_needs_target, struct cc_err *err) {
+    int rc = vk_batch_apply(fd, TRIAL("queue to 0"), err);
+
+    if (rc != 0) {
+        load_queue_target(fd);
+        if (vk_batch_apply(fd, TRIAL("xt NFQUEUE to 0"), &(struct cc_err){0}) != 0)
+            return rc;
+    }
+    *ret_needs_target = rc != 0;
+    return 0;
+}
+
+int vk_nft_probe_name_rules(int fd, bool *ret_needs_queue_target, struct cc_err *err) {
+    int rc = vk_batch_apply(fd, TRIAL("ct label set 0 meta l4proto tcp reject with tcp reset"), err);
+
+    return rc != 0 ? rc : vk_nft_probe_queue(fd, ret_needs_queue_target, err);
 }
 
 struct query {

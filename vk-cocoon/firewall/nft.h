@@ -26,7 +26,11 @@ bool vk_nft_is_uncounted(int fd, const char *table, const char *set, uint32_t ad
 
 /* Newer kernels refuse rules that change a packet's bytes in a user namespace. Blocks like vk_batch_apply. */
 bool vk_nft_can_write_packets(int fd);
-/* Whether the kernel has what render_names.c needs. Blocks likewise. err is required. */
-CC_MUST_USE int vk_nft_probe_name_rules(int fd, struct cc_err *err);
+/* Finds the statement that puts a packet into a queue, and loads its module. That is nftables' own `queue to N`, or, if
+ * the kernel lacks that, the iptables target `xt NFQUEUE to N`. IO: it has neither. Blocks likewise. err is required.
+ */
+CC_MUST_USE int vk_nft_probe_queue(int fd, bool *ret_needs_target, struct cc_err *err);
+/* The same, and whether the kernel has all else that render_names.c needs. */
+CC_MUST_USE int vk_nft_probe_name_rules(int fd, bool *ret_needs_queue_target, struct cc_err *err);
 
 #endif

@@ -26,7 +26,7 @@ static void render_queue(struct vk_render *render, const struct vk_firewall_gues
 
     VK_RULE(render, "meta l4proto udp limit rate over 1/second burst 1 packets return");
     VK_RULE(render, "limit rate over %d/second burst %d packets drop", PACKETS_PER_SECOND, PACKET_BURST);
-    VK_RULE(render, "queue to %u", guest->queue);
+    VK_RULE(render, "%s to %u", render->model->uses_xt_queue ? "xt NFQUEUE" : "queue", guest->queue);
     chain(render, name, NULL);
     VK_EACH_BINDING (binding, guest) {
         if (binding->address != 0)

@@ -213,7 +213,8 @@ static void note_failure(struct vk_firewall *firewall, const struct cc_err *err)
     firewall->retry_delay_ms = delay_ms < VK_FIREWALL_CHECK_MS ? delay_ms : VK_FIREWALL_CHECK_MS;
     firewall->retry_at = cc_mono_add_ms(cc_now_mono(), firewall->retry_delay_ms);
     vk_problem_set(&firewall->table_problem, "NftablesUnavailable", err->msg,
-                   "vk-cocoon needs CAP_NET_ADMIN, and Linux 5.7 or later with nftables for bridges");
+                   "vk-cocoon needs CAP_NET_ADMIN and Linux 5.7 or later; the Node's condition VMHostReady names any "
+                   "kernel option that is missing");
 }
 
 static void update(struct vk_firewall *firewall) {

@@ -124,7 +124,7 @@ static void render_scripts(bool is_enforced, char *ret[3]) {
     add_guest(&model, "open", 8);
     guest->pod = pod_in("team");
     guest->ticket = (struct vk_ticket){.pod = pod_in("team"), .number = 1, .is_admitted = true};
-    model.can_check_names = is_enforced; /* without a queue, for which nft has another expression */
+    model.can_check_names = is_enforced; /* without a queue, because nft cannot write the iptables target */
     model.can_write_packets = vk_nft_can_write_packets(fds[0]) && !is_enforced;
     ret[0] = vk_render(&model, script, (struct cc_mono){0});
     ck_assert(cc_text_contains(ret[0], "tcp dport 20000-29999"));
@@ -179,10 +179,12 @@ START_TEST(batch__installs_the_queue_of_a_guest_with_a_credential) {
     vk_model_set_hosts(&model, NULL);
     vk_domains_set_list(&guest->domains, guest->name, "{}");
     guest->queue = 1;
+    ck_assert_int_eq(vk_nft_probe_name_rules(fds[0], &model.uses_xt_queue, &(struct cc_err){0}), 0);
     guest->ticket = (struct vk_ticket){.pod = pod_in("team"), .number = 1, .is_admitted = true};
     char *text cc_cleanup(cc_free_p) = vk_render(&model, script, (struct cc_mono){0});
 
-    ck_assert(cc_text_contains(text, "queue to 1") && cc_text_contains(text, "names_from_proxy"));
+    ck_assert(cc_text_contains(text, model.uses_xt_queue ? "xt NFQUEUE to 1" : "queue to 1") &&
+              cc_text_contains(text, "names_from_proxy"));
     apply(text);
     vk_script_free(script);
 }

@@ -103,6 +103,44 @@ CC_YIELDS static struct vk_node_condition check_programs(struct vk_host_check *c
     return (struct vk_node_condition){0};
 }
 
+static unsigned kernel_uses(const struct vk_guest_network_options *network) {
+    if (network->mode == VK_GUEST_NETWORK_OFF)
+        return VK_KERNEL_GUESTS;
+    return VK_KERNEL_GUESTS | VK_KERNEL_FIREWALL | VK_KERNEL_DOMAINS | (network->ca_name ? VK_KERNEL_CREDENTIALS : 0);
+}
+
+/* The status is NULL if nothing is known to be missing. The first check also loads the modules, off the event loop. */
+CC_YIELDS static struct vk_node_condition check_kernel(struct vk_host_check *check) {
+    struct cc_err err = {0};
+
+    if (!check->network)
+        return (struct vk_node_condition){0};
+    if (!check->is_kernel_checked ||
+        (check->kernel.unmet && cc_mono_diff_ms(cc_now_mono(), check->kernel_checked_at) >= VK_KERNEL_RECHECK_MS)) {
+        if (vk_kernel_probe(check->root, kernel_uses(check->network), &check->kernel, &err) != 0)
+            cc_log_info("the host's kernel was not checked", CC_KV("error", err.msg));
+        check->is_kernel_checked = true;
+        check->kernel_checked_at = cc_now_mono();
+    }
+    unsigned required = VK_KERNEL_GUESTS | (check->network->mode == VK_GUEST_NETWORK_ENFORCE ? VK_KERNEL_FIREWALL : 0);
+
+    if (!check->kernel.unmet)
+        return (struct vk_node_condition){0};
+    return finding(check->kernel.unmet & required, "MissingKernelFeature", check->kernel.message);
+}
+
+/* A missing feature that stops all guests wins, because it may be the cause of the other finding. */
+static struct vk_node_condition with_kernel(struct vk_node_condition found, struct vk_node_condition kernel,
+                                            struct cc_arena *arena) {
+    if (!kernel.status)
+        return found;
+    if (cc_text_equal(kernel.status, "False") || cc_text_equal(found.reason, "HostReady"))
+        return kernel;
+    /* Doctor decides on the other reason, so that stays. */
+    found.message = cc_arena_printf(arena, "%s. Also, %s", found.message, kernel.message);
+    return found;
+}
+
 CC_YIELDS static struct vk_node_condition examine(struct vk_host_check *check, struct cc_arena *arena) {
     const struct vk_node_condition ready = {"True", "HostReady", "nothing is known to keep guests from running"};
     const char *problem_file = cc_arena_printf(arena, "%s/" CC_NETWORK_PROBLEM_FILE, check->cni_directory);
@@ -160,7 +198,9 @@ void vk_host_check_run(struct vk_host_check *check) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
     update_weight(check);
-    struct vk_node_condition found = with_failed_upgrade(check, examine(check, &arena), &arena);
+    struct vk_node_condition kernel = check_kernel(check);
+    struct vk_node_condition found =
+        with_failed_upgrade(check, with_kernel(examine(check, &arena), kernel, &arena), &arena);
 
     if (!cc_text_equal(found.reason, "HostReady") && !cc_text_equal(found.message, check->message))
         cc_log_warn(cc_text_equal(found.status, "False") ? "the host is not ready for guests" : "the host is degraded",

@@ -18,8 +18,8 @@ static bool has(const json_t *condition, const char *field, const char *value) {
 }
 
 static void report_node(struct kc_doctor *doctor, const char *name, const json_t *condition) {
-    const char *remedy = "Enforce and spec.egress need the kernel modules nf_tables, "
-                         "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release";
+    const char *remedy = "Enforce and spec.egress need the ClusterRole vk-cocoon of this release, and a kernel with "
+                         "nf_tables and br_netfilter; `vk-cocoon --check-kernel` on the host names what it lacks";
 
     if (has(condition, "reason", CC_GUEST_NETWORK_NO_NAME_CHECK)) {
         kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, "load those modules; the node tries again by itself",

@@ -11,7 +11,7 @@ import sys
 import time
 from typing import IO
 
-from . import access, build, image, kernel, lifecycle, root, runtime, systemd
+from . import access, build, image, lifecycle, root, runtime, systemd
 from .commands import REPO, RUN, SYSTEM_PATH, Failure, say
 from .data import Data
 
@@ -67,8 +67,6 @@ def unprivileged(options: argparse.Namespace) -> None:
         image.check(options.image)
         runtime.check(data, options.runtime)
         options.qemu = runtime.given_settings()
-        if not data.exists:
-            kernel.require(build.as_root())
         parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options), runtime.wanted(data, options.runtime))
     verb, name, choices = options.verb, options.image, (f"--e2b={options.e2b}", f"--runtime={options.runtime}",
                                                         f"--qemu={json.dumps(options.qemu)}")

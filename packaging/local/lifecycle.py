@@ -2,8 +2,8 @@
 import contextlib
 import pathlib
 
-from . import (access, build, chart, credentials, deadlines, e2b, firewall, guests, network, pool, ports, programs,
-               registry, root, runtime, servers, space, systemd)
+from . import (access, build, chart, credentials, deadlines, e2b, firewall, guests, kernel, network, pool, ports,
+               programs, registry, root, runtime, servers, space, systemd)
 from .commands import Failure, run, say
 from .data import Data
 from .processes import Process
@@ -16,6 +16,7 @@ def _start_base(data: Data) -> None:
     ports.choose(data)
     credentials.create(data, network.gateway(data))
     access.grant(data)
+    kernel.load_bridge_filter()
     network.create_bridge(data)
     firewall.install(data, network.plan_forwarding(data))
     network.set_forwarding(data, True)
@@ -48,6 +49,8 @@ def _resume(data: Data) -> None:
 
 def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool, requested_runtime: str,
           qemu_settings: dict[str, str]) -> None:
+    if not data.exists:  # the guests of an existing installation must resume, so its Node only reports what is missing
+        kernel.require(parts["vk-cocoon"])
     firewall.check_unused(data)
     if data.exists:
         space.adjust_reserve(data)

@@ -6,7 +6,7 @@ import pathlib
 import re
 from typing import Any
 
-from .commands import RUN, Failure, run, succeeds
+from .commands import RUN, Failure, run
 from .data import Data, read, write
 
 NAME = "cocoon-bridge"
@@ -51,10 +51,6 @@ def choose_subnet(data: Data) -> None:
 
 def create_bridge(data: Data) -> None:
     name = bridge(data)
-    if not (SYSCTL / "bridge").exists() and succeeds("modprobe", "br_netfilter"):
-        # The module's default is to filter every bridge of the machine. The node agent turns that on for ours.
-        for switch in (SYSCTL / "bridge").glob("bridge-nf-call-*"):
-            switch.write_text("0")
     if name not in links():
         # A fixed MAC, because resumed guests remember it.
         run("ip", "link", "add", name, "address", bytes.fromhex("02c0c0" + data.state.id).hex(":"), "type", "bridge")

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static bool is_set(const char *fault) {
@@ -22,7 +23,15 @@ static bool is_set(const char *fault) {
     return access(path, F_OK) == 0;
 }
 
-/* The agent's main thread also sends transactions, for the failsafe and for probes. Those are left alone. */
+static bool has_own_network(void) {
+    struct stat own, of_process;
+
+    return stat("/proc/thread-self/ns/net", &own) == 0 && stat("/proc/self/ns/net", &of_process) == 0 &&
+           own.st_ino != of_process.st_ino;
+}
+
+/* The agent's main thread also sends transactions, for the failsafe and for probes, and so does the thread that tries
+ * the kernel in a namespace of its own. Those are left alone. */
 static bool is_update(int fd, const void *bytes, size_t count) {
     struct nlmsghdr header;
     int domain = 0;
@@ -31,7 +40,7 @@ static bool is_update(int fd, const void *bytes, size_t count) {
         getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &domain, &(socklen_t){sizeof domain}) != 0)
         return false;
     memcpy(&header, bytes, sizeof header);
-    return domain == AF_NETLINK && header.nlmsg_type == NFNL_MSG_BATCH_BEGIN;
+    return domain == AF_NETLINK && header.nlmsg_type == NFNL_MSG_BATCH_BEGIN && !has_own_network();
 }
 
 ssize_t send(int fd, const void *buf, size_t n, int flags) {

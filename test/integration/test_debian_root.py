@@ -179,17 +179,13 @@ class Removal(Machine):
 
 
 class Probe(Machine):
-    def missing(self, pattern):
-        """nft fails for the commands that match."""
-        self.program("programs/nft", f'case "$*" in {pattern}) exit 1; esac')
-        return self.shell(f"""mount --bind programs /usr/local/sbin; cd {REPO}/packaging
-                              ! {sys.executable} -B -m local up --build=/run/build; test ! -e /run/build; test ! -e $COCOON_DATA""")
-
-    def test_names_what_the_kernel_lacks_before_the_build(self):
-        for pattern, option in (('*"add chain bridge"*', "NF_TABLES_BRIDGE"), ("*fib*", "NFT_FIB_INET"), ("*", "NF_TABLES")):
-            output = self.missing(pattern)
-            self.assertRegex(output, rf"lacks (CONFIG_\w+ )*CONFIG_{option}, which")
-            self.assertNotIn("Preparing", output)
+    def test_a_kernel_that_the_probe_refuses_gets_no_installation(self):
+        """The suite stock-kernel tests the probe itself."""
+        self.program("agent", 'echo "vk-cocoon: Linux lacks CONFIG_TUN, says $*" >&2; exit 1')
+        parts = json.dumps({"vk-cocoon": f"{self.folder}/agent"})
+        output = self.shell(f"""cd {REPO}/packaging
+                                if {sys.executable} -B -m local start --parts='{parts}'; then exit 1; fi; test ! -e $COCOON_DATA""")
+        self.assertIn("make up: check the kernel: Linux lacks CONFIG_TUN, says --check-kernel guests firewall domains masquerading.", output)
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ from oci_layout import entry, tar_of  # noqa: E402
 JAMMY = 'PRETTY_NAME="Ubuntu 22.04.5 LTS"\nID=ubuntu\nVERSION_ID="22.04"\n'
 CONFIG = "".join(f"CONFIG_{name}=y\n" for name in """TUN BRIDGE BRIDGE_NETFILTER NF_CT_NETLINK NF_TABLES NF_TABLES_INET
                  NF_TABLES_BRIDGE NFT_CT NFT_FIB_INET NFT_NAT NFT_MASQ NFT_REDIR NFT_REJECT_INET
-                 NF_CONNTRACK_LABELS NFT_COMPAT NETFILTER_NETLINK_QUEUE NETFILTER_XT_TARGET_NFQUEUE""".split())
+                 NF_CONNTRACK_LABELS NFT_LIMIT NETFILTER_NETLINK_QUEUE NFT_QUEUE""".split())
 
 
 class Scratch(unittest.TestCase):
@@ -150,6 +150,15 @@ class Preflight(Scratch):
         wsl = re.sub(r"(CONFIG_(NFT_FIB_INET|NF_TABLES_BRIDGE))=y", r"# \1 is not set", CONFIG)
         self.write("proc/config.gz", gzip.compress(wsl.encode()))
         self.check(1, "lacks CONFIG_NF_TABLES_BRIDGE CONFIG_NFT_FIB_INET,", "WSL2")
+
+    def test_kernel_queue_or_its_iptables_target(self):
+        without = CONFIG.replace("CONFIG_NFT_QUEUE=y\n", "")
+        self.write("boot/config-6.8.0", without)
+        self.check(1, "lacks CONFIG_NFT_QUEUE,")
+        self.write("boot/config-6.8.0", f"{without}CONFIG_NETFILTER_XT_TARGET_NFQUEUE=y\n")
+        self.check(1, "lacks CONFIG_NFT_COMPAT,")
+        self.write("boot/config-6.8.0", f"{without}CONFIG_NETFILTER_XT_TARGET_NFQUEUE=y\nCONFIG_NFT_COMPAT=y\n")
+        self.check(0)
 
     def test_kernel_modules(self):
         self.write("boot/config-6.8.0", re.sub(r"(NFT_FIB_INET|NF_TABLES_BRIDGE|TUN)=y", r"\1=m", CONFIG))

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/text.h"
+#include "kernel/probe.h"
 #include "meta/host_fitness.h"
 #include "obs/log.h"
 #include "programs/bundles.h"
@@ -121,13 +122,33 @@ CC_YIELDS static int install_runtime(const struct ch_host *host, bool is_qemu, b
                       runtime, runtime);
 }
 
-/* The kernel loads the other modules on their first use. */
-CC_YIELDS static void load_bridge_filter(const struct ch_host *host) {
-    struct ch_command command = {.argv = CH_WORDS("/sbin/modprobe", "br_netfilter"), .root = host->host_root};
+/* path: exists once the module is loaded. */
+CC_YIELDS static void load_module(const struct ch_host *host, const char *name, const char *path) {
+    struct ch_command command = {.argv = CH_WORDS("/sbin/modprobe", name), .root = host->host_root};
     struct cc_err err = {0};
 
-    if (!ch_exists("/proc/sys/net/bridge") && ch_run(command, NULL, NULL, &err) != 0)
-        cc_log_warn("br_netfilter is not loaded; install that kernel module", CC_KV("error", err.msg));
+    if (!ch_exists(path) && ch_run(command, NULL, NULL, &err) != 0)
+        cc_log_warn("a kernel module could not be loaded", CC_KV("module", name), CC_KV("error", err.msg));
+}
+
+/* Only a new host is refused, and only for what every guest needs: a prepared host may have guests that only the node
+ * agent can save, and the need for the rest depends on the agent's settings. The agent reports that on its Node. */
+CC_YIELDS static int check_kernel(const struct ch_host *host, bool is_prepared, struct cc_err *err) {
+    const unsigned required = VK_KERNEL_GUESTS | VK_KERNEL_MASQUERADING | VK_KERNEL_TUNNEL;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_kernel_report report = {0};
+    struct cc_err failure = {0};
+
+    /* The kernel loads the other modules on their first use, and tun too if the system has created its device file. */
+    load_module(host, "br_netfilter", "/proc/sys/net/bridge");
+    load_module(host, "tun", cc_arena_printf(&arena, "%s/dev/net/tun", host->host_root));
+    if (vk_kernel_probe(host->host_root, required | VK_KERNEL_AGENT_USES, &report, &failure) != 0)
+        cc_log_warn("the host's kernel was not checked", CC_KV("error", failure.msg));
+    if (report.unmet)
+        cc_log_warn("the host's kernel lacks features", CC_KV("error", report.message));
+    if (is_prepared || !(report.unmet & required))
+        return 0;
+    return cc_err_set(err, CC_UNSUPPORTED, "this host cannot run guests: %s", report.message);
 }
 
 bool ch_is_prepared(const struct ch_host *host) {
@@ -154,7 +175,8 @@ int ch_programs_install(const struct ch_host *host, struct cc_err *err) {
     if (!cc_text_equal(runtime, host->runtime))
         cc_log_warn("this host keeps its runtime, because its guests and snapshots need it", CC_KV("runtime", runtime),
                     CC_KV("remedy", REINSTALL));
-    load_bridge_filter(host);
+    if (check_kernel(host, is_prepared, err) != 0)
+        return err->code;
     const char *mark = ch_path(host, CH_CNI "/" CC_OLD_PROGRAMS_FILE, &arena);
     int rc = install_runtime(host, is_qemu, is_prepared, err);
 

@@ -197,28 +197,36 @@ struct program {
     int exit_code;
 };
 
-/* If the record cannot be read, the revision counts as new. */
-CC_YIELDS static bool was_deployed(const struct cc_kube *kube, const char *revision) {
+enum revision { REVISION_NEW, REVISION_DEPLOYED, REVISION_UNRECORDED };
+
+/* If the record cannot be read, the revision counts as new. revision: NULL for an upgrade. */
+CC_YIELDS static enum revision read_revision(const struct cc_kube *kube, const char *revision) {
     static const struct cc_kube_resource secrets = {
         .api_version = "v1", .kind = "Secret", .plural = "secrets", .namespaced = true};
-    char *text cc_cleanup(cc_free_p) = cc_xstrdup(revision), *name = text;
+    char *text cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(revision, "")), *name = text;
     const char *namespace = strsep(&name, "/");
     json_t *record cc_cleanup(cc_json_decref_p) = NULL;
 
-    if (!name || cc_kube_get(kube, &(struct cc_kube_ref){.resource = &secrets, .namespace = namespace, .name = name},
-                             &record, &(struct cc_err){0}) != 0)
-        return false;
+    if (!name)
+        return REVISION_NEW;
+    int rc = cc_kube_get(kube, &(struct cc_kube_ref){.resource = &secrets, .namespace = namespace, .name = name},
+                         &record, &(struct cc_err){0});
     const char *status = cc_json_text(cc_json_path(record, "metadata", "labels", NULL), "status");
 
-    return cc_text_equal(status, "superseded") || cc_text_equal(status, "deployed");
+    if (rc == CC_NOT_FOUND)
+        return REVISION_UNRECORDED;
+    return cc_text_equal(status, "superseded") || cc_text_equal(status, "deployed") ? REVISION_DEPLOYED : REVISION_NEW;
 }
 
 /* Prints each refusal, and then sets the exit code. */
 CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube *kube, struct cc_err *err) {
     struct cc_buf description cc_cleanup(cc_buf_done);
     json_t *refusals cc_cleanup(cc_json_decref_p) = NULL, *refusal;
+    enum revision revision = read_revision(kube, program->revision);
     size_t i;
 
+    if (revision == REVISION_DEPLOYED)
+        return 0;
     cc_buf_init(&description, CC_UPGRADE_BYTES_MAX);
     int rc = cc_file_read(program->upgrade, &description, err);
     if (rc == 0)
@@ -236,6 +244,12 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
     }
     if (!is_refused)
         return 0;
+    if (revision == REVISION_UNRECORDED)
+        fprintf(stderr,
+                "This rollback is checked like an upgrade, because Helm's record, the Secret %s, is missing.\n"
+                "  Flux keeps it there only if storageNamespace equals targetNamespace. Do not change that field of an "
+                "installed HelmRelease; see \"With Flux\" in docs/reference/upgrade.md\n",
+                program->revision);
     program->exit_code = EXIT_REFUSED;
     return cc_err_set(err, CC_INVALID, "the upgrade would harm the fleet, so nothing was changed");
 }
@@ -252,7 +266,7 @@ CC_YIELDS static int run(struct program *program, struct cc_err *err) {
         rc = cc_kube_http_transport_new(program->loop, config, user_agent, &transport, err);
     if (rc == 0) {
         struct cc_kube kube = {.transport = cc_kube_http_transport_port(transport)};
-        if (program->upgrade && !(program->revision && was_deployed(&kube, program->revision)))
+        if (program->upgrade)
             rc = check_upgrade(program, &kube, err);
         if (rc == 0 && program->directory)
             rc = op_apply_crds(&kube, program->directory, program->is_check, err);

@@ -4,7 +4,7 @@
 
 #include "api/node.h"
 
-#define CC_OLDEST_AGENT "0.7.0"
+#define CC_OLDEST_AGENT "0.8.0"
 #define CC_OLDEST_QEMU_RUNTIME "0.8.0" /* of cocoon-qemu, beside this release's agent */
 
 /* Whether a program's version, such as "v0.7.0-gabcdef1", is that of an earlier release. A build from a tag that is no

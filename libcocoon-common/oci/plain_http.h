@@ -1,4 +1,4 @@
-/* The registries that the cocoon CLI, or release 0.7.0, would reach by falling back from HTTPS. */
+/* The registries that the cocoon CLI would reach by falling back from HTTPS. */
 #ifndef CC_OCI_PLAIN_HTTP_H
 #define CC_OCI_PLAIN_HTTP_H
 

@@ -8,7 +8,7 @@
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
 #include "upgrade/decide.h"
-#include "upgrade/images.h"
+#include "upgrade/exemptions.h"
 #include "upgrade/registry.h"
 
 static const struct cc_kube_resource deployments = {
@@ -25,6 +25,11 @@ CC_YIELDS static int get(const struct cc_kube *kube, struct cc_kube_ref ref, jso
 
 static const json_t *container_of(const json_t *workload) {
     return json_array_get(cc_json_path(workload, "spec", "template", "spec", "containers", NULL), 0);
+}
+
+/* Of the chart that has rendered it; NULL without one. */
+static const char *release_of(const json_t *workload) {
+    return cc_json_text(cc_json_path(workload, "metadata", "labels", NULL), "app.kubernetes.io/version");
 }
 
 static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
@@ -48,27 +53,6 @@ static int allow_emulation(void *ctx, const json_t *node, struct cc_err *err CC_
 
 static void forget_nodes(void *ctx) {
     ((struct cc_upgrade *)ctx)->nodes = (struct cc_upgrade_nodes){0};
-}
-
-/* The DaemonSet decides if there is one, because a host can write its Node. */
-static bool brings_limits(const struct cc_upgrade *upgrade, const json_t *agents) {
-    const char *version = cc_json_text(cc_json_path(agents, "metadata", "labels", NULL), "app.kubernetes.io/version");
-
-    return version ? cc_release_is_before(version, CC_UPGRADE_LIMITS_RELEASE) : upgrade->nodes.any_lacks_limits;
-}
-
-CC_YIELDS static int check_limits(const struct cc_kube *kube, const struct cc_upgrade *upgrade, json_t *findings,
-                                  struct cc_err *err) {
-    struct cc_upgrade_uses uses cc_cleanup(cc_upgrade_uses_done) = {0};
-
-    if (cc_upgrade_uses_read(kube, &uses, err) != 0)
-        return cc_err_wrap(err, "read the sets and pools, which " CC_UPGRADE_ACCEPT_VALUE "=true leaves out");
-    if (uses.is_cut)
-        cc_upgrade_warn(findings, "the sets and pools name too many images, networks or addresses to check them all");
-    cc_upgrade_check_networks(upgrade, &uses, findings);
-    cc_upgrade_check_baseline(upgrade, findings);
-    cc_upgrade_check_images(upgrade, &uses, findings);
-    return 0;
 }
 
 int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals, struct cc_err *err) {
@@ -109,6 +93,7 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
     if (rc != 0)
         return rc;
     upgrade.installed = (struct cc_upgrade_workloads){container_of(deployment), container_of(agents)};
+    upgrade.installed_release = release_of(deployment);
     upgrade.network = (const struct cc_host_table *)network;
     upgrade.recorded_runtime = cc_text_or(
         cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
@@ -116,9 +101,8 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
 
     cc_object_unref(network);
     cc_upgrade_check_registry(upgrade.installed.manager, upgrade.wanted.manager, refusals);
-    if (brings_limits(&upgrade, agents) &&
-        !cc_text_equal(cc_json_text(upgrade.values, CC_UPGRADE_ACCEPT_VALUE), "true"))
-        rc = check_limits(kube, &upgrade, refusals, err);
+    if (cc_json_member(wanted, "defaultExemptions"))
+        rc = cc_upgrade_check_exemptions(kube, cc_json_member(wanted, "defaultExemptions"), refusals, err);
     if (rc == 0)
         *ret_refusals = cc_take(refusals);
     return rc;

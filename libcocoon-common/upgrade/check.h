@@ -7,8 +7,8 @@
 #define CC_UPGRADE_BYTES_MAX ((size_t)1024 * 1024) /* of the description, which a ConfigMap holds */
 
 /* Compares the cluster with `description`, the file upgrade.json of charts/cocoon/templates/crd-upgrade.yaml. It only
- * reads: the Nodes, and the operator, the agents and the Secret of the hosts' network by their names. For the upgrade
- * that brings upgrade/limits.h, it also lists the sets and pools.
+ * reads: the Nodes, and the operator, the agents and the Secret of the hosts' network by their names. It also reads
+ * what upgrade/exemptions.h needs, unless the values state the exempt namespaces.
  * ret_refusals: as from cc_upgrade_decide, but one with "warning": true does not stop the upgrade; the caller releases
  * it. INVALID for another text. If a read fails, so does the check. */
 CC_YIELDS CC_MUST_USE int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals,

@@ -36,7 +36,6 @@ void cc_upgrade_add_node(struct cc_upgrade *upgrade, const struct cc_node *node,
     bool has_qemu = cc_text_equal(runtime, CC_TRAIT_KVM) || cc_text_equal(runtime, CC_TRAIT_EMULATION);
 
     cc_strlist_add(&nodes->all, upgrade->arena, name);
-    nodes->any_lacks_limits |= cc_release_is_before(node->kubelet_version, CC_UPGRADE_LIMITS_RELEASE);
     nodes->any_enforces |= cc_text_equal(firewall.reason, CC_GUEST_NETWORK_ENFORCE);
     if (cc_node_is_supported(node) && !cc_text_equal(firewall.status, "True"))
         cc_strlist_add(&nodes->without_firewall, upgrade->arena, name);
@@ -106,6 +105,14 @@ static const char *encryption_of(const struct cc_upgrade_workloads *workloads) {
 }
 
 /* --- rows --------------------------------------------------------------------------------------------------------- */
+
+static struct refusal old_operator(const struct cc_upgrade *upgrade) {
+    if (!cc_release_is_before(cc_text_or(upgrade->installed_release, ""), CC_OLDEST_AGENT))
+        return (struct refusal){0};
+    return (struct refusal){"the installed operator is of a release before " CC_OLDEST_AGENT,
+                            "first upgrade to " CC_OLDEST_AGENT
+                            ", as \"From an earlier release\" in docs/reference/upgrade.md describes"};
+}
 
 static struct refusal old_agents(const struct cc_upgrade *upgrade) {
     return refuse_nodes(upgrade, &upgrade->nodes.unsupported,
@@ -248,8 +255,9 @@ struct row {
     struct refusal (*decide)(const struct cc_upgrade *upgrade);
 };
 
-static const struct row rows[] = {{old_agents}, {old_qemu},    {old_cli},     {emulation},   {preparation},
-                                  {runtime},    {guest_range}, {node_ranges}, {enforcement}, {encryption}};
+static const struct row rows[] = {{old_operator}, {old_agents},  {old_qemu},  {old_cli},
+                                  {emulation},    {preparation}, {runtime},   {guest_range},
+                                  {node_ranges},  {enforcement}, {encryption}};
 
 /* Values that count as dropped when they return to their default. */
 static const struct kept_value {

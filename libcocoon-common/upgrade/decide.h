@@ -10,8 +10,7 @@
 #include "meta/node_support.h"
 #include "policy/host_table.h"
 
-#define CC_UPGRADE_NAMES_MAX 20           /* of Nodes in one refusal; the rest are counted */
-#define CC_UPGRADE_LIMITS_RELEASE "0.8.0" /* which brought those of upgrade/limits.h */
+#define CC_UPGRADE_NAMES_MAX 20 /* of Nodes in one refusal; the rest are counted */
 #define CC_UPGRADE_OLD_AGENT_REMEDY "first finish the upgrade to " CC_OLDEST_AGENT " there, or stop the Go agent"
 
 /* The first containers of the Deployment cocoon-operator and the DaemonSet vk-cocoon; NULL for an absent workload. */
@@ -23,13 +22,14 @@ struct cc_upgrade_workloads {
 struct cc_upgrade {
     struct cc_arena *arena;
     struct cc_upgrade_workloads installed, wanted;
+    const char *installed_release; /* of the chart, by a label of the operator's Deployment; NULL = unknown */
     const json_t *values; /* those of the chart that no workload shows, as strings; "" = the user has not set it */
     const struct cc_host_table *network; /* the Secret cocoon-host-network; NULL if it is absent */
     const char *recorded_runtime;        /* by that Secret */
     struct cc_strlist may_emulate;       /* the Nodes with CC_KEY_ALLOW_EMULATION; filled before cc_upgrade_add_node */
     struct cc_upgrade_nodes {
         struct cc_strlist all, unsupported, with_old_qemu, with_old_cli, emulating, without_firewall, with_keys;
-        bool any_enforces, any_lacks_limits;
+        bool any_enforces;
     } nodes;
 };
 

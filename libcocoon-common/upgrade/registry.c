@@ -16,11 +16,9 @@ static bool needs_login(const json_t *container) {
     return !is_on(container, CC_EXPOSURE_VARIABLE) && !is_on(container, "REQUIRE_ENCRYPTION");
 }
 
-/* If new guests are refused already, an upgrade does no harm, and may be what gives the daemons their login. The chart
- * of 0.7.0 does not state the variable. */
+/* If new guests are refused already, an upgrade does no harm, and may be what gives the daemons their login. */
 static bool is_gated_already(const json_t *installed, const char *url) {
-    return *cc_upgrade_setting(installed, CC_EXPOSURE_VARIABLE) && needs_login(installed) &&
-           cc_text_equal(cc_upgrade_setting(installed, "OCI_REGISTRY"), url);
+    return needs_login(installed) && cc_text_equal(cc_upgrade_setting(installed, "OCI_REGISTRY"), url);
 }
 
 CC_YIELDS static bool is_open(struct cc_registry_base base) {

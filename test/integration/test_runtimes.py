@@ -134,9 +134,9 @@ def unlike_hosts(case):
 
 
 def unsupported_agent_returns(case):
-    built = subprocess.run([REPO / "hack/previous-release", "0.6.0"], stdout=subprocess.PIPE, text=True, check=False)
+    built = subprocess.run([REPO / "hack/previous-release", "0.7.0"], stdout=subprocess.PIPE, text=True, check=False)
     if built.returncode == 77:
-        raise Skipped("the history lacks 0.6.0")
+        raise Skipped("the history lacks 0.7.0")
     built.check_returncode()
     node = case.add_node()
     guests, current = case.start(cocoonset()), node.vk.argv[0]
@@ -148,7 +148,7 @@ def unsupported_agent_returns(case):
     wait("the Node is tainted", PATIENCE, is_tainted)
     case.edit(suspend=True)
     case.apply(cocoonset("new"))
-    expect_in("the Warning", "run vk-cocoon 0.7.0 or later there", case.await_warning("ReconcileFailed"))
+    expect_in("the Warning", "run vk-cocoon 0.8.0 or later there", case.await_warning("ReconcileFailed"))
     wait("the new pod is refused", PATIENCE, lambda: "untolerated taint" in str(case.pods().get("new-0", {}).get("status")))
     expect("a request to hibernate", "vm.cocoonstack.io/hibernate" in case.pods()["demo-0"]["metadata"]["annotations"], False)
 

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""The check before an upgrade, on a real control plane whose installed objects come from the chart of 0.7.0. There is no kubelet,
+"""The check before an upgrade, on a real control plane whose installed objects come from the chart of 0.8.0. There is no kubelet,
 so the test writes the virtual Nodes, and runs the hook's command itself, with the hook's account and files."""
 import base64
-import contextlib
 import hashlib
 import json
 import os
@@ -20,8 +19,6 @@ from case_runner import Results, choose  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
 from imitated_registries import Anonymous, Front, Registry  # noqa: E402
-from oci_layout import entry, tar_of, write_layout  # noqa: E402
-from private_registry import PrivateRegistry  # noqa: E402
 from scenario import expect  # noqa: E402
 
 SYSTEM, AGENTS, HOOK = "cocoon-system", "cocoon-node", "cocoon-apply-crds"
@@ -29,11 +26,8 @@ CHART, COMMON = REPO / "charts/cocoon", ("-n", SYSTEM, "--set=registry.url=127.0
 INSTALLED = {"Deployment": f"/apis/apps/v1/namespaces/{SYSTEM}/deployments", "DaemonSet": f"/apis/apps/v1/namespaces/{AGENTS}/daemonsets",
              "Secret": f"/api/v1/namespaces/{AGENTS}/secrets"}
 NAMES = {"Deployment": "cocoon-operator", "DaemonSet": "vk-cocoon", "Secret": "cocoon-host-network"}
-GROUP = "cocoonset.cocoonstack.io/v1"
 BY_HAND = "hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}"
-
-RANGES = "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10"
-KEEP_RANGES = f"--set=node.guestNetwork.allow={{{RANGES}}}"
+POLICY = "pods.validate.cocoonstack.io"
 
 
 def output_of(*words):
@@ -43,9 +37,8 @@ def output_of(*words):
 class Fleet(ApiCluster):
     def set_up(self):
         self.helm, self.old = output_of("hack/kube", "helm"), self.dir / "cocoon"
-        commit = output_of("hack/previous-release", "--commit", "0.7.0")
+        commit = output_of("hack/previous-release", "--commit", "0.8.0")
         subprocess.run(["tar", "-xC", self.dir], input=subprocess.check_output(["git", "archive", f"{commit}:charts"], cwd=REPO), check=True)
-        self.recommended = f"-f{self.old}/profiles/recommended.yaml"
         self.kubectl("create", "namespace", SYSTEM)
 
     def render(self, chart, *words):
@@ -58,7 +51,7 @@ class Fleet(ApiCluster):
             self.api.call("DELETE", f"{INSTALLED[kind]}/{NAMES[kind]}")
 
     def install(self, *words, **node):
-        """Replaces the installed objects by those of 0.7.0, and the virtual Nodes by one."""
+        """Replaces the installed objects by those of 0.8.0, and the virtual Nodes by one."""
         self.api.call("POST", "/api/v1/namespaces", {"metadata": {"name": AGENTS}})
         self.uninstall(*INSTALLED)
         objects = self.render(self.old, *words)[1]
@@ -68,12 +61,12 @@ class Fleet(ApiCluster):
         self.api.must("DELETE", "/api/v1/nodes")
         self.add_node("a-cocoon", **node)
 
-    def add_node(self, name, version="v0.7.0-g4c5856f", is_go=False, ready="True", firewall=("True", "Audit"), labels=None):
+    def add_node(self, name, version="v0.8.0-g84b05be", runtime=None, is_go=False, ready="True", firewall=("True", "Audit"), labels=None):
         own = {"type": "virtual-kubelet", "cocoonstack.io/pool": "default", "node-role.kubernetes.io/cocoon-vm": "", **(labels or {})}
         if not is_go:
             own["cocoonstack.io/local-captures"] = hashlib.sha256(version.encode()).hexdigest()[:16]
         self.api.must("POST", "/api/v1/nodes", {"metadata": {"name": name, "labels": own}, "status": {
-            "nodeInfo": {"kubeletVersion": version, "containerRuntimeVersion": f"cocoon://{version}"},
+            "nodeInfo": {"kubeletVersion": version, "containerRuntimeVersion": f"cocoon://{runtime or version}"},
             "conditions": [{"type": "Ready", "status": ready}, {"type": "GuestFirewallReady", "status": firewall[0], "reason": firewall[1]}]}})
 
     def run_hook(self, container, files):
@@ -87,7 +80,7 @@ class Fleet(ApiCluster):
 
     def upgrade(self, values, *remedies):
         """Runs the hook as Argo CD does, without lookup. It and doctor must refuse with exactly these remedies."""
-        text, objects = self.render(CHART, "--set=crds.upgrade=false", KEEP_RANGES, *([f"--set={values}"] if values else []))
+        text, objects = self.render(CHART, "--set=crds.upgrade=false", *([f"--set={values}"] if values else []))
         if not self.api.get(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{HOOK}"):
             self.apply(*(objects[kind, HOOK] for kind in ("ServiceAccount", "ClusterRole", "ClusterRoleBinding")))
         hook = self.run_hook(objects["Job", HOOK]["spec"]["template"]["spec"]["containers"][0], objects["ConfigMap", HOOK]["data"])
@@ -109,7 +102,7 @@ class Fleet(ApiCluster):
     def helm_with_hook(self, *words):
         """Runs Helm and plays the kubelet for one pod of its Job. Returns Helm's status, and the pod's output."""
         pods = f"/api/v1/namespaces/{SYSTEM}/pods"
-        job, rest = ("cocoon-rollback-crds", ("-n", SYSTEM)) if words[0] == "rollback" else (HOOK, (CHART, *COMMON, KEEP_RANGES, "--disable-openapi-validation"))
+        job, rest = ("cocoon-rollback-crds", ("-n", SYSTEM)) if words[0] == "rollback" else (HOOK, (CHART, *COMMON, "--disable-openapi-validation"))
         with subprocess.Popen([self.helm, *words, *rest, "--timeout=90s"], env=self.env,
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as helm:
             pod = wait("the hook's pod", 90, lambda: next(iter(
@@ -131,7 +124,7 @@ def with_helm(fleet):
 
     def helm(*words):
         subprocess.run([fleet.helm, *words], env=fleet.env, check=True, stdout=subprocess.DEVNULL)
-    helm("install", "cocoon", fleet.old, *COMMON, "--skip-crds", "--disable-openapi-validation", "--set=admission.policies=off")
+    helm("install", "cocoon", fleet.old, *COMMON, "--skip-crds", "--disable-openapi-validation", f"--set={BY_HAND}")
     fleet.add_node("a-cocoon")
     before = state()
     status, output = fleet.helm_with_hook("upgrade", "cocoon", "--reset-values")
@@ -149,30 +142,34 @@ def with_helm(fleet):
     status, output = fleet.helm_with_hook("rollback", "cocoon")
     expect("Helm's status for a rollback to the refused revision", status, 1)
     expect_in("the refusal", "set hosts.prepare=false", output)
+    expect("the hint for a missing record", "Flux" in output, False)
     status, output = fleet.helm_with_hook("rollback", "cocoon", "2")
     expect(f"Helm's status for the rollback that undoes it: {output}", status, 0)
     helm("uninstall", "cocoon", "-n", SYSTEM)
 
 
 def old_agents(fleet):
-    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
-    fleet.add_node("away", version="v0.6.0", ready="Unknown")
+    fleet.install()
+    fleet.add_node("away", version="v0.7.0", ready="Unknown")
     fleet.api.must("POST", "/api/v1/nodes", {"metadata": {"name": "other-provider", "labels": {"type": "virtual-kubelet"}},
                                              "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
     fleet.upgrade("")
     fleet.add_node("go", version="v1.35.0", is_go=True)
-    fleet.add_node("old", version="v0.6.0-g1301802")
-    expect_in("the Nodes", ": go, old.\n", fleet.upgrade("", "finish the upgrade to 0.7.0"))
+    fleet.add_node("old", version="v0.7.0-g4c5856f")
+    expect_in("the Nodes", ": go, old.\n", fleet.upgrade("", "finish the upgrade to 0.8.0"))
+    fleet.install()
+    fleet.api.merge(f"{INSTALLED['Deployment']}/cocoon-operator", {"metadata": {"labels": {"app.kubernetes.io/version": "0.7.0"}}})
+    fleet.upgrade("", "first upgrade to 0.8.0")
 
 
 def preparation_and_runtime(fleet):
-    fleet.install("--set=node.cocoonBinary=/opt/cocoon")
-    fleet.upgrade("", "set hosts.prepare=false")
+    fleet.install(f"--set={BY_HAND},node.cocoonBinary=/opt/cocoon")
+    fleet.upgrade("node.guestNetwork.cidrs={10.90.0.0/16}", "set hosts.prepare=false")
     fleet.upgrade(BY_HAND, "set node.cocoonBinary=/opt/cocoon")
     fleet.upgrade(f"{BY_HAND},node.cocoonBinary=/opt/cocoon")
-    fleet.add_node("qemu", labels={"platform.cocoonstack.io/runtime": "qemu-kvm"})
+    fleet.add_node("qemu", runtime="v0.7.0", labels={"platform.cocoonstack.io/runtime": "qemu-kvm"})
     fleet.upgrade(f"{BY_HAND},node.cocoonBinary=/opt/cocoon", "install this release's cocoon-qemu")
-    fleet.install(fleet.recommended)
+    fleet.install("--set=hosts.runtime=cli")
     fleet.upgrade(BY_HAND, "set hosts.prepare=true")
     fleet.upgrade("", "set hosts.runtime=cli")
     fleet.upgrade("hosts.runtime=cli")
@@ -180,7 +177,7 @@ def preparation_and_runtime(fleet):
 
 def range_encryption_and_id(fleet):
     kept = "node.guestNetwork.cidrs={10.60.0.0/16},encryption.mode=Encrypt,clusterId=east"
-    fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{kept}", labels={"cocoonstack.io/snapshot-encryption": "true"})
+    fleet.install(f"--set={kept}", labels={"cocoonstack.io/snapshot-encryption": "true"})
     fleet.api.merge(f"{INSTALLED['Secret']}/cocoon-host-network", {"data": {"nodes": base64.b64encode(b"a 192.0.2.1 10.60.4.0/22\n").decode()}})
     fleet.upgrade("", "set node.guestNetwork.cidrs={10.60.0.0/16}", "set encryption.mode=Encrypt", "set clusterId=east")
     fleet.upgrade(kept)
@@ -189,22 +186,21 @@ def range_encryption_and_id(fleet):
     fleet.uninstall("Deployment", "DaemonSet")
     fleet.upgrade("", "subnet 10.60.4.0/22", "set encryption.mode as before")
     fleet.upgrade(kept)
-    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu,encryption.mode=DecryptOnly")
+    fleet.install("--set=encryption.mode=DecryptOnly")
     fleet.upgrade("", "set encryption.mode=DecryptOnly")
     fleet.upgrade("encryption.mode=Off")
 
 
 def enforcement(fleet):
-    fleet.install("--set=node.guestNetwork.mode=Off", firewall=("False", "Off"))
+    fleet.install(f"--set={BY_HAND},node.guestNetwork.mode=Off", firewall=("False", "Off"))
     fleet.upgrade(BY_HAND, "lack GuestFirewallReady: a-cocoon")
     fleet.upgrade(f"{BY_HAND},node.guestNetwork.mode=Audit")
 
 
 def emulation(fleet):
-    fleet.install()
+    fleet.install(f"--set={BY_HAND}")
     fleet.api.must("POST", "/api/v1/nodes", {"metadata": {"name": "a"}})
-    fleet.api.merge("/api/v1/nodes/a-cocoon", {"metadata": {"annotations": {
-        "cocoonstack.io/host-node": "a", "cocoonstack.io/host-node-agent": "v0.7.0-g4c5856f"}}})
+    fleet.api.merge("/api/v1/nodes/a-cocoon", {"metadata": {"annotations": {"cocoonstack.io/host-node": "a"}}})
     fleet.api.must("PATCH", "/api/v1/nodes/a-cocoon/status", {"status": {"conditions": [
         {"type": "VMHostReady", "status": "True", "reason": "Emulated"}]}}, "application/strategic-merge-patch+json")
     fleet.upgrade(BY_HAND, "kubectl label node HOST cocoonstack.io/allow-emulation=true")
@@ -218,7 +214,7 @@ def registry_access(fleet):
     front.registry, url = Anonymous(front), f"10.77.0.1:{front.server_port}/snapshots"
     seen, handle = [], front.registry.handle
     front.registry.handle = lambda request: seen.append((request.path, request.headers.get("Authorization"))) or handle(request)
-    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
+    fleet.install()
     fleet.upgrade(f"registry.url={url}", f"set registry.url=http://{url}")
     expect("requests in plain HTTP after HTTPS has failed", set(seen), {("/v2/", None)})
     fleet.upgrade(f"registry.url=http://{url}", "registry.open=true")
@@ -232,67 +228,44 @@ def registry_access(fleet):
     fleet.upgrade(f"registry.url=http://{url},registry.existingSecret=login")  # new guests are refused already
 
 
-def new_limits(fleet):
-    def create(namespace, name, agent, kind="CocoonSet", **spec):
-        fleet.api.call("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
-        spec["agent"] = {"mode": "run", **agent}
-        fleet.api.must("POST", f"/apis/{GROUP}/namespaces/{namespace}/{kind.lower()}s", {
-            "apiVersion": GROUP, "kind": kind, "metadata": {"name": name},
-            "spec": spec if kind == "CocoonSet" else {"replicas": 0, "template": {"spec": spec}}})
+def exempt_namespaces(fleet):
+    def add_pod(namespace, name, **spec):
+        wait("the pod", 30, lambda: fleet.api.call("POST", f"/api/v1/namespaces/{namespace}/pods", {
+            "metadata": {"name": name}, "spec": {"containers": [{"name": "a", "image": "a"}], **spec}})[0] == 201)
 
-    subprocess.run(["ip", "address", "add", "10.77.0.2", "dev", "lo"], check=True)
-    with contextlib.ExitStack() as stack:
-        own, other = PrivateRegistry(fleet, stack), PrivateRegistry(fleet, stack, "10.77.0.2")
-        layout = write_layout(fleet.dir / "layout", [tar_of([entry("file")])])
-        for registry, name in ((own, "c/app:1"), (own, "c/namespaces/a/mine:1"), (other, "team/tool:1")):
-            registry.push(layout, name)
-        fleet.env["DOCKER_AUTH_CONFIG"] = json.dumps({"auths": own.auths | other.auths})
-        stack.callback(fleet.env.pop, "DOCKER_AUTH_CONFIG")
-        stack.callback(fleet.kubectl, "delete", "cocoonsets,cocoonpools", "--all", "-A")
-        create("a", "listed", {"image": "app:1", "network": "lab"}, toolboxes=[
-            {"name": "box", "mode": "static", "staticIP": "192.0.2.7", "staticVMID": "x"}, {"name": "tool", "image": f"{other.host}/team/tool:1"}])
-        create("b", "pool", {"image": f"{own.host}/c/app:1", "network": "cocoon-guests"}, "CocoonPool")
-        create("a", "own", {"image": "mine:1"})
-        for number, image in enumerate(("namespaces/a/mine:1", f"{other.host}/team", f"{own.host}/c/absent", "x}; rm -rf /")):
-            create("c", f"hostile{number}", {"image": image, "network": "x},other=$(id)"})
-        values = f"registry.url={own.host}/c"
-        fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{values}")
-        images = f"b={own.host}/c/app,a={own.host}/c/app"
-        remedies = ["node.allowed.staticIPs={a=192.0.2.7}", "node.allowed.networks={a=lab}", f"node.allowed.imageRegistries={{{images}}}"]
-        fleet.upgrade(values, *remedies, f"only in plain HTTP: {other.host}")
-        log = (other.dir / "log").read_text()
-        expect("requests with the login, apart from the push", [line for line in log.splitlines() if "auth.user.name" in line and "skopeo" not in line], [])
-        remedies[2] = f"node.allowed.imageRegistries={{{images},a=http://{other.host}/team/tool}}"
-        fleet.upgrade(",".join([values, *remedies]))
-        fleet.upgrade(f"{values},node.allowed.staticIPs={{192.0.2.0/24}},node.allowed.networks={{b=lab}},"
-                      f"node.allowed.imageRegistries={{{own.host},z=http://{other.host}}}",
-                      "networks={b=lab,a=lab}", f"{other.host},a={other.host}/team/tool}}")
-        fleet.upgrade(f"{values},upgrade.acceptNewLimits=true")
-        fleet.env["DOCKER_AUTH_CONFIG"] = "{}"
-        doctor = fleet.doctor(fleet.render(CHART, KEEP_RANGES, f"--set={values},{remedies[0]},{remedies[1]}",
-                                           f"--set=node.allowed.imageRegistries={{z=http://{other.host}}}")[0])
-        expect_in("the images of which doctor knows nothing", f"a {other.host}/team/tool:1", doctor.stdout)
-        expect("doctor without a login", (doctor.returncode, "had no login" in doctor.stdout), (0, True))
-        fleet.uninstall("DaemonSet")
-        fleet.api.must("POST", INSTALLED["DaemonSet"], fleet.render(CHART, f"--set={values}")[1]["DaemonSet", "vk-cocoon"])
-        fleet.upgrade(values)  # a later upgrade
-    allow = "node.guestNetwork.allow={192.0.2.0/24:53"
-    fleet.install(fleet.recommended, f"--set=hosts.runtime=qemu,{allow}}}")
-    fleet.upgrade(f"{allow},{RANGES}}}", "add `hosts[:PORT]`")
-    fleet.upgrade(f"{allow},{RANGES},192.0.2.1:53}}")
+    def exempt(policy):
+        return set(policy["spec"]["matchConstraints"]["namespaceSelector"]["matchExpressions"][0]["values"])
+    old, new = (fleet.render(chart)[1]["ValidatingAdmissionPolicy", POLICY] for chart in (fleet.old, CHART))
+    expect("the default", exempt(new), {"kube-system", "kube-node-lease", "kube-public", SYSTEM, AGENTS})
+    fleet.install()
+    fleet.apply(old)
+    try:
+        for namespace in ("cert-manager", "sandbox-system"):
+            fleet.kubectl("create", "namespace", namespace)
+        expect("findings about empty namespaces", fleet.upgrade(""), "")
+        add_pod("cert-manager", "ordinary")
+        expect_in("the warning", "Warning: namespace cert-manager would no longer be exempt", fleet.upgrade(""))
+        add_pod("sandbox-system", "by-hand", tolerations=[{"key": "virtual-kubelet.io/provider", "operator": "Exists"}])
+        fleet.upgrade("", "set admission.excludedNamespaces={sandbox-system}")
+        fleet.upgrade("admission.excludedNamespaces={sandbox-system}")
+        text = fleet.render(CHART, "--set-json=admission.excludedNamespaces=[]")[0]
+        expect("doctor's status after the other remedy", fleet.doctor(text).returncode, 0)
+    finally:
+        fleet.kubectl("delete", "validatingadmissionpolicy", POLICY)
 
 
-def baseline(fleet):
-    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
-    fleet.upgrade("node.guestNetwork.allow={10.20.0.5:5432}", f"set node.guestNetwork.allow={{10.20.0.5:5432,{RANGES}}}")
-    fleet.upgrade("node.guestNetwork.allow=null", f"set node.guestNetwork.allow={{{RANGES}}}")
-    fleet.upgrade("node.guestNetwork.allow=null,upgrade.acceptNewLimits=true")
-    fleet.upgrade("node.guestNetwork.allow=null,node.guestNetwork.mode=Audit")
-    expect_in("the warning", "write a NetworkPolicy", fleet.upgrade(""))
+def rollback_without_a_record(fleet):
+    """Flux may keep Helm's records in another namespace."""
+    fleet.install("--set=encryption.mode=Encrypt")
+    expect("the hint in an upgrade", "Flux" in fleet.upgrade("", "set encryption.mode=Encrypt"), False)
+    objects = fleet.render(CHART, "--set=crds.upgrade=false")[1]
+    hook = fleet.run_hook(objects["Job", "cocoon-rollback-crds"]["spec"]["template"]["spec"]["containers"][0], objects["ConfigMap", HOOK]["data"])
+    expect(f"the status of the rollback's hook: {hook.stderr}", hook.returncode, 3)
+    expect_in("the hint", "storageNamespace", hook.stderr)
 
 
 def tenants_and_rights(fleet):
-    fleet.install(fleet.recommended, "--set=hosts.runtime=qemu")
+    fleet.install()
     fleet.api.must("POST", "/api/v1/namespaces/default/secrets", {"metadata": {"name": "cocoon-host-network"}})
     fleet.upgrade("")
     for verb, resource, name in (("get", "secrets", "cocoon-registry"), ("list", "secrets", ""), ("patch", "nodes", "a-cocoon"),
@@ -302,7 +275,7 @@ def tenants_and_rights(fleet):
             "resourceAttributes": {"verb": verb, "resource": resource, "name": name, "namespace": AGENTS,
                                    "group": "apiextensions.k8s.io" if verb == "create" else ""}}})
         expect(f"with crds.upgrade=false, the hook may {verb} {resource}", review["status"]["allowed"], False)
-    text = fleet.render(CHART, KEEP_RANGES, "--include-crds")[0]
+    text = fleet.render(CHART, "--include-crds")[0]
     expect("doctor's status for a file that was saved on Windows", fleet.doctor("\ufeff" + text.replace("\n", "\r\n")).returncode, 0)
     report = json.loads(fleet.doctor(text, "--as=jane", "-ojson").stdout)
     expect("a check without the rights", (report["healthy"], "not checked" in report["checks"][0]["message"]), (False, True))
@@ -311,7 +284,7 @@ def tenants_and_rights(fleet):
 
 def main():
     chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, registry_access,
-                     new_limits, baseline, tenants_and_rights])
+                     exempt_namespaces, rollback_without_a_record, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     os.environ["KUBE_CONTROLLER_FLAGS"] = "--controllers=*,-node-lifecycle-controller"  # no kubelet keeps the Nodes Ready

@@ -174,7 +174,7 @@ namespaceSelector:
   matchExpressions:
   - key: kubernetes.io/metadata.name
     operator: NotIn
-    values: {{ uniq (concat $own .Values.admission.excludedNamespaces) | toJson }}
+    values: {{ uniq (concat $own (.Values.admission.excludedNamespaces | default list)) | toJson }}
 {{- end }}
 
 {{/* CEL: does this pod (template) belong onto a cocoon node? Other providers use the same taint key, and their pods often

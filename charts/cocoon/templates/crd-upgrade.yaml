@@ -12,10 +12,13 @@
 {{- $revision := printf "sh.helm.release.v1.%s.v%d" .Release.Name .Release.Revision }}
 {{- $mode := .Values.encryption.mode }}
 {{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
-                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs)
-                    "upgrade.acceptNewLimits" (toString .Values.upgrade.acceptNewLimits) }}
+                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs) }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $_ := set $values "hosts.runtime" (include "cocoon.hosts.runtime" .) }}{{ end }}
 {{- $upgrade := dict "namespace" .Release.Namespace "values" $values }}
+{{- $hasDefaultExemptions := kindIs "invalid" .Values.admission.excludedNamespaces }}
+{{- if $hasDefaultExemptions }}
+{{- $_ := set $upgrade "defaultExemptions" (include "cocoon.admission.namespaces" . | fromYaml).namespaceSelector }}
+{{- end }}
 {{- range $key, $file := dict "operator" "operator-deployment.yaml" "agent" "node-daemonset.yaml" }}
 {{- with (include (print $.Template.BasePath "/" $file) $ | fromYaml).spec }}
 {{- $_ := set $upgrade $key (pick (first .template.spec.containers) "args" "env") }}
@@ -41,8 +44,10 @@ rules:
 - {apiGroups: [apps], resources: [deployments], resourceNames: [cocoon-operator], verbs: [get]}
 - {apiGroups: [apps], resources: [daemonsets], resourceNames: [vk-cocoon], verbs: [get]}
 - {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network, {{ $revision }}], verbs: [get]}
-{{- if not .Values.upgrade.acceptNewLimits }}
-- {apiGroups: [cocoonset.cocoonstack.io], resources: [cocoonsets, cocoonpools], verbs: [list]}
+{{- if $hasDefaultExemptions }}
+# Whether a namespace that loses its exemption from the rules for pods is in use.
+- {apiGroups: [admissionregistration.k8s.io], resources: [validatingadmissionpolicies], resourceNames: [pods.validate.cocoonstack.io], verbs: [get]}
+- {apiGroups: [""], resources: [pods], verbs: [list]}
 {{- end }}
 {{- if .Values.crds.upgrade }}
 # Applies the CRDs and waits until they are established. create: in case they were deleted.

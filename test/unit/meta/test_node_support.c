@@ -11,18 +11,18 @@ static const struct {
     const char *version, *labelled_by; /* labelled_by: the version of the last vk-cocoon on the Node */
     bool is_supported;
 } agents[] = {
-    {"v0.7.0", "v0.7.0", true},
-    {"v0.7.0-g4c5856f", "v0.7.0-g4c5856f", true},
-    {"v0.7.0-g4c5856f-dirty", "v0.7.0-g4c5856f-dirty", true},
+    {"v0.8.0", "v0.8.0", true},
+    {"v0.8.0-g84b05be", "v0.8.0-g84b05be", true},
+    {"v0.8.0-g84b05be-dirty", "v0.8.0-g84b05be-dirty", true},
     {"v0.10.0", "v0.10.0", true},
     {"v1.0.0", "v1.0.0", true},
     {"prod", "prod", true},
-    {"v0.6.0-g1301802", "v0.6.0-g1301802", false},
+    {"v0.7.0-g4c5856f", "v0.7.0-g4c5856f", false},
     {"v0.6.12", "v0.6.12", false},
     {"v0.5.0", NULL, false},
-    {"v0.5.0", "v0.7.0", false},
+    {"v0.5.0", "v0.8.0", false},
     {"v1.35.0", NULL, false},
-    {"v1.35.0", "v0.7.0", false},
+    {"v1.35.0", "v0.8.0", false},
     {"", NULL, false},
 };
 

@@ -6,7 +6,7 @@
 #include "snapshot/capture.h"
 
 #define SPEC(more) "{'agent':{'image':'" IMG "'}" more "}"
-#define REMEDY "run vk-cocoon 0.7.0 or later there"
+#define REMEDY "run vk-cocoon 0.8.0 or later there"
 #define OWN_TAINT "{'key':'own','effect':'NoSchedule'}"
 
 /* labelled_by: the version of the last vk-cocoon that ran there. */
@@ -21,7 +21,7 @@ static void run_agent(struct op_test *t, const char *version, const char *labell
     op_settle();
 }
 
-/* A guest runs on a Node that has just got an agent of 0.6.0. */
+/* A guest runs on a Node that has just got an agent of 0.7.0. */
 static void begin(struct op_test *t) {
     op_test_begin(t, true);
     op_stop_operator(t);
@@ -30,12 +30,12 @@ static void begin(struct op_test *t) {
     fake_kube_put_text(t->api, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-a','labels':{'" CC_KEY_POOL
                                "':'default'}},'spec':{'taints':[" OWN_TAINT "]},"
                                "'status':{'conditions':[{'type':'Ready','status':'True'}]}}");
-    run_agent(t, "v0.7.0", "v0.7.0");
+    run_agent(t, "v0.8.0", "v0.8.0");
     op_put_set(t, 1, SPEC(""), NULL);
     op_put_agent(t, 0, P_RUNS);
     ck_assert(fake_kube_touch(t->api, "pods", "ns", "demo-0", "{'spec':{'nodeName':'node-a'}}"));
     op_passes(t, 3);
-    run_agent(t, "v0.6.0", "v0.7.0");
+    run_agent(t, "v0.7.0", "v0.8.0");
     fake_kube_forget_requests(t->api);
 }
 
@@ -58,9 +58,9 @@ static void a_set_waits_for_the_agent(void *arg CC_UNUSED) {
         ck_assert_int_eq(op_pass(&t), CC_UNSUPPORTED);
         expect_untouched_pods(&t);
         ck_assert(
-            op_has_event(&t, "Warning ReconcileFailed node node-a has an unsupported agent (version \"v0.6.0\")"));
+            op_has_event(&t, "Warning ReconcileFailed node node-a has an unsupported agent (version \"v0.7.0\")"));
         ck_assert(op_has_event(&t, REMEDY));
-        run_agent(&t, "v0.8.0", "v0.8.0");
+        run_agent(&t, "v0.9.0", "v0.9.0");
         ck_assert_int_eq(op_pass(&t), 0);
         ck_assert_uint_gt(fake_kube_requests(t.api, "PATCH", "/pods") + fake_kube_requests(t.api, "DELETE", "/pods"),
                           0);
@@ -95,7 +95,7 @@ static void a_hibernation_waits_for_the_agent(void *arg CC_UNUSED) {
     ck_assert_int_eq(op_hibernation_pass(&t, "demo-0"), CC_UNSUPPORTED);
     expect_untouched_pods(&t);
     ck_assert(op_has_event(&t, REMEDY));
-    run_agent(&t, "v0.7.0", "v0.7.0");
+    run_agent(&t, "v0.8.0", "v0.8.0");
     ck_assert_int_eq(op_hibernation_pass(&t, "demo-0"), 0);
     op_test_end(&t);
 }
@@ -136,9 +136,9 @@ static void the_node_is_tainted_until_its_agent_is_replaced(void *arg CC_UNUSED)
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/nodes"), 1);
     ck_assert_int_eq(op_count_events(&t, "Warning UnsupportedAgent"), 1);
     ck_assert(op_has_event(&t, REMEDY));
-    run_agent(&t, "v0.7.0", "v0.7.0");
+    run_agent(&t, "v0.8.0", "v0.8.0");
     expect_taints(&t, "[" OWN_TAINT "]");
-    run_agent(&t, "v1.32.0", "v0.7.0"); /* as a Go agent */
+    run_agent(&t, "v1.32.0", "v0.8.0"); /* as a Go agent */
     expect_taints(&t, tainted);
     /* The virtual Node of another provider. */
     ck_assert(fake_kube_touch(t.api, "nodes", "", "node-a", "{'metadata':{'labels':{'" CC_KEY_POOL "':null}}}"));
@@ -166,7 +166,7 @@ static void the_node_is_tainted_while_it_is_short_of_memory(void *arg CC_UNUSED)
     struct op_test t;
 
     begin(&t);
-    run_agent(&t, "v0.7.0", "v0.7.0");
+    run_agent(&t, "v0.8.0", "v0.8.0");
     report_memory(&t, "True");
     expect_taints(&t, "[" OWN_TAINT ",{'key':'cocoonstack.io/memory-pressure','effect':'NoSchedule'}]");
     report_memory(&t, "False");

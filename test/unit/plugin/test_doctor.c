@@ -187,8 +187,8 @@ static void put_node_and_check_only(enum kc_check check) {
     ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1",
                               cc_arena_printf(&the.app.arena,
                                               "{'metadata':{'labels':{'" CC_KEY_LOCAL_CAPTURES "':'%s'}},"
-                                              "'status':{'nodeInfo':{'kubeletVersion':'v0.7.0'}}}",
-                                              cc_local_capture_label("v0.7.0", &the.app.arena))));
+                                              "'status':{'nodeInfo':{'kubeletVersion':'v0.8.0'}}}",
+                                              cc_local_capture_label("v0.8.0", &the.app.arena))));
 }
 
 START_TEST(doctor__a_cordoned_an_old_and_a_silent_node) {
@@ -196,8 +196,8 @@ START_TEST(doctor__a_cordoned_an_old_and_a_silent_node) {
     expect(check_nodes, "ok", "1 of 1 virtual Nodes", NULL);
     ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", "{'spec':{'unschedulable':true}}"));
     expect(check_nodes, "warning", "Node n1 is cordoned", "uncordon");
-    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", "{'status':{'nodeInfo':{'kubeletVersion':'v0.6.0'}}}"));
-    expect(check_nodes, "failed", "Node n1 has the Go agent or one before 0.7.0", "finish the upgrade");
+    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", "{'status':{'nodeInfo':{'kubeletVersion':'v0.7.0'}}}"));
+    expect(check_nodes, "failed", "Node n1 has the Go agent or one before 0.8.0", "finish the upgrade");
     ck_assert(fake_kube_touch(
         the.kube, "nodes", "", "n1",
         "{'status':{'conditions':[{'type':'Ready','status':'Unknown','reason':'NodeStatusUnknown'}]}}"));

@@ -28,9 +28,12 @@ static const struct row {
     const char *values, *runtime; /* runtime: NULL = no Secret */
     uint32_t subnet;
     bool is_systemd;
+    const char *release; /* of the installed chart */
 } rows[] = {
     {NULL, PREPARED ENFORCE, "", NULL, .values = "hosts.runtime=qemu"},
     {"", "", "aoso", ": n1, n3\"", .values = NULL},
+    {"", "", "", "first upgrade to " CC_OLDEST_AGENT, .release = "0.7.0"},
+    {"", "", "a", NULL, .release = "0.8.0"},
     {"", ENFORCE, "as", NULL, .values = NULL},
     {"", "", "oooooooooooooooooooooo", "n19 and 2 more", .values = NULL},
     {"", "", "aqQ", "virtual Nodes have: n1\"", .values = NULL},
@@ -113,7 +116,7 @@ static json_t *settings(const char *words, struct cc_arena *arena) {
 }
 
 static void add_node(struct cc_upgrade *upgrade, char kind) {
-    const char *version = strchr("os", kind) ? "v0.6.0" : "v0.7.0";
+    const char *version = strchr("os", kind) ? "v0.7.0" : "v0.8.0";
     json_t *json cc_cleanup(cc_json_decref_p) =
         json_pack("{s:{s:s, s:{s:s, s:s, s:s*}}, s:{s:{s:s}, s:[{s:s, s:s}, {s:s, s:s, s:s}]}}", "metadata", "name",
                   cc_arena_printf(upgrade->arena, "n%zu", upgrade->nodes.all.count), "labels", CC_RUNTIME_LABEL,
@@ -144,6 +147,7 @@ START_TEST(decide__refuses_only_what_would_harm_the_fleet) {
     struct cc_upgrade upgrade = {.arena = &arena,
                                  .installed = {installed, row->is_systemd ? NULL : installed},
                                  .wanted = {wanted, row->is_systemd ? NULL : wanted},
+                                 .installed_release = row->release,
                                  .values = values,
                                  .network = row->runtime ? &network : NULL,
                                  .recorded_runtime = row->runtime};

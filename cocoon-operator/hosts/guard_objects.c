@@ -50,7 +50,6 @@ json_t *op_guard_pod(const json_t *template, const char *name, const char *host)
     cc_json_set_text(spec, "nodeName", host);
     /* Karpenter ignores a pod that tolerates every taint. */
     cc_json_set_new(spec, "tolerations", json_pack("[{s:s,s:s}]", "operator", "Exists", "effect", "NoExecute"));
-    cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), OP_KEY_GUARD_REVISION, "2");
     return pod;
 }
 

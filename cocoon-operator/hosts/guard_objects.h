@@ -8,9 +8,6 @@
 
 #define OP_GUARD_TEMPLATE "cocoon-host-guard"    /* the PodTemplate, which the chart installs */
 #define OP_KEY_GUARD "cocoonstack.io/host-guard" /* a label of both pods; its value is the pod's name */
-/* An annotation of both pods. Only the operator of 0.7.0 reads it, and replaces pods that lack it, so it is written for
- * as long as a cluster can go back to that release. */
-#define OP_KEY_GUARD_REVISION "cocoonstack.io/host-guard-revision"
 
 enum op_guard_role { OP_ROLE_GUARD, OP_ROLE_SENSOR };
 

@@ -9,9 +9,6 @@
  * between nodes. */
 #define CC_KEY_HOST_NODE "cocoonstack.io/host-node"
 #define CC_KEY_PEER_KEY "cocoonstack.io/peer-key"
-/* The version of the agent that wrote each. Only the daemons of 0.7.0 read them (vk-cocoon/node/node_object.c). */
-#define CC_KEY_HOST_NODE_AGENT "cocoonstack.io/host-node-agent"
-#define CC_KEY_PEER_KEY_AGENT "cocoonstack.io/peer-key-agent"
 
 extern const struct cc_kube_resource cc_node_resource;
 extern const struct cc_kube_resource cc_lease_resource;

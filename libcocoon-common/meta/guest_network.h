@@ -38,8 +38,6 @@
 #define CC_SET_CONDITION_EGRESS_CONFIRMED "EgressConfirmed"
 #define CC_EGRESS_CONFIRMED "Confirmed" /* reasons of both conditions */
 #define CC_EGRESS_NOT_ENFORCED "NotEnforced"
-/* An annotation of a Node with the version of its agent. Only the operator of 0.7.0 reads it. */
-#define CC_KEY_EGRESS_CONFIRMING_AGENT "cocoonstack.io/egress-confirming-agent"
 
 #define CC_GUEST_NETWORK_OFF "Off"
 #define CC_GUEST_NETWORK_AUDIT "Audit"

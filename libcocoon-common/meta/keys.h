@@ -144,8 +144,6 @@
 
 #define CC_KEY_POOL "cocoonstack.io/pool"
 #define CC_KEY_SNAPSHOT_CPU_CLASS "cocoonstack.io/snapshot-cpu-class"
-/* A label, "true", of every virtual Node. Pods that the operator of 0.7.0 has created may select it. */
-#define CC_KEY_SNAPSHOT_V3 "cocoonstack.io/snapshot-v3"
 #define CC_KEY_NODE_ROLE "node-role.kubernetes.io/cocoon-vm"
 #define CC_KEY_PROVIDER_TAINT "virtual-kubelet.io/provider"
 #define CC_KEY_HOSTNAME "kubernetes.io/hostname"

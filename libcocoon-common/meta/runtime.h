@@ -10,8 +10,6 @@
 #define CC_ANNOTATION_PREPARED_DISK "cocoonstack.snapshot.prepared-disk"
 /* In a snapshot's manifest: LAYER=DIGEST of each disk that the cocoon CLI built, separated by commas. */
 #define CC_ANNOTATION_LAYER_DIGESTS "cocoonstack.snapshot.layer-digests"
-/* A label, "true", of every virtual Node. Pods that the operator of 0.7.0 has created may select it. */
-#define CC_KEY_PLAIN_IMAGES "cocoonstack.io/plain-images"
 
 /* hypervisor: from the record of a VM or snapshot; may be NULL. cocoon-qemu writes "qemu-" and its accelerator. */
 bool cc_hypervisor_is_cocoon_qemu(const char *hypervisor);

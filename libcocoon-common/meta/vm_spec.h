@@ -64,7 +64,7 @@ bool cc_lifecycle_is_terminal(const char *state);
 #define CC_SAVE_UNTIL_DELETED "until-deleted"
 #define CC_SAVE_NEVER "never"
 /* What the pods of a set with that spec.snapshotPolicy carry. until-deleted becomes never, because the annotation only
- * decides about :latest, and a node of 0.7.0 takes an unknown value for always. */
+ * decides about :latest. The pods that 0.8.0 has created carry that too. */
 const char *cc_pod_snapshot_policy(const char *set_policy);
 /* Whether a deleted guest is saved as :latest (11.2), and whether that outlives its set (11.3). */
 bool cc_should_snapshot(const char *policy, enum cc_role role);

@@ -113,10 +113,7 @@ class Data:
             folder.mkdir(0o700, exist_ok=True)
 
     def save(self) -> None:
-        fields = dataclasses.asdict(self.state)
-        if not self.state.qemu_settings:  # a checkout of 0.7.0 refuses a field that it does not know
-            del fields["qemu_settings"]
-        write(self.root / MARKER, json.dumps(fields, indent=2) + "\n", 0o644)
+        write(self.root / MARKER, json.dumps(dataclasses.asdict(self.state), indent=2) + "\n", 0o644)
 
     def delete(self) -> None:
         """Deletes only what create() and its callers made. The marker goes last, so an interrupted deletion can be repeated."""

@@ -78,10 +78,6 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
         cc_json_set_text(labels, CC_KEY_HOSTNAME, identity->name);
     cc_json_set_text(labels, CC_KEY_POOL, identity->pool);
     cc_json_set_text_nonempty(labels, CC_KEY_SNAPSHOT_CPU_CLASS, identity->cpu_class);
-    /* This release reads neither. The operator of 0.7.0 put them into the node selectors of pods, which are immutable,
-     * so a pod with a snapshot that is still unscheduled would wait for ever without them. */
-    cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
-    cc_json_set_text(labels, CC_KEY_PLAIN_IMAGES, "true");
     cc_json_set_text(labels, CC_KEY_LOCAL_CAPTURES, cc_local_capture_label(identity->version, &arena));
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
@@ -96,30 +92,20 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     return labels;
 }
 
-/* Adds an annotation and the version of its writer, both as null for an empty value, unless `have` agrees. */
-static void add_versioned(json_t *patch, const json_t *have, const char *key, const char *value, const char *agent_key,
-                          const char *version) {
+/* Adds the annotation, as null for an empty value, unless `have` agrees. */
+static void add_annotation(json_t *patch, const json_t *have, const char *key, const char *value) {
     const char *wanted = cc_text_is_empty(value) ? NULL : value;
-    const char *agent = wanted ? version : NULL;
-    if (cc_text_equal(cc_json_text(have, key), wanted) && cc_text_equal(cc_json_text(have, agent_key), agent))
-        return;
-    cc_json_set_text(patch, key, wanted);
-    cc_json_set_text(patch, agent_key, agent);
+    if (!cc_text_equal(cc_json_text(have, key), wanted))
+        cc_json_set_text(patch, key, wanted);
 }
 
-/* NULL when `have` agrees. This release does not read the versions beside the host and the peer key, nor
- * CC_KEY_EGRESS_CONFIRMING_AGENT. They are written because the daemons of 0.7.0, which run beside this one during an
- * upgrade, take a Node without them for an old one. */
+/* NULL when `have` agrees. */
 static json_t *difference_of_annotations(const struct vk_node_identity *identity, const json_t *have) {
     json_t *patch = json_object();
-    add_versioned(patch, have, CC_KEY_HOST_NODE, identity->host_node, CC_KEY_HOST_NODE_AGENT, identity->version);
-    add_versioned(patch, have, CC_KEY_PEER_KEY, identity->peer_key, CC_KEY_PEER_KEY_AGENT, identity->version);
-    const char *encrypting = identity->encryption == CC_ENCRYPTION_ENCRYPT ? identity->version : NULL;
-    if (!cc_text_equal(cc_json_text(have, CC_KEY_ENCRYPTING_AGENT), encrypting))
-        cc_json_set_text(patch, CC_KEY_ENCRYPTING_AGENT, encrypting);
-    const char *confirming = identity->firewall ? identity->version : NULL;
-    if (!cc_text_equal(cc_json_text(have, CC_KEY_EGRESS_CONFIRMING_AGENT), confirming))
-        cc_json_set_text(patch, CC_KEY_EGRESS_CONFIRMING_AGENT, confirming);
+    add_annotation(patch, have, CC_KEY_HOST_NODE, identity->host_node);
+    add_annotation(patch, have, CC_KEY_PEER_KEY, identity->peer_key);
+    add_annotation(patch, have, CC_KEY_ENCRYPTING_AGENT,
+                   identity->encryption == CC_ENCRYPTION_ENCRYPT ? identity->version : NULL);
     if (json_object_size(patch))
         return patch;
     json_decref(patch);

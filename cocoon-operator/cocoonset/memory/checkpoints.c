@@ -118,7 +118,7 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     return op_snapshots_create(pass, &plan, err);
 }
 
-/* A marked pod needs no periodic copies, and its read-backs are not deferred. It also fails over on a node of 0.7.0. */
+/* A marked pod needs no periodic copies, and its read-backs are not deferred. */
 CC_YIELDS static int mark(struct op_pass *pass, struct op_owned_pod *owned, bool on, struct cc_err *err) {
     return cc_pod_is_checkpointed(owned->pod) == on
                ? 0

@@ -340,7 +340,7 @@ CC_YIELDS static int follow_boot(struct op_reboot_step *step, struct cc_err *err
     bool is_ordered = cc_text_equal(cc_pod_annotation(pod, CC_KEY_BOOT_FROM), digest);
 
     if (has_run && cc_text_equal(cc_pod_annotation(pod, CC_KEY_BOOTED_FROM), digest)) {
-        /* A node of release 0.7.0 publishes the VM before its guest has booted. */
+        /* The node publishes the VM before its guest is ready. */
         bool is_ready = cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
 
         if ((is_ready && op_pod_is_awake(pod)) || cc_pod_is_hibernating(pod))

@@ -71,8 +71,7 @@ START_TEST(node_object__registration_carries_the_whole_table) {
     expect_json(json_object_get(node, "metadata"),
                 "{'name':'host1','labels':{'type':'virtual-kubelet','kubernetes.io/role':'agent',"
                 "'kubernetes.io/hostname':'host1','cocoonstack.io/pool':'default',"
-                "'cocoonstack.io/snapshot-cpu-class':'n2-cascade-lake-v1','cocoonstack.io/"
-                "snapshot-v3':'true','cocoonstack.io/plain-images':'true',"
+                "'cocoonstack.io/snapshot-cpu-class':'n2-cascade-lake-v1',"
                 "'cocoonstack.io/local-captures':'45e56db55964c2ea','node-role.kubernetes.io/cocoon-vm':'',"
                 "'node.kubernetes.io/exclude-from-external-load-balancers':'true'}}");
     expect_json(json_object_get(node, "spec"),
@@ -143,13 +142,12 @@ START_TEST(node_object__credentials_need_the_firewall) {
 }
 END_TEST
 
-START_TEST(node_object__the_host_is_named_in_one_write_with_the_version) {
+START_TEST(node_object__names_its_host_and_follows_the_version) {
     struct vk_node_identity id = identity();
     struct vk_capacity amounts = capacity();
     id.host_node = "metal-1";
     json_t *node = stored(&id, &amounts);
-    expect_json(cc_json_path(node, "metadata", "annotations", NULL),
-                "{'cocoonstack.io/host-node':'metal-1','cocoonstack.io/host-node-agent':'v9'}");
+    expect_json(cc_json_path(node, "metadata", "annotations", NULL), "{'cocoonstack.io/host-node':'metal-1'}");
     ck_assert_ptr_null(vk_node_status_patch(&id, &amounts, node, false, LATER));
 
     id.version = "v10";
@@ -157,15 +155,13 @@ START_TEST(node_object__the_host_is_named_in_one_write_with_the_version) {
     json_t *patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
     expect_json(cc_json_path(patch, "metadata", "labels", NULL),
                 "{'cocoonstack.io/local-captures':'ce9ad9e647105774'}");
-    expect_json(cc_json_path(patch, "metadata", "annotations", NULL),
-                "{'cocoonstack.io/host-node':'metal-1','cocoonstack.io/host-node-agent':'v10'}");
+    ck_assert_ptr_null(cc_json_path(patch, "metadata", "annotations", NULL));
     expect_json(cc_json_path(patch, "status", "nodeInfo", NULL), "{'kubeletVersion':'v10'}");
     json_decref(patch);
 
     id = identity();
     patch = vk_node_status_patch(&id, &amounts, node, false, LATER);
-    expect_json(cc_json_path(patch, "metadata", "annotations", NULL),
-                "{'cocoonstack.io/host-node':null,'cocoonstack.io/host-node-agent':null}");
+    expect_json(cc_json_path(patch, "metadata", "annotations", NULL), "{'cocoonstack.io/host-node':null}");
     json_decref(patch);
     json_decref(node);
 }
@@ -290,7 +286,7 @@ START_TEST(node_object__survives_strange_nodes) {
         ck_assert(!vk_node_is_virtual_kubelet(node));
         json_t *patch = vk_node_status_patch(&id, &amounts, node, false, NOW);
         ck_assert_ptr_nonnull(patch);
-        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 9);
+        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 7);
         json_decref(patch);
         json_decref(node);
     }
@@ -325,7 +321,7 @@ int main(void) {
     tcase_add_test(tests, node_object__equal_objects_need_no_patch);
     tcase_add_loop_test(tests, node_object__a_missing_name_check_keeps_the_label, 0, 2);
     tcase_add_test(tests, node_object__credentials_need_the_firewall);
-    tcase_add_test(tests, node_object__the_host_is_named_in_one_write_with_the_version);
+    tcase_add_test(tests, node_object__names_its_host_and_follows_the_version);
     tcase_add_test(tests, node_object__heartbeat_keeps_transition_times);
     tcase_add_test(tests, node_object__a_new_unfit_host_is_ready_only_with_its_taint);
     tcase_add_test(tests, node_object__a_changed_condition_is_put_back);

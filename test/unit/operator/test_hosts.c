@@ -134,8 +134,8 @@ static void begin(void) {
                               "'name':'cocoon-host-guard'},'template':{'spec':{'containers':[{'name':'guard'}]}}}");
     fake_kube_put_text(t.api, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'h'}}");
     fake_kube_put_text(t.api, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'v',"
-                              "'labels':{'type':'virtual-kubelet'},'annotations':{'cocoonstack.io/host-node':'h',"
-                              "'cocoonstack.io/host-node-agent':'2'}},'status':{'nodeInfo':{'kubeletVersion':'2'}}}");
+                              "'labels':{'type':'virtual-kubelet'},'annotations':{'cocoonstack.io/"
+                              "host-node':'h'}},'status':{'nodeInfo':{'kubeletVersion':'2'}}}");
     fake_kube_put_pod(t.api, "ns", "a", "v", NULL, MOVES);
     respond_to_evictions(201);
 }

@@ -297,7 +297,6 @@ static void expect_resume_with_old_size(const struct op_test *t) {
     ck_assert_pstr_eq(memory_of_pod(t), "1Gi");
 }
 
-/* As a node of release 0.7.0 reports it. */
 static void vm_starts_before_its_guest(void *arg) {
     bool becomes_ready = *(const bool *)arg;
     struct op_test t;

@@ -254,7 +254,7 @@ static int64_t await_lease(struct vk_op *op) {
     vk_count2(op->provider->metrics.wake_ip_wait, entry->namespace, has_address ? "ok" : "timeout");
     if (has_address)
         return VK_STEP_DONE;
-    const char *message = cc_arena_printf(&op->arena, "%s %s: " VK_MESSAGE_NO_LEASE " within %ds",
+    const char *message = cc_arena_printf(&op->arena, "%s %s: dhcp lease not observed within %ds",
                                           is_wake ? "wake" : "clone", entry->vm->name, VK_IP_WAIT_MS / 1000);
 
     count_failed_wake(op);

@@ -7,8 +7,7 @@
 #include "meta/vm_spec.h"
 #include "provider/state/machine.h"
 
-/* Parts of lifecycle messages by which older releases recognise these failures after a downgrade. */
-#define VK_MESSAGE_NO_LEASE "dhcp lease not observed"
+/* The end of the error of a lookup that cannot tell whether a guest has a snapshot. */
 #define VK_MESSAGE_NO_EVIDENCE "is unknown, refusing fresh boot"
 
 /* The value of the lifecycle-state annotation; "" for NONE. */

@@ -8,7 +8,6 @@
 #include "cluster/set_progress.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
-#include "meta/mounts.h"
 #include "meta/vm_name.h"
 #include "meta/state_loss.h"
 #include "view/output.h"
@@ -82,18 +81,6 @@ static int check_not_failed(const struct cc_cocoonset *set, struct cc_err *err) 
     return 0;
 }
 
-/* While a cluster is upgraded, its CRDs know mounts before its operator does. */
-CC_YIELDS static int check_mounted(struct kc_app *app, const char *name, struct cc_err *err) {
-    const struct cc_object *pod = NULL;
-    int rc = kc_get(app, &cc_pod_resource, cc_agent_pod_name(name, 0, &app->arena), &pod, err);
-
-    if (rc == 0 && !strchr(cc_pod_annotation(cc_pod_of(pod), CC_KEY_MOUNTED), '{'))
-        rc = cc_err_set(err, CC_UNSUPPORTED,
-                        "CocoonSet %s has started without its mounts; they need the operator of 0.8.0 or later", name);
-    cc_object_unref(pod);
-    return rc;
-}
-
 int kc_boot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const struct cc_cocoonset *set = NULL;
@@ -109,8 +96,6 @@ int kc_boot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     rc = check_not_failed(set, err);
     if (rc == 0 && is_seen)
         rc = kc_set_has_settled(change->app, set, &ret->is_done, err);
-    if (rc == 0 && ret->is_done && !cc_text_is_empty(set->agent.vm.mounts))
-        rc = check_mounted(change->app, change->name, err);
     if (rc == 0 && ret->is_done && cc_egress_has_credentials(set->egress))
         rc = check_credentials(set, ret, err);
     else if (rc == 0 && !ret->is_done)

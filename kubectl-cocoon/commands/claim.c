@@ -1,5 +1,6 @@
 /* `kubectl cocoon claim POOL [-- COMMAND...]` and `create --pool`: creates a CocoonClaim, and deletes it after a
  * failure or the command. */
+#include "meta/node_support.h"
 #include "commands/commands.h"
 
 #include "aio/fiber.h"
@@ -28,6 +29,12 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     return kc_new_sandbox_write(change, &state_of(change)->sandbox, err);
 }
 
+/* Every supported operator confirms these in the status. No object that a tenant can read has its version. */
+static bool is_partly_ignored(struct kc_change *change, const struct cc_cocoonclaim_status *status) {
+    return (change->app->arguments.credential.replacement_count > 0 && !status->are_credentials_replaced) ||
+           (cc_json_path(state_of(change)->sandbox.manifest, "spec", "egress", NULL) && !status->is_restricted);
+}
+
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const struct cc_object *object = NULL;
@@ -46,17 +53,11 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
         kc_print_inline(change->app->progress, ready->message);
         fputc('\n', change->app->progress);
         rc = cc_err_set(err, CC_INVALID, "CocoonClaim %s has failed: %s", change->name, ready->reason);
-    } else if (cc_text_equal(ready->status, "True") && change->app->arguments.credential.replacement_count > 0 &&
-               !status->are_credentials_replaced) {
+    } else if (cc_text_equal(ready->status, "True") && is_partly_ignored(change, status)) {
         rc = cc_err_set(
             err, CC_UNSUPPORTED,
-            "--credential was ignored for CocoonClaim %s; upgrade the operator and its CRDs to 0.5.0 or later",
-            change->name);
-    } else if (cc_text_equal(ready->status, "True") &&
-               cc_json_path(state_of(change)->sandbox.manifest, "spec", "egress", NULL) && !status->is_restricted) {
-        rc = cc_err_set(
-            err, CC_UNSUPPORTED,
-            "the domain list of CocoonClaim %s was ignored; upgrade the operator and its CRDs to 0.6.0 or later",
+            "the cluster ignores a part of CocoonClaim %s; it needs the operator and CRDs of " CC_OLDEST_AGENT
+            " or later",
             change->name);
     } else if (cc_text_equal(ready->status, "True")) {
         ret->is_done = true;

@@ -53,8 +53,6 @@ int kc_latest_copy(struct kc_app *app, const char *set_name, const char **ret_na
                   "name", set_name, "ttlSecondsAfterFinished", (json_int_t)app->arguments.ttl_s);
     int rc = cc_kube_create(&app->kube, &ref, object, NULL, err);
 
-    if (rc == CC_INVALID)
-        return cc_err_wrap(err, "read %s:latest, which needs the operator and CRDs of 0.8.0 or later", set_name);
     if (rc == CC_DENIED || rc == CC_NOT_FOUND)
         return cc_err_wrap(err, "read %s:latest (or name a snapshot that `kubectl cocoon snapshots %s` lists)",
                            set_name, set_name);

@@ -102,9 +102,6 @@ json_t *kc_claim_spec(const struct kc_arguments *arguments, const char *pool, st
         cc_json_append_new(credentials, json_pack("{s:s, s:s}", "domain", pair.key, "secretName", pair.value));
     }
     set_egress(spec, arguments);
-    /* An operator that would ignore the list refuses this label, before it hands out a guest. */
-    if (cc_json_member(spec, "egress"))
-        cc_json_set_text(labels, CC_LABEL_RESTRICTED_CLAIM, "true");
     set_unless_empty(spec, "podLabels", labels);
     set_unless_empty(spec, "credentials", credentials);
     kc_own_variables_add(&arguments->claim, spec);

@@ -74,25 +74,14 @@ def disturbance(error: Exception) -> Wait:
     return Wait(error.reason, str(error), ORDINARY if error.is_ordinary else OBSTACLE)
 
 
-def _unsupported_fields(answer: Object) -> list[str]:
-    """Those whose value is not in the schema's enum."""
-    with contextlib.suppress(KeyError, TypeError):
-        return [cause["field"] for cause in answer["details"]["causes"] if cause["reason"] == "FieldValueNotSupported"]
-    return []
-
-
 def refusal(what: str, status: int, body: bytes) -> ApiError:
     try:
-        answer = json.loads(body)
-        message = answer["message"]
+        message = json.loads(body)["message"]
     except (ValueError, KeyError, TypeError):
-        answer = {}
         # An unknown resource type gets a 404 without a Status.
         message = excerpt(body) + ("; check that Cocoon is installed in this cluster" if status == 404 else "")
     remedy = f"; {REMEDIES[status]}" if status in REMEDIES else ""
-    error = ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
-    error._unsupported_fields = _unsupported_fields(answer)
-    return error
+    return ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
 
 
 def _has_token(found: Object, token: str) -> bool:
@@ -198,9 +187,6 @@ class Api:
                     return found
                 raise NameTaken(f"create {kind} {name} in namespace {self.namespace}: the name is taken, since the object "
                                 "already exists; choose another name") from None
-            if "spec.snapshotPolicy" in error._unsupported_fields and spec.get("snapshotPolicy") == UNTIL_DELETED:
-                raise ApiError(f"{error}; this client's default policy needs Cocoon 0.8.0 or later. Upgrade the cluster, or "
-                               'pass spec={"snapshotPolicy": "never"}', error.status) from None
             raise
 
     def _events(self, plural: str, metadata: Object, seconds: float) -> Generator[Object, None, None]:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from . import _specs
 from ._api import Object, condition
 from ._deadline import Deadline
-from ._errors import ApiError, ConditionError, Timeout, Unsupported
+from ._errors import ApiError, ConditionError, Timeout
 from ._objects import Objects
 
 CONFIRMED = "EgressConfirmed"  # CC_SET_CONDITION_EGRESS_CONFIRMED
@@ -50,8 +50,6 @@ def write(objects: Objects, decide: Decide, deadline: Deadline) -> Object:
 
 def await_confirmation(objects: Objects, written: Object, deadline: Deadline) -> None:
     """Waits until the list of the version `written` is in force. Raises if waiting is useless."""
-    unsupported = Unsupported(f"{deadline.what}: the cluster cannot confirm a domain list; that needs the operator and "
-                              f"CRDs of 0.7.0 or later. {_STAYS}")
     waits_for = "the operator has not seen the list yet; check that it runs"
 
     def is_done(found: Object) -> bool:
@@ -60,20 +58,13 @@ def await_confirmation(objects: Objects, written: Object, deadline: Deadline) ->
         if found["spec"].get("egress") != written["spec"].get("egress") or not found["spec"].get("confirmEgress"):
             raise ConditionError(f"{deadline.what}: another client changed the list of CocoonSet {objects.set_name} "
                                  "before this one was confirmed", "Superseded")
-        if found.get("status", {}).get("observedGeneration") != generation:
+        if generation != found.get("status", {}).get("observedGeneration") or generation != verdict.get("observedGeneration"):
             return False
-        # An operator that was rolled back to an older release does not update the condition.
-        if verdict.get("observedGeneration") != generation:
-            raise unsupported
         waits_for = verdict["message"]
-        if verdict["reason"] == "UnsupportedNode":
-            raise Unsupported(f"{deadline.what}: {waits_for}. {_STAYS}")
         if verdict["status"] == "False":
             raise ConditionError(f"{deadline.what}: {verdict['reason']}: {waits_for}. {_STAYS}", verdict["reason"])
         return bool(verdict["status"] == "True")
 
-    if not written["spec"].get("confirmEgress"):
-        raise unsupported
     try:
         objects.wait(written, is_done, deadline)
     except Timeout:

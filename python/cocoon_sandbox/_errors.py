@@ -2,7 +2,7 @@
 import contextlib
 import errno
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 QUOTE_MAX = 2048
 OUT_OF_MEMORY = "the sandbox ran out of memory, and its kernel killed a process of this command"
@@ -36,8 +36,8 @@ class Paused(Error):
 class Unsupported(Error):
     """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node.
 
-    rename() and watch() raise it if a node before 0.5.0 booted the guest. It is also raised if the operator or its
-    CRDs ignore `credentials`, `domains` or `mounts`, and if the cluster cannot confirm set_domains()."""
+    rename() and watch() raise it if a node before 0.5.0 booted the guest. It is also raised if a cluster before
+    0.8.0 ignores `credentials`, `domains` or `mounts`."""
 
 
 class CommandLost(Error):
@@ -48,7 +48,6 @@ class CommandLost(Error):
 class ApiError(Error):
     """The API server refused a request with the HTTP status `status`, or the client refused the value of a field
     before sending it (422)."""
-    _unsupported_fields: Sequence[str] = ()
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)

@@ -8,13 +8,13 @@ import time
 from collections.abc import Callable, Iterator
 from secrets import token_hex
 
-from . import _names
+from . import _cluster_check, _names
 from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, describe, disturbance, wait_of
 from ._deadline import Deadline, in_background
 from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
 from ._labels import MANAGED_BY, MANAGER
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
-from ._specs import CREATED_BY, FOR_FORK, RESTRICTED_CLAIM, has_mounts, inherited_lifecycle, maker, names_credentials
+from ._specs import CREATED_BY, FOR_FORK, inherited_lifecycle, maker, names_credentials
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
@@ -51,6 +51,7 @@ class Objects:
         self.uid = self.set_name = self.set_uid = ""
         self.pod_name = f"{name}-0" if kind == SET else ""
         self._is_deleted, self._token, self._seen = False, token_hex(16), -math.inf
+        self._sent: Object = {}  # the spec of begin_create()
 
     def check_has_guest(self) -> None:
         if not self.set_name:
@@ -186,9 +187,8 @@ class Objects:
         def create() -> Object:
             created = self.api.create(self.kind, self.name, spec, self._token, metadata)
             self.uid = created["metadata"]["uid"]
-            if has_mounts(spec) and not has_mounts(created["spec"]):
-                raise Unsupported(f"create {self.kind} {self.name} in namespace {self.api.namespace}: the cluster ignores "
-                                  "mounts; they need the operator and CRDs of 0.8.0 or later")
+            self._sent = spec
+            _cluster_check.check(f"create {self.kind} {self.name} in namespace {self.api.namespace}", spec, created)
             return created
         return in_background(create)
 
@@ -228,8 +228,8 @@ class Objects:
             if check:
                 check(found)
             ready = _set_readiness(found) if self.kind == SET else condition(found)
-            if ready and RESTRICTED_CLAIM in found["spec"].get("podLabels", {}) and "restricted" not in found["status"]:
-                raise restrictions_ignored(deadline)
+            if is_new:
+                _cluster_check.check(deadline.what, self._sent, found)
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
             if is_new and has_state:
@@ -244,19 +244,11 @@ class Objects:
             return _is_usable(ready) and condition(found, "CredentialsReady").get("reason") != "Pending"
         is_new = not self.set_uid
         found = self.wait(first, is_done, deadline)
-        if is_new and not has_state and has_mounts(found["spec"]):
-            self._check_mounted(deadline)
         if (credentials := condition(found, "CredentialsReady") or condition(found)).get("status") != "True":
             log.warning("%s: the sandbox runs without its credentials: %s", deadline.what, credentials.get("message"))
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
             log.warning("%s: %s", deadline.what, warning)
         self.bind(found)
-
-    def _check_mounted(self, deadline: Deadline) -> None:
-        """While a cluster is upgraded, its CRDs know mounts before its operator does."""
-        pod = self.api.get(f"pods/{self.pod_name}", deadline)
-        if pod["metadata"].get("annotations", {}).get(MOUNTED, "[]") == "[]":
-            raise Unsupported(f"{deadline.what}: the guest has started without its mounts; they need the operator of 0.8.0 or later")
 
     def pause(self, deadline: Deadline, awaits_upload: bool = True) -> None:
         with deadline.requesting("The sandbox is still being paused; resume() undoes that"):
@@ -441,15 +433,6 @@ def _is_usable(ready: Object) -> bool:
     return ready.get("status") == "True" or ready.get("reason") == "CredentialsNotReady"
 
 
-def restrictions_ignored(deadline: Deadline) -> Unsupported:
-    return Unsupported(f"{deadline.what}: the cluster cannot restrict this sandbox's network; that needs the operator "
-                       "and CRDs of 0.6.0 or later")
-
-
-def credentials_ignored(deadline: Deadline) -> Unsupported:
-    return Unsupported(f"{deadline.what}: the cluster ignores credentials; they need the operator and CRDs of 0.5.0 or later")
-
-
 def _has_credentials(found: Object, deadline: Deadline) -> bool:
     """Whether those that a claim or set names are in force. Raises if waiting is useless."""
     if not names_credentials(found["spec"]):
@@ -458,8 +441,7 @@ def _has_credentials(found: Object, deadline: Deadline) -> bool:
         return False
     if found["status"].get("credentialsReplaced"):
         return True
-    if not (ready := condition(found, "CredentialsReady")):
-        raise credentials_ignored(deadline)
+    ready = condition(found, "CredentialsReady")
     if ready.get("reason") in CREDENTIAL_ERRORS:
         raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
     return ready.get("status") == "True"

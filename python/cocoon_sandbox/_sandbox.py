@@ -477,8 +477,7 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
           credentials: Mapping[str, str] | None = None, domains: Names = None, command: str | None = None,
           ready: str | None = None, force: bool = False, on_log: Callable[[str], object] | None = None,
           timeout: Duration | None = 3600, namespace: str | None = None, api_client: ApiClient | None = None,
-          target: str | None = None, keep_processes: bool = False, systemd: bool = False, name: Names = None,
-          keep_failed: bool = False) -> str:
+          target: str | None = None, systemd: bool = False, name: Names = None, keep_failed: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
     It reuses an equal build, and the steps that earlier builds have kept, unless `force` is set. It needs the extra
     `build`, and raises BuildError.
@@ -489,14 +488,14 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
-    `target` names the stage to build. The processes of a RUN end with it, as in Docker, so `keep_processes` must be
-    false. `timeout` includes planning. The other options are those of create(), and apply to the build and to its
+    `target` names the stage to build. The processes of a RUN end with it, as in Docker.
+    `timeout` includes planning. The other options are those of create(), and apply to the build and to its
     sandboxes. See docs/reference/builds.md."""
     return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
                                   storage=storage, mounts=mounts, pod_labels=pod_labels, credentials=credentials,
                                   domains=domains, command=command, ready=ready, force=force, on_log=on_log,
                                   timeout=timeout, namespace=namespace, api_client=api_client, target=target,
-                                  keep_processes=keep_processes, systemd=systemd, name=name, keep_failed=keep_failed))
+                                  systemd=systemd, name=name, keep_failed=keep_failed))
 
 
 def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,

@@ -17,7 +17,6 @@ from ._values import Duration, Moment, Variables
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
 SOURCE, SOURCE_MAX = "client.cocoonstack.io/source", len("snapshot/") + _limits.NAME_CHARS_MAX
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
-RESTRICTED_CLAIM = "cocoon-restricted-claim"  # CC_LABEL_RESTRICTED_CLAIM
 # The spec of a set that boots an image, before any option. The plugin embeds the same file.
 _DEFAULTS = importlib.resources.files(__name__).joinpath("sandbox.json").read_bytes()
 Names = str | Sequence[str] | None
@@ -93,15 +92,9 @@ def egress(domains: Names) -> Object:
         for name, numbers in ports.items()]}}
 
 
-def restricts(claim_spec: Object) -> bool:
-    return "egress" in claim_spec or bool(claim_spec.get("denyIngress"))
-
-
-def guarded(claim_spec: Object) -> Object:
-    """An operator that would ignore the claim's restrictions refuses this label, before it hands out a guest."""
-    if not restricts(claim_spec):
-        return claim_spec
-    return {**claim_spec, "podLabels": {**claim_spec.get("podLabels", {}), RESTRICTED_CLAIM: "true"}}
+def restricts(spec: Object) -> bool:
+    """For the spec of a claim or set."""
+    return spec.get("egress") is not None or bool(spec.get("denyIngress"))
 
 
 def with_credentials(spec: Object, secrets: dict[str, str]) -> Object:

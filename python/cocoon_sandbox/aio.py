@@ -29,7 +29,7 @@ from ._forward import forward
 from ._guest import Guest, uses_sessions
 from ._labels import Selector
 from ._notices import Wait
-from ._objects import CLAIM, SET, TIMEOUT, Objects, credentials_ignored, random_name
+from ._objects import CLAIM, SET, TIMEOUT, Objects, random_name
 from ._paths import Path, local_path
 from ._process import Process
 from ._programs import Programs
@@ -263,8 +263,6 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, l
         for objects in wanted if are_names_chosen else ():
             objects.check_only_holder(deadline)
         for objects, creating in begun.items():
-            if _specs.names_credentials(spec) and not _specs.names_credentials(creating.result()["spec"]):
-                raise credentials_ignored(deadline)
             objects.await_ready(creating.result(), deadline, has_state="fromSnapshot" in spec)
 
     def undo_all() -> None:
@@ -318,7 +316,7 @@ async def claim(pool: str, *, name: str | None = None, labels: Variables | None 
         "credentials": [{"domain": domain, "secretName": secret}
                         for domain, secret in _specs.credentials(credentials, _limits.CLAIM_CREDENTIALS_MAX).items()],
         **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
-    spec = _specs.guarded({**spec, **_specs.egress(domains)})
+    spec = {**spec, **_specs.egress(domains)}
     chosen, marks = random_name(pool) if name is None else _names.sandbox_name(name), _labels.checked(labels)
     objects = Objects(await _connect(api_client, namespace), CLAIM, chosen)
     await _create_one(objects, spec, objects.deadline(f"claim from pool {pool}", timeout), marks, bool(name))
@@ -383,8 +381,7 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
                 domains: Names = None, command: str | None = None, ready: str | None = None, force: bool = False,
                 on_log: Callable[[str], object] | None = None, timeout: Duration | None = 3600,
                 namespace: str | None = None, api_client: ApiClient | None = None, target: str | None = None,
-                keep_processes: bool = False, systemd: bool = False, name: Names = None,
-                keep_failed: bool = False) -> str:
+                systemd: bool = False, name: Names = None, keep_failed: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
     It reuses an equal build, and the steps that earlier builds have kept, unless `force` is set. It needs the extra
     `build`, and raises BuildError.
@@ -395,12 +392,9 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
     `dockerfile` is relative to the directory `context`, and `args` has values for ARG. `on_log` gets each line of the
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
-    `target` names the stage to build. The processes of a RUN end with it, as in Docker, so `keep_processes` must be
-    false. `timeout` includes planning. The other options are those of create(), and apply to the build and to its
+    `target` names the stage to build. The processes of a RUN end with it, as in Docker.
+    `timeout` includes planning. The other options are those of create(), and apply to the build and to its
     sandboxes. See docs/reference/builds.md."""
-    if keep_processes:
-        raise ValueError("build: keep_processes=True is no longer supported, because the processes of a RUN end with it; "
-                         "start a server with command=, or enable its unit and pass systemd=True")
     directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
     choices = Choices([name] if isinstance(name, str) else list(name or ()), force, keep_failed, on_log)
     deadline = Deadline(f"build {directory}", timeout)

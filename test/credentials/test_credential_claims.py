@@ -122,8 +122,8 @@ def older_operator_is_noticed(case):
     with operator_of_0_4(case.cluster):
         _, user, _ = start(case, "own", "shared")
         case.apply(cocoonpool(case, template={"egress": egress({API: "shared"})}, replicas=0))
-        raised(Unsupported, "0.5.0", user.claim, credentials={API: "own"})
-        expect_in("the plugin's error", "0.5.0", plugin(user, "claim", "pool", f"--credential={API}=own", status=1))
+        raised(Unsupported, "CRDs of 0.8.0", user.claim, credentials={API: "own"})
+        expect_in("the plugin's error", "CRDs of 0.8.0", plugin(user, "claim", "pool", f"--credential={API}=own", status=1))
         case.apply(cocoonclaim("old", credentials=[{"domain": API, "secretName": "own"}]))
         await_claim(case, "old")
     await_claim(case, "old", "CredentialsNotReady", "does not name")

@@ -86,7 +86,6 @@ def dockerfiles_are_refused_early(case):
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     raised(BuildError, "no stage 'none'", cocoon_sandbox.build, folder, target="none", **access)
     raised(BuildError, "No such file", cocoon_sandbox.build, folder, dockerfile="none", **access)
-    raised(ValueError, "start a server with command=", cocoon_sandbox.build, folder, keep_processes=True, **access)
     without_parser = "import sys; sys.modules['e2b_dockerfile_utils'] = None; import cocoon_sandbox; cocoon_sandbox.build()"
     expect_in("the error without the extra", "install cocoon-sandbox[build]",
               subprocess.run([sys.executable, "-c", without_parser], capture_output=True, text=True).stderr)

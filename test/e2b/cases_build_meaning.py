@@ -178,9 +178,8 @@ def _check_processes(builds, image):
 RUN (setsid env -i sh -c 'f() {{ if [ $1 = 0 ]; then sleep 1000 & echo $! >/pid; else f $(($1 - 1)) & fi; wait; }}; f 30' &); until [ -s /pid ]; do sleep 0.1; done; printf unfinished
 RUN if kill -0 $(cat /pid); then echo running; else echo ended; fi
 """
-    name = builds.build(text)
+    builds.build(text)
     expect("the log", ("unfinished" in builds.log, "ended" in builds.log, builds.warnings), (True, True, []))
-    expect("the build with keep_processes=False", builds.build(text, keep_processes=False), name)
 
 
 def processes_end_with_their_step(case):

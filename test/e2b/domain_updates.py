@@ -1,7 +1,6 @@
 """set_domains() and E2B's update_network(), in the lab of sandbox_terms.py. The servers are the test's own."""
 import concurrent.futures
 import contextlib
-import copy
 import json
 import os
 import pathlib
@@ -13,7 +12,7 @@ import harness
 import kubernetes
 from checks import create as create_with_sdk
 from checks import expect_response
-from cocoon_sandbox import ApiError, ConditionError, SandboxGone, Timeout, Unsupported, attach
+from cocoon_sandbox import ApiError, ConditionError, SandboxGone, Timeout, attach
 from cocoon_sandbox.integrations.e2b import records
 from sandbox_terms import BOTH, ONE, resolved, start
 
@@ -26,7 +25,6 @@ from https_probe import API, RELAYED, UNLISTED, exchange
 from nft_faults import NftFaults
 from tenants import account_with_rules, attempt, refusal
 from test_claims import rule
-from test_guest_sizes import operator_of
 
 ALL = ["0.0.0.0/0"]
 PORT, DELAY_SECONDS = 8000, 2
@@ -340,32 +338,3 @@ def updates_stay_within_the_template(case):
     expect("an address before the update", guest.reaches(lab.address, 443), False)
     closed.update_network({})
     expect("an address with an open template", guest.reaches(lab.address, 443, timeout=0.9), True)
-
-
-def check_older_definition(case, box):
-    """The API server drops spec.confirmEgress, as with the CRDs of 0.6.0 and of the Go implementation."""
-    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.cocoonset.cocoonstack.io"
-    versions = case.api.get(path)["spec"]["versions"]
-    older = copy.deepcopy(versions)
-    del older[0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["confirmEgress"]
-
-    def install(wanted, keeps_field):
-        case.api.merge(path, {"spec": {"versions": wanted}})
-        wait("the API server has the schema", PATIENCE, lambda: keeps_field == ("confirmEgress" in case.api.merge(
-            f"{case.sets}/{box.set_name}", {"spec": {"confirmEgress": True}})["spec"]))
-    try:
-        install(older, keeps_field=False)
-        raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
-    finally:
-        install(versions, keeps_field=True)
-
-
-def older_daemons_confirm_nothing(case):
-    _, _, box, guest = claimed(case)
-    box.set_domains(ONE)
-    with operator_of(case.cluster, "0.6.0"):
-        raised(Unsupported, "operator and CRDs of 0.7.0", box.set_domains, BOTH)
-    with case.cluster.operator_stopped():  # its open watch would keep the older schema
-        check_older_definition(case, box)
-    box.set_domains(ONE)
-    expect("the names", resolved(guest), ONE)

@@ -32,7 +32,7 @@ from test_manual import block, user_shell
 
 POOL_MINUTES, LEFT_MINUTES, STOP_MINUTES, PORT = 120, 50, 600, 8000
 BOTH, ONE = (API, RELAYED), (API,)
-LABEL = {"cocoon-restricted-claim": "true"}
+LABEL = {"cocoon-restricted-claim": "true"}  # the clients of 0.8.0 write it
 ONLY_API = {"deny_out": ["0.0.0.0/0"], "allow_out": [API]}
 
 
@@ -309,16 +309,13 @@ def a_node_without_rules_keeps_its_warm_guest(case):
         expect("its host and names", (guest.host.name, resolved(guest)), (capable.name, ONE))
 
 
-def an_older_operator_refuses(case):
+def an_older_operator_is_noticed(case):
+    """It would hand out a guest without the claim's restrictions."""
     _, user = start(case)
     with operator_of(case.cluster, "0.5.0"):
         fill_pool(case, cocoonpool(case))
-        warm = case.uids()
-        raised(Unsupported, "0.6.0", user.claim, domains=ONE, secrets="own")
-        case.apply(cocoonclaim("by-hand", egress={}, podLabels=LABEL))
-        await_claim(case, "by-hand", "InvalidClaim")
-        expect("the guests", case.uids(), warm)
+        raised(Unsupported, "CRDs of 0.8.0", user.claim, domains=ONE, secrets="own")
+        wait("the claim is deleted", PATIENCE, lambda: not case.api.get(claims_of(case))["items"])
         tenant = harness.Tenant(case)
         for template in ("pool", user.claim().snapshot()):
-            expect_response(tenant.rest("POST", "/sandboxes", {"templateID": template}), 501, "0.6.0")
-    expect("its list after the upgrade", case.cocoonset(await_claim(case, "by-hand")["setName"])["spec"]["egress"], {"domains": []})
+            expect_response(tenant.rest("POST", "/sandboxes", {"templateID": template}), 501, "CRDs of 0.8.0")

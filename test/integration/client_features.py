@@ -26,7 +26,7 @@ from client_tools import Proxy, check_kubectl_terminal, make_tree, read_until, t
 from cocoon_sandbox import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Result, Timeout,
                             Unsupported, aio, attach, create, sandboxes)
 
-from cases import SET, cocoonset, run_suite
+from cases import run_suite
 from cluster import IMAGE, enter_namespace
 from tenants import TenantCluster, User
 
@@ -276,27 +276,9 @@ def forks_and_images(case):
     expect("the list at the end", sandboxes(**user.access), [])
 
 
-def cluster_without_the_default_policy(case):
-    """As with the CRD of 0.7.0."""
-    def allow(*policies):
-        field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/snapshotPolicy/enum"
-        case.api.must("PATCH", f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.{SET[:-1]}",
-                      [{"op": "replace", "path": field, "value": policies}], "application/json-patch+json")
-        wait("the CRD is in force", PATIENCE, lambda: ("until-deleted" in policies) == (
-            case.api.call("POST", f"{case.sets}?dryRun=All", cocoonset(snapshotPolicy="until-deleted"))[0] == 201))
-    user = Tenant(case)
-    allow("always", "main-only", "never")
-    try:
-        raised(ApiError, "needs Cocoon 0.8.0 or later", create, IMAGE, **user.access)
-        misspelt = raised(ApiError, "Unsupported value", create, IMAGE, spec={"snapshotPolicy": "nevre"}, **user.access)
-        expect("a misspelt policy gets that advice", "0.8.0" in str(misspelt), False)
-    finally:
-        allow("always", "main-only", "until-deleted", "never")
-
-
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, *client_reboots.CASES,
                         *client_effects.CASES, *client_exports.CASES, sessions, replaced_program, credentials, forks_and_images],
-                       [*client_reboots.ALONE, *client_effects.ALONE, cluster_without_the_default_policy], prepare=prepare,
+                       [*client_reboots.ALONE, *client_effects.ALONE], prepare=prepare,
                        cluster_class=TenantCluster))

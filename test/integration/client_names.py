@@ -9,7 +9,7 @@ from unittest import mock
 import client_pipeline
 from client_cases import PATIENCE, Tenant, expect, expect_in, prepare, raised, start, wait
 from client_tools import in_background, warnings_about
-from cocoon_sandbox import (ApiError, ConditionError, Error, NameTaken, Paused, SandboxGone, Timeout, Unsupported, _api, _objects,
+from cocoon_sandbox import (ApiError, ConditionError, Error, NameTaken, Paused, SandboxGone, Timeout, Unsupported, _api,
                             _specs, attach, build, create, delete_snapshot, sandboxes, snapshots)
 from cocoon_sandbox._forward import port_session
 
@@ -309,7 +309,7 @@ def interrupted_rollbacks(case):
 
 
 def mounts_are_sent_or_refused(case):
-    """The requests lose the field, as with a CRD that lacks it. Then only the pods lack it, as with an older operator."""
+    """The requests lose the field, as with a CRD that lacks it."""
     real, sent, user = _api.Api.call, [], Tenant(case)
 
     def call(api, method, path, body=None):
@@ -323,13 +323,9 @@ def mounts_are_sent_or_refused(case):
     folder.mkdir()
     (folder / "Dockerfile").write_text(f"FROM {IMAGE}\nRUN true\n")
     with mock.patch.object(_api.Api, "call", call):
-        raised(Unsupported, "ignores mounts", create, IMAGE, name="dev", **options)
-        raised(Unsupported, "ignores mounts", build, folder, on_log=len, **options)
+        raised(Unsupported, "CRDs of 0.8.0", create, IMAGE, name="dev", **options)
+        raised(Unsupported, "CRDs of 0.8.0", build, folder, on_log=len, **options)
     expect("what was sent, and what is left", (sent, uids(case)), ([([{"image": "weights:v1", "mountPath": "/data"}], "20Gi")] * 2, {}))
-    case.add_node()
-    with mock.patch.object(_objects, "has_mounts", return_value=True):
-        raised(Unsupported, "without its mounts", boot, user)
-    expect("the sandbox without its mounts", uids(case), {})
     raised(ValueError, "its own mounts", create, snapshot="a", mounts={"/data": "weights:v1"})
     raised(TypeError, "must map", create, IMAGE, mounts=["/data=weights:v1"])
     for words, mounts in (("absolute paths", {"weights:v1": "/data"}), ("container image", {"/data": ""}),

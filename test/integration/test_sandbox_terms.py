@@ -19,5 +19,5 @@ if __name__ == "__main__":
                         updates.a_crash_before_the_connections_end, updates.the_proxy_follows_the_list,
                         updates.a_node_without_rules_confirms_no_list, updates.updates_stay_within_the_template,
                         updates.a_claim_stays_ready_without_its_key],
-                       [terms.an_older_operator_refuses, terms.every_way_keeps_its_terms, updates.older_daemons_confirm_nothing],
+                       [terms.an_older_operator_is_noticed, terms.every_way_keeps_its_terms],
                        cluster_class=terms.TermsCluster))

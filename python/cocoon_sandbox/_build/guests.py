@@ -9,7 +9,7 @@ from .. import _specs
 from .._api import Api, Object, condition, describe
 from .._deadline import Deadline
 from .._errors import ApiError, ConditionError
-from .._objects import MOUNTED, SET, Objects, credentials_ignored, random_name
+from .._objects import MOUNTED, SET, Objects, random_name
 from .._waiting import complete, offload
 from .builder import Builder, pause
 from .parts import Log
@@ -51,8 +51,6 @@ class Guests:
         spec = {**self._spec_for(image), **_specs.lifecycle(SET, lifetime), **origin}
         await self._log(f"{doing} as {objects.name}")
         created, deadline = await self._create(objects, spec), limit()
-        if _specs.names_credentials(spec) and not _specs.names_credentials(created["spec"]):
-            raise credentials_ignored(deadline)
         await offload(lambda: objects.await_ready(created, deadline, bool(origin), _check_start if origin else None), deadline)
         self._builder = Builder(objects)
         return self._builder

@@ -6,11 +6,11 @@ import contextlib
 import datetime
 from collections.abc import Callable
 
-from ... import _domains, _reboot, _specs
+from ... import _cluster_check, _domains, _reboot, _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
 from ..._errors import ApiError, ConditionError, Paused, SandboxGone, Timeout
-from ..._objects import CLAIM, SET, Objects, restrictions_ignored, wake_request
+from ..._objects import CLAIM, SET, Objects, wake_request
 from . import limits, records
 from .errors import Refusal
 from .options import DEFAULT_SECONDS
@@ -35,7 +35,7 @@ def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadl
     if warning := verdict.get("warning", "the operator has not checked its NetworkPolicies"):
         raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
     if not verdict.get("denyIngress"):
-        raise restrictions_ignored(deadline)
+        raise _cluster_check.too_old(deadline.what)
     return objects.patch({"spec": {name: spec.get(name) for name in WITHOUT_PODS}}, deadline)
 
 

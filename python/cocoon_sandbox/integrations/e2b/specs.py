@@ -107,4 +107,4 @@ def from_pool(pool: Object, names: list[str] | None, variables: dict[str, str]) 
     allowed = pool["spec"]["template"]["spec"].get("egress")
     if names is not None:
         spec["egress"] = {"domains": [_narrowed(allowed, name) for name in names]}
-    return Manifest("CocoonClaim", _specs.guarded(spec), widest=allowed)
+    return Manifest("CocoonClaim", spec, widest=allowed)

@@ -24,7 +24,7 @@ from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E
 ROUNDS = int(os.environ.get("BENCH_EXECS", "200"))
 MIB = int(os.environ.get("BENCH_FORWARD_MIB", "512"))
 SESSIONS, FORWARD_ROUNDS, WARM_UPS = 100, 5, 5
-RELEASE = "0.7.0"  # its agent runs beside this operator, which refuses that of bench.BASELINE
+RELEASE = "0.8.0"  # its agent runs beside this operator, which refuses that of bench.BASELINE
 rows, missed = [], 0
 
 

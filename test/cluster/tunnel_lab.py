@@ -202,7 +202,7 @@ class TunnelCluster(LabCluster):
         subprocess.run([self.source / "hack/host-files", self.files], check=True,
                        env=dict(self.env, HOST_RUNTIME="cli", COCOON=self.build / "cocoon-sim", CLOUD_HYPERVISOR="/bin/true", BUILD=self.build))
         subprocess.check_output([output_of(REPO / "hack/kube", "helm"), "install", "cocoon", chart, "-n", SYSTEM, "--create-namespace",
-                                 "--skip-crds", "--disable-openapi-validation", "-f", chart / "profiles/recommended.yaml",
+                                 "--skip-crds", "--disable-openapi-validation", "--set=node.approveCertificates=true",
                                  f"--set=registry.url={self.oci_registry},activator.replicas=1",
                                  *(f"--set={value}" for value in self.chart_values)], env=self.env)
         self.env.update(ACTIVATOR_NAMESPACE=SYSTEM, ENDPOINTS_DELAY="3s")

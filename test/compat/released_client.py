@@ -19,28 +19,10 @@ from releases import REPO
 SUITES = ("features", "faults", "forks")  # test/integration/client_*.py
 # What is under test, the generator of the client's blocking calls, and the history with the older releases.
 FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-blocking", ".git")
-END_REBOOT = 'case.api.merge(f"{case.sets}/{box.set_name}/status", {"status": {"reboot": {"phase": "Completed"}}})'
 # Assertions that the next release changes on purpose, with their replacements. Each needs its entry in the changelog.
-CORRECTED = {"0.7.0": {
-    # A transfer gives files the present time.
-    "client_features.py": [('.st_mtime), (0o700, 5))', '.st_mtime > 5), (0o700, True))')],
-    # The client needs a `kubernetes` that is newer than the two broken releases. RegistryOpen is a new error.
-    "client_cases.py": [(r'sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])',
-                         r'int(re.search(r">=(\d+)", needed)[1]) > 36, True)'),
-                        ("_objects.ERROR_REASONS, set(", '_objects.ERROR_REASONS - {"RegistryOpen"}, set(')],
-    # attach() needs no label.
-    "client_mistakes.py": [(
-        'label = str(raised(SandboxGone, "give it the label", attach, alone.name, **user.access)).split("label ")[1]',
-        'expect("a set without the label", attach(alone.name, **user.access).name, alone.name)'),
-        ('    user.kubectl("label", "cocoonset", alone.name, label.partition(";")[0])\n', "")],
-    # The plugin takes sizes such as 20GB, and no message speaks of daemons before 0.7.0. A request waits for its turn.
-    "client_reboots.py": [('"--storage=20GB"', '"--storage=20Gigs"'), ('"0.7.0 or later. Nothing was changed"', '"that it runs. Nothing was changed"'),
-                          ('expect_in("the plugin\'s timeout"', END_REBOOT + '; expect_in("the plugin\'s timeout"'),
-                          ('with mock.patch.object(_reboot, "RESPONSE_SECONDS", 3):',
-                           END_REBOOT + '\n        with mock.patch.object(_reboot, "RESPONSE_SECONDS", 3):')],
-    # These cases run such daemons.
-    "client_forks.py": [("[older_operator]", "[]")],
-    "client_faults.py": [("this_client_on_the_previous_node, ", ""), (",\n                        guest_without_newer_tools]", "]")],
+CORRECTED = {"0.8.0": {
+    # These cases need a cluster before 0.8.0.
+    "client_features.py": [(", cluster_without_the_default_policy]", "]")],
 }}
 
 

@@ -5,10 +5,10 @@ import subprocess
 
 from cases import PATIENCE, expect
 from cluster import REPO, http_get, wait
+from old_releases import OLDEST_SUPPORTED, folder_of, stops_after
 
 BUILD = REPO / "build" / (os.environ.get("VARIANT") or "release")
-OLDEST_SUPPORTED = "0.7.0"  # this tree runs beside no earlier daemon, so that release takes their data over first
-REMOVED_VARIABLES = ("SNAPSHOT_FORMAT", "SNAPSHOT_ZSTD_LEVEL")  # which the tests set for the releases
+REMOVED_VARIABLES = ("SNAPSHOT_FORMAT", "SNAPSHOT_ZSTD_LEVEL")  # which the tests set for releases before 0.8.0
 
 
 def is_from_before(version):
@@ -23,7 +23,7 @@ def previous_folder():
 
 def supported_folder():
     """Of the release that runs just before this tree."""
-    return pathlib.Path(os.environ["SUPPORTED_RELEASE"])
+    return folder_of(OLDEST_SUPPORTED)
 
 
 def install(cluster, program, folder):
@@ -57,18 +57,20 @@ def switch_operator(cluster, folder):
 def upgrade_node(node, folder=BUILD):
     expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
     node.vk.argv[0] = str(folder / "vk-cocoon")
-    for name in REMOVED_VARIABLES if folder == BUILD else ():
+    for name in REMOVED_VARIABLES if folder in (supported_folder(), BUILD) else ():
         node.vk.env.pop(name, None)
     expect_program(node.vk.start(), folder)
     wait(f"{node.name} is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{node.metrics_port}/readyz"))
 
 
 def take_over(cluster):
-    """The step that the changelog asks of earlier installations."""
+    """The steps that the changelog asks of earlier installations."""
     def version(node):
         return cluster.api.must("GET", f"/api/v1/nodes/{node.name}")["status"]["nodeInfo"]["kubeletVersion"]
-    upgrade_operator(cluster, supported_folder())
-    install(cluster, "vk-cocoon", supported_folder())
-    for node in cluster.nodes:
-        upgrade_node(node, supported_folder())
-    wait(f"the Nodes report {OLDEST_SUPPORTED}", PATIENCE, lambda: all(OLDEST_SUPPORTED in version(node) for node in cluster.nodes))
+    for stop in stops_after(os.environ["FROM_RELEASE"]):
+        folder = folder_of(stop)
+        upgrade_operator(cluster, folder)
+        install(cluster, "vk-cocoon", folder)
+        for node in cluster.nodes:
+            upgrade_node(node, folder)
+        wait(f"the Nodes report {stop}", PATIENCE, lambda stop=stop: all(stop in version(node) for node in cluster.nodes))

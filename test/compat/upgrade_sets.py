@@ -8,10 +8,10 @@ from cluster import wait
 from encryption import ENCRYPT
 from network_lab import INTERNET
 from network_status import DEFAULT_DENY, await_enforcement
+from old_releases import OLDEST_SUPPORTED
 from rights import NAMESPACE
 from tenants import render
-from upgrade_daemons import (BUILD, OLDEST_SUPPORTED, expect_program, is_from_before, previous_folder, supported_folder,
-                             switch_operator, upgrade_node)
+from upgrade_daemons import BUILD, expect_program, is_from_before, previous_folder, supported_folder, switch_operator, upgrade_node
 
 FORMATS = {"v1": {}, "v2": {"SNAPSHOT_ZSTD_LEVEL": "3"}, "v3": {"SNAPSHOT_FORMAT": "v3"}}
 
@@ -48,7 +48,8 @@ def expect_reachable(case):
     expect("connections to and from the guests succeed", connections(case), {(True, True)})
 
 
-def expect_policy_begins_to_deny(case):
+def expect_policy_denies(case):
+    case.apply(DEFAULT_DENY)
     await_enforcement(case, ("True", "Enforced"), "running")
     expect("connections under the policy", connections(case, timeout=1), {(False, False)})
     case.kubectl("delete", "networkpolicy", DEFAULT_DENY["metadata"]["name"])
@@ -93,9 +94,8 @@ def roll_back_and_upgrade(case, guests):
 
 def sets(case):
     """Running, suspended and released ones keep their pods and guests. The node has each release's default for the guests'
-    network, so a default-deny NetworkPolicy is enforced only after the upgrade."""
+    network, which enforces NetworkPolicies only since 0.8.0."""
     source = case.add_node(VK_GUEST_NETWORK="")
-    case.apply(DEFAULT_DENY)
     guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"))
     for name in ("suspended", "released"):
         with saved_by_previous_release(case, name):
@@ -118,7 +118,7 @@ def sets(case):
 
     expect_untouched()
     upgrade_node(source)
-    expect_policy_begins_to_deny(case)
+    expect_policy_denies(case)
     expect_untouched()
 
     resume(case, "suspended", "released")
@@ -147,7 +147,7 @@ def sets(case):
 def snapshot_formats(case):
     """A `:hibernate` in each format that the release writes, and a `:latest`, open from the registry alone."""
     node, guests = case.add_node(), {}
-    formats = [name for name in FORMATS if name != "v3" or not is_from_before("0.2.0")]
+    formats = [name for name in FORMATS if name != "v3" or not is_from_before("0.2.0")] if is_from_before("0.8.0") else ["v3"]
     [original] = case.start(cocoonset("deleted", snapshotPolicy="always")).values()
     case.delete(name="deleted")
     wait("its :latest is pushed", PATIENCE, lambda: not case.pods("deleted") and case.snapshot_digest("deleted-0", "latest"))

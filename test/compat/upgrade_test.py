@@ -1,4 +1,4 @@
-"""What each release has stored opens with this tree, on simulated guests. 0.7.0 first takes over from an earlier release.
+"""What each release has stored opens with this tree, on simulated guests. The later STOPS first take over from it.
 
 Each part is a generator with a namespace and nodes of its own. It stores its data, yields while the CRDs and the operator
 are upgraded, and then upgrades its nodes and opens the data. FROM_RELEASE=VERSION chooses one release."""
@@ -14,9 +14,11 @@ import releases
 from cases import Case, run_suite
 from cluster import REPO, enter_namespace
 from credential_lab import CredentialCluster
+from old_releases import OLDEST_SUPPORTED, stops_after
 from real_guests import allow_kubelet_access
+from upgrade_copies import discarded_guest, periodic_copy
 from upgrade_credential import stored_credential
-from upgrade_daemons import BUILD, OLDEST_SUPPORTED, expect_daemons, install, is_from_before, previous_folder, take_over, upgrade_operator
+from upgrade_daemons import BUILD, expect_daemons, install, is_from_before, previous_folder, take_over, upgrade_operator
 from upgrade_e2b import e2b_sandboxes, python_of
 from upgrade_sets import pool_and_encrypted_snapshots, sets, snapshot_formats
 from upgrade_unfinished import half_finished_suspend, pending_read_back, pre_copy_of_a_lost_host
@@ -24,8 +26,8 @@ from upgrade_unfinished import half_finished_suspend, pending_read_back, pre_cop
 NO_HISTORY = 77  # exit status of hack/previous-release
 # With the first release for each. The parts open in reverse order, so those that cannot wait for long come last.
 PARTS = {sets: "0.1.0", snapshot_formats: "0.1.0", pool_and_encrypted_snapshots: "0.3.0", e2b_sandboxes: "0.5.0",
-         stored_credential: "0.5.0",
-         **dict.fromkeys((pending_read_back, pre_copy_of_a_lost_host, half_finished_suspend), OLDEST_SUPPORTED)}
+         stored_credential: "0.5.0", discarded_guest: "0.8.0",
+         **dict.fromkeys((periodic_copy, pending_read_back, pre_copy_of_a_lost_host, half_finished_suspend), OLDEST_SUPPORTED)}
 
 
 def install_previous_release(cluster):
@@ -56,8 +58,7 @@ def upgrade(case):
                 print("skipped: stored_credential: the proxy for credentials needs root", flush=True)
             else:
                 parts.enter_context(across_upgrade(case.cluster, part))
-        if is_from_before(OLDEST_SUPPORTED):
-            take_over(case.cluster)
+        take_over(case.cluster)
         upgrade_operator(case.cluster)
 
 
@@ -87,7 +88,8 @@ if __name__ == "__main__":
         sys.exit(from_each_release())
     if "PREVIOUS_RELEASE" not in os.environ:
         os.environ["PREVIOUS_RELEASE"] = build(os.environ["FROM_RELEASE"])
-    os.environ["SUPPORTED_RELEASE"] = build(OLDEST_SUPPORTED) if is_from_before(OLDEST_SUPPORTED) else os.environ["PREVIOUS_RELEASE"]
+    for stop in stops_after(os.environ["FROM_RELEASE"]):
+        build(stop)
     if not is_from_before("0.5.0"):
         python_of()  # may download, which the namespace cannot
     if os.geteuid():

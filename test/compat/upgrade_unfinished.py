@@ -13,7 +13,7 @@ def pending_read_back(case):
         return {"pending": PENDING in case.api.must("GET", f"/api/v1/nodes/{node.name}")["metadata"]["annotations"],
                 "damaged": pack in [layer["digest"] for layer in layers]}
 
-    node = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    node = case.add_node(SNAPSHOT_BASE_CHECK="deferred")
     guests, data = start_with_data(case, cocoonset())
     case.suspend()
     case.edit(suspend=False)
@@ -41,7 +41,7 @@ def pending_read_back(case):
 
 def pre_copy_of_a_lost_host(case):
     """The host dies in a move, between the pre-copy and the hibernate. Only the pre-copy has the guest's data."""
-    home = add_host(case, SNAPSHOT_FORMAT="v3")
+    home = add_host(case)
     guests = case.start(cocoonset())
     case.suspend()
     case.edit(suspend=False)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Who reaches whom on two kubeadm nodes: under the previous release, and after its upgrade to a plain installation."""
+"""Who reaches whom on two kubeadm nodes: under the previous release's Audit, and after its upgrade to a plain installation."""
 import sys
 
 from rig import runner

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A host that was prepared by hand runs the chart and daemons of 0.7.0 with the simulated CLI, and is upgraded. Its guests and its set-up stay."""
+"""A host that was prepared by hand runs the chart and daemons of 0.8.0 with the simulated CLI, and is upgraded. Its guests and its set-up stay."""
 import os
 import pathlib
 import subprocess
@@ -12,7 +12,7 @@ from cases import expect_in  # noqa: E402
 from cluster import REPO, Mismatch, wait  # noqa: E402
 from scenario import expect  # noqa: E402
 
-RELEASE = "0.7.0"
+RELEASE = "0.8.0"
 
 
 def previous_release():
@@ -46,7 +46,7 @@ class Story(Walk):
         for file in self.machine.build.iterdir():
             (old / file.name).symlink_to(previous_release() / file.name if (previous_release() / file.name).exists() else file)
         self.load(old, "old")
-        self.write_values(url=self.machine.oci_registry)
+        self.write_values()
         self.helm("install", "cocoon", previous_release() / "source/charts/cocoon", "-n", "cocoon-system", "--create-namespace", "-f", self.values,
                   "--set=operator.image.tag=old,node.image.tag=old", "--wait")
         self.scenario.create()
@@ -56,8 +56,7 @@ class Story(Walk):
         def version():
             return self.machine.get("node", self.machine.nodes[0].name)["status"]["nodeInfo"]["kubeletVersion"]
         before, old = (self.pids(), self.set_up()), version()
-        self.write_values()  # the changelog's steps for a registry without TLS and a login
-        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set=upgrade.acceptNewLimits=true", "--wait")
+        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--wait")
         self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
         wait("the new agent", PATIENCE, lambda: version() != old)
         self.scenario.check_running()

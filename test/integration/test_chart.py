@@ -206,23 +206,19 @@ class Suite:
                    [{"key": "cocoonstack.io/vm-host", "operator": "NotIn", "values": ["true"]}])
         expect("the user's own term", affinity["operator"]["requiredDuringSchedulingIgnoredDuringExecution"], required)
 
-    def test_removed_values_are_refused_with_a_remedy_that_works(self):
-        removed = ("node.checkpointReadBack=daily",
-                   "admission.policies=on", "operator.tmpVolume.emptyDir.sizeLimit=1Gi", "node.snapshotFormat=v3", "node.peerAllowPlaintext=false",
-                   "node.orphanPolicy=alert", "node.cloudImagePassword=random", "node.guestNetwork.isolateNamespaces=true",
-                   "node.guestNetwork.protectHost=false", "node.guestNetwork.nxdomain=true", "node.restoreMode=ondemand", "node.snapshotBaseCheck=size")
-        old = "--set=" + ",".join(removed)
-        error = self.rejected("removed values", "--set=registry.url=none", old)
-        expect("the values that it names", sorted(re.findall(r"([\w.]+)\S* was removed", error)),
-               sorted(re.split(r"=|\.emptyDir", setting)[0] for setting in removed))
-        expect("with its remedy, the result is that of the defaults", manifests(old, *re.search(r"--set \S+$", error, re.M)[0].split()) == manifests(), True)
-        for component, name, value in (("node", "VK_ORPHAN_POLICY", "keep"), ("node", "VK_RESTORE_MODE", "ondemand"), ("operator", "COCOON_K8S_QPS", "5")):
-            error = self.rejected(name, "--set=registry.url=none", f"--set-json={component}.extraEnv=" + json.dumps([{"name": name, "value": value}]))
-            expect(f"the refusal of {name}", bool(re.search(rf"{name}\S* was removed: take it out of {component}.extraEnv", error)), True)
-        manifests("--set=node.extraEnv[0].name=VK_RESTORE_MODE,node.extraEnv[0].value=copy")
+    def test_stored_values_of_removed_settings(self):
+        """The upgrade to 0.8.0 has left these in the release, and --reset-then-reuse-values passes them on."""
+        removed = ("node.checkpointReadBack", "admission.policies", "operator.tmpVolume", "node.snapshotFormat", "node.peerAllowPlaintext",
+                   "node.orphanPolicy", "node.cloudImagePassword", "node.guestNetwork.isolateNamespaces", "node.guestNetwork.protectHost",
+                   "node.guestNetwork.nxdomain")
+        stored = "--set=upgrade.acceptNewLimits=true," + ",".join(f"{name}=null" for name in removed)
+        expect("the result is that of the defaults", manifests(stored) == manifests(), True)
+        for setting in ("node.orphanPolicy=alert", "node.restoreMode=ondemand", "node.snapshotBaseCheck=size"):
+            name = setting.split("=")[0].split(".")[1]
+            expect(f"the refusal names {name}", name in self.rejected(setting, "--set=registry.url=none", f"--set={setting}"), True)
 
     def test_profiles(self):
-        recommended = f"-f{CHART}/profiles/recommended.yaml", "--set=registry.url=none,hosts.nodeCIDRs={10.0.0.0/24}"
+        recommended = "--set=node.approveCertificates=true", "--set=registry.url=none,hosts.nodeCIDRs={10.0.0.0/24}"
         for overlay, part in {"k3s": "10.43.0.10", "kind": "10.96.0.10", "gke": "kind: ResourceQuota", "eks": "/var/lib/kubelet/pki"}.items():
             text = helm("template", "c", CHART, *recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
             approves = overlay in ("k3s", "gke")

@@ -10,7 +10,7 @@ from cases import PATIENCE, SET, Suite, cocoonset, cocoonsnapshot, expect, expec
 from claims import claims_of, cocoonpool, fill_pool
 from claims import take as claim
 from cluster import enter_namespace, wait
-from old_agents import V3, old_agent, run_old_agent
+from old_agents import old_agent, run_old_agent
 from tenants import TenantCluster, User
 from test_deleted_namespaces import EARLIER, expect_untold, namesake
 from test_named_snapshots import (await_event, await_gone, await_snapshot, delete_snapshots, fill_quota, roll_back, snapshots,
@@ -209,9 +209,9 @@ def evicted_copy_is_removed(case):
 
 
 def claims_upload_nothing(case):
-    """With the pool's default policy, on this tree's node and on one of 0.7.0."""
+    """With the pool's default policy, on this tree's node and on one of the last release."""
     nodes = [case.add_node(), case.add_node()]
-    run_old_agent(nodes[1], V3)
+    run_old_agent(nodes[1])
     for number, node in enumerate(nodes):
         pool = cocoonpool(case, f"pool-{number}", {"nodeName": node.name})
         del pool["spec"]["template"]["spec"]["snapshotPolicy"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A fleet of 0.7.0 with the simulated CLI keeps its runtime and its guests through `helm upgrade`; then its runtime is changed as
+"""A fleet of 0.8.0 with the simulated CLI keeps its runtime and its guests through `helm upgrade`; then its runtime is changed as
 the chart's refusal says. The first chart, host image and daemons are those of the release, but the CRDs are this tree's. There is no
 kubelet, so the test runs the installer with the DaemonSet's arguments, restarts the daemons, and leaves out Helm's hooks."""
 import functools
@@ -23,12 +23,10 @@ NODES = "--set=hosts.nodeCIDRs={10.64.0.0/12}"
 
 @functools.cache
 def release():
-    return pathlib.Path(output_of(REPO / "hack/previous-release", "0.7.0"))
+    return pathlib.Path(output_of(REPO / "hack/previous-release", "0.8.0"))
 
 
 class ReleasedFleet(TunnelCluster):
-    chart_values = ()
-
     def start_daemons(self):
         self.source, self.new_build, self.build = release() / "source", self.build, self.dir / "programs"
         self.build.mkdir()
@@ -55,7 +53,7 @@ class ReleasedFleet(TunnelCluster):
 
     def own_values(self):
         """They name no runtime. The operator's process keeps its flags, so it keeps its right to approve."""
-        return "-f", CHART / "profiles/recommended.yaml", f"--set=registry.url={self.oci_registry}", NODES
+        return "--set=node.approveCertificates=true", f"--set=registry.url={self.oci_registry}", NODES
 
     def install_on(self, node):
         verb, _, *flags = self.agent_pod()["initContainers"][0]["args"]
@@ -79,9 +77,7 @@ def old_values(case):
     cluster.use(cluster.new_build, *DAEMONS)
     arguments = cluster.agent_pod()["initContainers"][0]["args"]
     old_variables = cluster.agent_variables()
-    expect_in("the refusal", "not --reuse-values", cluster.upgrade("--reuse-values", NODES, status=1))
-    remedy = re.search(r"--set \S+$", cluster.upgrade("--reset-then-reuse-values", NODES, status=1), re.M)[0].split()
-    for values in (["--reset-then-reuse-values", NODES, *remedy], ["--reset-then-reuse-values"], cluster.own_values()):
+    for values in (["--reset-then-reuse-values"], cluster.own_values()):
         expect_in("the refusal", "the hosts have the runtime cli", cluster.upgrade(*values, "--set=hosts.runtime=qemu", status=1))
         cluster.upgrade(*values)
         expect("the installer's arguments", cluster.agent_pod()["initContainers"][0]["args"], arguments)

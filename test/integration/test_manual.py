@@ -174,8 +174,8 @@ def helm_upgrade(case):
         (cluster.dir / "build/images").mkdir(parents=True)
         (cluster.dir / "charts").symlink_to(REPO / "charts")
         previous = cluster.dir / "previous.tgz"
-        if subprocess.run(["git", "archive", "-o", previous, "4c5856f8:charts"], cwd=REPO, check=False).returncode:
-            raise Skipped("the history lacks 0.7.0")
+        if subprocess.run(["git", "archive", "-o", previous, "84b05be4:charts"], cwd=REPO, check=False).returncode:
+            raise Skipped("the history lacks 0.8.0")
         old = push_images("2")
         helm(f"helm upgrade --install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds --no-hooks -f build/images/values.yaml"
              " --set 'registry.url=registry.example/snapshots,activator.enabled=true,hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}'")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """CocoonSnapshots on real servers: rollback, forks, bad input, the undo for discards, checkpoints and failover. Words on the
 command line choose cases."""
+import contextlib
 import os
 import pathlib
 import re
@@ -12,7 +13,7 @@ import urllib.request
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites  # noqa: E402
 from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, pin_of, wait  # noqa: E402
-from old_agents import V1, V2, old_agent, run_current_agent, run_old_agent
+from old_releases import STOPS, folder_of, run_by
 
 STEP = 1_000_000  # more than a guest counts in five hours
 EVERY_10S = {"interval": "10s", "keep": 2}
@@ -119,27 +120,30 @@ def delete_layer(case, vm, tag):
 
 
 # --- snapshots, rollback and forks ------------------------------------------------------------------------------------
+def written_as(case, node, version):
+    """0.7.0 is the last release that writes the formats v1 and v2."""
+    variables = {"SNAPSHOT_ZSTD_LEVEL": "1", "SNAPSHOT_CHUNK_SIZE_MIB": "1"} if version == "v2" else {}
+    return contextlib.nullcontext() if version == "v3" else run_by(case, node, "0.7.0", **variables)
+
+
 def rollback(case, version):
     node = case.add_node()
-    if version == "v1":
-        run_old_agent(node, V1)
-    guests = case.start(cocoonset(replicas=1))
-    work(case)
-    pids = node.guest_pids()
-    status = take(case, "before")
-    expect("processes of the guests", node.guest_pids(), pids)
-    expect("members", [member["podName"] for member in status["members"]], ["demo-0", "demo-1"])
-    expect("storedBytes", status["storedBytes"], sum(member["storedBytes"] for member in status["members"]))
-    for member in status["members"]:
-        manifest, digest = case.cluster.manifest(case.vm_name(member["podName"]), status["tag"])
-        expect("digest and size", (member["digest"], member["storedBytes"]),
-               (digest, sum(layer["size"] for layer in manifest["layers"])))
-        expect_in("artifactType", f"snapshot.{version}+json", manifest["artifactType"])
-    await_metric(case, node, 'cocoon_vk_capture_total{kind="snapshot",result="ok"}')
-    await_metric(case, node, "cocoon_vk_capture_pause_seconds_count")
-    await_metric(case, None, 'cocoon_operator_snapshot_total{kind="snapshot",result="ready"}')
-    if version == "v1":
-        run_current_agent(node)
+    with written_as(case, node, version):
+        guests = case.start(cocoonset(replicas=1))
+        work(case)
+        pids = node.guest_pids()
+        status = take(case, "before")
+        expect("processes of the guests", node.guest_pids(), pids)
+        expect("members", [member["podName"] for member in status["members"]], ["demo-0", "demo-1"])
+        expect("storedBytes", status["storedBytes"], sum(member["storedBytes"] for member in status["members"]))
+        for member in status["members"]:
+            manifest, digest = case.cluster.manifest(case.vm_name(member["podName"]), status["tag"])
+            expect("digest and size", (member["digest"], member["storedBytes"]),
+                   (digest, sum(layer["size"] for layer in manifest["layers"])))
+            expect_in("artifactType", f"snapshot.{version}+json", manifest["artifactType"])
+        await_metric(case, node, 'cocoon_vk_capture_total{kind="snapshot",result="ok"}')
+        await_metric(case, node, "cocoon_vk_capture_pause_seconds_count")
+        await_metric(case, None, 'cocoon_operator_snapshot_total{kind="snapshot",result="ready"}')
 
     work(case)
     replaced = roll_back(case, "before")
@@ -174,12 +178,12 @@ def rollback_v3(case):
 
 
 def fork(case, version):
-    home, away = case.add_node(), case.add_node()
-    if version == "v2":
-        run_old_agent(home, V2)
-    guests = case.start(cocoonset(nodeName=home.name))
-    work(case)
-    tag = take(case, "template")["tag"]
+    home = case.add_node()
+    with written_as(case, home, version):
+        guests = case.start(cocoonset(nodeName=home.name))
+        work(case)
+        tag = take(case, "template")["tag"]
+    away = case.add_node()
     work(case)
     case.delete()
     expect("tags without the set", tags(case), {case.vm_name(): [tag]})
@@ -663,14 +667,15 @@ def outdated_crd(case):
     case.start(cocoonset())
 
 
-SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
+SUITE = Suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v3, fork_v3,
                hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
                undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
                checkpoints_with_a_full_quota, forks_clone_the_capture, forks_of_a_local_capture,
                fork_beside_stalled_uploads],
-              alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, outdated_crd])
+              alone=[rollback_v1, fork_v2, deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, outdated_crd])
 
 if __name__ == "__main__":
-    old_agent()
+    for release in STOPS:
+        folder_of(release)  # its build may need the machine's network
     enter_namespace()
     sys.exit(run_suites(SUITE))

@@ -244,8 +244,8 @@ def connections_of_the_last_release(case):
         guest = lab.guest()
         guest.resolve(API)
         connections = open_both(case, lab, guest, API)
-        expect("the neighbour before the upgrade", guest.ask(UNLISTED, lab.shared), OK)
-    wait("the neighbour is closed", PATIENCE, lambda: guest.ask(UNLISTED, lab.shared) == "closed")
+        expect("the neighbour before the upgrade", guest.ask(UNLISTED, lab.shared), "closed")
+    expect("the neighbour after it", guest.ask(UNLISTED, lab.shared), "closed")
     expect("the earlier connections, and a new one", [*ask(connections, API), guest.ask(API)], [OK] * 3)
 
 

@@ -226,7 +226,7 @@ class NewAccountStory(OneSetStory):
 
 
 class PacksStory(OneSetStory):
-    """Packs grow to 64 MiB unless the registry refuses that, and 0.7.0 resumes the guest from them."""
+    """Packs grow to 64 MiB unless the registry refuses that, and the last release resumes the guest from them."""
     suffix = "packs"
 
     def restart_node(self, build, registry):
@@ -246,7 +246,7 @@ class PacksStory(OneSetStory):
                [16] * 8 if isinstance(self.registry, SmallUploads) else [16, 16, 16, 16, 64])
         for snapshot in self.node.snapshots():
             self.node.cocoon("snapshot", "rm", snapshot)
-        self.restart_node(previous_release("0.7.0"), self.cluster.oci_registry)  # it accepts no scheme
+        self.restart_node(previous_release("0.8.0"), self.cluster.registry_setting)
         self.api.merge(f"{SETS}/{self.name}", {"spec": {"suspend": False}})
         expect("boot id and data after the wake", (self.boot_id(self.name), self.memory().read_bytes().endswith(data)), (first, True))
         self.delete()
@@ -314,7 +314,7 @@ class FrontedCluster(Cluster):
 
 def main():
     chosen, results = choose(REGISTRIES | PROXIES), Results()
-    previous_release("0.7.0")  # its build may need the machine's network
+    previous_release("0.8.0")  # its build may need the machine's network
     enter_namespace()
     cluster = FrontedCluster(tempfile.mkdtemp(prefix="cocoon-registries-"), os.environ.get("VARIANT") or "release")
     try:

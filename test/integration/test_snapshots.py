@@ -17,7 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
 from cluster import Mismatch, enter_namespace, http_get, wait  # noqa: E402
-from old_agents import V1, V2, V3, old_agent, run_current_agent, run_old_agent  # noqa: E402
+from old_agents import old_agent, run_current_agent, run_old_agent  # noqa: E402
 from test_hibernation import NS, PATIENCE, Test, expect  # noqa: E402
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -171,18 +171,16 @@ class Snapshots(Test):
         self.delete_set("rekeyed", vm)
 
     def beside_the_last_release(self):
-        """A guest goes from a node of 0.7.0 to one of this tree and back, in each format that 0.7.0 writes."""
+        """A guest goes from a node of the last release to one of this tree and back, with and without a local copy."""
         current, old = self.cluster.nodes
-        for version, settings, has_copy in (("v1", V1, True), ("v2", V2, False), ("v3", V3, True)):
-            run_old_agent(old, settings)
-            name = f"old-{version}"
+        run_old_agent(old)
+        for name, has_copy in (("old-peer", True), ("old-registry", False)):
             vm, _, before, manifest = self.asleep(name, nodeName=old.name)
-            expect("artifactType", manifest["artifactType"], f"application/vnd.cocoonstack.snapshot.{version}+json")
             for snapshot in [] if has_copy else list(old.snapshots()):
                 old.cocoon("snapshot", "rm", snapshot)
             since = self.log_position()
             expect("node", self.wake(name, vm, before, nodeName=current.name).name, current.name)
-            expect(f"{version} came from the registry", bool(self.data_fetched(vm, manifest, since)), not has_copy)
+            expect(f"{name} came from the registry", bool(self.data_fetched(vm, manifest, since)), not has_copy)
             before = self.suspend(name, vm)
             expect("node", self.wake(name, vm, before, nodeName=old.name).name, old.name)
             self.delete_set(name, vm)

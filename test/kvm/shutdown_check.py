@@ -30,7 +30,7 @@ MEMORY = "cat /proc/sys/kernel/random/boot_id /dev/shm/memory 2>&1 || true"
 
 
 def previous_release():
-    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.7.0"], text=True).strip())
+    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.8.0"], text=True).strip())
 
 
 def container(agent, scope=LIKE_RUNC, **variables):
@@ -127,10 +127,9 @@ class Story:
         return after == before
 
 
-def release_0_7_0_loses_the_memory(story):
+def the_last_release_starts_a_guest(story):
     story.case.apply(cocoonset(agent=agent_of(story.case.cluster.publish(plain_images.busybox)[0])))
     story.await_guest()
-    expect("the memory is kept", story.keeps_memory_over("reboot"), False)
 
 
 def upgrades_and_restarts_touch_no_guest(story):
@@ -173,7 +172,7 @@ def the_setting_removes_the_unit(story):
     story.host.run("test ! -e /run/cocoon-shutdown.sh")
 
 
-STEPS = [the_credential_proxy_has_its_own_cgroup, release_0_7_0_loses_the_memory,
+STEPS = [the_credential_proxy_has_its_own_cgroup, the_last_release_starts_a_guest,
          upgrades_and_restarts_touch_no_guest, a_reboot_keeps_the_memory,
          a_poweroff_keeps_the_agent_in_its_scope, a_reboot_without_an_agent_keeps_the_memory, the_setting_removes_the_unit]
 

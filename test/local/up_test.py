@@ -35,9 +35,10 @@ def fill_caches(build, names):
         subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
     if "ten_claims" in names:
         upgrade.fill_cache(BASELINE)
-    for stage, version in {"from_0_4": "0.4.0", "from_0_5": "0.5.0", "from_0_6": "0.6.0", "from_0_7": "0.7.0"}.items():
+    for minor in range(4, 9):
+        stage, version = f"from_0_{minor}", f"0.{minor}.0"
         if stage in names:
-            for needed in {version, upgrade.OLDEST_SUPPORTED}:
+            for needed in (version, *upgrade.stops_after(version)):
                 upgrade.fill_cache(needed, wants_e2b=stage == "from_0_5")
 
 

@@ -1,4 +1,4 @@
-"""The data of a release's `make up` open with today's. 0.7.0 first takes over from an earlier release."""
+"""The data of a release's `make up` open with today's. The later STOPS first take over from it."""
 import contextlib
 import json
 import subprocess
@@ -10,10 +10,10 @@ from e2b_sdks import sandbox_kept, sdk_folder
 from machine import REPO
 from steps import PATIENCE, apply, await_ready, boot_id, claim, memory_kept, scale_pool, set_of
 
+from old_releases import stops_after
 from scenario import expect
 
 NO_HISTORY = 77
-OLDEST_SUPPORTED = "0.7.0"
 
 
 def folder_of(version):
@@ -43,7 +43,7 @@ def _expect_programs(m, folder, runtime):
 def _up_with(m, version, settings=""):
     old = m.folder / "old"
     m.run(f"cp -a {folder_of(version)}/source {old}; make -C {old} up VARIANT=release {settings}")
-    _expect_programs(m, old / "build/release", "cocoon-qemu")
+    _expect_programs(m, old / "build/release", "cocoon-qemu" if stops_after(version) else "cocoon-qemu-static")
     m.run(f"rm -r {old}")
 
 
@@ -58,8 +58,9 @@ def _upgrade(m, running):
     m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
 
 
-def _upgrade_in_two_steps(m, running):
-    _up_with(m, OLDEST_SUPPORTED)
+def _upgrade_from(m, version, running):
+    for stop in stops_after(version):
+        _up_with(m, stop)
     _upgrade(m, running)
 
 
@@ -85,7 +86,7 @@ def from_0_4(m):
     """a running, a paused and a named snapshot's guest of 0.4.0's make up have their memory after today's"""
     _install(m, "0.4.0")
     with _guests_kept(m) as running:
-        _upgrade_in_two_steps(m, running)
+        _upgrade_from(m, "0.4.0", running)
     with credential_kept(m, claim(m, "new")):  # the guests of 0.4.0 cannot install the CA
         m.run("make up")
     m.shell("kubectl delete cocoonclaim/new")
@@ -95,7 +96,7 @@ def from_0_5(m):
     """the guests, a named snapshot, a credential and an E2B sandbox of 0.5.0's make up work after today's"""
     _install(m, "0.5.0", "E2B=1")
     with _guests_kept(m) as running, credential_kept(m, running), sandbox_kept(m):
-        _upgrade_in_two_steps(m, running)
+        _upgrade_from(m, "0.5.0", running)
 
 
 def _shares_its_bases(m, pod):
@@ -148,7 +149,7 @@ def _build_kept(m):
         """Returns the last line, which follows the client's log."""
         return m.shell("python3 -", stdin=f"from cocoon_sandbox import build, create\n{script}").splitlines()[-1]
 
-    context, image = m.folder / "context", m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
+    context, image = m.folder / "context", _pool_image(m)
     context.mkdir()
     (context / "Dockerfile").write_text(f"FROM {image}\nENV KEPT=variable\nWORKDIR /app\nCOPY file .\nRUN cp file built\n")
     (context / "file").write_text("content\n")
@@ -168,7 +169,7 @@ def from_0_6(m):
     with _build_kept(m), _guests_kept(m) as running, _overlay_kept(m, running), _local_capture_kept(m, running):
         # On Ubuntu, only a new installation goes into the Debian 13 root.
         m.run(r"printf 'ID=ubuntu\nVERSION_ID=24.04\n' > /run/ubuntu; mount --bind /run/ubuntu /etc/os-release")
-        _upgrade_in_two_steps(m, running)
+        _upgrade_from(m, "0.6.0", running)
         m.run("umount /etc/os-release")
 
 
@@ -198,4 +199,58 @@ def from_0_7(m):
     """the guests, one of them rebooted, a named snapshot and a build of 0.7.0's make up work after today's"""
     _install(m, "0.7.0")
     with _build_kept(m), _guests_kept(m) as running, _reboot_kept(m):
+        _upgrade_from(m, "0.7.0", running)
+
+
+def _pool_image(m):
+    return m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
+
+
+@contextlib.contextmanager
+def _mount_kept(m):
+    """The guest is paused. Its tag moves after the upgrade, and it keeps its content through a resume and a reboot."""
+    def load(text):
+        (folder / "file").write_text(text)
+        m.shell(f"kubectl cocoon image load {folder} data:v1")
+
+    (folder := m.folder / "mounted").mkdir()
+    load("first")
+    apply(m, "CocoonSet", "mounting", {"agent": {
+        "mode": "run", "image": _pool_image(m), "resources": {"limits": {"memory": "512Mi"}},
+        "mounts": [{"image": "data:v1", "mountPath": "/data"}]}})
+    await_ready(m, "mounting")
+    with memory_kept(m, "mounting-0"):
+        m.shell("kubectl cocoon suspend mounting --wait")
+        yield
+        load("second")
+        m.shell("kubectl cocoon wake mounting --wait")
+    expect("the mounted file", m.shell("kubectl exec mounting-0 -- cat /data/file"), "first")
+    m.shell(f"kubectl cocoon reboot mounting --timeout={PATIENCE}s")
+    expect("the mounted file after a reboot", m.shell("kubectl exec mounting-0 -- cat /data/file"), "first")
+    m.shell("kubectl delete cocoonset/mounting")
+
+
+@contextlib.contextmanager
+def _steps_kept(m):
+    """The first step is slow enough to be kept, and would write another value if it ran again."""
+    def build(last_step):
+        (context / "Dockerfile").write_text(
+            f"FROM {_pool_image(m)}\nRUN sleep 90; cat /proc/sys/kernel/random/uuid > /first\nRUN {last_step}\n")
+        return m.shell("python3 -", stdin=f"""from cocoon_sandbox import build, create
+with create(snapshot=build("{context}", memory="512Mi"), timeout={PATIENCE}) as box:
+    output = box.shell("echo $(cat /first /last)", check=True).text
+print(output.strip())""").splitlines()[-1].split()
+
+    (context := m.folder / "steps").mkdir()
+    first, _ = build("echo old > /last")
+    expect("the release has kept a step", "/step-" in m.shell("kubectl get cocoonsnapshots -l build.cocoonstack.io/step -o name"), True)
+    yield
+    expect("the files after an edit of the last step", build("echo new > /last"), [first, "new"])
+    m.shell("kubectl delete cocoonsnapshots -l build.cocoonstack.io/step")
+
+
+def from_0_8(m):
+    """the guests, one of them with a mount, a named snapshot and the kept build steps of 0.8.0's make up work after today's"""
+    _install(m, "0.8.0")
+    with _steps_kept(m), _mount_kept(m), _guests_kept(m) as running:
         _upgrade(m, running)

@@ -117,6 +117,7 @@ def bulk_data_with_the_last_release(case):
             new.pause()
             new.resume()
             check_bulk_data(case, user, new)
+        with run_by(case, node, "0.7.0"):  # its guests know only base64
             old = stack.enter_context(boot())
         expect("the guests have the same program", old.read("/.cocoon/cocoon-guest") == new.read("/.cocoon/cocoon-guest"), False)
         check_bulk_data(case, user, new)

@@ -89,7 +89,7 @@ def expect_probes(are_safe):
     found["a server that a policy denies"] = passes_a_policy(guest, are_safe)
     say(f"  what the guest reaches: {found}")
     expect("what the guest reaches", found, dict.fromkeys(found, not are_safe))
-    expect("the second pause uploaded less than half of the unchanged data", second_upload_mib(guest) < DATA_MIB / 2, are_safe)
+    expect("the second pause uploaded less than half of the unchanged data", second_upload_mib(guest) < DATA_MIB / 2, True)
 
 
 def safe():
@@ -98,5 +98,5 @@ def safe():
 
 
 def unsafe():
-    """The same probes succeed under the defaults of 0.7.0."""
+    """The same probes succeed in the mode Audit."""
     expect_probes(are_safe=False)

@@ -23,13 +23,11 @@ INSTALL = 'cocoon charts/cocoon -n cocoon-system --wait -f build/images/values.y
 
 
 def install_release():
-    """Its own defaults, but for the two that the rig's hosts and a Service need."""
+    """In the mode Audit, so that the test first sees every path open."""
     installation.publish_guest_images()
-    upgrades.in_release(f"""HOST_RUNTIME=qemu make images host-image install-plugin
+    upgrades.in_release(f"""make images host-image install-plugin
                             printf %s "$LOGIN" | hack/push-images --login-stdin "$REGISTRY"
-                            helm install {INSTALL} --create-namespace \\
-                                --set hosts.prepare=true,hosts.runtime=qemu,activator.enabled=true,node.servingCertificateRequest=true \\
-                                --set 'node.guestNetwork.cidrs={{10.92.0.0/14}}'""")
+                            helm install {INSTALL} --create-namespace --set node.guestNetwork.mode=Audit""")
     for host in vm_hosts():
         run("kubectl", "label", "node", host.name, installation.ALLOW_EMULATION, "cocoonstack.io/vm-host=true")
     for host in vm_hosts():
@@ -141,7 +139,7 @@ def expect_table(subject, is_enforced=True):
 
 
 def open_before():
-    """The previous release closes only the link-local addresses."""
+    """Audit closes only the link-local addresses."""
     expect_table(Guest("app"), is_enforced=False)
 
 
@@ -150,7 +148,7 @@ def upgrade_to_plain():
     before, guest = [host.vms() for host in vm_hosts()], Guest("app")
     sh("make images host-image install-plugin")
     push_images()
-    sh(f"helm upgrade {INSTALL} --reset-values --set upgrade.acceptNewLimits=true --timeout={4 * PATIENCE}s")
+    sh(f"helm upgrade {INSTALL} --reset-values --timeout={4 * PATIENCE}s")
     await_rollout()
     for host in vm_hosts():
         until(f"{host.name} enforces", lambda host=host: any(

@@ -8,14 +8,14 @@ import shutil
 
 import documented
 from cases import expect_in
-from cluster import REPO, Mismatch
+from cluster import Mismatch
 from rig.shell import FOLDER, PATIENCE, get, run, say, sh, until
 from scenario import expect
 
 from . import installation
 from .common import Guest, approve_request, await_condition, await_rollout, create_set, created, helm_upgrade, set_spec, vm_hosts
 
-RELEASE = "0.7.0"
+RELEASE = "0.8.0"
 CHECKOUT = FOLDER / "release"
 OWN_PROGRAMS, OWN_SUBNET, OWN_RANGE = "/opt/cocoon", "10.90.1.0/24", "10.90.0.0/16"
 WIDER_RANGE = "10.88.0.0/13"  # it contains the default
@@ -62,16 +62,16 @@ def prepare_by_hand(host):
 
 
 def install_on_own_host():
-    """The chart's own defaults, apart from what describes the host and the cluster. The rig's API server verifies kubelets."""
+    """The chart's own defaults, apart from what describes the host and the cluster, and the mode Audit."""
     host, = vm_hosts()
     installation.publish_guest_images()
     in_release('make images install-plugin; printf %s "$LOGIN" | hack/push-images --login-stdin "$REGISTRY"')
     prepare_by_hand(host)
     variables = {"COCOON_CNI_CONF_DIR": f"{OWN_PROGRAMS}/cni", "PATH": f"{OWN_PROGRAMS}/tools/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
-    node = {"cocoonBinary": f"{OWN_PROGRAMS}/tools/bin/cocoon", "defaultNetwork": "cocoon-bridge", "servingCertificateRequest": True,
+    node = {"cocoonBinary": f"{OWN_PROGRAMS}/tools/bin/cocoon", "defaultNetwork": "cocoon-bridge", "guestNetwork": {"mode": "Audit", "cidrs": [OWN_RANGE]},
             "extraEnv": [{"name": name, "value": value} for name, value in variables.items()]}
     in_release("helm install cocoon charts/cocoon -n cocoon-system --create-namespace --wait -f build/images/values.yaml "
-               f'--set registry.url="$REGISTRY/snapshots",clusterId=rig --set-json {shlex.quote(json.dumps({"node": node}))}')
+               f'--set registry.url="$REGISTRY/snapshots",clusterId=rig,hosts.prepare=false --set-json {shlex.quote(json.dumps({"node": node}))}')
     run("kubectl", "label", "node", host.name, installation.ALLOW_EMULATION, "cocoonstack.io/vm-host=true")
     approve_request(host)
     await_condition(f"node/{host.virtual_node}", "VMHostReady")
@@ -94,8 +94,8 @@ def refusal_of(script):
     return text
 
 
-def follow_changelog(flags, value):
-    """With a running and a paused guest. flags: those that the steps add for this fleet. value: what the refusal names without them."""
+def follow_changelog(flags=""):
+    """With a running and a paused guest."""
     block = documented.block("CHANGELOG.md", "helm upgrade").rstrip()
     running, old = Guest.of_readme(), agent_version()
     with created("CocoonSet", "paused", set_spec()):
@@ -103,7 +103,6 @@ def follow_changelog(flags, value):
         paused.suspend()
         until("the paused guest's VM has ended", lambda: len(running.host().vms()) == 1)
         process = running.host().vms()
-        expect_in("the refusal without the steps' flags", value, refusal_of(block))
         sh(f"{block} {flags} --timeout={4 * PATIENCE}s")
         await_rollout()
         until("the new agent", lambda: agent_version() != old)
@@ -116,18 +115,12 @@ def follow_changelog(flags, value):
 
 
 def upgrade_prepared():
-    follow_changelog('--set "hosts.nodeCIDRs={$NODES}"', "hosts.nodeCIDRs")
+    follow_changelog()
 
 
 def upgrade_own_host():
-    """The host gets the new cocoon-qemu first, by a rename, because the old one is running. A restart makes the agent notice it."""
-    host, = vm_hosts()
-    run("make", "build/release/cocoon-qemu-static")
-    program = host.path(f"{OWN_PROGRAMS}/tools/bin/cocoon")
-    shutil.copy(REPO / "build/release/cocoon-qemu-static", program.with_suffix(".new")).rename(program)
-    run("kubectl", "rollout", "restart", "-n", "cocoon-node", "daemonset/vk-cocoon")
-    await_rollout()
-    follow_changelog(f"--set hosts.prepare=false --set 'node.guestNetwork.cidrs={{{OWN_RANGE}}}'", "hosts.prepare=false")
+    """The host keeps the release's cocoon-qemu."""
+    follow_changelog("--set node.guestNetwork.mode=Enforce")
 
 
 def stored_values():
@@ -159,14 +152,7 @@ def expect_refused(guest, command, remedy):
 
 
 def dropped_from_prepared():
-    """The values that the release's profile has stored are now defaults, so their loss changes no pod."""
-    def pods():
-        return {pod["metadata"]["uid"] for pod in get("pods", "-n", "cocoon-node")["items"]}
-    guest, values, before = Guest.of_readme(), stored_values(), pods()
-    network = [f"node.guestNetwork.{key}" for key in values["node"]["guestNetwork"] if key != "allow"]  # the changelog has added that
-    sh(upgrade_with(values, "hosts.prepare", "hosts.runtime", *network, "activator"))
-    expect("the hosts' pods", pods(), before)
-    guest.expect_kept()
+    guest, values = Guest.of_readme(), stored_values()
     for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu"),
                             ("node.guestNetwork.cidrs={10.100.0.0/14}", "10.92.0.0/22")):
         expect_refused(guest, f"{upgrade_with(values)} --set '{setting}'", remedy)

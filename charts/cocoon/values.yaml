@@ -75,10 +75,6 @@ crds:
   # never deleted by the chart.
   upgrade: true
 
-upgrade:
-  # true: the upgrade from 0.7.0 proceeds although guests would lose private ranges, or images, networks or addresses that node.allowed lacks.
-  acceptNewLimits: false
-
 operator:
   image:
     # In a checkout, this is the name that `make images` gives it: push it to your registry and set this.
@@ -275,8 +271,8 @@ admission:
   # then keeps a cache of these two kinds.
   scaleSubresource: true
   # Namespaces that the rules for pods and workloads leave alone, besides kube-system, kube-node-lease, kube-public and the
-  # two of this release.
-  excludedNamespaces: [cert-manager, sandbox-system]
+  # two of this release. Give none of them to a tenant. While it is unset, an upgrade checks the namespaces that were exempt.
+  excludedNamespaces:
 
 monitoring:
   serviceMonitor:

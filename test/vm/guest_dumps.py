@@ -12,7 +12,7 @@ from bench import previous_release
 from cluster import REPO, Cluster, Mismatch
 from encryption import KEYS
 
-RELEASE = os.environ.get("ORACLE_READER") or "0.7.0"
+RELEASE = os.environ.get("ORACLE_READER") or "0.8.0"
 SOURCES = REPO / "test/vm"
 FORMS = {"memory.base": "of mapped guests", "cow.qcow2": "of overlays"}
 

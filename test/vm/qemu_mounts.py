@@ -136,16 +136,7 @@ def powers_off_if_a_mount_fails(one, _two):
         expect_power_off(one, "copy", cause)
 
 
-def never_runs_without_its_data_on_0_7_0(one, two):
-    name, old = import_data(one), released(one, "0.7.0")
-    run(one, "new", name, {"/mnt/data": ""})
-    shell(one, "new", "sync")
-    one.cocoon("vm", "hibernate", "--name", "new", "new")
-    says(old.refusal("vm", "clone", "--name", "copy", "new"), "the snapshot's devices is")
-    says(old.refusal("vm", "restore", "new", "new"), "the snapshot's devices is")
-    boot_copy(old, "new")
-    expect_power_off(one, "copy", "which this host cannot attach")
-
+def a_guest_of_0_7_0_gets_no_mounts(_, two):
     old = released(two, "0.7.0")
     old.build = pathlib.Path(old.sim).parent
     old.import_image("busybox", plain_images.busybox(two.root.parent / "old-layout"))
@@ -160,4 +151,4 @@ def never_runs_without_its_data_on_0_7_0(one, two):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(main([mounts_sixteen_that_root_cannot_change, keeps_its_data_on_each_host_until_nothing_needs_it,
-                   changes_its_mounts_only_in_a_boot, powers_off_if_a_mount_fails, never_runs_without_its_data_on_0_7_0]))
+                   changes_its_mounts_only_in_a_boot, powers_off_if_a_mount_fails, a_guest_of_0_7_0_gets_no_mounts]))

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Seeded rounds of writes, frees, pauses, forks, new bases, kills of the node agent and damaged local files, on a small
-real guest. Each snapshot, pulled by release 0.7.0 without a cache, must equal a full dump of the stopped guest page by
+real guest. Each snapshot, pulled by release 0.8.0 without a cache, must equal a full dump of the stopped guest page by
 page. The last third of the rounds is encrypted. Further cases use the runtime alone.
 
 ORACLE_ROUNDS (100) and ORACLE_SEED (1) choose the rounds; the drafts get half as many. The seed fixes each choice, but not the timing.
-ORACLE_READER names another release than 0.7.0 to pull with."""
+ORACLE_READER names a later release than 0.8.0 to pull with."""
 import collections
 import contextlib
 import os

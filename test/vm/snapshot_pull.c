@@ -24,7 +24,7 @@ static int get_key(void *base64, const char *name, struct cc_snapshot_key *ret, 
 
 static void pull(void *arg) {
     char **words = arg;
-    const struct cc_http_registry_options server = {.base = {.host = words[HOST], .path = ""},
+    const struct cc_http_registry_options server = {.base = {.host = words[HOST], .path = "", .is_plain_http = true},
                                                     .user_agent = "snapshot-pull"};
     const struct cc_snapshot_pull_options options = {.repository = words[REPOSITORY],
                                                      .tag = words[TAG],

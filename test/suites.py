@@ -345,7 +345,7 @@ SUITES = [
 
     # --- only before a release: installations
     up("up", RELEASE, 2400, f"{MAKE_UP} docs/*.md", '"$@"'),
-    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6, 7)),
+    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6, 7, 8)),
     Suite("first-machine", 'test/first-machine/run.py "$@"', RELEASE, 3600, "hack/deps hack/preflight hack/in-root hack/root/",
           ("hack/deps first-machine",), "vms"),
     e2e("e2e-by-hand", RELEASE, 300, CHART, ""),

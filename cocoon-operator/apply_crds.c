@@ -225,9 +225,9 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
     enum revision revision = read_revision(kube, program->revision);
     size_t i;
 
+    cc_buf_init(&description, CC_UPGRADE_BYTES_MAX);
     if (revision == REVISION_DEPLOYED)
         return 0;
-    cc_buf_init(&description, CC_UPGRADE_BYTES_MAX);
     int rc = cc_file_read(program->upgrade, &description, err);
     if (rc == 0)
         rc = cc_upgrade_check(kube, cc_text_or(description.data, ""), &refusals, err);

@@ -385,6 +385,7 @@ static int open_host(struct app *app, struct cc_err *err) {
         .default_network = options->default_network,
         .host_namespaces = options->host_namespaces ? &app->namespaces : NULL,
     };
+    vk_guest_network_choose_dns(&options->guest_network, cli.host_namespaces);
     app->cli = vk_cocoon_cli_new(&cli);
     app->cli_check =
         (struct vk_cli_check){.cli = app->cli, .binary = options->cocoon_binary, .saves_only = options->saves_only};
@@ -435,8 +436,7 @@ static void start_host_check(struct app *app) {
     vk_host_check_run(&app->host_check);
     app->host_checker = cc_fiber_start(app->loop, "host check", vk_host_check_loop, &app->host_check);
     if (cc_text_contains(variable(app, "COCOON_DNS", ""), "169.254.20.10"))
-        cc_log_warn("COCOON_DNS names NodeLocal DNSCache, which guests with a domain list cannot use; set "
-                    "node.guestNetwork.clusterDNS instead");
+        cc_log_warn("COCOON_DNS names NodeLocal DNSCache, which guests with a domain list cannot use; unset it");
 }
 
 static int start_shutdown_unit(struct app *app, struct cc_err *err) {

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "kernel/probe.h"
+#include "dns/standby.h"
 
 #define EXIT_USAGE 2
 
@@ -74,11 +75,13 @@ int main(int argc, char **argv) {
     }
     if (argc >= 2 && cc_text_equal(argv[1], "--check-kernel"))
         return check_kernel(argv + 2);
+    cc_alloc_set_up();
+    if (argc > 1 && cc_text_equal(argv[1], VK_DNS_STANDBY_ARGUMENT))
+        return vk_dns_standby_main(argc - 2, argv + 2);
     struct vk_app_arguments arguments = {0};
     if (!read_arguments(argc, argv, &arguments)) {
         fputs(usage, stderr);
         return EXIT_USAGE;
     }
-    cc_alloc_set_up();
     return vk_app_run(&arguments);
 }

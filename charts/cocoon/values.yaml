@@ -230,9 +230,9 @@ node:
     # Exceptions to the baseline: [NAMESPACE=]TARGET[:PORT], where TARGET is ADDRESS[/PREFIX], namespace/NAME or hosts.
     # A range opens no VM host, metadata address or guest.
     allow: []
-    clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
-    clusterDomain: cluster.local  # the cluster's DNS domain
-    dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
+    clusterDNS: ""            # ADDRESS[:PORT] of the cluster's DNS; default: that of the agent's pod
+    clusterDomain: ""         # the cluster's DNS domain; default: that of the agent's pod
+    dnsUpstreams: []          # ADDRESS[:PORT] of the servers for guests' names outside the cluster; default: the cluster's DNS
     dnsPort: 12553            # the port of the host at which the agent receives the guests' queries
     credentialHeaders: []     # the headers that a credential may set; default: Authorization, X-Api-Key, Api-Key, X-Goog-Api-Key
   cocoonBinary: /usr/local/bin/cocoon  # the path of the cocoon CLI or of cocoon-qemu on a host that you prepared by hand

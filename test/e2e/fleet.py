@@ -3,7 +3,7 @@
 import sys
 
 from rig import runner
-from stages import copies, e2b_server, guests, installation, lost_hosts, maintenance
+from stages import copies, e2b_server, guests, installation, lost_hosts, maintenance, names
 
 
 def download():
@@ -13,7 +13,7 @@ def download():
 
 if __name__ == "__main__":
     sys.exit(runner.main(__doc__, 3, download, installation.install, [
-        guests.egress, guests.hibernate, installation.helm_test, guests.pool, guests.network_policy, maintenance.drain,
+        guests.egress, names.cluster_names, guests.hibernate, installation.helm_test, guests.pool, guests.network_policy, maintenance.drain,
         maintenance.refused_guard, lost_hosts.lost_host, lost_hosts.live_host, lost_hosts.wrong_taint, lost_hosts.lost_after_a_drain,
         copies.copied_guests, copies.lost_during_a_copy, copies.lost_during_a_first_drain, lost_hosts.wiped_host,
         maintenance.autoscaler_taints,

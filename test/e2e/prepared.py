@@ -3,8 +3,8 @@
 import sys
 
 from rig import runner
-from stages import guests, installation, maintenance
+from stages import guests, installation, maintenance, names
 
 if __name__ == "__main__":
     sys.exit(runner.main(__doc__, 1, installation.download, installation.install, [
-        guests.egress, guests.hibernate, maintenance.new_values, guests.credential, installation.uninstall]))
+        guests.egress, names.cluster_names, guests.hibernate, maintenance.new_values, guests.credential, installation.uninstall]))

@@ -336,7 +336,7 @@ class Suite:
         expect("Audit", (variables["REQUIRE_GUEST_FIREWALL"], flags), ("false", []))
         expect("Enforce", rendered('.cidrs=["10.1.0.0/16","10.2.0.0/16"]', '.metadataCIDRs=["192.0.2.0/24"]', '.clusterDNS="10.96.0.10"'), (
             {"REQUIRE_GUEST_FIREWALL": "true", "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_CIDRS": "10.1.0.0/16,10.2.0.0/16",
-             "VK_GUEST_METADATA_CIDRS": "192.0.2.0/24", "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local",
+             "VK_GUEST_METADATA_CIDRS": "192.0.2.0/24", "VK_GUEST_CLUSTER_DNS": "10.96.0.10",
              "VK_GUEST_DNS_PORT": "12553"}, ["--enforce-network-policy", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
 
     def test_the_agent_gets_the_ranges_of_nodes_and_pods(self):

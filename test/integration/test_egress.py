@@ -1,9 +1,14 @@
 #!/usr/bin/env python3
 """Egress by name and cluster DNS, with real packets and nftables. All servers are the test's own (network_lab.py)."""
+import concurrent.futures
 import contextlib
+import os
 import pathlib
+import signal
 import struct
+import subprocess
 import sys
+import threading
 import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
@@ -47,6 +52,20 @@ def echoes(connection):
 def allow_egress(case, *rules):
     case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "egress"},
                 "spec": {"podSelector": {}, "policyTypes": ["Egress"], "egress": list(rules)}})
+
+
+def standbys(host):
+    """The pids of the host's processes cocoon-dns."""
+    network, found = os.readlink(f"/proc/{host.machine.pid}/ns/net"), []
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "comm").read_text() == "cocoon-dns\n" and os.readlink(process / "ns/net") == network:
+                found.append(int(process.name))
+    return found
+
+
+def await_new_standby(host, old=None):
+    return wait("one new standby", PATIENCE, lambda: len(found := standbys(host)) == 1 and found[0] != old and found[0])
 
 
 def listed_names_only(case):
@@ -130,11 +149,12 @@ def changes_and_restarts(case):
         expect("a connection after another name was added", echoes(kept), True)
 
     expect("both names", [guest.fetch("api.example.com"), guest.fetch("a.docs.example.org", 80)], ["hello"] * 2)
+    standby = await_new_standby(host)
     host.vk.kill()
-    expect("without the agent", [guest.reaches(*to) for to in ((DOCS, ECHO), (OTHER, 443), (RESOLVER, 53))], [True, False, False])
+    expect("without the agent", [guest.reaches(*to) for to in ((DOCS, ECHO), (OTHER, 443))], [True, False])
     host.vk.start()
-    await_code(guest, "api.example.com", dns.NOERROR)
-    expect("a resolved address after the restart", guest.reaches(DOCS, 80), True)
+    await_new_standby(host, standby)
+    expect("a resolved address after the restart", guest.reaches(DOCS, 80, timeout=15), True)
 
     with guest.connect(DOCS, ECHO, timeout=1) as removed:
         expect("a connection before the removal", echoes(removed), True)
@@ -164,10 +184,10 @@ def cluster_names(case):
                                              f"ip daddr 10.96.0.20 dnat to {web.address}; }}; }}\n")
     case.start(cocoonset(egress={"domains": LISTED}), cocoonset("open"))
     listed, plain = (case.cluster.guest(case.namespace, name) for name in ("demo-0", "open-0"))
-    for guest in (listed, plain):
-        expect("names of a Service", [guest.resolve(name).addresses for name in names], [[web.address]] * 4)
-        expect("a Service that does not exist", guest.resolve("none.other.svc.cluster.local").code, dns.NXDOMAIN)
-        expect("a public name", guest.fetch("api.example.com"), "hello")
+    expect("names of a Service", [plain.resolve(name).addresses for name in names], [[web.address]] * 4)
+    expect("a Service that does not exist", plain.resolve("none.other.svc.cluster.local").code, dns.NXDOMAIN)
+    expect("those names with a list and no policy", [listed.resolve(name).code for name in names], [dns.NXDOMAIN] * 4)
+    expect("a public name", [guest.fetch("api.example.com") for guest in (listed, plain)], ["hello"] * 2)
     expect("a Service without a policy", (plain.fetch("db.other", 80), listed.reaches("10.96.0.20", 80)), ("hello", False))
 
     to_web = {"to": [{"podSelector": {"matchLabels": {"app": "web"}}}]}
@@ -175,6 +195,7 @@ def cluster_names(case):
     for guest in (listed, plain):
         await_code(guest, "api.example.com", dns.NXDOMAIN)
         wait("the Service that the policy allows", PATIENCE, lambda guest=guest: guest.fetch("db.other", 80))
+        expect("names of a Service with a policy", [guest.resolve(name).addresses for name in names], [[web.address]] * 4)
         wait("a listed name that it does not", PATIENCE, lambda guest=guest: not guest.reaches(API, 443))
         guest.resolve("secret.example.org")
         guest.resolve("1.113.0.203.in-addr.arpa", dns.PTR)
@@ -189,6 +210,73 @@ def cluster_names(case):
     wait("a name that both allow", PATIENCE, lambda: listed.fetch("api.example.com"))
     wait("any name without a list", PATIENCE, lambda: plain.fetch("other.example.com"))
     expect("a policy does not widen the list", listed.reaches(OTHER, 443), False)
+    allow_egress(case)
+    for guest in (listed, plain):
+        await_code(guest, "web", dns.NXDOMAIN)
+
+
+def sockets_given_to(host, user):
+    """How many sockets the standby gives to a process of that user, which then ends without taking over."""
+    with host.machine.entered():
+        return subprocess.run([sys.executable, "-I", "-c", f"""
+import array, os, socket
+connection = socket.socket(socket.AF_UNIX)
+os.setuid({user})
+connection.connect("\\0cocoon-dns-12553")
+print(len(socket.recv_fds(connection, 1, 3)[1]))"""], check=True, stdout=subprocess.PIPE, text=True, timeout=PATIENCE).stdout.strip()
+
+
+def names_while_the_agent_restarts(case):
+    """No query goes to the public server that the guest asks, and none is lost when one process replaces another."""
+    public = dns.DnsServer("203.0.113.53", ZONE, new_socket=case.cluster.internet.socket)
+    zone = {**ZONE, f"web.{case.namespace}.svc.cluster.local": ["10.96.0.21"], "late.example.org": ["203.0.113.13"],
+            "inward.example.org": ["10.96.0.21"]}
+    cluster = dns.DnsServer("10.96.0.11", zone, new_socket=add_machine("10.96.0.11").socket)
+    host = case.add_node(VK_GUEST_DNS_UPSTREAMS="", VK_GUEST_CLUSTER_DNS=cluster.address)
+    case.stack.enter_context(case.cluster.internet.listen(ECHO + 1))
+    case.start(cocoonset(egress={"domains": [{"name": "*.example.org", "ports": [ECHO + 1]}]}), cocoonset("open"))
+    listed, plain = (case.cluster.guest(case.namespace, name) for name in ("demo-0", "open-0"))
+    is_done, standby = threading.Event(), await_new_standby(host)
+
+    def keep_resolving():
+        found = []
+        while not is_done.wait(0.02):
+            found += [plain.resolve("web", server=public.address).addresses, listed.resolve("a.docs.example.org").addresses]
+        return {tuple(addresses) for addresses in found}
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        try:
+            results = pool.submit(keep_resolving)
+            for _ in range(2):
+                host.vk.stop()
+                host.vk.start()
+                standby = await_new_standby(host, standby)
+        finally:
+            is_done.set()
+        expect("the responses during two restarts", results.result(), {("10.96.0.21",), (DOCS,)})
+
+    os.kill(standby, signal.SIGKILL)
+    standby = await_new_standby(host, standby)
+    host.vk.kill()
+    expect("the sockets that an agent gets", sockets_given_to(host, 0), "3")
+    if pathlib.Path("/proc/self/uid_map").read_text().split()[2] != "1":  # otherwise there is no other user
+        expect("the sockets that another user gets", sockets_given_to(host, 65534), "0")
+    expect("a Service after a crash, over TCP", plain.resolve("web", server=public.address, protocol="TCP").addresses, ["10.96.0.21"])
+    expect("names that the list denies", [listed.resolve(name).code for name in ("web", "other.example.com", "inward.example.org")],
+           [dns.NXDOMAIN] * 3)
+    expect("an address before and after its name", [listed.reaches("203.0.113.13", ECHO + 1), listed.resolve("late.example.org").code,
+                                                    listed.reaches("203.0.113.13", ECHO + 1)], [False, dns.NOERROR, True])
+    host.vk.start()
+    await_new_standby(host, standby)
+    expect("that address with the next agent", listed.reaches("203.0.113.13", ECHO + 1), True)
+    expect("unlisted names at the cluster's DNS", [name for name in cluster.names if "other.example" in name], [])
+    expect("queries at the public server", public.messages, [])
+
+    host.vk.kill()
+    host.machine.run("nft", "delete", "table", "inet", "cocoon")
+    wait("the standby exits without the rules", PATIENCE, lambda: not standbys(host))
+    host.vk.start()
+    await_new_standby(host)
 
 
 def failures(case):
@@ -208,4 +296,5 @@ def failures(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([listed_names_only, dns_is_no_way_out, changes_and_restarts, cluster_names], [failures], cluster_class=LabCluster))
+    sys.exit(run_suite([listed_names_only, dns_is_no_way_out, changes_and_restarts, cluster_names, names_while_the_agent_restarts], [failures],
+                       cluster_class=LabCluster))

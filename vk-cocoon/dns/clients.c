@@ -33,6 +33,8 @@ static bool may_warn(struct vk_dns_client *client, uint64_t hash, struct cc_mono
 
 void vk_dns_client_warn(const struct vk_dns_clients *clients, struct vk_dns_client *client, const char *reason,
                         const char *format, ...) {
+    if (!client->guest.pod)
+        return;
     const struct cc_object_meta *pod = &client->guest.pod->base.meta;
     va_list arguments;
 
@@ -74,7 +76,7 @@ static void remove_departed(struct vk_dns_clients *clients) {
 
     for (struct vk_dns_client **link = &clients->first; *link;) {
         struct vk_dns_client *client = *link;
-        if (client->jobs > 0 || vk_firewall_find_client(clients->firewall, client->source, &guest)) {
+        if (client->jobs > 0 || clients->guests.ops->find(clients->guests.ctx, client->source, &guest)) {
             link = &client->next;
         } else {
             *link = client->next;
@@ -87,7 +89,7 @@ struct vk_dns_client *vk_dns_clients_find(struct vk_dns_clients *clients, uint32
     struct vk_firewall_client guest;
     struct vk_dns_client *client = clients->first;
 
-    if (!vk_firewall_find_client(clients->firewall, source, &guest))
+    if (!clients->guests.ops->find(clients->guests.ctx, source, &guest))
         return NULL;
     while (client && client->source != source)
         client = client->next;

@@ -2,7 +2,7 @@
 #ifndef VK_DNS_CLIENTS_H
 #define VK_DNS_CLIENTS_H
 
-#include "firewall/resolved.h"
+#include "dns/guests.h"
 #include "kube/event_recorder.h"
 #include "meta/egress.h"
 
@@ -33,7 +33,7 @@ struct vk_dns_client {
 
 struct vk_dns_clients {
     struct cc_loop *loop;
-    struct vk_firewall *firewall;
+    struct vk_dns_guests guests;
     struct cc_event_recorder *events;
     struct vk_dns_client *first;
 };
@@ -44,7 +44,7 @@ void vk_dns_clients_done(struct vk_dns_clients *clients);
 
 /* Counts a query; false when the guest is over its rate. */
 bool vk_dns_client_may_query(struct vk_dns_client *client);
-/* A Warning on the guest's pod and a line in the log, within the limits above. */
+/* A Warning on the guest's pod and a line in the log, within the limits above. Nothing without a pod. */
 void vk_dns_client_warn(const struct vk_dns_clients *clients, struct vk_dns_client *client, const char *reason,
                         const char *format, ...) CC_PRINTF(4, 5);
 

@@ -13,6 +13,7 @@
 #include "dns/stream.h"
 
 #define ACCEPT_RETRY_MS 100
+#define DRAIN_POLL_MS 5
 
 struct job {
     struct vk_dns *dns;
@@ -28,7 +29,6 @@ struct job {
 
 struct vk_dns {
     struct vk_dns_resolver resolver;
-    struct cc_arena arena;
     int udp, tcp;
     struct cc_fiber *receiver, *acceptor;
     struct job *jobs;
@@ -164,7 +164,7 @@ CC_YIELDS static void serve_connection(void *arg) {
     struct job *job = arg;
 
     for (bool is_open = true; is_open;)
-        is_open = serve_stream_query(job) && vk_dns_client_may_query(job->client);
+        is_open = serve_stream_query(job) && !job->dns->is_stopping && vk_dns_client_may_query(job->client);
     end_job(job);
 }
 
@@ -188,7 +188,7 @@ CC_YIELDS static void accept_connections(void *arg) {
 CC_YIELDS static void refresh_names(void *arg) {
     struct job *job = arg;
 
-    while (!cc_fiber_is_canceled()) {
+    while (!job->dns->is_stopping) {
         struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
         struct vk_dns_client *client = current_client(job);
         if (!client || !client->list || !client->guest.may_reach_public || client->refreshed >= client->list->count)
@@ -203,8 +203,7 @@ CC_YIELDS static void refresh_names(void *arg) {
 }
 
 void vk_dns_refresh(struct vk_dns *dns, uint32_t source) {
-    struct vk_dns_client *client =
-        dns && !dns->is_stopping ? vk_dns_clients_find(&dns->resolver.clients, source) : NULL;
+    struct vk_dns_client *client = dns ? vk_dns_clients_find(&dns->resolver.clients, source) : NULL;
 
     if (!client)
         return;
@@ -220,45 +219,28 @@ void vk_dns_report_denial(struct vk_dns *dns, uint32_t source, const char *messa
         vk_dns_client_warn(&dns->resolver.clients, client, "EgressDenied", "%s", message);
 }
 
-/* The caller closes the socket, also after an error. */
-static int listen_on(uint16_t port, int kind, int *ret, struct cc_err *err) {
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
-    bool is_tcp = kind == SOCK_STREAM;
-    int on = 1;
-
-    *ret = socket(AF_INET, kind | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (*ret < 0 ||
-        setsockopt(*ret, is_tcp ? SOL_SOCKET : IPPROTO_IP, is_tcp ? SO_REUSEADDR : IP_PKTINFO, &on, sizeof on) != 0 ||
-        bind(*ret, (struct sockaddr *)&address, sizeof address) != 0 || (is_tcp && listen(*ret, SOMAXCONN) != 0))
-        return cc_err_errno(err, errno, "listen for guests' DNS queries on %s port %d (VK_GUEST_DNS_PORT)",
-                            is_tcp ? "TCP" : "UDP", port);
-    return 0;
-}
-
-int vk_dns_start(const struct vk_dns_options *options, struct vk_dns **ret, struct cc_err *err) {
-    const struct vk_guest_network_options *network = options->network;
-    int udp cc_cleanup(cc_fd_close_p) = -1, tcp cc_cleanup(cc_fd_close_p) = -1;
-    int rc = listen_on(options->port, SOCK_DGRAM, &udp, err);
-
-    if (rc == 0)
-        rc = listen_on(options->port, SOCK_STREAM, &tcp, err);
-    if (rc != 0)
-        return rc;
+struct vk_dns *vk_dns_start(const struct vk_dns_options *options) {
     struct vk_dns *dns = CC_NEW(struct vk_dns);
+
     dns->resolver = (struct vk_dns_resolver){
-        .clients = {.loop = options->loop, .firewall = options->firewall, .events = options->events},
-        .public.servers = network->dns_upstreams.count ? network->dns_upstreams
-                                                       : vk_dns_system_servers(options->host_root, &dns->arena),
-        .cluster.servers = network->cluster_dns,
-        .cluster_domain = network->cluster_dns.count ? network->cluster_domain : NULL,
+        .clients = {.loop = options->loop, .guests = options->guests, .events = options->events},
+        .servers = options->servers,
+        .cluster.servers = options->servers->cluster,
+        .others.servers = options->servers->others,
     };
-    dns->udp = udp;
-    dns->tcp = tcp;
-    udp = tcp = -1;
+    dns->udp = options->sockets.udp;
+    dns->tcp = options->sockets.tcp;
     dns->receiver = cc_fiber_start(options->loop, "dns udp", receive_datagrams, dns);
     dns->acceptor = cc_fiber_start(options->loop, "dns tcp", accept_connections, dns);
-    *ret = dns;
-    return 0;
+    return dns;
+}
+
+/* No other process can respond to a query that this one has read. */
+CC_YIELDS static void drain(const struct vk_dns *dns) {
+    CC_SHIELD_MS(VK_DNS_DRAIN_MS);
+
+    for (int rc = 0; rc == 0 && dns->jobs;)
+        rc = cc_sleep_ms(DRAIN_POLL_MS, NULL);
 }
 
 void vk_dns_free(struct vk_dns *dns) {
@@ -267,13 +249,11 @@ void vk_dns_free(struct vk_dns *dns) {
     dns->is_stopping = true;
     cc_fiber_join_p(&dns->receiver);
     cc_fiber_join_p(&dns->acceptor);
+    drain(dns);
     while (dns->jobs) {
         struct cc_fiber *fiber = cc_take(dns->jobs->fiber);
         cc_fiber_join_p(&fiber);
     }
-    cc_fd_close(dns->udp);
-    cc_fd_close(dns->tcp);
     vk_dns_clients_done(&dns->resolver.clients);
-    cc_arena_done(&dns->arena);
     free(dns);
 }

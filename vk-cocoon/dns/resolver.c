@@ -9,6 +9,7 @@ struct lookup {
     const struct vk_dns_query *query;
     struct cc_arena *arena;
     struct vk_dns_response response;
+    struct cc_err cluster_failure; /* code 0 = there was none */
 };
 
 /* NULL when the guest has left, or its list has changed, since the query arrived. */
@@ -34,11 +35,11 @@ CC_YIELDS static int search_cluster(struct lookup *lookup, const struct cc_strli
 }
 
 /* Whoever controls a listed name must not be able to point it into the cluster. */
-static void keep_public(const struct vk_firewall *firewall, struct vk_dns_response *response) {
+static void keep_public(struct vk_dns_guests guests, struct vk_dns_response *response) {
     size_t kept = 0;
 
     for (size_t i = 0; i < response->count && kept < VK_DNS_ADDRESSES_MAX; i++)
-        if (vk_firewall_is_public(firewall, vk_dns_record_address(&response->records[i])))
+        if (guests.ops->is_public(guests.ctx, vk_dns_record_address(&response->records[i])))
             response->records[kept++] = response->records[i];
     response->count = kept;
 }
@@ -61,14 +62,14 @@ static size_t ports_of(const struct cc_egress *list, const char *name, uint16_t 
 }
 
 CC_YIELDS static int open_addresses(struct lookup *lookup, struct cc_err *err) {
-    struct vk_firewall *firewall = lookup->resolver->clients.firewall;
+    struct vk_dns_guests guests = lookup->resolver->clients.guests;
     struct vk_dns_response *response = &lookup->response;
     const struct vk_dns_client *client = client_of(lookup);
     uint16_t ports[CC_EGRESS_DOMAINS_MAX * CC_EGRESS_PORTS_MAX];
 
     if (!client)
         return cc_err_set(err, CC_CONFLICT, "the domain list has changed");
-    keep_public(firewall, response);
+    keep_public(guests, response);
     if (response->count == 0)
         return cc_err_set(err, CC_DENIED, "it has no public address, and spec.egress.domains opens no others");
     size_t port_count = ports_of(client->list, lookup->query->name, ports), count = 0;
@@ -78,7 +79,29 @@ CC_YIELDS static int open_addresses(struct lookup *lookup, struct cc_err *err) {
     for (size_t i = 0; i < response->count; i++)
         for (size_t j = 0; j < port_count; j++)
             items[count++] = (struct vk_resolved){vk_dns_record_address(&response->records[i]), ports[j]};
-    return vk_firewall_allow_resolved(firewall, lookup->source, lookup->serial, items, count, err);
+    return guests.ops->allow(guests.ctx, lookup->source, lookup->serial, items, count, err);
+}
+
+/* The cluster's DNS may know the name better than the host's servers do, or alone. So they stand in only while it does
+ * not respond, and cannot prove that a name does not exist. */
+CC_YIELDS static int forward(struct lookup *lookup, struct cc_err *err) {
+    struct vk_dns_resolver *resolver = lookup->resolver;
+    const struct vk_dns_query *query = lookup->query;
+    struct cc_err *failure = &lookup->cluster_failure;
+    int rc = CC_UNAVAILABLE;
+
+    if (resolver->servers->asks_cluster_first && (failure->code == 0 || failure->code == CC_PROTOCOL)) {
+        rc = vk_dns_upstream_ask(&resolver->cluster, query->name, query->type, lookup->arena, &lookup->response, err);
+        if (rc == CC_PROTOCOL || rc == CC_CANCELED)
+            return rc;
+        if (rc != 0)
+            *failure = *err;
+    }
+    if (rc != 0)
+        rc = vk_dns_upstream_ask(&resolver->others, query->name, query->type, lookup->arena, &lookup->response, err);
+    if (rc == 0 && lookup->response.code == ns_r_nxdomain && failure->code != 0)
+        rc = (*err = *failure).code;
+    return rc;
 }
 
 CC_YIELDS static int act(struct lookup *lookup, enum vk_dns_action action, struct cc_err *err) {
@@ -97,8 +120,7 @@ CC_YIELDS static int act(struct lookup *lookup, enum vk_dns_action action, struc
     case VK_DNS_FORWARD_AND_OPEN:
         break;
     }
-    int rc =
-        vk_dns_upstream_ask(&lookup->resolver->public, query->name, query->type, lookup->arena, &lookup->response, err);
+    int rc = forward(lookup, err);
     if (rc != 0 || action == VK_DNS_FORWARD)
         return rc;
     /* A caching resolver in the guest would ask for the target of a CNAME, which is not listed. */
@@ -121,17 +143,22 @@ static void report(const struct lookup *lookup, int rc, const struct cc_err *err
 
 struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const struct vk_dns_client *client,
                                       const struct vk_dns_query *query, struct cc_arena *arena) {
-    struct lookup lookup = {resolver, client->source, client->guest.serial, query, arena, {0}};
+    struct lookup lookup = {
+        .resolver = resolver, .source = client->source, .serial = client->guest.serial, .query = query, .arena = arena};
     struct vk_dns_rights rights = {
         .list = client->list,
         .policies_allow = client->list ? client->guest.may_reach_public : client->guest.may_use_dns,
-        .namespace = client->guest.pod->base.meta.namespace,
-        .cluster_domain = resolver->cluster_domain,
+        .may_resolve_services = client->guest.may_resolve_services,
+        .namespace = client->guest.namespace,
+        .cluster_domain = resolver->servers->cluster_domain,
+        .search = resolver->servers->search,
     };
     struct vk_dns_route route = vk_dns_route_of(&rights, query, arena);
     struct cc_err err = {0};
     int rc = search_cluster(&lookup, &route.cluster_names, &err);
 
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        lookup.cluster_failure = err;
     /* Public names still resolve while the cluster's DNS is down. */
     if (rc == CC_NOT_FOUND || (rc != 0 && route.otherwise == VK_DNS_FORWARD))
         rc = act(&lookup, route.otherwise, &err);

@@ -3,6 +3,7 @@
 #define VK_DNS_RESOLVER_H
 
 #include "dns/clients.h"
+#include "dns/servers.h"
 #include "dns/upstream.h"
 
 /* Short, because a resume or a changed list closes the addresses that a guest has cached for a wildcard. */
@@ -11,8 +12,8 @@
 
 struct vk_dns_resolver {
     struct vk_dns_clients clients;
-    struct vk_dns_upstream public, cluster;
-    const char *cluster_domain; /* NULL = guests do not resolve Services */
+    const struct vk_dns_servers *servers;
+    struct vk_dns_upstream cluster, others;
 };
 
 /* client: found since the last yield. When this returns, the guest can connect to the addresses of a listed name. A

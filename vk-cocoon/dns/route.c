@@ -31,7 +31,8 @@ static enum vk_dns_action action_of(const struct vk_dns_rights *rights, const st
 
 /* Guests have no search domains, so those of a pod are applied here. */
 static void add_search(const struct vk_dns_rights *rights, const char *name, struct cc_arena *arena,
-                       struct cc_strlist *into) {
+                       struct vk_dns_route *route) {
+    struct cc_strlist *into = &route->cluster_names;
     size_t dots = 0;
 
     for (const char *at = name; *at; at++)
@@ -42,6 +43,9 @@ static void add_search(const struct vk_dns_rights *rights, const char *name, str
                    cc_arena_printf(arena, "%s.%s.svc.%s", name, rights->namespace, rights->cluster_domain));
     if (dots > 0)
         cc_strlist_add(into, arena, cc_arena_printf(arena, "%s.svc.%s", name, rights->cluster_domain));
+    /* These names leave the cluster. */
+    for (size_t i = 0; route->otherwise == VK_DNS_FORWARD && i < rights->search.count; i++)
+        cc_strlist_add(into, arena, cc_arena_printf(arena, "%s.%s", name, rights->search.items[i]));
 }
 
 struct vk_dns_route vk_dns_route_of(const struct vk_dns_rights *rights, const struct vk_dns_query *query,
@@ -50,7 +54,7 @@ struct vk_dns_route vk_dns_route_of(const struct vk_dns_rights *rights, const st
     const char *name = query->name;
 
     /* An escaped dot could make a name outside the cluster's domain look like one inside it. */
-    if (!rights->cluster_domain || !cc_egress_name_is_valid(name))
+    if (!rights->cluster_domain || !rights->may_resolve_services || !cc_egress_name_is_valid(name))
         return route;
     if (cc_text_ends_with(name, ".svc") || cc_text_ends_with(name, ".pod"))
         name = cc_arena_printf(arena, "%s.%s", name, rights->cluster_domain);
@@ -63,7 +67,7 @@ struct vk_dns_route vk_dns_route_of(const struct vk_dns_rights *rights, const st
             cc_strlist_add(&route.cluster_names, arena, name);
     } else if (!rights->list || route.otherwise == VK_DNS_DENY_UNLISTED) {
         /* A listed name is not searched, so a Service "example" in a namespace "com" cannot capture it. */
-        add_search(rights, name, arena, &route.cluster_names);
+        add_search(rights, name, arena, &route);
     }
     return route;
 }

@@ -9,8 +9,10 @@
 struct vk_dns_rights {
     const struct cc_egress *list; /* NULL = the guest has none */
     bool policies_allow;          /* names outside the cluster */
-    const char *namespace;
-    const char *cluster_domain; /* NULL = guests do not resolve Services */
+    bool may_resolve_services;
+    const char *namespace;      /* NULL only without may_resolve_services */
+    const char *cluster_domain; /* NULL = there is no cluster DNS */
+    struct cc_strlist search;   /* further domains, outside the cluster */
 };
 
 enum vk_dns_action {

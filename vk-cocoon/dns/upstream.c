@@ -2,18 +2,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <resolv.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 
 #include "aio/io.h"
 #include "base/file.h"
-#include "base/text.h"
 #include "dns/stream.h"
-#include "policy/addresses.h"
-#include "runtime/host_files.h"
-
-#define RESOLV_CONF_BYTES_MAX 8192
 
 struct exchange {
     struct sockaddr_in server;
@@ -21,40 +15,6 @@ struct exchange {
     const struct cc_buf *request;
     struct cc_arena *arena;
 };
-
-static void add_host_servers(const char *host_root, struct cc_arena *arena, struct vk_destinations *servers) {
-    char *rest = cc_arena_alloc(arena, RESOLV_CONF_BYTES_MAX);
-
-    vk_host_read(host_root, "/etc/resolv.conf", rest, RESOLV_CONF_BYTES_MAX);
-    while (rest && servers->count < MAXNS) {
-        char *line = strsep(&rest, "\n");
-
-        if (!cc_text_equal(strsep(&line, " \t"), "nameserver") || !line)
-            continue;
-        line += strspn(line, " \t");
-        uint32_t address = cc_address_parse(strsep(&line, " \t\r#;"));
-
-        if (address)
-            servers->items[servers->count++] = (struct vk_destination){address, address, NS_DEFAULTPORT};
-    }
-}
-
-struct vk_destinations vk_dns_system_servers(const char *host_root, struct cc_arena *arena) {
-    struct vk_destinations servers = {.items = CC_ARENA_ARRAY(arena, struct vk_destination, MAXNS)};
-    struct __res_state state = {0};
-
-    if (host_root)
-        add_host_servers(host_root, arena, &servers);
-    if (servers.count > 0 || res_ninit(&state) != 0)
-        return servers;
-    for (int i = 0; i < state.nscount; i++) {
-        uint32_t address = ntohl(state.nsaddr_list[i].sin_addr.s_addr);
-        if (state.nsaddr_list[i].sin_family == AF_INET)
-            servers.items[servers.count++] = (struct vk_destination){address, address, NS_DEFAULTPORT};
-    }
-    res_nclose(&state);
-    return servers;
-}
 
 /* A socket for each query, so that its source port is random. The caller closes it, also after an error. */
 static int connect_to(const struct sockaddr_in *server, int kind, int *ret, struct cc_err *err) {
@@ -106,7 +66,7 @@ CC_YIELDS static int attempt(const struct exchange *exchange, struct vk_dns_resp
     if (rc == CC_TIMEOUT)
         return cc_err_set(err, CC_TIMEOUT, "no response within %d ms", VK_DNS_ATTEMPT_MS);
     if (rc == 0 && (ret->is_truncated || (ret->code != ns_r_noerror && ret->code != ns_r_nxdomain)))
-        return cc_err_set(err, CC_UNAVAILABLE, "the query failed with response code %d", ret->code);
+        return cc_err_set(err, CC_PROTOCOL, "the query failed with response code %d", ret->code);
     return rc;
 }
 

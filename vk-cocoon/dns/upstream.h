@@ -13,12 +13,9 @@ struct vk_dns_upstream {
     size_t preferred; /* moves to the next server after a failure */
 };
 
-/* The IPv4 servers of /etc/resolv.conf below host_root (may be NULL), else of our own, in the arena. A pod's own name
- * the cluster's DNS, which must not be needed for public names. */
-struct vk_destinations vk_dns_system_servers(const char *host_root, struct cc_arena *arena);
-
 /* Asks over UDP, and over TCP if the response is truncated. On success its code is NOERROR or NXDOMAIN, and it lives in
- * the arena. Otherwise the error of the last attempt, which names the server. */
+ * the arena. Otherwise the error of the last attempt, which names the server. It is PROTOCOL if that server has
+ * responded, with a failure or with nonsense. */
 CC_YIELDS CC_MUST_USE int vk_dns_upstream_ask(struct vk_dns_upstream *upstream, const char *name, uint16_t type,
                                               struct cc_arena *arena, struct vk_dns_response *ret, struct cc_err *err);
 

@@ -91,6 +91,15 @@ bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struc
     return true;
 }
 
+int vk_domains_add_response(struct vk_domains *domains, const struct vk_resolved *items, size_t count,
+                            struct cc_mono now, struct cc_err *err) {
+    for (size_t i = 0; i < count; i++) {
+        if (!vk_domains_add(domains, items[i], now, VK_RESOLVED_TIMEOUT_S * INT64_C(1000)))
+            return cc_err_set(err, CC_LIMIT, "one response has more than %d addresses and ports", VK_RESOLVED_MAX);
+    }
+    return 0;
+}
+
 void vk_domains_done(struct vk_domains *domains) {
     free(domains->list);
     free(domains->addresses);

@@ -33,6 +33,9 @@ enum vk_domains_change {
 enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const char *vm_name, const char *list);
 /* With VK_RESOLVED_MAX others, it replaces the one that was resolved longest ago. False if all were resolved `now`. */
 bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struct cc_mono now, int64_t lifetime_ms);
+/* Adds them for VK_RESOLVED_TIMEOUT_S. LIMIT: count is above VK_RESOLVED_MAX. */
+CC_MUST_USE int vk_domains_add_response(struct vk_domains *domains, const struct vk_resolved *items, size_t count,
+                                        struct cc_mono now, struct cc_err *err);
 void vk_domains_done(struct vk_domains *domains);
 
 /* A name for nft that stands for the content. Users cannot make two of them collide. */

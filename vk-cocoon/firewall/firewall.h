@@ -33,6 +33,8 @@ struct vk_firewall_options {
     uint16_t kubelet_port, metrics_port, peer_port; /* taken to be the same on all hosts */
     /* The Node's condition. The strings stay valid until the next call. */
     CC_NO_YIELD void (*on_status)(void *ctx, bool is_ready, const char *reason, const char *message);
+    /* All guests are known, and their rules are about to be installed. */
+    CC_NO_YIELD void (*on_clients)(void *ctx);
     /* A guest with a domain list has got that address, or another list. */
     CC_NO_YIELD void (*on_names)(void *ctx, uint32_t source);
     /* A connection of the guest at that address has failed the check of its name. */

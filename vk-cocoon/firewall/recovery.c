@@ -43,8 +43,8 @@ CC_NO_YIELD static void add_address(void *domains, const struct vk_nft_element *
                    element->remaining_ms);
 }
 
-bool vk_recover_domains(const struct vk_firewall *firewall, struct vk_domains *domains) {
-    return vk_nft_read_set(firewall->nft_fd, VK_TABLE_INET, domains->set, add_address, domains, NULL) == 0 &&
-           vk_nft_read_set(firewall->nft_fd, VK_TABLE_INET, domains->unswept, add_address, domains,
-                           &(struct cc_err){0}) == CC_NOT_FOUND;
+bool vk_recover_domains(int nft_fd, struct vk_domains *domains) {
+    return vk_nft_read_set(nft_fd, VK_TABLE_INET, domains->set, add_address, domains, NULL) == 0 &&
+           vk_nft_read_set(nft_fd, VK_TABLE_INET, domains->unswept, add_address, domains, &(struct cc_err){0}) ==
+               CC_NOT_FOUND;
 }

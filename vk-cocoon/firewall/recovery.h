@@ -8,6 +8,6 @@
 CC_MUST_USE int vk_recover_ports(struct vk_firewall *firewall, struct cc_err *err);
 /* Takes over the resolved addresses. False when the guest had another list, or none, or may still have
  * connections that this one denies. */
-bool vk_recover_domains(const struct vk_firewall *firewall, struct vk_domains *domains);
+bool vk_recover_domains(int nft_fd, struct vk_domains *domains);
 
 #endif

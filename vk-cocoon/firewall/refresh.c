@@ -54,7 +54,8 @@ static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_gue
     if (change == VK_DOMAINS_NARROWER)
         vk_ticket_revoke(&guest->ticket);
     vk_script_group_done(&guest->chains.group);
-    if (change == VK_DOMAINS_NARROWER && (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains)))
+    if (change == VK_DOMAINS_NARROWER &&
+        (firewall->is_installed || !vk_recover_domains(firewall->nft_fd, &guest->domains)))
         guest->has_stale_connections = guest->bindings != NULL;
 }
 

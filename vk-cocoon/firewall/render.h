@@ -10,7 +10,8 @@
 #define VK_SET_MACS "macs"
 #define VK_SET_BOUND "bound"
 #define VK_SET_SEALED "sealed"
-#define VK_CHAIN_PREROUTING "prerouting" /* always has rules, in both tables */
+#define VK_CHAIN_PREROUTING "prerouting"     /* always has rules, in both tables */
+#define VK_CHAIN_TO_FORWARDER "to_forwarder" /* of the inet table; a DNS standby exits when it has no rules */
 
 /* For firewall/failsafe.h: the stamps, and the hook priorities by which they are set. A stamp is a packet's priority,
  * since kube-proxy and network plugins need its mark. The low bits select the default queue. */
@@ -37,6 +38,9 @@ extern const char *const vk_denial_rate_sets[CC_DIRECTIONS];
 
 /* What vk_script_finish returns. Of the model it changes only each guest's `chains`. */
 char *vk_render(const struct vk_model *model, struct vk_script *script, struct cc_mono now);
+
+/* A script that only replaces the addresses in that list's set. The caller frees it. */
+char *vk_render_resolved_refill(const struct vk_domains *domains, struct cc_mono now);
 
 /* For the render_*.c files. Strings that they return live until vk_render ends. */
 struct vk_rendered_chain {

@@ -118,8 +118,7 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     if (guest->disconnected_from)
         VK_RULE(render, "drop");
     /* All guests share the forwarder's socket. */
-    if (guest->domains.list || render->model->settings->cluster_dns.count > 0)
-        VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");
+    VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");
     write_source_rules(render, binding->mac, address, is_sealed);
     chain(render, name, NULL);
     vk_script_element(render->script, VK_TABLE_BRIDGE, "ports", index, name, 0);

@@ -1,9 +1,23 @@
 /* The rules of domain lists in the inet table. */
 #include <inttypes.h>
 
+#include "base/alloc.h"
 #include "firewall/render.h"
 
 #define ELEMENT_BYTES 64
+
+/* Initializes *ret. */
+static void write_elements(const struct vk_domains *domains, struct cc_mono now, struct cc_buf *ret) {
+    cc_buf_init(ret, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
+    for (size_t i = 0; i < domains->count; i++) {
+        struct vk_resolved target = domains->addresses[i].target;
+        int64_t seconds = cc_mono_diff_ms(domains->addresses[i].expires, now) / 1000;
+
+        if (seconds > 0)
+            cc_buf_printf(ret, VK_DOTTED " . %u timeout %" PRId64 "s,", VK_OCTETS(target.address), target.port,
+                          seconds);
+    }
+}
 
 static void render_resolved(struct vk_render *render, const struct vk_domains *domains) {
     struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
@@ -11,16 +25,16 @@ static void render_resolved(struct vk_render *render, const struct vk_domains *d
     if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ip daddr . tcp dport; flags timeout",
                        domains->version))
         return;
-    cc_buf_init(&elements, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
-    for (size_t i = 0; i < domains->count; i++) {
-        struct vk_resolved target = domains->addresses[i].target;
-        int64_t seconds = cc_mono_diff_ms(domains->addresses[i].expires, render->now) / 1000;
-
-        if (seconds > 0)
-            cc_buf_printf(&elements, "%s . %u timeout %" PRId64 "s,",
-                          vk_render_range(render, target.address, target.address), target.port, seconds);
-    }
+    write_elements(domains, render->now, &elements);
     vk_script_fill(render->script, VK_TABLE_INET, domains->set, elements.data);
+}
+
+char *vk_render_resolved_refill(const struct vk_domains *domains, struct cc_mono now) {
+    struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
+
+    write_elements(domains, now, &elements);
+    return cc_xasprintf("flush set inet " VK_TABLE_NAME " %s\nadd element inet " VK_TABLE_NAME " %s { %s }\n",
+                        domains->set, domains->set, elements.data);
 }
 
 /* The proxy takes any SYN for a new connection, even one that matches an old tracked connection. The rate bounds a
@@ -69,15 +83,15 @@ void vk_render_listed_address(struct vk_render *render, const struct vk_firewall
         vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
 }
 
+/* Stored guests name public servers, which no administrator has chosen. So no query reaches a public address, even if
+ * the forwarder has failed. */
 void vk_render_dns(struct vk_render *render) {
     uint16_t port = render->model->dns_port;
+    const char *action = port != 0 ? cc_arena_printf(&render->arena, "redirect to :%u", port) : "drop";
 
-    if (port != 0)
-        VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 redirect to :%u", port);
-    if (port != 0 && render->model->settings->cluster_dns.count > 0)
-        VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 redirect to :%u",
-                render->private, port);
-    vk_render_chain(render, VK_TABLE_INET, "dns", "type nat hook prerouting priority -110");
+    VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 %s", action);
+    VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 %s", render->private, action);
+    vk_render_chain(render, VK_TABLE_INET, VK_CHAIN_TO_FORWARDER, "type nat hook prerouting priority -110");
 }
 
 void vk_render_listed_egress(struct vk_render *render) {

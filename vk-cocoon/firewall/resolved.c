@@ -24,43 +24,85 @@ static bool allows_dns(const struct vk_model *model, const struct cc_rule *rule)
     return rule->first_port == rule->last_port || has_public_peer(model, rule->peers);
 }
 
-bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret) {
-    const struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
+static bool has_private_peer(const struct vk_model *model, const struct cc_addresses *peers) {
+    for (size_t i = 0; i < peers->count; i++) {
+        for (size_t k = 0; k < model->private->count; k++) {
+            if (peers->ranges[i].first <= model->private->ranges[k].last &&
+                model->private->ranges[k].first <= peers->ranges[i].last)
+                return true;
+        }
+    }
+    return false;
+}
 
-    if (!guest || !guest->pod)
-        return false;
+/* A VM without a pod has no policy, and reaches any public address. */
+static struct vk_firewall_client client_of(const struct vk_model *model, const struct vk_firewall_guest *guest,
+                                           const struct vk_binding *binding) {
     const struct cc_direction_rules *egress = &guest->rules.directions[CC_EGRESS];
-    bool is_open = !vk_model_enforces(&firewall->model) || (!egress->is_isolated && guest->policy >= CC_POLICY_PARTIAL);
+    bool is_open =
+        !vk_model_enforces(model) || !guest->pod || (!egress->is_isolated && guest->policy >= CC_POLICY_PARTIAL);
+    bool may_reach_private = false;
+    struct vk_firewall_client client = {.address = binding->address,
+                                        .port = binding->port,
+                                        .vm_name = guest->name,
+                                        .pod = guest->pod,
+                                        .namespace = guest->pod ? guest->pod->base.meta.namespace : NULL,
+                                        .domains = guest->domains.list,
+                                        .serial = guest->serial,
+                                        .may_reach_public = is_open,
+                                        .may_use_dns = is_open};
 
-    *ret = (struct vk_firewall_client){guest->pod, guest->domains.list, guest->serial, is_open, is_open};
     for (size_t i = 0; i < egress->allowed.count; i++) {
         const struct cc_rule *rule = &egress->allowed.items[i];
 
-        ret->may_reach_public = ret->may_reach_public || has_public_peer(&firewall->model, rule->peers);
-        ret->may_use_dns = ret->may_use_dns || allows_dns(&firewall->model, rule);
+        client.may_reach_public = client.may_reach_public || has_public_peer(model, rule->peers);
+        client.may_use_dns = client.may_use_dns || allows_dns(model, rule);
+        may_reach_private = may_reach_private || has_private_peer(model, rule->peers);
+    }
+    client.may_resolve_services = guest->pod && (may_reach_private || (!client.domains && client.may_use_dns));
+    return client;
+}
+
+bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret) {
+    const struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
+
+    if (!guest)
+        return false;
+    VK_EACH_BINDING (binding, guest) {
+        if (binding->address == source)
+            *ret = client_of(&firewall->model, guest, binding);
     }
     return true;
 }
 
-bool vk_firewall_is_public(const struct vk_firewall *firewall, uint32_t address) {
-    return !cc_addresses_contain(firewall->model.private, address);
+void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn fn, void *ctx) {
+    VK_EACH_GUEST (guest, &firewall->model) {
+        VK_EACH_BINDING (binding, guest) {
+            if (binding->address == 0)
+                continue;
+            struct vk_firewall_client client = client_of(&firewall->model, guest, binding);
+
+            fn(ctx, &client);
+        }
+    }
+}
+
+const struct cc_addresses *vk_firewall_private_addresses(const struct vk_firewall *firewall) {
+    return firewall->model.private;
 }
 
 int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
                                const struct vk_resolved *items, size_t count, struct cc_err *err) {
     struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
-    const struct cc_mono now = cc_now_mono();
 
     if (!guest || guest->serial != serial || !guest->domains.list)
         return cc_err_set(err, CC_CONFLICT, "the guest or its domain list has changed");
-    for (size_t i = 0; i < count; i++) {
-        if (!vk_domains_add(&guest->domains, items[i], now, VK_RESOLVED_TIMEOUT_S * INT64_C(1000)))
-            return cc_err_set(err, CC_LIMIT, "one response has more than %d addresses and ports", VK_RESOLVED_MAX);
-    }
-    if (guest->domains.version == guest->installed_version)
-        return 0;
+    int rc = vk_domains_add_response(&guest->domains, items, count, cc_now_mono(), err);
+
+    if (rc != 0 || guest->domains.version == guest->installed_version)
+        return rc;
     vk_firewall_touch(firewall);
-    int rc = vk_update_flush(firewall, err);
+    rc = vk_update_flush(firewall, err);
 
     return rc == 0 && firewall->table_problem.reason ? cc_err_set(err, CC_IO, "%s", firewall->table_problem.message)
                                                      : rc;

@@ -9,21 +9,31 @@
 #include "api/pod.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "policy/addresses.h"
 
 #define VK_RESOLVED_TIMEOUT_S 300 /* for new connections, renewed in its last 2 minutes; open ones outlive it */
 #define VK_RESOLVED_MAX 1024      /* addresses and ports of one guest; the oldest make room */
 
 struct vk_firewall;
 
+/* One address of a guest. The pointers are borrowed until the next yield. */
 struct vk_firewall_client {
-    const struct cc_pod *pod; /* borrowed until the next yield */
-    const char *domains;      /* likewise: the list that the rules are made for; NULL = none */
+    uint32_t address;
+    int port; /* the index of its bridge port */
+    const char *vm_name;
+    const struct cc_pod *pod; /* NULL = the VM has none, or the caller is the standby */
+    const char *namespace;    /* NULL = the VM has no pod */
+    const char *domains;      /* the list that the rules are made for; NULL = none */
     uint64_t serial;          /* changes with the guest's pod and with its domain list */
     bool may_reach_public;    /* false: enforced policies allow it no public address */
     bool may_use_dns;         /* false: enforced policies neither name UDP port 53 nor allow it to a public address */
+    /* False: a domain list or its policies limit its names, and no policy allows it a private address. */
+    bool may_resolve_services;
 };
 /* False when no guest is bound to that source address. */
 bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret);
+typedef CC_NO_YIELD void (*vk_firewall_client_fn)(void *ctx, const struct vk_firewall_client *client);
+void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn fn, void *ctx);
 
 struct vk_resolved {
     uint32_t address;
@@ -35,7 +45,8 @@ struct vk_resolved {
 CC_YIELDS CC_MUST_USE int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
                                                      const struct vk_resolved *items, size_t count, struct cc_err *err);
 
-/* Whether a domain list can open the address: it is not private, link-local, multicast, metadata or a host's. */
-bool vk_firewall_is_public(const struct vk_firewall *firewall, uint32_t address);
+/* What no domain list opens: private, link-local, multicast and metadata addresses, and the hosts'. Borrowed until the
+ * next yield. */
+const struct cc_addresses *vk_firewall_private_addresses(const struct vk_firewall *firewall);
 
 #endif

@@ -192,8 +192,19 @@ static void note_installed(struct vk_firewall *firewall) {
     }
 }
 
+/* The last agent's DNS standby has opened further addresses while this process waited for its caches. */
+static void recover_resolved(struct vk_firewall *firewall) {
+    VK_EACH_GUEST (guest, &firewall->model) {
+        if (guest->domains.list)
+            vk_recover_domains(firewall->nft_fd, &guest->domains);
+    }
+}
+
 static int install(struct vk_firewall *firewall, struct cc_err *err) {
     prepare_host(firewall);
+    firewall->options.on_clients(firewall->options.ctx);
+    if (!firewall->is_installed)
+        recover_resolved(firewall);
     int rc = apply(firewall, err);
 
     if (rc == CC_IO && !firewall->table_problem.reason) {

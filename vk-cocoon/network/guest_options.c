@@ -214,7 +214,7 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
     int rc = read_mode(&reader, &ret->mode, err);
 
     if (!rc)
-        rc = read_name(&reader, "VK_GUEST_CLUSTER_DOMAIN", "cluster.local", &ret->cluster_domain, err);
+        rc = read_name(&reader, "VK_GUEST_CLUSTER_DOMAIN", "", &ret->cluster_domain, err);
     if (!rc)
         rc = read_name(&reader, "VK_ACTIVATOR_NAMESPACE", "", &ret->activator_namespace, err);
     if (!rc)

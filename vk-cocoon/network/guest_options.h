@@ -37,10 +37,10 @@ struct vk_guest_network_options {
     /* VK_GUEST_ALLOW, and port 53 of the guests' name servers. They open neither the agents' ports nor a policy. */
     struct cc_allowances allowed;
     /* DNS servers are single addresses, and their port is 53 unless given. */
-    struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; empty = those of the host */
-    struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = guests do not resolve Services */
+    struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; see dns/servers.h for the defaults */
+    struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = that of the agent's pod */
     uint16_t dns_port;                    /* VK_GUEST_DNS_PORT: where the forwarder listens */
-    const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN */
+    const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN; "" = that of the agent's pod */
     const char *activator_namespace;      /* VK_ACTIVATOR_NAMESPACE; "" = there is no activator */
     const char *ca_namespace, *ca_name;   /* VK_EGRESS_CA_SECRET; NULL = guests get no credentials */
     struct cc_strlist credential_headers; /* VK_CREDENTIAL_HEADERS, in lower case */

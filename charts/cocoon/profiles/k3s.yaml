@@ -4,5 +4,3 @@ operator:
   # On a single machine, a drain ends only if the operator can start there again.
   tolerations:
   - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
-node:
-  guestNetwork: {clusterDNS: 10.43.0.10}

@@ -10,4 +10,3 @@ activator:
 node:
   servingCertificateRequest: false  # its API server does not verify kubelets
   approveCertificates: false
-  guestNetwork: {clusterDNS: 10.96.0.10}

@@ -1,5 +1,5 @@
-"""Kubernetes on the rig's hosts. The API server verifies kubelets' certificates. Pods use the rig's DNS server, and the rig
-routes each host's pod subnet, as a cloud does."""
+"""Kubernetes on the rig's hosts. The API server verifies kubelets' certificates. Pods use a stand-in for the cluster's DNS, and
+the rig routes each host's pod subnet, as a cloud does."""
 import json
 import os
 import pathlib
@@ -45,7 +45,7 @@ def configuration(version):
                                  "enable-admission-plugins": "NodeRestriction,OwnerReferencesPermissionEnforcement"}),
          "controllerManager": component({"leader-elect": "false"}), "scheduler": component({"leader-elect": "false"})},
         {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "serverTLSBootstrap": True,
-         "clusterDNS": [services.GATEWAY], "cgroupDriver": "cgroupfs", "cgroupsPerQOS": False, "enforceNodeAllocatable": ["none"],
+         "clusterDNS": [services.CLUSTER_DNS], "cgroupDriver": "cgroupfs", "cgroupsPerQOS": False, "enforceNodeAllocatable": ["none"],
          "localStorageCapacityIsolation": False, "failSwapOn": False, "oomScoreAdj": 0,
          "evictionHard": {"memory.available": "0%"}, "imageGCHighThresholdPercent": 100,
          # Without cgroupsPerQOS the code that resizes pods crashes the kubelet. From 1.35 on it cannot be turned off.

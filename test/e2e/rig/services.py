@@ -15,13 +15,15 @@ import tempfile
 
 import oci_layout
 from cluster import REPO, wait
-from lab_dns import DnsServer
+from lab_dns import DnsServer, decode_name
 from lab_https import Authority
 
 from .shell import FOLDER, PATIENCE, run, sh
 
 LAN = "192.168.77"
-GATEWAY = f"{LAN}.1"  # also the DNS server and etcd
+GATEWAY = f"{LAN}.1"  # also the hosts' DNS server, and etcd
+CLUSTER_DNS, CLUSTER_NAMES = f"{LAN}.253", FOLDER / "cluster-names"
+PUBLIC_DNS, PUBLIC_QUERIES = ("8.8.8.8", "1.1.1.1"), FOLDER / "public-queries"  # addresses of the rig's own loopback interface
 ETCD = f"http://{GATEWAY}:2379"
 PRIVATE_REGISTRY, PUBLIC_REGISTRY, SITE_ADDRESS = "203.0.113.1", "203.0.113.2", "203.0.113.3"
 REGISTRY, SITE, E2B_DOMAIN = "registry.example", "api.example.com", "sandboxes.example"
@@ -30,6 +32,29 @@ ZONE = {REGISTRY: [PRIVATE_REGISTRY], SITE: [SITE_ADDRESS],
 LOGIN, HTPASSWD = "cocoon:secret", "cocoon:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n"
 CERTIFICATE, KEY = FOLDER / "tls/server.crt", FOLDER / "tls/server.key"  # for all the names above
 ROOTS = "/etc/ssl/certs/ca-certificates.crt"
+
+
+class ClusterDns(DnsServer):
+    """It also knows the names of add_cluster_name()."""
+
+    def respond(self, message, limit):
+        self.zone.update({path.name: [path.read_text()] for path in CLUSTER_NAMES.iterdir()})
+        return super().respond(message, limit)
+
+
+class PublicDns(DnsServer):
+    """It records the names that it is asked for in PUBLIC_QUERIES."""
+
+    def respond(self, message, limit):
+        with PUBLIC_QUERIES.open("a") as log:
+            print(decode_name(message, 12)[0], file=log)
+        return super().respond(message, limit)
+
+
+def add_cluster_name(name, address):
+    draft = FOLDER / "cluster-name"
+    draft.write_text(address)
+    draft.rename(CLUSTER_NAMES / name)
 
 
 def server_context():
@@ -74,9 +99,15 @@ def start_network():
     sh(f"""ip link set lo up
            ip link add lan up address 02:00:00:00:00:01 type bridge
            ip address add {GATEWAY}/24 dev lan
-           for address in {PRIVATE_REGISTRY} {PUBLIC_REGISTRY} {SITE_ADDRESS}; do ip address add $address dev lo; done
+           ip address add {CLUSTER_DNS}/24 dev lan
+           for address in {PRIVATE_REGISTRY} {PUBLIC_REGISTRY} {SITE_ADDRESS} {' '.join(PUBLIC_DNS)}; do ip address add $address dev lo; done
            echo 1 > /proc/sys/net/ipv4/ip_forward""")
+    CLUSTER_NAMES.mkdir()
+    PUBLIC_QUERIES.touch()
     DnsServer(GATEWAY, ZONE)
+    ClusterDns(CLUSTER_DNS, ZONE)
+    for address in PUBLIC_DNS:
+        PublicDns(address, ZONE)
     authority = Authority(CERTIFICATE.parent)
     authority.server_context(*ZONE, f"*.{E2B_DOMAIN}")
     replace_file(ROOTS, authority.roots.read_text())

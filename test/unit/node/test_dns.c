@@ -68,7 +68,8 @@ static const struct {
     {"example.com", true, true, VK_DNS_FORWARD_AND_OPEN, ""},
     {"example.com", true, false, VK_DNS_DENY_BY_POLICY, ""},
     {"web", true, true, VK_DNS_DENY_UNLISTED, " web.team.svc.k.local"},
-    {"web.b", false, true, VK_DNS_FORWARD, " web.b.team.svc.k.local web.b.svc.k.local"},
+    {"web.b", false, true, VK_DNS_FORWARD, " web.b.team.svc.k.local web.b.svc.k.local web.b.corp.example"},
+    {"web", false, false, VK_DNS_DENY_BY_POLICY, " web.team.svc.k.local"},
     {"a.b.c.d.e.f", false, false, VK_DNS_DENY_BY_POLICY, ""},
     {"web.b.svc", true, false, VK_DNS_NO_SUCH_NAME, " web.b.svc.k.local"},
     {"web.b.svc.k.local", false, true, VK_DNS_NO_SUCH_NAME, " web.b.svc.k.local"},
@@ -80,7 +81,13 @@ static const struct {
 START_TEST(dns__routes) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_egress list = {&(struct cc_egress_domain){.name = "example.com"}, 1};
-    struct vk_dns_rights rights = {routes[_i].has_list ? &list : NULL, routes[_i].policies_allow, "team", "k.local"};
+    struct vk_dns_rights rights = {.list = routes[_i].has_list ? &list : NULL,
+                                   .policies_allow = routes[_i].policies_allow,
+                                   .may_resolve_services = true,
+                                   .namespace = "team",
+                                   .cluster_domain = "k.local"};
+
+    cc_strlist_add(&rights.search, &arena, "corp.example");
     struct vk_dns_query query = {.name = routes[_i].name, .type = ns_t_a};
     struct vk_dns_route route = vk_dns_route_of(&rights, &query, &arena);
     const char *names = "";
@@ -89,6 +96,9 @@ START_TEST(dns__routes) {
         names = cc_arena_printf(&arena, "%s %s", names, route.cluster_names.items[i]);
     ck_assert_str_eq(names, routes[_i].cluster_names);
     ck_assert_int_eq(route.otherwise, routes[_i].otherwise);
+    rights.may_resolve_services = false;
+    ck_assert_uint_eq(vk_dns_route_of(&rights, &query, &arena).cluster_names.count, 0);
+    rights.may_resolve_services = true;
     rights.cluster_domain = NULL;
     ck_assert_uint_eq(vk_dns_route_of(&rights, &query, &arena).cluster_names.count, 0);
 }

@@ -6,7 +6,6 @@
 
 #include "aio/process.h"
 #include "base/text.h"
-#include "dns/upstream.h"
 #include "support/fiber_test.h"
 
 /* The directory is also found under its own path below itself, so that its programs can be run. */
@@ -100,35 +99,12 @@ START_TEST(host_check__corrects_the_weight_of_the_guests) {
 }
 END_TEST
 
-static void read_servers(void *arg) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    char root[] = "/tmp/cocoon-host-check-XXXXXX";
-
-    (void)arg;
-    ck_assert_ptr_nonnull(mkdtemp(root));
-    shell(root, COMPLETE_HOST "ln -s /run/stub etc/resolv.conf",
-          "printf '#nameserver 192.0.2.9\\nnameserver\\nnameserver ::1\\nnameserver\\t 192.0.2.1\\r\\n"
-          "nameserver 192.0.2.2 # last' > run/stub");
-    struct vk_destinations servers = vk_dns_system_servers(root, &arena);
-
-    shell(root, "rm -r \"$0\"", "");
-    ck_assert_uint_eq(servers.count, 2);
-    ck_assert_uint_eq(servers.items[0].first, 0xc0000201);
-    ck_assert_uint_eq(servers.items[1].first, 0xc0000202);
-}
-
-START_TEST(host_check__public_names_go_to_the_hosts_servers) {
-    cc_test_run(read_servers, NULL);
-}
-END_TEST
-
 int main(void) {
     Suite *suite = suite_create("host_check");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
     tcase_add_test(tests, host_check__corrects_the_weight_of_the_guests);
-    tcase_add_test(tests, host_check__public_names_go_to_the_hosts_servers);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -6,7 +6,7 @@
 FROM debian:trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc make pkg-config git ca-certificates libev-dev \
     libcurl4-openssl-dev libjansson-dev libyaml-dev libssl-dev zlib1g-dev libzstd-dev libllhttp-dev uthash-dev \
-    libarchive-dev libmnl-dev nftables haproxy python3 mmdebstrap kmod && rm -rf /var/lib/apt/lists/*
+    libmbedtls-dev libarchive-dev libmnl-dev nftables haproxy python3 mmdebstrap kmod && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN git config --global --add safe.directory /src \

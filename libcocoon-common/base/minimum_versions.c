@@ -1,6 +1,7 @@
 /* Stops the build with a clear message when a library is too old. docs/reference/building.md lists the versions. */
 #include <curl/curlver.h>
 #include <features.h>
+#include <mbedtls/version.h>
 #include <openssl/opensslv.h>
 #include <zstd.h>
 #if __has_include(<llhttp.h>)
@@ -30,4 +31,11 @@
 /* The oldest release whose known flaws http/server_parse.c is tested against. */
 #if !defined(LLHTTP_VERSION_MAJOR) || LLHTTP_VERSION_MAJOR * 100 + LLHTTP_VERSION_MINOR < 801
 #error "cocoon needs llhttp 8.1 or later; see docs/reference/building.md"
+#endif
+
+/* With TLS 1.3, releases before 3.6.1 trust a client certificate that is not meant for clients (CVE-2024-45159).
+ * Version 4 has another API. */
+#if !(MBEDTLS_VERSION_NUMBER >= 0x021C0000 && MBEDTLS_VERSION_NUMBER < 0x03000000) &&                                  \
+    !(MBEDTLS_VERSION_NUMBER >= 0x03060100 && MBEDTLS_VERSION_NUMBER < 0x04000000)
+#error "cocoon needs mbedTLS 2.28, or 3.6.1 or a later 3.6; see docs/reference/building.md"
 #endif

@@ -1,32 +1,48 @@
-/* What the two TLS servers share: tls_server.h and tls_pinned.h.
- *
- * OpenSSL's error queue belongs to the thread, so all fibers and libcurl share it. It is cleared before each call whose
- * result depends on it, and after each failure. */
+/* What the files of tls_server.h share. */
 #ifndef CC_HTTP_TLS_INTERNAL_H
 #define CC_HTTP_TLS_INTERNAL_H
 
-#include <openssl/ssl.h>
+#include <mbedtls/pk.h>
+#include <mbedtls/ssl.h>
+#include <mbedtls/version.h>
+#include <mbedtls/x509_crt.h>
 
 #include "http/tls_server.h"
 
-/* Sets "<what>: <OpenSSL's reason>", and clears the error queue. */
-int cc_tls_take_error(struct cc_err *err, enum cc_code code, const char *what);
+#if MBEDTLS_VERSION_MAJOR >= 3 && defined(MBEDTLS_SSL_PROTO_TLS1_3)
+#define CC_TLS_HAS_1_3 1
+#else
+#define CC_TLS_HAS_1_3 0
+#endif
 
-/* A server with ECDHE and AES-GCM or ChaCha20 only. It never resumes a session, so each connection's certificate is
- * checked by the rules of that moment. NULL with OpenSSL's error queued. The caller frees it. */
-SSL_CTX *cc_tls_context_new(int oldest_version);
-/* PEM texts; the certificate may be followed by its chain. INVALID when they cannot be used or do not belong together.
- */
-CC_MUST_USE int cc_tls_context_use_pair(SSL_CTX *context, const char *certificate, const char *key, struct cc_err *err);
-/* The readable certificates of a PEM text, which the caller frees. *ret_unreadable: the number of the others. */
-STACK_OF(X509) * cc_tls_read_certificates(const char *text, int *ret_unreadable);
-/* The present settings, borrowed; NULL before the first pair. */
-SSL_CTX *cc_tls_server_context(const struct cc_tls_server *tls);
+/* A server's keys and settings at one time, counted by the server and its connections. */
+struct cc_tls_context {
+    unsigned references;
+    mbedtls_ssl_config config;
+    mbedtls_ssl_config chacha_config; /* the same, but its only suite of TLS 1.3 is ChaCha20 */
+    mbedtls_x509_crt certificate, authorities;
+    mbedtls_pk_context key;
+};
+/* The texts are those of cc_tls_server_set_pair and cc_tls_server_set_client_authorities, and so are the errors.
+ * Without a certificate, the result serves nobody. The caller unrefs it. */
+CC_MUST_USE int cc_tls_context_new(const char *certificate, const char *key, const char *authorities,
+                                   struct cc_tls_context **ret, struct cc_err *err);
+void cc_tls_context_unref(struct cc_tls_context *context); /* NULL is fine */
+/* The settings for a client that begins with these bytes, which may be incomplete or no hello at all. Borrowed. */
+const mbedtls_ssl_config *cc_tls_context_config(const struct cc_tls_context *context, const uint8_t *hello,
+                                                size_t count);
+/* The present context, borrowed; NULL before the first pair. */
+struct cc_tls_context *cc_tls_server_context(const struct cc_tls_server *tls);
 
-/* Fills the zeroed identity of a client that has shown a certificate. The stream frees its fields. */
-typedef CC_NO_YIELD void (*cc_tls_identify)(const SSL *ssl, struct cc_tls_peer *peer);
+/* Sets "<what>: <mbedTLS's text for the result>". */
+int cc_tls_error(struct cc_err *err, enum cc_code code, int result, const char *what);
+
+/* Who the client of a finished handshake is (contract/08 4.3.1). NULL when it showed no certificate. */
+struct cc_tls_peer *cc_tls_peer_new(const mbedtls_ssl_context *ssl);
+void cc_tls_peer_free(struct cc_tls_peer *peer); /* NULL is fine */
+
 /* The `open` of struct cc_http_security. The stream holds its own reference to the context. */
-CC_YIELDS CC_MUST_USE int cc_tls_stream_open(SSL_CTX *context, cc_tls_identify identify, int fd, void **ret_stream,
+CC_YIELDS CC_MUST_USE int cc_tls_stream_open(struct cc_tls_context *context, int fd, void **ret_stream,
                                              const struct cc_tls_peer **ret_peer, struct cc_err *err);
 /* Its other functions. */
 CC_YIELDS int cc_tls_stream_read(void *stream, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err);

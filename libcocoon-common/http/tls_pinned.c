@@ -6,7 +6,7 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/codec.h"
-#include "http/tls_internal.h"
+#include "http/tls_pinned_internal.h"
 
 #define FINGERPRINT_DIGITS 43 /* and one byte of padding */
 
@@ -49,8 +49,8 @@ static int verify_client(X509_STORE_CTX *store, void *arg) {
 }
 
 static bool configure(struct cc_tls_pinned *tls) {
-    tls->context = cc_tls_context_new(TLS1_3_VERSION);
-    if (!tls->context || cc_tls_context_use_pair(tls->context, tls->pair.certificate, tls->pair.key, NULL) != 0)
+    tls->context = cc_tls_pinned_context_new(&tls->pair);
+    if (!tls->context)
         return false;
     SSL_CTX_set_verify(tls->context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_cert_verify_callback(tls->context, verify_client, tls);
@@ -101,12 +101,12 @@ static int stream_open(void *ctx, int fd, void **ret_stream, const struct cc_tls
     const struct cc_tls_pinned *tls = ctx;
     const struct cc_tls_peer *peer = NULL;
     void *stream = NULL;
-    int rc = cc_tls_stream_open(tls->context, identify, fd, &stream, &peer, err);
+    int rc = cc_tls_pinned_stream_open(tls->context, identify, fd, &stream, &peer, err);
 
     if (rc != 0)
         return rc;
     if (!peer || !peer->is_trusted) {
-        cc_tls_stream_close(stream);
+        cc_tls_pinned_stream_close(stream);
         return cc_err_set(err, CC_PROTOCOL, "TLS handshake: the client has no key");
     }
     *ret_stream = stream;
@@ -118,14 +118,14 @@ static int stream_open(void *ctx, int fd, void **ret_stream, const struct cc_tls
 static int stream_write(void *stream, const void *bytes, size_t count, struct cc_err *err) {
     int rc = cc_yield_if_due(err);
 
-    return rc != 0 ? rc : cc_tls_stream_write(stream, bytes, count, err);
+    return rc != 0 ? rc : cc_tls_pinned_stream_write(stream, bytes, count, err);
 }
 
 struct cc_http_security cc_tls_pinned_port(struct cc_tls_pinned *tls) {
     return (struct cc_http_security){.open = stream_open,
-                                     .read = cc_tls_stream_read,
+                                     .read = cc_tls_pinned_stream_read,
                                      .write = stream_write,
-                                     .finish = cc_tls_stream_finish,
-                                     .close = cc_tls_stream_close,
+                                     .finish = cc_tls_pinned_stream_finish,
+                                     .close = cc_tls_pinned_stream_close,
                                      .ctx = tls};
 }

@@ -1,5 +1,6 @@
-/* TLS for the HTTP server: TLS 1.2 and 1.3, with ECDHE and GCM or ChaCha20 only (contract/08 4.2), and optional client
- * certificates (4.3). The pair and the authorities may be replaced at any time: running connections keep theirs. */
+/* TLS for the HTTP server, on mbedTLS: TLS 1.2, and with mbedTLS 3.6 also TLS 1.3, with ECDHE and ChaCha20 or GCM only
+ * (contract/08 4.2), and optional client certificates (4.3). Keys are ECDSA or RSA. The pair and the authorities may be
+ * replaced at any time: running connections keep theirs. Handshakes are computed on a worker thread. */
 #ifndef CC_HTTP_TLS_SERVER_H
 #define CC_HTTP_TLS_SERVER_H
 
@@ -11,18 +12,18 @@
 #include "base/error.h"
 #include "http/server.h"
 
-#define CC_TLS_HANDSHAKE_MS 30000    /* as for the head of a request: a crowd on a busy host takes its time */
-#define CC_TLS_CHAIN_BYTES_MAX 16384 /* of all certificates that a client sends */
-#define CC_TLS_ORGANIZATIONS_MAX 64  /* of one client certificate; more make it untrusted */
-#define CC_TLS_NAME_BYTES_MAX 1024   /* of one name; a longer one, or one with a NUL, makes the certificate untrusted */
+#define CC_TLS_HANDSHAKE_MS 30000        /* as for the head of a request: a crowd on a busy host takes its time */
+#define CC_TLS_ITEMS_WITHOUT_DATA_MAX 64 /* records and handshake messages in a row; one more ends the connection */
+#define CC_TLS_ORGANIZATIONS_MAX 64      /* of one client certificate; more make it untrusted */
+#define CC_TLS_NAME_BYTES_MAX 1024 /* of one name; a longer one, or one with a NUL, makes the certificate untrusted */
 
 struct cc_tls_server;
 /* Without a pair every handshake fails. */
 struct cc_tls_server *cc_tls_server_new(void);
 /* All connections must have ended. NULL is fine. */
 void cc_tls_server_free(struct cc_tls_server *tls);
-/* PEM texts; the certificate may be followed by its chain. INVALID when they cannot be read or do not belong together;
- * then the present pair stays. */
+/* PEM texts; the certificate may be followed by its chain. INVALID when they cannot be read, do not belong together or
+ * have a key that is weak or of another kind; then the present pair stays. */
 CC_MUST_USE int cc_tls_server_set_pair(struct cc_tls_server *tls, const char *certificate, const char *key,
                                        struct cc_err *err);
 /* PEM bundle; NULL or "" = clients are not asked for certificates. INVALID when it holds none; then the present one

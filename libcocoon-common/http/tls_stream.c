@@ -1,156 +1,207 @@
 /* One TLS connection of a server: its handshake and its bytes. */
 #include <errno.h>
-#include <openssl/err.h>
-#include <sys/param.h>
+#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
 #include "aio/io.h"
+#include "aio/sync.h"
 #include "base/alloc.h"
 #include "http/tls_internal.h"
 
-#define ITEMS_WITHOUT_DATA_MAX 64
+#define HELLO_BYTES 512 /* enough for a hello's list of suites */
+#define ADDRESS_QUEUES 251
+/* mbedTLS reads a record in two parts, and sends an alert for each request to renegotiate. */
+#define RECORD_PART_COST 1
+#define ALERT_COST 2
+#define COST_MAX (2 * CC_TLS_ITEMS_WITHOUT_DATA_MAX)
 
 struct tls_stream {
-    SSL *ssl;
-    struct cc_tls_peer peer;
+    struct cc_tls_context *context;
+    mbedtls_ssl_context ssl;
+    struct cc_tls_peer *peer;
     int fd;
-    int items_without_data; /* received records, and handshake messages within them */
-    bool has_more;          /* another record of the same write follows, and may share a packet with this one */
-    bool can_write;         /* false after an error, or after a record that was sent in part */
+    int result;        /* of the handshake's last step */
+    int cost;          /* of what the client has sent since its last data */
+    bool is_reading;   /* so what is sent is an alert */
+    bool writer_waits; /* with a part of its record in mbedTLS's only output buffer */
+    bool has_more;     /* another record of the same write follows, and may share a packet with this one */
+    bool can_write;    /* false after an error, or after a record that was sent in part */
 };
 
-/* OpenSSL's own socket writer would raise SIGPIPE, and send each record in a packet that wakes the client. */
-static int socket_send(BIO *writer, const char *bytes, int count) {
-    const struct tls_stream *stream = BIO_get_data(writer);
+/* A handshake takes milliseconds, and seconds with a crafted chain, so a worker computes it. Only one does at a time:
+ * handshakes share keys and the state of PSA, which not every build of mbedTLS locks. Each address has at most one
+ * place in that queue, so that a stranger's many connections do not keep the others waiting. */
+static struct cc_mutex computing, address_queues[ADDRESS_QUEUES];
+
+static int socket_result(ssize_t count, int would_block) {
+    if (count >= 0)
+        return (int)count;
+    return errno == EAGAIN ? would_block : MBEDTLS_ERR_SSL_CONN_EOF;
+}
+
+/* mbedTLS skips warnings and refuses renegotiations without returning, so only the callbacks can end a flood of them.
+ * An alert that shared the output buffer with a write would drop or repeat the writer's record. */
+static int socket_send(void *ctx, const unsigned char *bytes, size_t count) {
+    struct tls_stream *stream = ctx;
     int flags = MSG_NOSIGNAL | MSG_DONTWAIT | (stream->has_more ? MSG_MORE : 0);
-    ssize_t sent = TEMP_FAILURE_RETRY(send(stream->fd, bytes, (size_t)count, flags));
 
-    BIO_clear_retry_flags(writer);
-    if (sent < 0 && errno == EAGAIN)
-        BIO_set_retry_write(writer);
-    return (int)sent;
-}
-
-static long socket_control(BIO *writer CC_UNUSED, int command, long number CC_UNUSED, void *pointer CC_UNUSED) {
-    return command == BIO_CTRL_FLUSH;
-}
-
-static bool attach_socket(struct tls_stream *stream) {
-    static BIO_METHOD *method;
-
-    if (!method && (method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "socket writer"))) {
-        BIO_meth_set_write(method, socket_send);
-        BIO_meth_set_ctrl(method, socket_control);
+    if (stream->is_reading) {
+        stream->cost += ALERT_COST;
+        if (stream->cost > COST_MAX || stream->writer_waits || !stream->can_write)
+            return MBEDTLS_ERR_SSL_UNEXPECTED_MESSAGE;
     }
-    BIO *writer = method ? BIO_new(method) : nullptr;
-
-    if (!writer)
-        return false;
-    BIO_set_data(writer, stream);
-    BIO_set_init(writer, 1);
-    SSL_set0_wbio(stream->ssl, writer);
-    return SSL_set_rfd(stream->ssl, stream->fd) == 1;
+    return socket_result(TEMP_FAILURE_RETRY(send(stream->fd, bytes, count, flags)),
+                         stream->is_reading ? MBEDTLS_ERR_SSL_UNEXPECTED_MESSAGE : MBEDTLS_ERR_SSL_WANT_WRITE);
 }
 
-/* After an OpenSSL call that did not succeed: 0 when it can be repeated. */
-static int await_socket(struct tls_stream *stream, int result, const char *what, struct cc_err *err) {
-    int reason = SSL_get_error(stream->ssl, result);
+static int socket_receive(void *ctx, unsigned char *bytes, size_t count) {
+    struct tls_stream *stream = ctx;
 
-    if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)
-        return cc_io_wait(stream->fd, reason == SSL_ERROR_WANT_READ ? CC_IO_READ : CC_IO_WRITE, err);
+    if (stream->cost > COST_MAX)
+        return MBEDTLS_ERR_SSL_UNEXPECTED_MESSAGE;
+    ssize_t got = TEMP_FAILURE_RETRY(recv(stream->fd, bytes, count, MSG_DONTWAIT));
+    if (got == (ssize_t)count)
+        stream->cost += RECORD_PART_COST;
+    return socket_result(got, MBEDTLS_ERR_SSL_WANT_READ);
+}
+
+static bool is_end(int result) {
+    return result == MBEDTLS_ERR_SSL_CONN_EOF || result == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY;
+}
+
+/* After a call of mbedTLS that did not succeed: 0 when it can be repeated. */
+static int await_socket(struct tls_stream *stream, int result, const char *what, struct cc_err *err) {
+    if (result == MBEDTLS_ERR_SSL_WANT_READ || result == MBEDTLS_ERR_SSL_WANT_WRITE)
+        return cc_io_wait(stream->fd, result == MBEDTLS_ERR_SSL_WANT_READ ? CC_IO_READ : CC_IO_WRITE, err);
     stream->can_write = false;
-    return cc_tls_take_error(err, reason == SSL_ERROR_SSL ? CC_PROTOCOL : CC_UNAVAILABLE, what);
+    if (stream->cost > COST_MAX)
+        return cc_err_set(err, CC_PROTOCOL, "%s: more than %d records and messages in a row have no data", what,
+                          CC_TLS_ITEMS_WITHOUT_DATA_MAX);
+    if (is_end(result))
+        return cc_err_set(err, CC_UNAVAILABLE, "%s: the connection was closed", what);
+    return cc_tls_error(err, CC_PROTOCOL, result, what);
+}
+
+static struct cc_mutex *queue_of(int fd) {
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } peer = {.v6 = {}};
+    size_t index = 0;
+
+    if (getpeername(fd, &peer.any, &(socklen_t){sizeof peer}) == 0 && peer.any.sa_family == AF_INET)
+        index = ntohl(peer.v4.sin_addr.s_addr) % ADDRESS_QUEUES;
+    for (size_t i = 0; peer.any.sa_family == AF_INET6 && i < sizeof peer.v6.sin6_addr; i++)
+        index = (index << 8 | peer.v6.sin6_addr.s6_addr[i]) % ADDRESS_QUEUES;
+    return &address_queues[index];
+}
+
+static int advance(void *arg, struct cc_err *err CC_UNUSED) {
+    struct tls_stream *stream = arg;
+
+    stream->result = mbedtls_ssl_handshake(&stream->ssl);
+    return 0;
+}
+
+static int advance_in_turn(struct tls_stream *stream, struct cc_mutex *queue, struct cc_err *err) {
+    int rc = cc_mutex_lock(queue, err);
+
+    if (rc != 0)
+        return rc;
+    rc = cc_mutex_lock(&computing, err);
+    if (rc == 0) {
+        rc = cc_work(advance, stream, err);
+        cc_mutex_unlock(&computing);
+    }
+    cc_mutex_unlock(queue);
+    return rc;
+}
+
+/* A silent client gets no buffers. */
+static int await_hello(struct tls_stream *stream, struct cc_err *err) {
+    uint8_t hello[HELLO_BYTES];
+    int count = MBEDTLS_ERR_SSL_WANT_READ, rc = 0;
+
+    while (rc == 0 && count <= 0) {
+        count =
+            socket_result(recv(stream->fd, hello, sizeof hello, MSG_PEEK | MSG_DONTWAIT), MBEDTLS_ERR_SSL_WANT_READ);
+        if (count <= 0)
+            rc = await_socket(stream, count == 0 ? MBEDTLS_ERR_SSL_CONN_EOF : count, "TLS handshake", err);
+    }
+    if (rc != 0)
+        return rc;
+    int result = mbedtls_ssl_setup(&stream->ssl, cc_tls_context_config(stream->context, hello, (size_t)count));
+    mbedtls_ssl_set_bio(&stream->ssl, stream, socket_send, socket_receive, nullptr);
+    return result == 0 ? 0 : cc_tls_error(err, CC_LIMIT, result, "TLS handshake");
+}
+
+/* An unfinished handshake may hold a key in PSA, which must not be dropped while a worker computes. */
+static void abandon_handshake(struct tls_stream *stream) {
+    CC_SHIELD_MS(INT64_MAX);
+
+    cc_ignore(cc_mutex_lock(&computing, nullptr), "a shielded wait without a deadline cannot fail");
+    mbedtls_ssl_free(&stream->ssl);
+    mbedtls_ssl_init(&stream->ssl);
+    cc_mutex_unlock(&computing);
 }
 
 static int handshake(struct tls_stream *stream, struct cc_err *err) {
     CC_DEADLINE_MS(CC_TLS_HANDSHAKE_MS);
-    int rc = stream->ssl && attach_socket(stream) ? 0 : cc_tls_take_error(err, CC_LIMIT, "TLS handshake");
+    struct cc_mutex *queue = queue_of(stream->fd);
+    int rc = await_hello(stream, err);
 
     while (rc == 0) {
-        ERR_clear_error();
-        int result = SSL_accept(stream->ssl);
-        if (result == 1)
+        rc = advance_in_turn(stream, queue, err);
+        if (rc != 0 || stream->result == 0)
             break;
-        rc = await_socket(stream, result, "TLS handshake", err);
+        rc = await_socket(stream, stream->result, "TLS handshake", err);
     }
-    ERR_clear_error(); /* an untrusted certificate need not fail the handshake */
+    if (rc != 0 && stream->result != 0)
+        abandon_handshake(stream);
     return rc;
 }
 
-/* OpenSSL answers key updates and refused renegotiations without returning, so a stream of them would stop all fibers.
- * In TLS 1.2 one record can hold thousands. */
-static void count_item(int is_sent, int version CC_UNUSED, int type, const void *bytes CC_UNUSED,
-                       size_t count CC_UNUSED, SSL *ssl, void *ctx) {
-    struct tls_stream *stream = ctx;
-
-    if (!is_sent && (type == SSL3_RT_HEADER || type == SSL3_RT_HANDSHAKE) &&
-        ++stream->items_without_data > ITEMS_WITHOUT_DATA_MAX)
-        SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN);
-}
-
-int cc_tls_stream_open(SSL_CTX *context, cc_tls_identify identify, int fd, void **ret_stream,
-                       const struct cc_tls_peer **ret_peer, struct cc_err *err) {
+int cc_tls_stream_open(struct cc_tls_context *context, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer,
+                       struct cc_err *err) {
     struct tls_stream *stream = CC_NEW(struct tls_stream);
 
-    stream->ssl = SSL_new(context);
+    context->references++;
+    stream->context = context;
     stream->fd = fd;
+    mbedtls_ssl_init(&stream->ssl);
     int rc = handshake(stream, err);
     if (rc != 0) {
         cc_tls_stream_close(stream);
         return rc;
     }
-    SSL_set_msg_callback(stream->ssl, count_item);
-    SSL_set_msg_callback_arg(stream->ssl, stream);
+    stream->cost = 0;
     stream->can_write = true;
+    stream->peer = cc_tls_peer_new(&stream->ssl);
     *ret_stream = stream;
-    *ret_peer = nullptr;
-    if (SSL_get0_peer_certificate(stream->ssl)) {
-        identify(stream->ssl, &stream->peer);
-        *ret_peer = &stream->peer;
-    }
+    *ret_peer = stream->peer;
     return 0;
 }
 
+/* A close without an alert is an ordinary end, since HTTP and the sessions mark their own. */
 int cc_tls_stream_read(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
     struct tls_stream *stream = ctx;
     int rc = cc_yield_if_due(err);
 
     *ret_count = 0;
     while (rc == 0) {
-        ERR_clear_error();
-        int result = SSL_read_ex(stream->ssl, bytes, capacity, ret_count);
-        if (stream->items_without_data > ITEMS_WITHOUT_DATA_MAX) {
-            ERR_clear_error();
-            stream->can_write = false;
-            return cc_err_set(err, CC_PROTOCOL, "TLS read: more than %d records and messages in a row have no data",
-                              ITEMS_WITHOUT_DATA_MAX);
+        stream->is_reading = true;
+        int result = mbedtls_ssl_read(&stream->ssl, bytes, capacity);
+        stream->is_reading = false;
+        if (result > 0) {
+            stream->cost = 0;
+            *ret_count = (size_t)result;
         }
-        if (result == 1)
-            stream->items_without_data = 0;
-        if (result == 1 || SSL_get_error(stream->ssl, result) == SSL_ERROR_ZERO_RETURN)
+        if (result >= 0 || is_end(result))
             break;
         rc = await_socket(stream, result, "TLS read", err);
-    }
-    return rc;
-}
-
-static int write_record(struct tls_stream *stream, const char *bytes, size_t count, bool has_more, struct cc_err *err) {
-    int rc = 0;
-
-    while (rc == 0) {
-        size_t written;
-
-        if (!stream->can_write)
-            return cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is closed");
-        ERR_clear_error();
-        stream->has_more = has_more;
-        int result = SSL_write_ex(stream->ssl, bytes, count, &written);
-        stream->has_more = false;
-        if (result == 1)
-            break;
-        rc = await_socket(stream, result, "TLS write", err);
     }
     return rc;
 }
@@ -159,12 +210,20 @@ int cc_tls_stream_write(void *ctx, const void *bytes, size_t count, struct cc_er
     struct tls_stream *stream = ctx;
     int rc = 0;
 
-    for (size_t at = 0; rc == 0 && at < count; at += SSL3_RT_MAX_PLAIN_LENGTH) {
-        size_t part = MIN(count - at, SSL3_RT_MAX_PLAIN_LENGTH);
-
-        rc = at > 0 ? cc_yield_if_due(err) : 0;
-        if (rc == 0)
-            rc = write_record(stream, (const char *)bytes + at, part, at + part < count, err);
+    for (size_t at = 0; rc == 0 && at < count;) {
+        if (!stream->can_write)
+            return cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is closed");
+        stream->has_more = count - at > MBEDTLS_SSL_OUT_CONTENT_LEN;
+        int result = mbedtls_ssl_write(&stream->ssl, (const unsigned char *)bytes + at, count - at);
+        stream->has_more = false;
+        if (result >= 0) {
+            at += (size_t)result;
+            rc = at < count ? cc_yield_if_due(err) : 0;
+        } else {
+            stream->writer_waits = true;
+            rc = await_socket(stream, result, "TLS write", err);
+            stream->writer_waits = false;
+        }
     }
     if (rc != 0)
         stream->can_write = false;
@@ -174,14 +233,14 @@ int cc_tls_stream_write(void *ctx, const void *bytes, size_t count, struct cc_er
 const char *cc_tls_stream_version(const void *ctx) {
     const struct tls_stream *stream = ctx;
 
-    return SSL_get_version(stream->ssl);
+    return mbedtls_ssl_get_version(&stream->ssl);
 }
 
 void cc_tls_stream_finish(void *ctx) {
     struct tls_stream *stream = ctx;
 
-    if (stream->can_write && SSL_shutdown(stream->ssl) < 0)
-        ERR_clear_error();
+    if (stream->can_write)
+        cc_ignore(mbedtls_ssl_close_notify(&stream->ssl), "the socket is closed next");
     stream->can_write = false;
 }
 
@@ -189,10 +248,8 @@ void cc_tls_stream_close(void *ctx) {
     struct tls_stream *stream = ctx;
 
     cc_tls_stream_finish(stream);
-    SSL_free(stream->ssl);
-    for (size_t i = 0; i < stream->peer.organization_count; i++)
-        free(stream->peer.organizations[i]);
-    free(stream->peer.organizations);
-    free(stream->peer.common_name);
+    mbedtls_ssl_free(&stream->ssl);
+    cc_tls_peer_free(stream->peer);
+    cc_tls_context_unref(stream->context);
     free(stream);
 }

@@ -1,7 +1,8 @@
-/* What libssl alone encrypts and sends, for bench_kubelet: the kubelet API's TLS settings, a blocking socket and full
+/* What mbedTLS alone encrypts and sends, for bench_kubelet: the kubelet API's TLS settings, a blocking socket and full
  * records from memory. They look like a port-forward over WebSocket, so that the same client reads both.
  *
  *   tls-bench MIB < a connected socket */
+#include <mbedtls/net_sockets.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,11 +15,15 @@
 #define HEAD_BYTES 5 /* with the channel */
 #define PORT_BYTES 2
 
-static void send_all(SSL *ssl, const uint8_t *bytes, size_t count) {
-    cc_assert(SSL_write(ssl, bytes, (int)count) > 0);
+static void send_all(mbedtls_ssl_context *ssl, const uint8_t *bytes, size_t count) {
+    for (size_t done = 0; done < count;) {
+        int sent = mbedtls_ssl_write(ssl, bytes + done, count - done);
+        cc_assert(sent > 0);
+        done += (size_t)sent;
+    }
 }
 
-static void send_frames(SSL *ssl, size_t left) {
+static void send_frames(mbedtls_ssl_context *ssl, size_t left) {
     static uint8_t frame[FRAME_BYTES];
 
     while (left > 0) {
@@ -34,6 +39,8 @@ static void send_frames(SSL *ssl, size_t left) {
 int main(int argc, char **argv) {
     static const uint8_t upgraded[] = "HTTP/1.1 101 Switching Protocols\r\n\r\n";
     struct cc_tls_server *server = cc_tls_server_new();
+    mbedtls_net_context connection = {.fd = STDIN_FILENO};
+    mbedtls_ssl_context ssl;
     struct cc_tls_pair pair;
     uint8_t request[1024];
     int32_t mib = 0;
@@ -41,11 +48,11 @@ int main(int argc, char **argv) {
     cc_assert(argc == 2 && cc_parse_int32(argv[1], 1, INT32_MAX, &mib));
     cc_assert(cc_tls_self_signed("bench", "", time(NULL), &pair, NULL) == 0);
     cc_assert(cc_tls_server_set_pair(server, pair.certificate, pair.key, NULL) == 0);
-    SSL *ssl = SSL_new(cc_tls_server_context(server));
-
-    cc_assert(ssl && SSL_set_fd(ssl, STDIN_FILENO) == 1 && SSL_accept(ssl) == 1);
-    cc_assert(SSL_read(ssl, request, sizeof request) > 0);
-    send_all(ssl, upgraded, sizeof upgraded - 1);
-    send_frames(ssl, ((size_t)mib << 20) + PORT_BYTES);
-    return SSL_shutdown(ssl) < 0;
+    mbedtls_ssl_init(&ssl);
+    cc_assert(mbedtls_ssl_setup(&ssl, &cc_tls_server_context(server)->chacha_config) == 0);
+    mbedtls_ssl_set_bio(&ssl, &connection, mbedtls_net_send, mbedtls_net_recv, NULL);
+    cc_assert(mbedtls_ssl_read(&ssl, request, sizeof request) > 0);
+    send_all(&ssl, upgraded, sizeof upgraded - 1);
+    send_frames(&ssl, ((size_t)mib << 20) + PORT_BYTES);
+    return mbedtls_ssl_close_notify(&ssl) != 0;
 }

@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 #include <openssl/kdf.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@
 #include "http/client.h"
 #include "http/server.h"
 #include "http/tls_internal.h"
+#include "http/tls_pinned.h"
 #include "http/tls_server.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
@@ -167,22 +169,26 @@ static void close_scene(struct scene *scene) {
     free(scene->client_key);
 }
 
-static void expect_curve(const struct scene *scene, const char *offered, const char *bits) {
+static void expect_choice(const struct scene *scene, const char *version, const char *offered, const char *choice) {
     char *address cc_cleanup(cc_free_p) = cc_xasprintf("127.0.0.1:%d", cc_http_server_port(scene->server));
-    const char *const argv[] = {"/usr/bin/openssl", "s_client", "-tls1_2", "-groups", offered,
-                                "-connect",         address,    NULL};
+    const char *const argv[] = {"/usr/bin/openssl", "s_client", version, "-groups", offered, "-connect", address, NULL};
     char *text cc_cleanup(cc_free_p) = run_program(NULL, argv);
-    ck_assert_msg(cc_text_contains(text, bits), "%.3000s", text);
+    ck_assert_msg(cc_text_contains(text, choice), "%.3000s", text);
 }
 
-static void prefers_cheap_curve(void *arg CC_UNUSED) {
+static void prefers_cheap_curve_and_cipher(void *arg CC_UNUSED) {
     struct scene scene;
     open_scene(&scene, 0);
-    expect_curve(&scene, "P-521:P-384:P-256", ", 256 bits");
+    expect_choice(&scene, "-tls1_2", "P-521:P-384:P-256", ", 256 bits");
+    expect_choice(&scene, "-tls1_2", "P-384:P-256:X25519",
+                  MBEDTLS_VERSION_MAJOR >= 3 ? ", 256 bits" : "X25519, 253 bits");
+    expect_choice(&scene, "-tls1_2", "P-256", "Cipher is ECDHE-ECDSA-CHACHA20-POLY1305");
+    if (CC_TLS_HAS_1_3)
+        expect_choice(&scene, "-tls1_3", "X25519", "Cipher is TLS_CHACHA20_POLY1305_SHA256");
     close_scene(&scene);
 }
-START_TEST(tls__prefers_cheap_curve) {
-    cc_test_run(prefers_cheap_curve, NULL);
+START_TEST(tls__prefers_cheap_curve_and_cipher) {
+    cc_test_run(prefers_cheap_curve_and_cipher, NULL);
 }
 END_TEST
 
@@ -404,6 +410,8 @@ static void follows_chains(void *arg CC_UNUSED) {
     char *weak cc_cleanup(cc_free_p) = issue(directory, "weak", "root", "rsa:1024", IS_CA);
     char *signer cc_cleanup(cc_free_p) = issue(directory, "signer", NULL, ec, "keyUsage=keyCertSign");
     char *any cc_cleanup(cc_free_p) = issue(directory, "any", NULL, ec, IS_CA " -addext " ANY_USAGE);
+    char *servers cc_cleanup(cc_free_p) =
+        issue(directory, "servers", "root", ec, IS_CA " -addext extendedKeyUsage=serverAuth");
     char *bundle cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", damaged, root);
     const struct {
         const char *authorities, *issuer, *chain, *extension, *expected;
@@ -423,6 +431,8 @@ static void follows_chains(void *arg CC_UNUSED) {
         {middle, "root", "", ANY_USAGE, "claimed alice"},
         {root, "user", user, ANY_USAGE, "claimed alice"},
         {signer, "signer", "", CLIENT_USAGE, "claimed alice"},
+        {servers, "servers", "", CLIENT_USAGE, "claimed alice"},
+        {root, "servers", servers, CLIENT_USAGE, "claimed alice"},
     };
     struct scene scene;
     open_scene(&scene, 0);
@@ -443,6 +453,28 @@ START_TEST(tls__follows_chains) {
 }
 END_TEST
 
+static void refuses_keys(void *arg CC_UNUSED) {
+    static const char *const rows[][2] = {{"rsa:1024", "has 1024 bits; use at least 2048"},
+                                          {"ed25519", "RSA or ECDSA"}};
+    char directory[] = "/tmp/test-tls-XXXXXX";
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/server.key", directory);
+    struct cc_tls_server *tls = cc_tls_server_new();
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char *certificate cc_cleanup(cc_free_p) = issue(directory, "server", NULL, rows[i][0], ANY_USAGE);
+        char *key cc_cleanup(cc_free_p) = read_text(path);
+        struct cc_err err = {0};
+        ck_assert_int_eq(cc_tls_server_set_pair(tls, certificate, key, &err), CC_INVALID);
+        ck_assert_msg(cc_text_contains(err.msg, rows[i][1]), "%s", err.msg);
+    }
+    cc_tls_server_free(tls);
+    free(run_program(NULL, (const char *const[]){"rm", "-r", directory, NULL}));
+}
+START_TEST(tls__refuses_weak_and_unknown_keys) {
+    cc_test_run(refuses_keys, NULL);
+}
+END_TEST
+
 /* Repeats a call of the test's own client until its socket lets it through. */
 static int await_client(SSL *ssl, int (*call)(SSL *ssl)) {
     int result;
@@ -455,7 +487,18 @@ static int read_byte(SSL *ssl) {
     return SSL_read(ssl, &(char){0}, 1);
 }
 
-/* The client owns its socket. */
+static void show_pair(SSL *ssl, const struct cc_tls_pair *pair) {
+    BIO *certificate_text = BIO_new_mem_buf(pair->certificate, -1), *key_text = BIO_new_mem_buf(pair->key, -1);
+    X509 *certificate = PEM_read_bio_X509(certificate_text, nullptr, nullptr, nullptr);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(key_text, nullptr, nullptr, nullptr);
+    ck_assert_int_eq(SSL_use_cert_and_key(ssl, certificate, key, nullptr, 1), 1);
+    EVP_PKEY_free(key);
+    X509_free(certificate);
+    BIO_free(key_text);
+    BIO_free(certificate_text);
+}
+
+/* The client owns its socket. It shows the server's own pair if it is asked for one. */
 static SSL *connect_client(const struct scene *scene, int version) {
     const struct sockaddr_in address = {.sin_family = AF_INET,
                                         .sin_port = htons((uint16_t)cc_http_server_port(scene->server)),
@@ -468,6 +511,7 @@ static SSL *connect_client(const struct scene *scene, int version) {
     SSL_CTX_free(context);
     ck_assert(SSL_set_fd(ssl, fd) == 1 && BIO_set_close(SSL_get_rbio(ssl), BIO_CLOSE) == 1);
     ck_assert(SSL_set_max_proto_version(ssl, version) == 1 && SSL_set_cipher_list(ssl, "ECDHE+AES128+AESGCM") == 1);
+    show_pair(ssl, &scene->pair);
     ck_assert_int_eq(await_client(ssl, SSL_connect), 1);
     return ssl;
 }
@@ -540,14 +584,88 @@ static size_t count_refusals(const struct scene *scene, size_t hellos) {
 static void limits_messages_without_data(void *arg CC_UNUSED) {
     struct scene scene;
     open_scene(&scene, 0);
-    ck_assert(is_answered_after(&scene, 31));
-    ck_assert(!is_answered_after(&scene, 40));
     ck_assert_uint_ge(count_refusals(&scene, 10), 10);
     ck_assert_uint_le(count_refusals(&scene, 4096), 64);
     close_scene(&scene);
 }
 START_TEST(tls__limits_records_without_data) {
     cc_test_run(limits_messages_without_data, NULL);
+}
+END_TEST
+
+static bool trusts_any_key(void *ctx CC_UNUSED, const char *fingerprint CC_UNUSED) {
+    return true;
+}
+
+/* mbedTLS knows no key updates, and ends the connection at the first. The server with pinned keys takes them. */
+static void limits_key_updates(void *arg CC_UNUSED) {
+    struct scene scene = {.server = cc_http_server_new(cc_loop_current(), NULL)};
+    struct cc_tls_pinned *pinned = NULL;
+    ck_assert_int_eq(cc_tls_pinned_new(trusts_any_key, NULL, &pinned, NULL), 0);
+    struct cc_http_security security = cc_tls_pinned_port(pinned);
+    scene.pair = *cc_tls_pinned_pair(pinned);
+    cc_http_server_secure(scene.server, &security);
+    cc_http_server_route(scene.server, NULL, "/who", who, NULL);
+    ck_assert_int_eq(cc_http_server_listen(scene.server, "127.0.0.1:0", NULL), 0);
+    ck_assert(is_answered_after(&scene, 31));
+    ck_assert(!is_answered_after(&scene, 40));
+    cc_http_server_free(scene.server);
+    cc_tls_pinned_free(pinned);
+}
+START_TEST(tls__limits_key_updates) {
+    cc_test_run(limits_key_updates, NULL);
+}
+END_TEST
+
+/* Whether the server still waits for the rest of a handshake after its hello and so many warnings. */
+static bool waits_after_warnings(const struct scene *scene, int warnings) {
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    SSL *ssl = SSL_new(context);
+    BIO *sent = BIO_new(BIO_s_mem());
+    char *bytes = NULL, answer[4096];
+    SSL_set_bio(ssl, BIO_new(BIO_s_mem()), sent);
+    ck_assert(SSL_set_max_proto_version(ssl, TLS1_2_VERSION) == 1 && SSL_connect(ssl) < 0);
+    for (int i = 0; i < warnings; i++)
+        BIO_write(sent, "\x15\x03\x03\x00\x02\x01\x5a", 7);
+    int fd = cc_raw_connect(cc_http_server_port(scene->server)), rc = 0;
+    size_t count = (size_t)BIO_get_mem_data(sent, &bytes);
+    cc_raw_send(fd, bytes, count);
+    CC_DEADLINE_MS(warnings > CC_TLS_ITEMS_WITHOUT_DATA_MAX ? 10000 : 300);
+    while (rc == 0 && count > 0)
+        rc = cc_io_read(fd, answer, sizeof answer, &count, NULL);
+    close(fd);
+    SSL_free(ssl);
+    SSL_CTX_free(context);
+    return rc == CC_TIMEOUT;
+}
+
+static void limits_warnings(void *arg CC_UNUSED) {
+    struct scene scene;
+    open_scene(&scene, 0);
+    ck_assert(waits_after_warnings(&scene, 10));
+    ck_assert(!waits_after_warnings(&scene, 100));
+    close_scene(&scene);
+}
+START_TEST(tls__limits_warnings_in_a_handshake) {
+    cc_test_run(limits_warnings, NULL);
+}
+END_TEST
+
+static void gives_no_session(void *arg CC_UNUSED) {
+    struct scene scene;
+    open_scene(&scene, 0);
+    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
+        static const char request[] = "GET /who HTTP/1.1\r\nHost: x\r\n\r\n";
+        SSL *ssl = connect_client(&scene, version);
+        ck_assert_int_gt(SSL_write(ssl, request, sizeof request - 1), 0);
+        ck_assert_int_eq(await_client(ssl, read_byte), 1);
+        ck_assert(!SSL_SESSION_has_ticket(SSL_get_session(ssl)));
+        SSL_free(ssl);
+    }
+    close_scene(&scene);
+}
+START_TEST(tls__gives_no_ticket) {
+    cc_test_run(gives_no_session, NULL);
 }
 END_TEST
 
@@ -664,9 +782,9 @@ static void refuses_weak(void *arg) {
     ck_assert(connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES256-GCM-SHA384"));
     ck_assert(!connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES128-SHA"));
     ck_assert(!connects_with(&scene, "-tls1_2", "ECDHE-ECDSA-AES128-SHA256"));
-    ck_assert(connects_with(&scene, "-tls1_3", "TLS_AES_128_GCM_SHA256"));
-    ck_assert(connects_with(&scene, "-tls1_3", "TLS_AES_256_GCM_SHA384"));
-    ck_assert(connects_with(&scene, "-tls1_3", "TLS_CHACHA20_POLY1305_SHA256"));
+    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_AES_128_GCM_SHA256"), CC_TLS_HAS_1_3);
+    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_AES_256_GCM_SHA384"), CC_TLS_HAS_1_3);
+    ck_assert_int_eq(connects_with(&scene, "-tls1_3", "TLS_CHACHA20_POLY1305_SHA256"), CC_TLS_HAS_1_3);
     ck_assert(!connects_with(&scene, "-tls1_3", "TLS_AES_128_CCM_8_SHA256"));
     close_scene(&scene);
 }
@@ -731,7 +849,7 @@ static void assert_trusted(const char *const *argv, const char *version) {
 }
 
 static void serves_curl(void *is_rsa) {
-    static const char *const rows[][2] = {{"1.2", "TLSv1.2"}, {"1.3", "TLSv1.3"}};
+    static const char *const rows[][2] = {{"1.2", "TLSv1.2"}, {"1.3", CC_TLS_HAS_1_3 ? "TLSv1.3" : "TLSv1.2"}};
     struct scene scene;
     struct key_files files;
     open_scene(&scene, 0);
@@ -754,6 +872,38 @@ static void serves_curl(void *is_rsa) {
 START_TEST(tls__serves_each_version) {
     bool is_rsa = _i == 1;
     cc_test_run(serves_curl, &is_rsa);
+}
+END_TEST
+
+/* kube-apiserver has the same TLS client as kubectl. */
+static void serves_kubectl(void *is_rsa) {
+    struct scene scene;
+    struct key_files files;
+    open_scene(&scene, 0);
+    use_key_files(&scene, *(bool *)is_rsa, &files);
+    char *url = cc_xasprintf("https://127.0.0.1:%d", cc_http_server_port(scene.server));
+    const char *const argv[] = {getenv("CC_TEST_KUBECTL"),
+                                "--kubeconfig=/dev/null",
+                                "--server",
+                                url,
+                                "--certificate-authority",
+                                files.certificate,
+                                "--client-certificate",
+                                files.certificate,
+                                "--client-key",
+                                files.key,
+                                "get",
+                                "--raw",
+                                "/who",
+                                NULL};
+    assert_trusted(argv, CC_TLS_HAS_1_3 ? "TLSv1.3" : "TLSv1.2");
+    free(url);
+    remove_key_files(&files);
+    close_scene(&scene);
+}
+START_TEST(tls__serves_kubectl) {
+    bool is_rsa = _i == 1;
+    cc_test_run(serves_kubectl, &is_rsa);
 }
 END_TEST
 
@@ -796,13 +946,19 @@ int main(void) {
     tcase_add_test(all, tls__looks_at_dates);
     tcase_add_test(all, tls__follows_chains);
     tcase_add_test(all, tls__limits_records_without_data);
+    tcase_add_test(all, tls__limits_key_updates);
+    tcase_add_test(all, tls__limits_warnings_in_a_handshake);
+    tcase_add_test(all, tls__gives_no_ticket);
+    tcase_add_test(all, tls__refuses_weak_and_unknown_keys);
     tcase_add_test(all, tls__endures_garbage);
     tcase_add_test(all, tls__replaces_pair);
-    tcase_add_test(all, tls__prefers_cheap_curve);
+    tcase_add_test(all, tls__prefers_cheap_curve_and_cipher);
     tcase_add_test(all, tls__joins_records_of_one_write);
     tcase_add_test(all, tls__turns_away);
     tcase_add_test(all, tls__refuses_weak_offers);
     tcase_add_loop_test(all, tls__serves_each_version, 0, 2);
+    if (getenv("CC_TEST_KUBECTL")) /* set by hack/check-toolchains, which links mbedTLS 3.6 */
+        tcase_add_loop_test(all, tls__serves_kubectl, 0, 2);
     tcase_add_test(all, server__upgrades);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

@@ -3,8 +3,9 @@
 #   docker build --target vk-cocoon -t localhost/cocoon/vk-cocoon .
 # hack/image chooses their files, licence texts and package records included. `make images` makes the same content without
 # a Docker daemon.
-FROM debian:trixie-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends gcc make pkg-config git ca-certificates libev-dev \
+# GCC 16 on Debian 13, whose libraries go into the images.
+FROM gcc:16-trixie AS build
+RUN apt-get update && apt-get upgrade -y && apt-get install -y --no-install-recommends make pkg-config git ca-certificates libev-dev \
     libcurl4-openssl-dev libjansson-dev libyaml-dev libssl-dev zlib1g-dev libzstd-dev libllhttp-dev uthash-dev \
     libmbedtls-dev libarchive-dev libmnl-dev nftables haproxy python3 mmdebstrap kmod && rm -rf /var/lib/apt/lists/*
 WORKDIR /src

@@ -30,6 +30,8 @@ jobs:
         with:
           fetch-depth: 0 # for the comparison with the releases
           persist-credentials: false
+      - name: Install GCC 16
+        run: .github/install-gcc
       - run: make lint
       - run: hack/with-python test/compat/interfaces.py
 
@@ -45,6 +47,8 @@ jobs:
         with:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
+      - name: Install GCC 16
+        run: .github/install-gcc
       # Ubuntu's AppArmor denies user namespaces to ordinary users, even in this container, and the suite jail needs one.
       - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       # It also loads br_netfilter, which the tests of the firewall need.
@@ -62,7 +66,7 @@ jobs:
         if: ${{ !cancelled() }}
 
   # This job uses no container, so that it tests Ubuntu, AppArmor, systemd and Docker's firewall. Its summary has the
-  # report.
+  # report. Like a user on Ubuntu, it builds in the Debian 13 root, with that system's compiler.
   hardware:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -36,6 +36,8 @@ jobs:
       - run: hack/release --check "$GITHUB_REF_NAME"
       # The images get this system's libraries, and Debian serves only the sources of current versions.
       - run: apt-get -q update && apt-get -qy upgrade
+      - name: Install GCC 16
+        run: .github/install-gcc
       # Without the cocoon CLI and Cloud Hypervisor, whose licence texts the image lacks.
       - run: make release
       - run: hack/release-sources

@@ -36,8 +36,9 @@ LLHTTP_CPPFLAGS := -isystem $(LLHTTP_INCLUDE_DIR)
 LLHTTP_OBJECTS  := $(patsubst %,$(BUILD)/obj/llhttp/llhttp_%.o,api http llhttp)
 endif
 # A newer compiler's warnings stop developers, but not users. The export passes the choice on to recursive builds.
-WERROR   ?= $(if $(filter up images host-image interpreter-image install install-plugin,$(MAKECMDGOALS)),,-Werror)
-export WERROR
+TOLERANT ?= $(if $(filter up images host-image interpreter-image install install-plugin,$(MAKECMDGOALS)),hack/tolerate-warnings)
+export TOLERANT
+WERROR   ?= -Werror
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 # Objects do not name the checkout's folder, so all clones share the compiler cache.
@@ -72,7 +73,7 @@ CFLAGS  += -g1
 endif
 
 CCACHE   := $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
-LAUNCHER ?= $(if $(and $(CCACHE),$(filter callgraph,$(VARIANT))),hack/cached-callgraph,$(CCACHE))
+LAUNCHER ?= $(TOLERANT) $(if $(and $(CCACHE),$(filter callgraph,$(VARIANT))),hack/cached-callgraph,$(CCACHE))
 
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c cocoon-operator/*/*/*.c))
@@ -99,10 +100,11 @@ SUPPORT_LIB   := $(BUILD)/libsupport.a
 NODE_SUPPORT_LIB := $(BUILD)/libnodesupport.a
 SIMULATOR     := $(BUILD)/sim
 SNAPSHOT_BENCH := $(BUILD)/snapshot-bench
-UNIT_TESTS    := $(patsubst test/unit/%.c,$(BUILD)/unit/%,$(UNIT_SOURCES))
+UNIT_FOLDERS  := $(sort $(patsubst test/unit/%/,%,$(dir $(UNIT_SOURCES))))
 # fuzz_<name>.c sees the library, fuzz_node_<name>.c and fuzz_operator_<name>.c a daemon as well.
 FUZZ_NAMES    := $(patsubst test/fuzz/fuzz_%.c,%,$(sort $(wildcard test/fuzz/fuzz_*.c)))
-FUZZ_TESTS    := $(FUZZ_NAMES:%=$(BUILD)/unit/fuzz/%)
+FUZZ_PREFIXES := node_ operator_ guest_ image_ qemu_
+UNIT_PROGRAMS := $(UNIT_FOLDERS:%=$(BUILD)/unit/%/all) $(patsubst %,$(BUILD)/unit/fuzz/%,all $(FUZZ_PREFIXES:=all))
 FUZZERS       := $(FUZZ_NAMES:%=$(BUILD)/fuzz/%)
 
 # V=1 shows the commands.
@@ -296,8 +298,22 @@ $(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $
 # Programs with flags and libraries of their own bring their rules.
 include $(sort $(wildcard vk-cocoon/programs/*/rules.mk))
 
+# The tests that link the same libraries share a program, such as unit/node/all. ONLY links each file alone, so that it
+# compiles no other test.
+$(foreach folder,$(UNIT_FOLDERS),$(eval $(BUILD)/obj/test/unit/$(folder)/all.o: $(call objects,$(filter test/unit/$(folder)/%,$(UNIT_SOURCES)))))
+fuzz_objects = $(1:%=$(BUILD)/obj/test/fuzz/fuzz_%.o)
+$(foreach prefix,$(FUZZ_PREFIXES),$(eval $(call fuzz_objects,$(prefix)all): $(call fuzz_objects,$(filter $(prefix)%,$(FUZZ_NAMES)))))
+$(call fuzz_objects,all): $(call fuzz_objects,$(filter-out $(FUZZ_PREFIXES:=%),$(FUZZ_NAMES)))
+JOINED_TESTS := $(UNIT_FOLDERS:%=$(BUILD)/obj/test/unit/%/all.o) $(call fuzz_objects,all $(FUZZ_PREFIXES:=all))
+$(JOINED_TESTS): hack/join-tests
+	$(say) JOIN $@
+	$(QUIET)CC='$(CC)' hack/join-tests $@ $(filter %.o,$^)
+
+unit-build: $(UNIT_PROGRAMS)
+	@$(MAKE) --no-print-directory -s $< $$(sed 's#^#$(BUILD)/unit/#' $(JOINED_TESTS:.o=.alone))
+
 .PHONY: unit
-unit: $(if $(ONLY),$(ONLY:%=$(BUILD)/unit/%),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the unit tests of one VARIANT, or ONLY=base/test_time
+unit: $(if $(ONLY),$(ONLY:%=$(BUILD)/unit/%),unit-build) ## the unit tests of one VARIANT, or ONLY=base/test_time
 	@hack/run-unit $(BUILD) '$(ONLY)'
 
 HEADER_LISTS := $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
@@ -398,7 +414,7 @@ sim-conformance: ## the simulated API server against a real one: same operations
 	@test/sim/conformance $(SIMULATOR) $(if $(TRACE),--trace)
 sim-mutants: ## builds deliberate faults into the daemons; the simulator must catch each one. ONLY=name limits it
 	@test/mutants/run $(ONLY)
-sim-mutants-check: ## every mutant still applies and compiles; none is run. ONLY=name limits it
+sim-mutants-check: ## every mutant's text still applies; none is compiled or run. ONLY=name limits it
 	@test/mutants/run --check $(ONLY)
 sim-mutants-sample: ## SAMPLE mutants (12), chosen by BASE=seed
 	@test/mutants/run --sample $(or $(SAMPLE),12) --seed $(or $(BASE),1)
@@ -406,7 +422,6 @@ sim-mutants-sample: ## SAMPLE mutants (12), chosen by BASE=seed
 .PHONY: bench format unit-build
 format: ## formats every C file
 	@git ls-files '*.c' '*.h' | xargs clang-format-22 -i
-unit-build: $(UNIT_TESTS) $(FUZZ_TESTS)
 # Every source compiled, nothing linked: for the warnings of another compiler.
 objects: $(call objects,$(foreach sources,$(filter %_SOURCES,$(.VARIABLES)),$($(sources))) $(wildcard test/fuzz/*.c))
 .PHONY: objects

@@ -85,7 +85,7 @@ def start(step: Step, logs: pathlib.Path) -> Job:
 
 def finish(job: Job, status: int, cpu_seconds: float) -> Result:
     job.process.returncode = status
-    output = re.sub(r"(?m)^  (CC|AR|LINK) .*\n", "", job.log.read_text(errors="replace"))
+    output = re.sub(r"(?m)^  (CC|AR|JOIN|LINK) .*\n", "", job.log.read_text(errors="replace"))
     result = result_of(job.step.name, status, output)
     result.seconds, result.cpu_seconds = time.monotonic() - job.begun, cpu_seconds
     verdict = ": FAILED" if result.failed else ""

@@ -31,7 +31,7 @@ endif
 
 ifneq ($(filter install-plugin,$(ROOT_GOALS)),)
 install-plugin:
-	@hack/in-root --always sh -ec 'hack/deps up; make -j$$(nproc) WERROR= VARIANT=release build/release/kubectl-cocoon \
+	@hack/in-root --always sh -ec 'hack/deps up; make -j$$(nproc) TOLERANT=hack/tolerate-warnings VARIANT=release build/release/kubectl-cocoon \
 		build/release/cocoon-launcher; BUILD=build/release hack/plugin-archive build/release/kubectl-cocoon.tar.gz'
 	mkdir -p "$(DESTDIR)$(PLUGIN_PREFIX)/bin" "$(DESTDIR)$(PLUGIN_PREFIX)/lib"
 	tar -xzf build/release/kubectl-cocoon.tar.gz -C "$(DESTDIR)$(PLUGIN_PREFIX)/lib"

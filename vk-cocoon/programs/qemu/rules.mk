@@ -17,7 +17,7 @@ $(QEMU_SERIAL_OBJECTS): $(BUILD)/obj/vk-cocoon/programs/qemu/%.o: vk-cocoon/prog
 $(REMAP_LIBRARY).so: $(REMAP_SOURCE) vk-cocoon/programs/qemu/remap/protocol.h libcocoon-common/meta/qemu_layout.h
 	@mkdir -p $(@D)
 	$(say) LINK $@
-	$(QUIET)$(CC) -std=gnu23 -D_GNU_SOURCE $(WARNINGS) -Wconversion $(QEMU_INCLUDES) -Ilibcocoon-common -O2 -fstack-protector-strong -fPIC -shared -s \
+	$(QUIET)$(TOLERANT) $(CC) -std=gnu23 -D_GNU_SOURCE $(WARNINGS) -Wconversion $(QEMU_INCLUDES) -Ilibcocoon-common -O2 -fstack-protector-strong -fPIC -shared -s \
 		-Wl,-z,relro,-z,now,-z,defs -o $@ $<
 $(REMAP_LIBRARY)-bytes.o: $(REMAP_LIBRARY).so
 	$(say) EMBED $<

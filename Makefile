@@ -363,18 +363,15 @@ demo-stop: ## ends what `make demo KEEP=1` left
 .PHONY: quick
 quick: deps ## the unit tests near your uncommitted changes, tree rules, a few simulator seeds; SINCE=commit
 	@hack/quick
-check: ## unit tests, tree rules, 60 simulator seeds, the demo, a real VM and a few suites on real servers
+check: ## unit tests, tree rules, 20 simulator seeds, the demo and a real VM
 	@hack/preflight check
 	@hack/deps
 	@hack/check
-check-long: deps ## the other integration tests; more seeds and sampled crash points; unit tests, simulator and demo under the sanitizers
-	@hack/deps image
-	@hack/check long
 toolchains: deps ## the oldest libraries, and mbedTLS 3.6 and gcc 14 from conda-forge; ONLY=minimums, mbedtls or gcc
 	@hack/check-toolchains $(ONLY)
-check-release: ## all of CI, and the slow suites that it leaves out
+check-release: ## all of CI, the other suites and the data of every release; it continues where it stopped
 	@.ci/run release
-.PHONY: check-release check-long toolchains sim-check-sanitizers
+.PHONY: check-release toolchains sim-check-sanitizers
 lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, mypy, shellcheck, yields
 	@hack/deps lint
 	@hack/lint

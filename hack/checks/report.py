@@ -1,35 +1,13 @@
-"""The end of a check's output: the time of each step, what failed, what did not run, and the totals."""
+"""The end of a check's output: what failed, what did not run, and the totals."""
 import collections
-import dataclasses
-import json
-import pathlib
+from collections.abc import Sequence
 
 from .step import Result
 
 
-def save(results: list[Result], logs: pathlib.Path) -> None:
-    """For the summary of several parts. No step is ever spared because of an earlier result."""
-    (logs / "results.json").write_text(json.dumps([dataclasses.asdict(result) for result in results]))
-
-
-def load(logs: pathlib.Path) -> list[Result]:
-    try:
-        return [Result(**fields) for fields in json.loads((logs / "results.json").read_text())]
-    except FileNotFoundError:
-        return [Result(logs.name, failed=1, excerpt=["this part did not run to its end"])]
-
-
-def print_times(results: list[Result]) -> None:
-    print(f"\n{'step':28}{'passed':>8}{'failed':>8}{'seconds':>9}{'of CPU':>8}")
-    for result in results:
-        if result.seconds:
-            print(f"{result.name:28}{result.passed:8}{result.failed:8}{result.seconds:9.0f}{result.cpu_seconds:8.0f}")
-    print(f"{'all':53}{sum(result.cpu_seconds for result in results):8.0f}\n")
-
-
-def summarize(results: list[Result], skips_fail: bool) -> bool:
-    """Returns whether the check has passed."""
-    print_times(results)
+def summarize(results: list[Result], skips_fail: bool, not_run: Sequence[str] = ()) -> bool:
+    """Returns whether the check has passed. Each step that has not run counts as a failure."""
+    print()
     skips, omissions = collections.defaultdict(list), collections.defaultdict(list)
     for result in results:
         if result.failed:
@@ -45,7 +23,9 @@ def summarize(results: list[Result], skips_fail: bool) -> bool:
         print(f"left out: {', '.join(names)}: {text}")
     for text, names in skips.items():
         print(f"skipped: {', '.join(names)}: {text}")
-    passed, failed = sum(result.passed for result in results), sum(result.failed for result in results)
+    if not_run:
+        print(f"not run: {' '.join(not_run)}")
+    passed, failed = sum(result.passed for result in results), sum(result.failed for result in results) + len(not_run)
     skipped = sum(map(len, skips.values()))
     if not skipped:
         print("Nothing was skipped for lack of a privilege or a tool.")

@@ -1,7 +1,6 @@
-"""Runs steps side by side, in their order, as slots become free. Each one's output is printed when it ends."""
+"""Runs steps side by side, in their order, as slots become free. It prints a line for each, and the output of one that fails."""
 import dataclasses
 import functools
-import math
 import os
 import pathlib
 import re
@@ -9,12 +8,11 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Generator
 
 from .step import ALL_SLOTS, BACKGROUND, Result, Step, result_of
 
 SUPERVISE = pathlib.Path(__file__).with_name("supervise.py")
-NO_TIME = "it does not fit into the time limit on this machine; make check-long runs it"
-
 
 @functools.cache
 def obstacle(need: str) -> str:
@@ -50,21 +48,6 @@ def next_step(waiting: list[Step], running: list[Step], slots: int) -> Step | No
     return next((step for step in ready if step.slots == BACKGROUND), None)
 
 
-def pace(steps: list[Step], results: list[Result]) -> float:
-    """How many times their usual time the finished steps have taken, and at least 1. Background steps mostly wait."""
-    usual = {step.name: step.usual_seconds for step in steps if step.usual_seconds and step.slots != BACKGROUND}
-    timed = [result for result in results if result.name in usual and result.seconds]
-    return max(sum(result.seconds for result in timed) / sum(usual[result.name] for result in timed), 1) if timed else 1
-
-
-def deferral_of(step: Step, results: list[Result], usual_seconds_left: float) -> Result | None:
-    if step.is_deferrable and step.usual_seconds > usual_seconds_left:
-        return Result(step.name, left_out=[NO_TIME])
-    if any(result.name in step.after and NO_TIME in result.left_out for result in results):
-        return Result(step.name, left_out=[NO_TIME])
-    return None
-
-
 @dataclasses.dataclass
 class Job:
     step: Step
@@ -74,12 +57,13 @@ class Job:
 
 
 def start(step: Step, logs: pathlib.Path) -> Job:
-    log = logs / f"{step.name}.log"
-    print(f"... {step.name}: {step.command}", flush=True)
-    log.unlink(missing_ok=True)
+    log, vectors, observed, record = (logs.absolute() / f"{step.name}.{kind}" for kind in ("log", "vectors", "observed", "json"))
+    for path in (log, vectors, observed, record):
+        path.unlink(missing_ok=True)
     with log.open("ab") as output:
         process = subprocess.Popen([sys.executable, SUPERVISE, "19" if step.slots == BACKGROUND else "0", str(step.deadline),
-                                    step.command], stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+                                    step.command], stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True,
+                                   env=os.environ | {"CC_VECTORS_LOG": str(vectors), "CC_OBSERVED_LOG": str(observed)})
     return Job(step, process, log, time.monotonic())
 
 
@@ -88,32 +72,32 @@ def finish(job: Job, status: int, cpu_seconds: float) -> Result:
     output = re.sub(r"(?m)^  (CC|AR|JOIN|LINK) .*\n", "", job.log.read_text(errors="replace"))
     result = result_of(job.step.name, status, output)
     result.seconds, result.cpu_seconds = time.monotonic() - job.begun, cpu_seconds
-    verdict = ": FAILED" if result.failed else ""
-    print(f"\n=== {result.name} ({result.seconds:.0f} s, {cpu_seconds:.0f} s of CPU){verdict}\n{output}", flush=True)
+    print(f"{'FAIL' if result.failed else 'ok':5}{result.name:28}{result.passed:6} passed{result.seconds:6.0f} s, "
+          f"{cpu_seconds:.0f} s of CPU", flush=True)
+    if result.failed:
+        print(f"$ {job.step.command}\n{output}", flush=True)
     return result
 
 
-def run(steps: list[Step], logs: pathlib.Path, end: float = math.inf) -> list[Result]:
-    """It starts no deferrable step that would probably run beyond `end`, a time of time.monotonic(), and no step that comes
-    after such a step. A step that has started always counts.
-    When it is interrupted, it interrupts the running steps, shows where they were, and waits for them."""
-    results = [result for step in steps if (result := skip_of(step))]
-    waiting = [step for step in steps if step.name not in {result.name for result in results}]
+def run(steps: list[Step], logs: pathlib.Path) -> Generator[Result]:
+    """Yields each result as its step ends.
+    When it is interrupted or closed, it interrupts the running steps, shows where they were, and waits for them."""
+    waiting = []
+    for each in steps:
+        if skip := skip_of(each):
+            yield skip
+        else:
+            waiting.append(each)
     jobs: dict[int, Job] = {}
     try:
         while waiting or jobs:
             while step := next_step(waiting, [job.step for job in jobs.values()], ALL_SLOTS):
                 waiting.remove(step)
-                if deferral := deferral_of(step, results, (end - time.monotonic()) / pace(steps, results)):
-                    results.append(deferral)
-                else:
-                    job = start(step, logs)
-                    jobs[job.process.pid] = job
-            if not (waiting or jobs):  # the last ones were left out
-                break
+                job = start(step, logs)
+                jobs[job.process.pid] = job
             pid, status, usage = os.wait4(-1, 0)
             if pid in jobs:
-                results.append(finish(jobs.pop(pid), os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime))
+                yield finish(jobs.pop(pid), os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime)
     finally:
         for pid in jobs:
             os.killpg(pid, signal.SIGINT)
@@ -122,4 +106,3 @@ def run(steps: list[Step], logs: pathlib.Path, end: float = math.inf) -> list[Re
                   *job.log.read_text(errors="replace").splitlines()[-20:], sep="\n", flush=True)
         for job in jobs.values():
             job.process.wait()
-    return results

@@ -1,16 +1,14 @@
 """Runs a part from its preparation to its summary. The working directory is the checkout."""
-import math
+import contextlib
 import os
 import pathlib
 import signal
 import sys
-import time
 from collections.abc import Callable
 
-from . import plan, schedule
+from . import records, schedule
 from .step import Result, Step
 
-LOGS = pathlib.Path("build/check")
 ROOT_PATH = ":/usr/sbin:/sbin"  # Debian puts these only on root's PATH
 SKIPS_FAIL = os.environ.get("CI", "").lower() not in ("", "0", "false")
 
@@ -20,18 +18,22 @@ def set_environment() -> None:
     os.environ["VARIANT"] = "release"
     # kubectl, helm and the registry have small heaps, and by default spend much of their time collecting them.
     os.environ.setdefault("GOGC", "400")
-    os.environ.update(CC_VECTORS_LOG=os.path.abspath(plan.VECTORS), CC_OBSERVED_LOG=os.path.abspath(plan.OBSERVED))
 
 
-def run(preparation: list[Step], steps: list[Step], logs: pathlib.Path, seconds: float = math.inf) -> list[Result]:
-    end = time.monotonic() + seconds
+def run(preparation: list[Step], steps: list[Step], logs: pathlib.Path, code: str = "") -> list[Result]:
+    """Records each result at once, as one for that code."""
     logs.mkdir(parents=True, exist_ok=True)
     set_environment()
-    results = schedule.run(preparation, logs)
-    if any(result.failed for result in results):
-        print("No test was run, because the preparation failed.")
-        return results
-    return results + schedule.run(steps, logs, end)
+    results: list[Result] = []
+    for stage in (preparation, steps):
+        if any(result.failed for result in results):
+            print("No test was run, because the preparation failed.")
+            break
+        with contextlib.closing(schedule.run(stage, logs)) as ended:
+            for result in ended:
+                records.save(result, logs, code)
+                results.append(result)
+    return results
 
 
 def exit_with(main: Callable[[list[str]], bool], program: str) -> None:

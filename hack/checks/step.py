@@ -7,10 +7,12 @@
 """
 import dataclasses
 import os
+import pathlib
 import re
 
 from . import hang
 
+LOGS = pathlib.Path("build/check")
 # Tests on real servers wait more than they work, so each processor takes two.
 ALL_SLOTS = 2 * len(os.sched_getaffinity(0))
 # For work without deadlines. It runs at the lowest priority, on the processor time that the other steps leave.
@@ -28,8 +30,6 @@ class Step:
     after: tuple[str, ...] = ()  # steps that must have ended, with any result
     outside: tuple[str, ...] = ()  # variables with the paths of outside programs; without one, the step is skipped
     deadline: int = 15 * 60  # seconds, after which it is reported as hung and ended
-    usual_seconds: int = 0  # 0 = unknown
-    is_deferrable: bool = False  # a check with a time limit may leave it to a longer check
 
 
 @dataclasses.dataclass

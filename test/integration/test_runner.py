@@ -14,9 +14,11 @@ import unittest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / "hack"), str(REPO / "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
-from checks.plan import Part  # noqa: E402
-from checks.schedule import next_step, pace  # noqa: E402
-from checks.step import BACKGROUND, Result, Step  # noqa: E402
+from checks.budget import minutes_of  # noqa: E402
+from checks.plan import named_part  # noqa: E402
+from checks.schedule import next_step  # noqa: E402
+from checks.step import BACKGROUND, Step  # noqa: E402
+from checks.suite import Check, Sample, Suite, Timed  # noqa: E402
 
 GOOD = Step("good", "echo 1 passed, 7 failed; echo 3 passed, 0 failed")
 
@@ -70,8 +72,8 @@ class Runner(Copy):
         with (self.root / "hack/checks/plan.py").open("a") as plan:
             plan.write(f"named_part = lambda *_: Part({list(preparation)}, {list(steps)})\n")
 
-    def check(self, status, last_line, *words, ci=""):
-        done = subprocess.run([sys.executable, self.program, *words], env=dict(os.environ, CI=ci), text=True,
+    def check(self, status, last_line, *words, ci="", continues=""):
+        done = subprocess.run([sys.executable, self.program, *words], env=dict(os.environ, CI=ci, CHECK_CONTINUE=continues), text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300)
         self.assertEqual((done.returncode, done.stdout.splitlines()[-1]), (status, last_line), done.stdout)
         return done.stdout
@@ -121,13 +123,29 @@ class Runner(Copy):
         self.plan(GOOD, preparation=[Step("build", "false")])
         self.check(1, "0 passed, 1 failed")
 
-    def test_a_time_limit_leaves_out_only_deferrable_steps(self):
-        self.plan(Step("long", "false", usual_seconds=9000, is_deferrable=True), Step("total", "true", after=("long", "short")),
-                  Step("short", "true", usual_seconds=1, is_deferrable=True), Step("needed", "true", usual_seconds=9000))
-        self.assertIn("left out: long, total: it does not fit", self.check(0, "2 passed, 0 failed", "--within", "3000", "ci"))
-        self.check(0, "1 passed, 0 failed", "--within", "-5", "ci")
-        self.check(1, "3 passed, 1 failed", "--within", "90000", "ci")
-        self.check(1, "3 passed, 1 failed", "ci")
+    def test_only_a_failure_prints_its_details(self):
+        self.plan(Step("quiet", "echo $((6 * 7))nd"), Step("loud", "echo $((6 * 8))th; false"))
+        output = self.check(1, "1 passed, 1 failed")
+        self.assertRegex(output, r"(?m)^ok +quiet +1 passed")
+        self.assertEqual(("42nd" in output, "48th" in output), (False, True))
+
+    def test_it_continues_only_while_the_files_are_the_same(self):
+        def runs():
+            return [len((self.root / "build" / name).read_text()) for name in ("first", "second")]
+        (self.root / ".gitignore").write_text("build/\n__pycache__/\n")
+        subprocess.run(["git", "init", "-q"], cwd=self.root, check=True)
+        self.plan(Step("first", "echo >> build/first; echo seen > $CC_OBSERVED_LOG"),
+                  Step("second", "echo >> build/second; [ -e build/repaired ]"))
+        self.check(1, "1 passed, 1 failed")
+        (self.root / "build/repaired").touch()
+        self.check(0, "2 passed, 0 failed", continues="1")
+        self.assertEqual((runs(), (self.root / "build/check/quick/first.observed").read_text()), ([1, 2], "seen\n"))
+        self.check(0, "2 passed, 0 failed")
+        self.assertEqual(runs(), [2, 3])
+        (self.root / "new.c").touch()
+        self.assertIn("not run: first second", self.check(1, "0 passed, 2 failed", "--summary", "quick", continues="1"))
+        self.check(0, "2 passed, 0 failed", continues="1")
+        self.assertEqual(runs(), [3, 4])
 
     def test_a_repeated_step_is_rebuilt_and_other_logs_stay(self):
         self.plan(GOOD, Step("build-it", "touch built"), Step("it", "rm built", after=("build-it", "good")))
@@ -139,7 +157,7 @@ class Runner(Copy):
         self.plan(GOOD)
         self.check(0, "3 passed, 0 failed")
         self.check(0, "3 passed, 0 failed", "--summary", "quick")
-        self.check(1, "3 passed, 1 failed", "--summary", "quick", "ci")
+        self.assertIn("not run: good", self.check(1, "3 passed, 1 failed", "--summary", "quick", "ci"))
 
     def test_cpu_time_includes_detached_servers(self):
         (self.root / "server.py").write_text("import time\nwhile time.process_time() < 1: pass\n")
@@ -161,10 +179,10 @@ class Command(Copy):
         super().setUp()
         self.table(f"""Suite("small", '{sys.executable} test/small.py "$@"', Check.QUICK, 3, "source/", ("touch built",))""",
                    """Suite("small-words", 'printf "[%s]" "$@"; echo', Check.RELEASE, 600, "other/*.c")""",
-                   """Suite("one", "echo $1", Check.LONG, 1, "")""",
-                   """Suite("whole", "echo ran; false", Check.LONG, 1, "")""",
+                   """Suite("one", "echo $1", Check.CI, 1, "")""",
+                   """Suite("whole", "echo ran; false", Check.CI, 1, "")""",
                    """Suite("outside", "false", Check.RELEASE, 1, "", outside=("NO_SUCH_PROGRAM",))""",
-                   """Suite("unbuilt", "echo ran", Check.LONG, 1, "", ("false",))""")
+                   """Suite("unbuilt", "echo ran", Check.CI, 1, "", ("false",))""")
 
     def run_it(self, status, *words):
         done = subprocess.run([sys.executable, self.root / "test/run", *words], env=dict(os.environ, CI=""), text=True, cwd="/",
@@ -194,7 +212,7 @@ class Command(Copy):
 
     def test_a_signal_lets_a_suite_in_a_pipeline_clean_up(self):
         (self.root / "test/server.py").write_text(SERVER)
-        self.table(f"""Suite("piped", "true | {sys.executable} test/server.py", Check.LONG, 1, "")""")
+        self.table(f"""Suite("piped", "true | {sys.executable} test/server.py", Check.CI, 1, "")""")
         for send, number in ((os.kill, signal.SIGTERM), (os.killpg, signal.SIGTERM), (os.killpg, signal.SIGINT)):
             with self.subTest(send=send.__name__, signal=number.name), subprocess.Popen(
                     [sys.executable, self.root / "test/run", "piped"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -205,7 +223,7 @@ class Command(Copy):
                 self.assertEqual(run.wait(), 1)
 
     def test_lists(self):
-        self.assertRegex(self.run_it(0, "--list"), r"(?m)^outside +1 s +make check-release +NO_SUCH_PROGRAM")
+        self.assertRegex(self.run_it(0, "--list"), r"(?m)^outside +~1 s +make check-release +NO_SUCH_PROGRAM")
         self.assertEqual(self.run_it(0, "--list", "small").split(), ["good", "needs_harbor", "bad", "needs_root", "stuck_in_a_thread"])
         self.assertFalse((self.root / "built").exists())
 
@@ -231,24 +249,12 @@ class Plan(unittest.TestCase):
                                                   ([late, small], [large], 4, small), ([late], [], 4, late)]:
             self.assertEqual(next_step(waiting, running, slots), expected, (waiting, running))
 
-    def test_the_pace_is_that_of_the_steps_that_have_worked(self):
-        steps = [Step("a", "", usual_seconds=10), Step("b", "", usual_seconds=30), Step("left", "", usual_seconds=60),
-                 Step("idle", "", BACKGROUND, usual_seconds=1), Step("build", "")]
-        others = [Result("left"), Result("idle", seconds=900), Result("build", seconds=900)]
-        self.assertEqual(pace(steps, others), 1)
-        self.assertEqual(pace(steps, [Result("a", seconds=2)]), 1)
-        self.assertEqual(pace(steps, [Result("a", seconds=20), Result("b", seconds=100), *others]), 3)
-
-    def test_each_deferrable_step_gets_its_turn(self):
-        part = Part([], [*(Step(name, "", is_deferrable=True) for name in "abcd"), GOOD])
-        orders = [[step.name for step in part.in_turns(str(seed))] for seed in range(40)]
-        self.assertEqual({(order[0], *sorted(order[1:])) for order in orders}, {("good", *"abcd")})
-        self.assertEqual({order[1] for order in orders}, set("abcd"))
-        self.assertEqual(part.in_turns("7"), part.in_turns("7"))
-
-    def test_deferrable_steps_do_not_starve_the_background(self):
-        idle, late = Part([], [Step("late", "", is_deferrable=True), Step("idle", "", BACKGROUND)]).in_turns("")
-        self.assertEqual((next_step([late], [idle], 4), next_step([late], [], 4)), (None, late))
+    def test_an_earlier_check_runs_and_counts_only_the_sample(self):
+        table = [Suite("large", 'run "$@"', Check.CAMPAIGN, 9000, "", slots=2,
+                       samples=(Sample(Check.QUICK, Timed(60), "a b"), Sample(Check.STATIC, 240, variables="SIZE=1")))]
+        self.assertEqual([[step.command for step in named_part(name, table).steps] for name in ("quick", "static", "campaign")],
+                         [['set -- a b && run "$@"'], ['export SIZE=1 && run "$@"'], ['run "$@"']])
+        self.assertEqual([minutes_of([check], table) for check in (Check.QUICK, Check.STATIC, Check.RELEASE)], [1, 2, 0])
 
 
 if __name__ == "__main__":

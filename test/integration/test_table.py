@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""test/suites.py leaves no test out, and the checks of what has changed choose well."""
+"""test/suites.py leaves no test or promise out, each check fits its budget, and the checks of what has changed choose well."""
 import collections
 import os
 import pathlib
@@ -11,9 +11,9 @@ import unittest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / name) for name in ("hack", "test", "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
-from checks import changes, comment_edits, plan  # noqa: E402
+from checks import budget, changes, comment_edits, plan  # noqa: E402
 from checks.suite import Check  # noqa: E402
-from suites import SUITES, TOOLS  # noqa: E402
+from suites import LATER_PROMISES, PROMISES, SUITES, TOOLS  # noqa: E402
 
 os.chdir(REPO)
 FILES = [name for name in subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], text=True)
@@ -24,6 +24,24 @@ NAMED = {*(name for suite in SUITES for name in suite.files()), *(f"test/{name}"
 
 def is_program(name):
     return os.access(name, os.X_OK) or name.endswith(".py") and re.search(r"^if __name__ ==", pathlib.Path(name).read_text(), re.M)
+
+
+def has_case(suite, case):
+    files = changes.own_files(suite.files())
+    return any(re.search(rf"^ *def {case}\(", pathlib.Path(name).read_text(), re.M) for name in files if name.endswith(".py"))
+
+
+def is_in_ci(suite, case):
+    parts = filter(None, map(suite.in_check, (Check.STATIC, Check.QUICK, Check.CI)))
+    return any(not part.cases or case in part.cases for part in parts)
+
+
+def guards_of(promises):
+    """Yields (promise, suite, case). The case is empty if the whole suite is meant."""
+    suites = {suite.name: suite for suite in SUITES}
+    for promise, guards in promises.items():
+        for name, _, case in (guard.partition(":") for guard in guards.split(" ")):
+            yield promise, suites[name], case
 
 
 def chosen_for(file):
@@ -54,18 +72,42 @@ class Table(unittest.TestCase):
         self.assertEqual(sorted(name for name in started if not pathlib.Path(name).read_bytes().startswith(b"#!")), [],
                          "the first line must name the interpreter")
 
-    def test_the_release_check_runs_each_suite_once(self):
-        steps = [step for name in ("static", "quick", "release") for step in plan.named_part(name, SUITES).steps]
-        grouped = [name.replace("_", "-") for step in steps if step.name.startswith("suites-") for name in step.command.split()[1:]]
-        ran = collections.Counter([step.name for step in steps] + grouped)
-        self.assertEqual([suite.name for suite in SUITES if ran[suite.name] != (suite.check not in (Check.BENCH, Check.ALONE))], [])
-        self.assertEqual([step.name for step in steps if sum(other.name == step.name for other in steps) > 1], [])
+    def test_each_check_runs_its_suites_once(self):
+        self.assertEqual(set(Check) - set(plan.PARTS.values()), {Check.BENCH, Check.ALONE})
+        for name, check in plan.PARTS.items():
+            steps = plan.named_part(name, SUITES).steps
+            grouped = [word.partition(":")[0].replace("_", "-")
+                       for step in steps if step.name.startswith("suites-") for word in step.command.split()[1:]]
+            ran = collections.Counter([step.name for step in steps] + grouped)
+            self.assertEqual([suite.name for suite in SUITES if ran[suite.name] != bool(suite.in_check(check))], [], name)
+            self.assertEqual(max(ran.values()), 1, name)
 
     def test_a_background_step_may_wait_for_all_the_others(self):
-        for name in ("quick", "long", "ci"):
+        for name in ("quick", "ci", "release"):
+            others = sum(suite.seconds for suite in plan.suites_of(plan.PARTS[name], SUITES))
             steps = plan.named_part(name, SUITES).steps
-            others = sum(step.usual_seconds for step in steps)
-            self.assertEqual([step.name for step in steps if step.usual_seconds and not step.slots and step.deadline < others], [])
+            self.assertEqual([step.name for step in steps if not step.slots and step.deadline < others], [])
+
+    def test_each_check_fits_its_budget(self):
+        for checks, limit in budget.LIMITS.items():
+            self.assertLessEqual(budget.minutes_of(checks, SUITES), limit, f"move cases from {checks[-1].value} to the next check")
+
+    def test_a_sample_has_cases_of_its_suite_and_runs_before_it(self):
+        order = list(Check)
+        for suite, sample in ((suite, sample) for suite in SUITES for sample in suite.samples):
+            self.assertLess(order.index(sample.check), order.index(suite.check), suite.name)
+            self.assertTrue(suite.takes_cases() if sample.cases else sample.variables, suite.name)
+            self.assertEqual([case for case in sample.cases.split() if not has_case(suite, case)], [], suite.name)
+
+    def test_each_promise_has_cases_in_ci(self):
+        for document, promises in PROMISES.items():
+            self.assertIn(document, FILES)
+            for promise, suite, case in guards_of(promises):
+                self.assertTrue(not case or has_case(suite, case), f"{promise}: {suite.name} has no case {case}")
+                self.assertTrue(is_in_ci(suite, case), f"{promise}: CI does not run {suite.name} {case}")
+        for promise, suite, case in guards_of(LATER_PROMISES):
+            self.assertTrue(has_case(suite, case), f"{promise}: {suite.name} has no case {case}")
+            self.assertFalse(is_in_ci(suite, case), f"{promise}: move it to PROMISES")
 
     def test_make_bench_runs_the_benchmarks(self):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])

@@ -99,7 +99,6 @@ PLUGIN_LIB    := $(BUILD)/libplugin.a
 SUPPORT_LIB   := $(BUILD)/libsupport.a
 NODE_SUPPORT_LIB := $(BUILD)/libnodesupport.a
 SIMULATOR     := $(BUILD)/sim
-SNAPSHOT_BENCH := $(BUILD)/snapshot-bench
 UNIT_FOLDERS  := $(sort $(patsubst test/unit/%/,%,$(dir $(UNIT_SOURCES))))
 # fuzz_<name>.c sees the library, fuzz_node_<name>.c and fuzz_operator_<name>.c a daemon as well.
 FUZZ_NAMES    := $(patsubst test/fuzz/fuzz_%.c,%,$(sort $(wildcard test/fuzz/fuzz_*.c)))
@@ -220,17 +219,6 @@ boot-layer: $(BOOT_LAYER) ## the kernel, initramfs and cocoon-guest that nodes a
 $(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
 	$(say) TAR $@
 	$(QUIET)hack/boot-layer $< $@
-
-# Snapshots to a registry and back, for the suite bench-incremental.
-$(SNAPSHOT_BENCH): $(call objects,test/bench/snapshot_transfer.c) $(LIB)
-	$(say) LINK $@
-	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
-
-# A snapshot from node to node, for bench_peers.
-$(BUILD)/obj/test/bench/peer_transfer.o: EXTRA_CFLAGS = -Ivk-cocoon
-$(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LIB)
-	$(say) LINK $@
-	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 # The TLS server alone, for bench_kubelet.
 $(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)

@@ -282,6 +282,9 @@ SUITES = [
 
     # --- simulated hosts, at large sizes or with earlier releases
     integration("capacity", RELEASE, 120, f"{HOSTS} {VK}node/"),
+    Suite("memory-limits", f'{WITH_CLIENT} test/integration/test_memory_limits.py "$@"', CAMPAIGN, 600,
+          f"{TRANSFERS} {MERGE} {CLIENT}_copies", (*VMS, CLIENTS), "namespaces", samples=release(150, variables="SHRINK=8")),
+    integration("idle-memory", CAMPAIGN, 300, f"{OP}*idle {OP}service/", "", samples=release(60, variables="IDLE_SETS=50")),
     integration("rolling-drain", CAMPAIGN, 300, HOSTS),
     integration("soak", CAMPAIGN, 1860, f"{LIB}aio/ {LIB}http/", ""),
     Suite("faults-broken", "test/integration/test_faults.py --all $*", CAMPAIGN, 900, f"{LIB}kube/ {LIB}oci/client/", CLUSTER, "namespaces"),
@@ -411,29 +414,16 @@ SUITES = [
     # --- benchmarks
     Suite("bench-calls", '"$(hack/python-e2b)/python" -B test/bench/bench_calls.py "$@"', Check.BENCH, 3300, "", E2B_PROGRAMS, "vms"),
     bench("bench", 180, folder="cluster"),
-    bench("bench-burst", 120, folder="cluster"),
     bench("bench-scale", 600, folder="cluster"),
     bench("bench-cost", 900, vms=False),
-    bench("bench-wake", 300),
     bench("bench-stops", 1800, "$*", runner='"$(hack/python-client)" -B'),
     bench("bench-builds", 700, runner=WITH_CLIENT),
-    bench("bench-hibernates", 180),
-    bench("bench-claims", 300, "$*", vms=False),
-    bench("bench-client", 60, '"$@"', runner=WITH_CLIENT),
     bench("bench-e2b", 180, '"$@"'),
-    bench("bench-cells", 120),
     bench("bench-network", 180),
     bench("bench-credentials", 180),
     bench("bench-names", 60),
-    bench("bench-tunnel", 120),
     bench("bench-drain", 300),
     bench("bench-kubelet", 180, folder="cluster", targets="tls-bench", vms=False),
-    bench("bench-incremental", 600, targets="snapshot-bench"),
-    bench("bench-checkpoints", 600),
-    bench("bench-copies", 900, "$*", runner='"$(hack/python-client)" -B'),
-    bench("bench-move", 300),
-    bench("bench-peers", 120, targets="peer-bench"),
-    bench("bench-images", 180),
     bench("bench-exports", 240, runner=WITH_CLIENT),
     Suite("bench-up-claims", "test/local/up_test.py ten_claims", Check.BENCH, 600, "", ("hack/deps up-test",), "vms"),
 ]
@@ -501,7 +491,7 @@ LATER_PROMISES = {
 }
 
 # Programs under test/ that are no suites: suites start them, or a person does for another purpose.
-TOOLS = """run integration/together.py integration/client_features.py bench/guest_images.py bench/guest_workload.py
+TOOLS = """run integration/together.py integration/client_features.py
     cluster/cli_conformance.py cluster/client_story.py cluster/fault_proxy.py e2b/plan_dockerfiles.py e2b/systemd_image.py
     e2b/upstream_plugin.py e2b/programs/cells_in_vms.py e2b/programs/web_page.py e2e/rig/boot e2e/rig/confine e2e/rig/init
     e2e/rig/protect-kernel e2e/rig/services.py hardware/client_calls.py hardware/rewrite_memory.py

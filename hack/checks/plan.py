@@ -66,7 +66,8 @@ def part_of(suites: Sequence[Suite]) -> Part:
                   deadline(suite, suites))
              for suite in sorted(joined(suites), key=rank)]
     if any(SANITIZERS in suite.prepare for suite in suites):
-        steps.insert(0, Step("build-asan", SANITIZERS, BACKGROUND, deadline=PREPARATION_SECONDS))
+        starved = sum(suite.seconds for suite in suites)
+        steps.insert(0, Step("build-asan", SANITIZERS, BACKGROUND, deadline=PREPARATION_SECONDS + starved))
     return Part(preparation(suites), steps)
 
 

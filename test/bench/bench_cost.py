@@ -20,7 +20,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import bench
 from api import Api
 from bench import cpu_ms, in_turns, memory, requests_by_verb, row
-from bench_burst import is_ready, manifest as bare_pod
+from cases import VM, is_ready
 from cluster import IMAGE, REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
 from contenders import ratio_rows, regression_row
 from played_nodes import PODS, SET, PlayedNodes, follow
@@ -39,6 +39,16 @@ TAIL_S = 1.2  # covers the reconcile that follows a write after one second
 
 
 @contextlib.contextmanager
+def bare_pod(number, node):
+    """It comes bound and belongs to no set, so neither the operator nor the scheduler sets the pace."""
+    return {"apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": f"burst-{number}", "annotations": {
+                SET + "image": IMAGE, SET + "managed": "true", SET + "mode": "run", SET + "os": "linux",
+                SET + "snapshot-policy": "never", VM + "name": f"vk-default-burst-{number}"}},
+            "spec": {"nodeName": node.name, "tolerations": [{"operator": "Exists"}],
+                     "containers": [{"name": "agent", "image": IMAGE}]}}
+
+
 def profiled(daemon, folder, name):
     if folder != THIS_BUILD or not os.environ.get("BENCH_PROFILE"):
         yield

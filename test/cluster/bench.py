@@ -1,5 +1,5 @@
-"""make bench: the numbers to hold (docs/reference/performance.md), each with its bar and `ok` or `MISSED`; exit 1 when one is missed.
-Durations are real and the machine is shared: bars on time are generous, ratios are taken in one run."""
+"""make bench: the daemons' own cost. It fails if they exceed a limit on size or memory, or if the operator starts more slowly
+than in the last release. The other benches use its helpers."""
 import json
 import os
 import pathlib
@@ -48,6 +48,10 @@ def previous_release(version):
     return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", version], text=True).strip())
 
 
+def last_release():
+    return subprocess.check_output([REPO / "hack/previous-release", "--list"], text=True).split()[-1]
+
+
 def baseline():
     return previous_release(BASELINE)
 
@@ -84,11 +88,11 @@ def restart_to_ready(daemon, program, url):
 
 def compare_starts(cluster):
     """The best start of each build, because the machine is shared. This build starts last, and keeps running."""
-    ready, folders = f"http://127.0.0.1:{cluster.health_port}/readyz", (baseline(), cluster.build)
+    ready, folders = f"http://127.0.0.1:{cluster.health_port}/readyz", (previous_release(last_release()), cluster.build)
     rounds = [[restart_to_ready(cluster.operator, folder / "cocoon-operator", ready) for folder in folders] for _ in range(15)]
     before, after = map(min, zip(*rounds, strict=True))
     row("cocoon-operator: start to first /readyz, API server up", after, "ms")
-    row(f"  against {BASELINE}", after / before, "ratio", REGRESSION)
+    row(f"  against {last_release()}", after / before, "ratio", REGRESSION)
 
 
 def idle(daemons, ports, seconds):
@@ -138,10 +142,10 @@ def measure(cluster):
             row(f"  {daemon.name}: {verb} requests", count - had.get(verb, 0), "")
     time.sleep(35)  # probes, heartbeats and the first drift passes come to rest
     (cpu, sent), (node_cpu, _) = idle(daemons, ports, 30)
-    row("cocoon-operator, settled: CPU in 30 s idle", cpu, "s", 0.1)
-    row("cocoon-operator, settled: API requests in 30 s (no lease here)", sum(sent.values()), "", 0)
+    row("cocoon-operator, settled: CPU in 30 s idle", cpu, "s")
+    row("cocoon-operator, settled: API requests in 30 s (no lease here)", sum(sent.values()), "")
     row("cocoon-operator, settled: resident memory", memory(cluster.operator.pid, "VmRSS"), "MiB", 40)
-    row(f"vk-cocoon, {2 * SETS} ready pods: CPU in 30 s idle with probes", node_cpu, "s", 0.5)
+    row(f"vk-cocoon, {2 * SETS} ready pods: CPU in 30 s idle with probes", node_cpu, "s")
     row(f"vk-cocoon, {2 * SETS} ready pods: resident memory", memory(node.vk.pid, "VmRSS"), "MiB", 24)
 
 

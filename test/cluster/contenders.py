@@ -22,7 +22,6 @@ from cpu_account import CpuAccount
 from real_guests import kubelet_access
 from tenants import helm_program
 
-ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
 THIS_BUILD = REPO / "build/release"
 CLONE_NEWNET = 0x40000000
 ENFORCE = {"VK_GUEST_NETWORK": "Enforce"}
@@ -112,11 +111,6 @@ def builds_of(folders: Sequence[pathlib.Path],
                 contender.pipe.send(None)
         for contender in contenders:
             contender.process.join()
-
-
-def both_builds(subject_of: Callable[[BuildCluster], object]) -> contextlib.AbstractContextManager[list[Contender]]:
-    """[the baseline, this build]"""
-    return builds_of((bench.baseline(), THIS_BUILD), subject_of)
 
 
 def spread_row(what: str, rounds: Sequence[float], unit: str, bar: float | None = None) -> None:

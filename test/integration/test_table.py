@@ -94,7 +94,7 @@ class Table(unittest.TestCase):
 
     def test_a_sample_has_cases_of_its_suite_and_runs_before_it(self):
         order = list(Check)
-        for suite, sample in ((suite, sample) for suite in SUITES for sample in suite.samples):
+        for suite, sample in [(each, sample) for each in SUITES for sample in each.samples]:
             self.assertLess(order.index(sample.check), order.index(suite.check), suite.name)
             self.assertTrue(suite.takes_cases() if sample.cases else sample.variables, suite.name)
             self.assertEqual([case for case in sample.cases.split() if not has_case(suite, case)], [], suite.name)
@@ -116,7 +116,7 @@ class Table(unittest.TestCase):
         """No check runs them. Those that need the client's environment, or that start when imported, are left out."""
         files = [found[1] for suite in SUITES if (found := re.match(r"python3 (test/\S+/bench\w*\.py)", suite.command))]
         guarded = [file for file in map(pathlib.Path, files) if "\nif __name__ ==" in file.read_text()]
-        self.assertGreater(len(guarded), 15)
+        self.assertGreater(len(guarded), 5)
         for file in guarded:
             done = subprocess.run([sys.executable, "-B", "-c", f"import {file.stem}"], cwd=file.parent, check=False,
                                   capture_output=True, text=True)

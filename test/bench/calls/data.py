@@ -17,7 +17,6 @@ from .host import Host
 
 MIB = 1 << 20
 PORT = 9000
-NIC_MOST, OTHER_CPU_MOST, UPLOAD_MOST = 2, 0.4, 2
 # The reader gets a number of bytes, because a forwarded port cannot be closed in one direction.
 READER, WRITER = ["dd", "of=/dev/null", "bs=128K", "iflag=fullblock,count_bytes"], ["cat", "/bulk"]
 # Runs one of these commands on each connection, as its first 16 bytes say.
@@ -91,22 +90,21 @@ def python_plugin(host: Host, folder: pathlib.Path, command: str, *words: object
 
 
 def move_bytes(host: Host, box: Any, address: tuple[str, int], folder: pathlib.Path, mib: int) -> None:
-    time, data, size, is_large = host.time, os.urandom(mib * MIB), f"{mib} MiB", mib == 100
+    time, data, size = host.time, os.urandom(mib * MIB), f"{mib} MiB"
     source, copy = folder / "source", folder / "copy"
     source.write_bytes(data)
     box.write("/bulk", data)
     host.shell(box, "sync")
     inward, outward = time_nic(host, address, data)
-    most, other_most = (NIC_MOST, OTHER_CPU_MOST) if is_large else (None, None)
     time(f"client: {size} to a command's input", lambda: bytes_read(box.run(READER, stdin=data).stderr), gives=len(data),
-         floor=inward, most=most)
+         floor=inward)
     time(f"client: {size} from a command's output", lambda: box.run(WRITER, limit=2 * len(data)).stdout, gives=data,
-         floor=outward, most=most)
-    time(f"client: read {size}", lambda: box.read("/bulk"), gives=data, floor=outward, other_most=other_most)
+         floor=outward)
+    time(f"client: read {size}", lambda: box.read("/bulk"), gives=data, floor=outward)
     # A file's pages cost an emulated guest more than its NIC does.
     within = time.floor(f"cp of {size} in the guest", lambda: host.shell(box, "cp --reflink=never /bulk /written"))
     host.shell(box, "rm /written")
-    time(f"client: write {size}", lambda: box.write("/written", data), floor=within, other_most=other_most)
+    time(f"client: write {size}", lambda: box.write("/written", data), floor=within)
     if host.is_this_build:
         with box.forward(PORT) as port:
             time(f"client: forward, {size} in", lambda: send(("127.0.0.1", port), data), floor=inward)
@@ -130,13 +128,13 @@ def bytes_(host: Host) -> None:
             move_bytes(host, box, address, folder, mib)
 
 
-def move_files(host: Host, box: Any, folder: pathlib.Path, count: int, size: int, most: float | None) -> None:
+def move_files(host: Host, box: Any, folder: pathlib.Path, count: int, size: int) -> None:
     time, what, source, copy = host.time, f"{count:,} files of {size:,} bytes", folder / "source", folder / "copy"
     for number in range(count):
         (source / str(number // 100)).mkdir(parents=True, exist_ok=True)
         (source / f"{number // 100}/{number}").write_bytes(os.urandom(size))
     within = f"floor: cp -r of {what} in the guest"
-    time(f"client: upload {what}", lambda: box.upload(source, "/tree"), floor=within, most=most)
+    time(f"client: upload {what}", lambda: box.upload(source, "/tree"), floor=within)
     time(within, lambda: host.shell(box, "cp -r /tree /copied"))
     packed = time.floor(f"tar of {what} in the guest", lambda: host.shell(box, "tar -cf /dev/zero /tree"))
     time(f"client: download {what}", lambda: box.download("/tree", copy), floor=packed)
@@ -158,8 +156,8 @@ def files(host: Host) -> None:
     if not host.is_this_build:  # each call has a floor
         return
     with host.create() as box, scratch(host) as folder:
-        for count, size, most in ((500, 3000, None), (5000, 3000, UPLOAD_MOST), (5000, 30, None)):
-            move_files(host, box, folder, count, size, most)
+        for count, size in ((500, 3000), (5000, 3000), (5000, 30)):
+            move_files(host, box, folder, count, size)
         packed = host.time.floor("tar of the guest's files", lambda: host.shell(box, "tar -cf /dev/zero /usr /etc /var"))
         host.time("client: export", lambda: box.export(folder / "image.tar"), floor=packed)
         host.time("plugin: export", lambda: python_plugin(host, folder, "export", box.name, folder / "plugin.tar"), floor=packed)

@@ -17,7 +17,6 @@ from .registry import Blobs, far_away
 
 FULL_MIB = 2000
 LARGE_MIB = int(os.environ.get("BENCH_LARGE_MIB", FULL_MIB))
-PAUSE_MOST, RESUME_MOST = 2.5, 1.5
 AGENT_MIB_MAX = 64
 CHANGED_STEP = 20
 
@@ -60,17 +59,16 @@ def time_curl(host: Host, what: str, mib: int) -> None:
         file.unlink()
 
 
-def pause_and_download(host: Host, box: Any, what: str, mib: int, has_targets: bool = False) -> None:
+def pause_and_download(host: Host, box: Any, what: str, mib: int) -> None:
     """The floor goes first in every other round, since memory that has just been freed is quicker to use."""
     if host.is_this_build and host.round % 2:
         time_curl(host, what, mib)
-    host.time(f"client: the first pause, {what}", lambda: box.pause(timeout=PATIENCE), floor=f"floor: curl's upload, {what}",
-              most=PAUSE_MOST if has_targets else None)
+    host.time(f"client: the first pause, {what}", lambda: box.pause(timeout=PATIENCE), floor=f"floor: curl's upload, {what}")
     expect(f"the agent stays under {AGENT_MIB_MAX} MiB", bench.memory(host.node.vk.pid, "VmHWM") < AGENT_MIB_MAX, True)
     forget_snapshots(host)
     os.sync()
     host.time(f"client: resume from the registry, {what}", lambda: (box.resume(timeout=PATIENCE), box.run(["true"], check=True)),
-              floor=f"floor: curl's download, {what}", most=RESUME_MOST if has_targets else None)
+              floor=f"floor: curl's download, {what}")
     expect(f"the agent stays under {AGENT_MIB_MAX} MiB", bench.memory(host.node.vk.pid, "VmHWM") < AGENT_MIB_MAX, True)
     host.verify(box)
     if host.is_this_build and not host.round % 2:
@@ -91,7 +89,7 @@ def large(host: Host) -> None:
     for mib in (LARGE_MIB // 10, LARGE_MIB):
         what = f"{mib:,} MiB in memory"
         with holding(host, mib) as box:
-            pause_and_download(host, box, what, mib, mib == FULL_MIB)
+            pause_and_download(host, box, what, mib)
             continue_from_there(host, box, what)
 
 

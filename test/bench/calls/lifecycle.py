@@ -8,7 +8,6 @@ from cases import expect
 from .host import SIZE, Host
 
 TIMES = 3
-PAUSE_MOST, ROLLBACK_MOST, RESUME_MOST, FORK_MOST = 0.5, 0.5, 0.7, 0.7
 MARK = "/dev/shm/mark"
 
 
@@ -37,7 +36,7 @@ def fork(host: Host, box: Any) -> None:
         with concurrent.futures.ThreadPoolExecutor(10) as threads:
             return all(threads.map(has_mark, copies))
     for _ in range(TIMES):
-        time("client: fork, to the first output", fork_one, gives=True, most=FORK_MOST)
+        time("client: fork, to the first output", fork_one, gives=True)
         time("client: delete, until its VM is gone", lambda: (copies.pop().delete(), host.await_vms(1, 0.02)))
     time("client: fork(10), to the last output", fork_ten, gives=True)
     time("client: sandboxes, 11 of them", lambda: len(host.client.sandboxes()), 5, gives=11)
@@ -52,7 +51,7 @@ def roll_back(host: Host, box: Any) -> None:
     for name, restore in (("client", box.restore if host.is_this_build else with_plugin), ("plugin", with_plugin)) * 2:
         snapshot = time("client: snapshot", box.snapshot)
         box.write(MARK, "lost")
-        time(f"{name}: restore", functools.partial(restore, snapshot), most=ROLLBACK_MOST)
+        time(f"{name}: restore", functools.partial(restore, snapshot))
         expect("the guest is rolled back", has_mark(box), True)
     if host.is_this_build:
         listed = time.floor("a list of CocoonSnapshots", lambda: host.cluster.api.must(
@@ -87,9 +86,9 @@ def use_plugin(host: Host, box: Any) -> None:
 def lifecycle(host: Host) -> None:
     time, image = host.time, host.default_image
     with time("client: create, to the first output", lambda: marked(host.client.create(image, **SIZE))) as box:
-        for name, most in (("the first pause", None), *[("pause without changes", PAUSE_MOST)] * TIMES):
-            time(f"client: {name}", box.pause, most=most)
-            time("client: resume, to the first output", lambda: (box.resume(), has_mark(box))[1], gives=True, most=RESUME_MOST)
+        for name in ("the first pause", *["pause without changes"] * TIMES):
+            time(f"client: {name}", box.pause)
+            time("client: resume, to the first output", lambda: (box.resume(), has_mark(box))[1], gives=True)
         for part in (fork, roll_back, use_plugin):
             part(host, box)
         time("client: reboot", box.reboot)

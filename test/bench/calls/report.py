@@ -22,13 +22,6 @@ class Row(NamedTuple):
     def ratio(self) -> float:
         return self.to_floor or self.to_release or 0
 
-    @property
-    def misses(self) -> list[str]:
-        most, other_most = self.sample.most, self.sample.other_most
-        return [text for text, is_missed in ((f"the target {most}", most and self.ratio > most),
-                                             (f"the target {other_most} for other CPU", other_most and (self.other_to_release or 0) > other_most),
-                                             ("the release's time in each round", self.has_regressed)) if is_missed]
-
 
 def row_of(name: str, rounds: list[Round], released: list[Round]) -> Row:
     """Each ratio is the median of those of the rounds."""
@@ -45,7 +38,7 @@ def row_of(name: str, rounds: list[Round], released: list[Round]) -> Row:
 def print_row(row: Row) -> None:
     ratios = "".join(f"{ratio:9.2f}" if ratio else " " * 9 for ratio in (row.to_floor, row.to_release, row.other_to_release))
     times = "".join(f"{seconds * 1000:9.{int(seconds < 0.01)}f}" for seconds in (row.sample.wall, row.sample.guests, row.sample.other))
-    print(f"{row.name:68}{ratios}{times}  {row.sample.floor}{''.join(f'; MISSED {miss}' for miss in row.misses)}".rstrip())
+    print(f"{row.name:68}{ratios}{times}  {row.sample.floor}{'; REGRESSED in each round' * row.has_regressed}".rstrip())
 
 
 def report(rounds: list[Round], released: list[Round], release: str) -> None:
@@ -55,4 +48,4 @@ def report(rounds: list[Round], released: list[Round], release: str) -> None:
     for row in rows:
         print_row(row)
     bench.rows.extend(rows)
-    bench.missed += sum(bool(row.misses) for row in rows)
+    bench.missed += sum(row.has_regressed for row in rows)

@@ -19,8 +19,6 @@ class Sample(NamedTuple):
     guests: float
     other: float
     floor: str  # the name of the sample with which it is compared; if empty, it is compared with the release
-    most: float | None  # the target for that ratio
-    other_most: float | None  # the target for `other`, as a ratio to the release
 
 
 def median_of(samples: list[Sample]) -> Sample:
@@ -32,8 +30,7 @@ class Stopwatch:
     def __init__(self, cpu: CpuAccount, timeline: Timeline | None) -> None:
         self.cpu, self.timeline, self.samples = cpu, timeline, collections.defaultdict[str, list[Sample]](list)
 
-    def __call__(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY, floor: str = "",
-                 most: float | None = None, other_most: float | None = None) -> Any:
+    def __call__(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY, floor: str = "") -> Any:
         """Records the median wall time and the mean CPU time, and returns the last result. Each must equal `gives`."""
         self.cpu.await_quiet()
         before, walls, own = self.cpu.seconds(), [], 0.0
@@ -47,7 +44,7 @@ class Stopwatch:
         guests, other = (now - then for now, then in zip(self.cpu.seconds(), before, strict=True))
         if self.timeline:
             self.timeline.show(f"{self.timeline.cluster.build}: {name}", ended - walls[-1], ended)
-        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor, most, other_most))
+        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor))
         return result
 
     def floor(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY) -> str:

@@ -381,7 +381,7 @@ plot-cost: ## draws docs/reference/cost-by-size.svg from the last run of bench-c
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SIMULATOR)
 	@$(SIMULATOR) --runs $(or $(SEEDS),500) $(if $(FIRST),--first $(FIRST))
-sim-check: ## what CI runs of it: 260 fixed seeds and a sample of crash points; BASE=seed
+sim-check: ## what CI runs of it: 170 fixed seeds and a sample of crash points; BASE=seed
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/sim VARIANT=release
 	@test/sim/check build/release/sim
 sim-check-sanitizers: ## the simulator's self-test and 10 fixed seeds under the sanitizers; BASE=seed

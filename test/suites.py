@@ -161,7 +161,7 @@ SUITES = [
     Suite("demo-asan", "VARIANT=asan DEMO_PATIENCE=120 python3 test/cluster/demo.py --no-host-loss", RELEASE, Timed(80), DAEMONS,
           (PACKAGES, SERVERS, SANITIZERS), "namespaces"),
     # A build of everything with the sanitizers takes a third of CI's time. These layers parse what arrives from the network.
-    Suite("unit-asan-core", f'{MAKE} unit VARIANT=asan ONLY="$(cd test/unit && echo {{aio,base,http}}/test_*.c | sed \'s/[.]c//g\')"',
+    Suite("unit-asan-core", f'{MAKE} unit VARIANT=asan ONLY="$(echo ./test/unit/{{aio,base,http}}/test_*.c | sed \'s#[.]/[a-z]*/unit/##g; s#[.]c##g\')"',
           CI, 150, f"{LIB}aio/ {LIB}base/ {LIB}http/", (PACKAGES,), slots=ALL_SLOTS - 1),
     # The release build has tried every crash point of the unit tests; here each costs three times as much.
     Suite("unit-asan", 'CC_SWEEP_STEP=5 hack/run-unit build/asan "$*"', RELEASE, Timed(220), f"{DAEMONS} {PLUGIN} test/unit/ test/support/",
@@ -335,7 +335,7 @@ SUITES = [
     Suite("full-size-disks", "FULL_SIZE=1 python3 test/vm/qemu_storage.py rewrites_a_large_file_at_full_size_on_the_{distribution,bundle}",
           CAMPAIGN, 3600, "", VMS, "vms"),
     vm("qemu-mounts", 300, f"{QEMU}machine/mounts {QEMU}machine/layer {GUEST}init/mount",
-       samples=release(60, "never_runs_without_its_data_on_0_7_0")),
+       samples=release(60, "a_guest_of_0_7_0_gets_no_mounts")),
     vm("mounts", 600, f"{LIB}api/mounts {LIB}meta/mounts", samples=release(100, "an_edit_reboots_with_the_files")),
     vm("qemu-guard", 180, f"{QEMU} {VK}provider/monitor/"),
     vm("qemu-compact", 300, QEMU, samples=release(60, "survives_a_compaction_that_is_killed")),

@@ -94,10 +94,11 @@ class Table(unittest.TestCase):
 
     def test_a_sample_has_cases_of_its_suite_and_runs_before_it(self):
         order = list(Check)
-        for suite, sample in [(each, sample) for each in SUITES for sample in each.samples]:
+        samples = [(suite, sample) for suite in SUITES for sample in suite.samples]
+        self.assertEqual([f"{suite.name}:{case}" for suite, sample in samples for case in sample.cases.split() if not has_case(suite, case)], [])
+        for suite, sample in samples:
             self.assertLess(order.index(sample.check), order.index(suite.check), suite.name)
             self.assertTrue(suite.takes_cases() if sample.cases else sample.variables, suite.name)
-            self.assertEqual([case for case in sample.cases.split() if not has_case(suite, case)], [], suite.name)
 
     def test_each_promise_has_cases_in_ci(self):
         for document, promises in PROMISES.items():

@@ -140,7 +140,7 @@ def docker(rig):
 
 
 def tools(rig):
-    """the clients of make check-long"""
+    """the clients of the integration suites"""
     with rig.session(is_online=True) as session:
         session.run('hack/deps; cd "$(hack/kubelet-tools)"; ./promtool --version')
         session.run('"$(hack/kubelet-tools)"/kubectl-1.20 version --client | grep v1.20')

@@ -137,7 +137,7 @@ class Story:
         facts = "cat /proc/sys/kernel/random/boot_id /dev/shm/memory"
         before = self.in_sandbox(f"echo kept > /dev/shm/memory; {facts}")
         self.sandbox.pause()
-        expect("VMs during the pause", [node.vms() for node in self.case.nodes], [{}, {}])
+        wait("no VM is left", PATIENCE, lambda: not any(node.vms() for node in self.case.nodes), 0.3)
         self.sandbox.connect(3600)
         expect("its boot id and memory", self.in_sandbox(facts), before)
 

@@ -62,9 +62,12 @@ UNUSED = {
     (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
     (AGENT, "nodes", "watch"): "the same",
 }
+# Only the daemons of 0.8.0 write these. Without their rows, the policies would refuse its agents during a rolling upgrade.
+KEYS_OF_0_8 = {f"cocoonstack.io/{name}" for name in (
+    "snapshot-v3", "plain-images", "host-node-agent", "peer-key-agent", "egress-confirming-agent", "host-guard-revision")}
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
-            "app.kubernetes.io/version",  # of the agents' DaemonSet, which only administrators can write
+            "app.kubernetes.io/version",  # of the operator's Deployment, which only administrators can write
             "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/memory-pressure",
             "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
@@ -373,7 +376,7 @@ class Suite:
         expect(f"keys in the source that {TABLE.name} lacks", sorted(named - keys - NOT_KEYS), [])
         selectors = (CHART / "values.yaml").read_text()
         plugin = "".join(path.read_text() for path in (REPO / "kubectl-cocoon").rglob("*.[ch]"))
-        expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source + plugin and key not in selectors), [])
+        expect("rows that nothing uses", {key for key in keys if f'"{key}"' not in source + plugin and key not in selectors}, KEYS_OF_0_8)
         decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
         expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
         offered = (REPO / "docs/reference/annotations.md").read_text().split("## Set by you")[1]

@@ -109,6 +109,14 @@ static unsigned kernel_uses(const struct vk_guest_network_options *network) {
     return VK_KERNEL_GUESTS | VK_KERNEL_FIREWALL | VK_KERNEL_DOMAINS | (network->ca_name ? VK_KERNEL_CREDENTIALS : 0);
 }
 
+/* Those without which no new guest works. In the mode Off the agent installs no rules, not even for DNS, so a guest
+ * may work without most of VK_KERNEL_GUESTS. */
+static unsigned required_uses(const struct vk_guest_network_options *network) {
+    if (network->mode == VK_GUEST_NETWORK_OFF)
+        return 0;
+    return VK_KERNEL_GUESTS | (network->mode == VK_GUEST_NETWORK_ENFORCE ? VK_KERNEL_FIREWALL : 0);
+}
+
 /* The status is NULL if nothing is known to be missing. The first check also loads the modules, off the event loop. */
 CC_YIELDS static struct vk_node_condition check_kernel(struct vk_host_check *check) {
     struct cc_err err = {0};
@@ -122,11 +130,9 @@ CC_YIELDS static struct vk_node_condition check_kernel(struct vk_host_check *che
         check->is_kernel_checked = true;
         check->kernel_checked_at = cc_now_mono();
     }
-    unsigned required = VK_KERNEL_GUESTS | (check->network->mode == VK_GUEST_NETWORK_ENFORCE ? VK_KERNEL_FIREWALL : 0);
-
     if (!check->kernel.unmet)
         return (struct vk_node_condition){0};
-    return finding(check->kernel.unmet & required, "MissingKernelFeature", check->kernel.message);
+    return finding(check->kernel.unmet & required_uses(check->network), "MissingKernelFeature", check->kernel.message);
 }
 
 /* A missing feature that stops all guests wins, because it may be the cause of the other finding. */

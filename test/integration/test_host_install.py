@@ -133,7 +133,7 @@ def an_unfit_host_says_why(folder):
             expect("a new host is not prepared", state, (1, False, False))
         links = subprocess.check_output(["ip", "-brief", "link"])
         state, output = run()
-        expect(f"a fit host ({output})", (state, "lacks" in output), ((0, True, False), False))
+        expect(f"a fit host ({output})", (state, "this host lacks" in output), ((0, True, False), False))
         expect("its devices", subprocess.check_output(["ip", "-brief", "link"]), links)
         for options, cause in faults:
             state, output = run(**options)

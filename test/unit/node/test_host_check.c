@@ -7,6 +7,7 @@
 #include "aio/process.h"
 #include "base/text.h"
 #include "support/fiber_test.h"
+#include "support/privileges.h"
 
 /* The directory is also found under its own path below itself, so that its programs can be run. */
 #define COMPLETE_HOST                                                                                                  \
@@ -77,6 +78,51 @@ START_TEST(host_check__is_false_only_if_no_guest_can_run) {
 }
 END_TEST
 
+static bool has_probe_table(void) {
+    const char *argv[] = {"sh", "-c", "PATH=$PATH:/usr/sbin; nft list tables | grep -qw probe", NULL};
+    struct cc_buf out cc_cleanup(cc_buf_done);
+    struct cc_exit exit = {0};
+
+    cc_buf_init(&out, 4096);
+    ck_assert_int_eq(cc_process_run(argv, NULL, 0, &out, NULL, &exit, NULL), 0);
+    return exit.status == 0;
+}
+
+/* The suite stock-kernel withholds real modules. Here only the device file is missing. */
+static void check_kernel(void *arg) {
+    struct vk_guest_network_options network = {.mode = VK_GUEST_NETWORK_OFF};
+    char root[] = "/tmp/cocoon-host-check-XXXXXX";
+
+    (void)arg;
+    ck_assert_ptr_nonnull(mkdtemp(root));
+    struct vk_host_check check = {
+        .root = root, .cli = "/bin/cocoon", .search_path = "", .cni_directory = "/cni", .network = &network};
+
+    vk_host_check_run(&check);
+    ck_assert_str_eq(check.condition.reason, "Degraded");
+    network.mode = VK_GUEST_NETWORK_AUDIT;
+    vk_host_check_run(&check);
+    ck_assert_str_eq(check.condition.status, "False");
+    ck_assert_str_eq(check.condition.reason, "MissingKernelFeature");
+    ck_assert_msg(cc_text_contains(check.message, " lacks CONFIG_TUN for all guests; "), "%s", check.message);
+    ck_assert(!has_probe_table());
+
+    shell(root, "mkdir -p dev/net; touch dev/net/tun", "");
+    vk_host_check_run(&check);
+    ck_assert_str_eq(check.condition.status, "False");
+    network.mode = VK_GUEST_NETWORK_OFF; /* this machine need not have the firewall's modules */
+    check.kernel_checked_at = cc_mono_add_ms(check.kernel_checked_at, -VK_KERNEL_RECHECK_MS);
+    vk_host_check_run(&check);
+    shell(root, "rm -r \"$0\"", "");
+    ck_assert_str_eq(check.condition.reason, "HostReady");
+}
+
+START_TEST(host_check__names_a_missing_option_until_it_is_there) {
+    if (cc_test_needs(cc_test_can_unshare_network(), "CAP_SYS_ADMIN and CAP_NET_ADMIN"))
+        cc_test_run(check_kernel, NULL);
+}
+END_TEST
+
 static void correct_weight(void *arg) {
     char root[] = "/tmp/cocoon-host-check-XXXXXX";
 
@@ -104,6 +150,7 @@ int main(void) {
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
+    tcase_add_test(tests, host_check__names_a_missing_option_until_it_is_there);
     tcase_add_test(tests, host_check__corrects_the_weight_of_the_guests);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -21,13 +21,18 @@ CA_SECRET, PROXY_PORT = "cocoon-egress-ca", 843
 SHARING_NAMES = (API, GIT, ROTATED, REMOVED, UNLISTED)
 
 
+def add_https_servers(cluster):
+    """Gives a LabCluster what a Lab needs."""
+    cluster.authority, cluster.numbers = Authority(cluster.dir / "authority"), itertools.count(1)
+    cluster.servers = network_lab.add_machine("203.0.113.128", "203.0.113.128/25")
+    cluster.servers.ip("route add local 203.0.113.128/25 dev lo")
+
+
 class CredentialCluster(network_lab.LabCluster):
     def start_servers(self):
         super().start_servers()
         install_roles(self)
-        self.authority, self.numbers = Authority(self.dir / "authority"), itertools.count(1)
-        self.servers = network_lab.add_machine("203.0.113.128", "203.0.113.128/25")
-        self.servers.ip("route add local 203.0.113.128/25 dev lo")
+        add_https_servers(self)
 
 
 def egress(credentials, *others):

@@ -11,6 +11,12 @@ PACKAGES = ["base-files", "busybox-static", "coreutils", "dash", "e2fsprogs", "i
             "libjansson4", "libyaml-0-2", "qemu-system-x86", "squashfs-tools-ng"]
 
 
+def kernel() -> pathlib.Path:
+    """The folder with Debian's kernel and its modules."""
+    program = pathlib.Path(__file__).resolve().parents[2] / "hack/boot-layer"
+    return pathlib.Path(subprocess.check_output([program, "--kernel"], text=True).strip())
+
+
 def cached(more_packages: tuple[str, ...] = ()) -> pathlib.Path:
     packages = [*PACKAGES, *more_packages]
     digest = hashlib.sha256(repr((SUITE, packages)).encode()).hexdigest()[:12]

@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import select
+import shutil
 import socket
 import subprocess
 import time
@@ -12,7 +13,7 @@ from collections.abc import Iterator
 
 import host_root
 import initramfs
-from cluster import REPO, Mismatch
+from cluster import Mismatch
 
 # QEMU emulates AMD's virtualization extensions. For this family Linux turns on few mitigations, which are slow.
 PROCESSOR = "EPYC,family=18,+svm,+npt"
@@ -50,28 +51,40 @@ tail -v -n 40 $COCOON_ROOT_DIR/run/qemu/*/console.log; busybox dmesg | tail -n 2
 
 
 class KvmHost:
-    init, more_packages, more_modules, more_devices = INIT, (), (), ()
+    init, more_packages, more_devices = INIT, (), ()
+    modules = ("virtio_pci", "virtio_blk", "kvm_amd", "tun", "bridge")  # loaded at the boot
+    clock = ("-icount", "shift=0")  # it counts instructions, or on a busy machine timers would starve a guest
 
     def __init__(self, directory: pathlib.Path, home: pathlib.Path) -> None:
         """home: becomes /home, which is in the PATH and outlasts a reboot."""
         self.dir, root = directory, host_root.cached(self.more_packages)
-        self.kernel = pathlib.Path(subprocess.check_output([REPO / "hack/boot-layer", "--kernel"], text=True).strip())
+        self.kernel = host_root.kernel()
         for name, tree in (("root", root), ("home", home)):
             subprocess.run(["mkfs.ext4", "-q", "-d", tree, directory / f"{name}.ext4", "8G"], check=True,
                            stdout=subprocess.DEVNULL)
-        modules = initramfs.modules(self.kernel, ["virtio_pci", "virtio_blk", "kvm_amd", "tun", "bridge", *self.more_modules])
+        modules = initramfs.modules(self.kernel, self.modules)
         (directory / "initrd").write_bytes(initramfs.cpio([
             ("dev", 0o40755, b"", None), ("host", 0o40755, b"", None), ("init", 0o100755, self.init.encode(), None),
             ("busybox", 0o100755, (root / "usr/bin/busybox").read_bytes(), None),
             *((f"{number:02}-{name}", 0o100644, content, None) for number, (name, content) in enumerate(modules))]))
 
+    def add_libraries(self, home: pathlib.Path) -> None:
+        """Those that our programs were built with, and that the host's release lacks."""
+        present = {path.name for path in host_root.cached(self.more_packages).glob("usr/lib/*/*.so*")}
+        needed = subprocess.run(["ldd", *home.glob("*/vk-cocoon"), *home.glob("*/cocoon-*")], capture_output=True, text=True,
+                                check=False).stdout
+        (home / "lib").mkdir()
+        for name, path in set(re.findall(r"(\S+) => (/\S+)", needed)):
+            if name not in present:
+                shutil.copy(path, home / "lib" / name)
+
     @contextlib.contextmanager
     def booted(self, processor: str = PROCESSOR) -> Iterator[None]:
-        """It ends with a power cut. Its clock counts instructions, or on a busy machine timers would starve a guest."""
+        """It ends with a power cut."""
         (self.commands, theirs), (self.spare, their_spare) = socket.socketpair(), socket.socketpair()
         with self.commands, self.spare, subprocess.Popen([
                 "qemu-system-x86_64", "-nodefaults", "-no-reboot", "-display", "none", "-M", "q35", "-m", "4G",
-                "-accel", "tcg", "-icount", "shift=0", "-cpu", processor, "-serial", "file:console.log",
+                "-accel", "tcg", *self.clock, "-cpu", processor, "-serial", "file:console.log",
                 "-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-serial", "chardev:commands",
                 "-chardev", f"socket,id=spare,fd={their_spare.fileno()}", "-serial", "chardev:spare",
                 "-drive", "file=root.ext4,format=raw,if=virtio", "-drive", "file=home.ext4,format=raw,if=virtio", *self.more_devices,

@@ -4,10 +4,7 @@ A stand-in for the kubelet and the container runtime keeps the agent running in 
 import pathlib
 import re
 import shlex
-import shutil
-import subprocess
 
-import host_root
 from cluster import Mismatch, wait
 from kvm_host import COMMAND_SECONDS, MOUNT_DISKS, SERVE, KvmHost
 
@@ -54,7 +51,7 @@ def assignments(variables: dict[str, str]) -> str:
 
 
 class SystemdHost(KvmHost):
-    init, more_modules = INIT, ("virtio_net",)
+    init, modules = INIT, (*KvmHost.modules, "virtio_net")
     more_packages = ("base-passwd", "ca-certificates", "grep", "haproxy", "mount", "systemd", "systemd-sysv", "util-linux")
     more_devices = ("-netdev", "user,id=uplink", "-device", "virtio-net-pci,netdev=uplink,romfile=")
 
@@ -66,18 +63,8 @@ class SystemdHost(KvmHost):
         for name, text in files.items():
             (home / name).parent.mkdir(parents=True, exist_ok=True)
             (home / name).write_text(text)
-        self._add_libraries(home)
+        self.add_libraries(home)
         super().__init__(directory, home)
-
-    def _add_libraries(self, home: pathlib.Path) -> None:
-        """Those that our programs were built with, and that the host's release lacks."""
-        present = {path.name for path in host_root.cached(self.more_packages).glob("usr/lib/*/*.so*")}
-        needed = subprocess.run(["ldd", *home.glob("*/vk-cocoon"), *home.glob("*/cocoon-*")], capture_output=True, text=True,
-                                check=False).stdout
-        (home / "lib").mkdir()
-        for name, path in set(re.findall(r"(\S+) => (/\S+)", needed)):
-            if name not in present:
-                shutil.copy(path, home / "lib" / name)
 
     def shut_down(self, verb: str) -> None:
         """verb: reboot or poweroff. The emulator exits after either."""

@@ -431,6 +431,7 @@ static void start_host_check(struct app *app) {
         .cni_directory = variable(app, "COCOON_CNI_CONF_DIR", "/etc/cni/net.d"),
         .slice = host_path(app, cc_arena_printf(&app->arena, "/sys/fs/cgroup/%s", app->options.cgroup_parent)),
         .qemu = &app->qemu_check,
+        .network = &app->options.guest_network,
         .namespaces = app->options.host_namespaces ? &app->namespaces : NULL,
     };
     vk_host_check_run(&app->host_check);

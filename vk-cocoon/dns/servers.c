@@ -1,6 +1,7 @@
 #include "dns/servers.h"
 
 #include <arpa/nameser.h>
+#include <ctype.h>
 #include <netinet/in.h>
 #include <resolv.h>
 #include <string.h>
@@ -27,6 +28,8 @@ static struct cc_strlist read_domains(char *words, struct cc_arena *arena) {
     while (words && domains.count < VK_DNS_SEARCH_MAX) {
         char *domain = strsep(&words, BLANKS);
 
+        for (char *at = domain; *at; at++)
+            *at = (char)tolower((unsigned char)*at);
         if (cc_text_ends_with(domain, "."))
             domain[strlen(domain) - 1] = '\0';
         if (cc_egress_name_is_valid(domain))

@@ -13,7 +13,7 @@
 #include "dns/resolver.h"
 #include "support/fiber_test.h"
 
-#define POD "search cocoon-node.svc.k.local svc.k.local k.local Bad..name corp.example.\nnameserver 10.96.0.10\n"
+#define POD "search cocoon-node.svc.k.local svc.k.local k.local bad..name Corp.Example.\nnameserver 10.96.0.10\n"
 #define HOST "#nameserver 192.0.2.9\nnameserver\nnameserver ::1\nnameserver\t 192.0.2.1\r\nnameserver 192.0.2.2 # last"
 #define STUB "nameserver 127.0.0.53\n"
 

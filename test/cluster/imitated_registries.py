@@ -1,5 +1,5 @@
-"""Hosted registries, imitated by a proxy in front of the real distribution 2.8. Each class has the logins, token scopes and
-DELETE responses that its product's source or documentation describes; everything else is distribution's behaviour."""
+"""Hosted registries, imitated by a proxy in front of the real distribution 2.8. Each class has the logins, token scopes, limits
+and DELETE responses that its product's source or documentation describes; everything else is distribution's behaviour."""
 import base64
 import contextlib
 import dataclasses
@@ -43,6 +43,8 @@ class Registry:
     """With Basic authentication. A subclass replaces the steps in which its product differs."""
     keeps_tombstone = False  # a deleted tag stays, with a tombstone on it
     frees_storage = True
+    hides_untagged = False  # a manifest without a tag reads as absent, although it is still stored
+    layer_bytes_max = None
 
     def __init__(self, front):
         self.front = front
@@ -65,6 +67,10 @@ class Registry:
     def get_blob(self, request):
         return self.front.forward(request)
 
+    def refuse_layer(self):
+        """The status is a guess where the product documents only the limit."""
+        return error(413, "SIZE_INVALID")
+
     def delete_tag(self, repository, tag):
         return Reply(202) if self.front.untag(repository, tag) else error(404, "MANIFEST_UNKNOWN")
 
@@ -81,6 +87,11 @@ class Registry:
         for source in urllib.parse.parse_qs(urllib.parse.urlsplit(request.path).query).get("from", []):
             if refusal := self.refusal(request, source, "pull"):  # a blob mount
                 return refusal
+        if kind == "blobs" and self.layer_bytes_max and len(request.body) > self.layer_bytes_max:
+            return self.refuse_layer()
+        if self.hides_untagged and kind == "manifests" and request.command != "PUT" and ":" in reference \
+                and not self.front.tags_of(repository, reference):
+            return error(404, "MANIFEST_UNKNOWN")
         if request.command == "DELETE" and kind == "manifests":
             return (self.delete_digest if ":" in reference else self.delete_tag)(repository, reference)
         if request.command == "GET" and kind == "blobs":
@@ -164,8 +175,9 @@ class PublicByDefault(TokenRegistry):
 
 
 class Quay(TokenRegistry):
-    """Knows no delete scope. A repository gives 401 until a request for push scope creates it (endpoints/v2/v2auth.py,
-    __init__.py, manifest.py)."""
+    """Knows no delete scope. A repository gives 401 until a request for push scope creates it. A DELETE only ends tags, and
+    a manifest without a tag gives 404 while the time machine keeps it (endpoints/v2/v2auth.py, manifest.py, errors.py)."""
+    frees_storage, hides_untagged, layer_bytes_max = False, True, 20 << 30
 
     def __init__(self, front):
         super().__init__(front)
@@ -176,7 +188,15 @@ class Quay(TokenRegistry):
             return None
         if "push" in actions:
             self.repositories.add(repository)
-        return actions if repository in self.repositories else set()
+        return actions if repository in self.repositories or self.front.has_manifests(repository) else set()
+
+    def refuse_layer(self):
+        return error(400, "BLOB_UPLOAD_INVALID")
+
+    def delete_digest(self, repository, digest):
+        for tag in self.front.tags_of(repository, digest):
+            self.front.untag(repository, tag)
+        return Reply(202)
 
     def refusal(self, request, repository, action):
         return super().refusal(request, repository, "push" if action == "delete" else action)
@@ -200,25 +220,35 @@ class Harbor(TokenRegistry):
 
 
 class Ghcr(TokenRegistry):
-    """Every DELETE gives 405."""
-    keeps_tombstone, frees_storage = True, False
+    """Every DELETE gives 405, also that of an upload."""
+    keeps_tombstone, frees_storage, layer_bytes_max = True, False, 10_000_000_000
 
-    def delete_tag(self, repository, tag):
-        return error(405, "UNSUPPORTED")
-
-    delete_digest = delete_tag
+    def handle(self, request):
+        reply = self.refusal(request, ROUTE.match(request.path)[1], "delete") if request.command == "DELETE" else super().handle(request)
+        return reply or error(405, "UNSUPPORTED")
 
 
 class DockerHub(TokenRegistry):
-    """Deletes by digest only, and gives 403 while the manifest has a tag (Registry API, 'Delete image manifest'). The
-    response to a DELETE by tag is not documented."""
+    """Deletes by digest only, gives 403 while the manifest has a tag, and may give 500 for a deletion that then succeeds
+    (Registry API, 'Delete image manifest'). The response to a DELETE by tag is not documented. It grants no pull scope
+    alone for a repository that does not exist (jupyterhub/binderhub#1664), and nothing for a path below a repository."""
     keeps_tombstone = True
+    has_deleted = False
+
+    def grant(self, repository, actions):
+        return actions if repository.count("/") == 1 and ("push" in actions or self.front.has_manifests(repository)) else set()
 
     def delete_tag(self, repository, tag):
         return error(405, "UNSUPPORTED")
 
     def delete_digest(self, repository, digest):
-        return error(403, "DENIED") if self.front.is_tagged(repository, digest) else super().delete_digest(repository, digest)
+        if self.front.tags_of(repository, digest):
+            return error(403, "DENIED")
+        reply = super().delete_digest(repository, digest)
+        if reply.status == 202 and not self.has_deleted:
+            self.has_deleted = True
+            return Reply(500)
+        return reply
 
 
 class Ecr(Registry):
@@ -226,7 +256,7 @@ class Ecr(Registry):
     gives 403, blobs are redirected to an object store, and every DELETE gives 404, as it did before ECR implemented it.
     A manifest of more than 500 layers gives 405. Repositories are limited and stay when they are empty, blobs are mounted only
     with an account setting, and a blob is served only where a manifest names it. The statuses of these refusals are guesses."""
-    keeps_tombstone, frees_storage = True, False
+    keeps_tombstone, frees_storage, layer_bytes_max = True, False, 52_000 << 20
     REGION, ROLE, WEB_TOKEN = "eu-west-1", "arn:aws:iam::123456789012:role/cocoon", "projected-token"
 
     def __init__(self, front):
@@ -378,5 +408,12 @@ class Front(http.server.ThreadingHTTPServer):
             return False
         return True
 
-    def is_tagged(self, repository, digest):
-        return any(link.read_text() == digest for link in (self.repositories / repository).glob("_manifests/tags/*/current/link"))
+    def tags_of(self, repository, digest):
+        tags = []
+        for link in (self.repositories / repository).glob("_manifests/tags/*/current/link"):
+            with contextlib.suppress(FileNotFoundError):  # deleted meanwhile
+                tags += [link.parents[1].name] * (link.read_text() == digest)
+        return tags
+
+    def has_manifests(self, repository):
+        return (self.repositories / repository / "_manifests").exists()

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
+#include "oci/image_reads.h"
 #include "oci/reference.h"
 #include "oci/snapshot_config.h"
 
@@ -66,7 +67,8 @@ int op_template_size(const struct cc_registry *registry, const struct cc_snapsho
     if (!cc_ref_is_relative(image))
         return 0;
     cc_ref_split(image, &arena, &repository, &tag);
-    int rc = op_stored_read(registry, repository, cc_text_or(tag, CC_TAG_LATEST), &stored, err);
+    const struct cc_registry images = cc_registry_for_images(registry);
+    int rc = op_stored_read(&images, repository, cc_text_or(tag, CC_TAG_LATEST), &stored, err);
 
     if (rc != 0 || !stored.manifest)
         return unless_lasting(rc);

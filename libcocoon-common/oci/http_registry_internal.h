@@ -124,7 +124,12 @@ CC_YIELDS bool cc_registry_repeats_call(const struct cc_http_registry *registry,
 /* Learns the challenge, unless it is known. It sends no login. */
 CC_YIELDS CC_MUST_USE int cc_registry_ping(struct cc_http_registry *registry, struct cc_err *err);
 
-enum cc_registry_action { CC_REGISTRY_PULL, CC_REGISTRY_PUSH, CC_REGISTRY_DELETE };
+enum cc_registry_action {
+    CC_REGISTRY_PULL,    /* a refused read is repeated with push scope, which can create the repository */
+    CC_REGISTRY_LOOK_UP, /* a read that never has more than pull scope */
+    CC_REGISTRY_PUSH,
+    CC_REGISTRY_DELETE,
+};
 
 /* One operation on one repository: its authorization is obtained once, and renewed only on a 401. */
 struct cc_registry_session {
@@ -132,7 +137,6 @@ struct cc_registry_session {
     struct cc_arena arena;
     const char *repository; /* whole path */
     enum cc_registry_action action;
-    bool may_create;           /* a refused read may be repeated with push scope, which can create the repository */
     bool is_widened;           /* the token has the wider scope of its action */
     const char *authorization; /* NULL = none */
     struct cc_mono expires;    /* then another one is fetched before the next request */

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "http/address_guard.h"
 #include "oci/image_lookup.h"
+#include "oci/image_reads.h"
 #include "oci/scratch.h"
 
 #define INDEXES_MAX 3 /* nested */
@@ -47,7 +48,7 @@ static int connect_to(struct vk_image_source *source, struct cc_err *err) {
     source->repository = sources->own ? cc_image_own_repository(&source->ref, &sources->own_base) : NULL;
     if (source->repository) {
         cc_assert(source->access->is_given);
-        source->registry = *sources->own;
+        source->registry = cc_registry_for_images(sources->own);
         return 0;
     }
     source->repository = source->ref.repository;

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "oci/image_reads.h"
 #include "oci/reference.h"
 #include "obs/log.h"
 #include "runtime/image_name.h"
@@ -108,14 +109,14 @@ static int ensure_cloud_image(const struct ensure *ensure, const char *repositor
  * say: this path fails open to cocoon's own pull (contract/05 chapter 10 step 3). CANCELED alone is an error. */
 static int peek(const struct ensure *ensure, const char *repository, const char *tag, struct cc_manifest **ret,
                 struct cc_err *err) {
-    const struct cc_registry *registry = &ensure->snapshots->registry;
+    const struct cc_registry registry = cc_registry_for_images(&ensure->snapshots->registry);
     struct cc_manifest_bytes bytes;
     struct cc_err why;
 
     *ret = NULL;
     if (!cc_repository_is_valid(repository) || !cc_tag_is_valid(tag))
         return 0;
-    int rc = registry->ops->get_manifest(registry->ctx, repository, tag, &bytes, &why);
+    int rc = registry.ops->get_manifest(registry.ctx, repository, tag, &bytes, &why);
     if (rc == 0) {
         rc = cc_manifest_parse(bytes.body.data, bytes.body.len, ret, &why);
         cc_manifest_bytes_done(&bytes);

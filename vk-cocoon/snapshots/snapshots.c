@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/image_reads.h"
 #include "oci/pack_check.h"
 #include "oci/reference.h"
 #include "oci/snapshot_internal.h"
@@ -192,7 +193,11 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     };
     const struct cc_store_pull store = {.draft = pull->draft ? pull->draft->pages : NULL,
                                         .checked = pull->snapshots->checked_packs};
-    int rc = cc_snapshot_pull_to_store(&pull->snapshots->registry, &options, &store, &sink, err);
+    /* A repository that is no VM's is that of a template, which a user has named as an image. */
+    const struct cc_registry registry = cc_text_starts_with(pull->repository, "vk-")
+                                            ? pull->snapshots->registry
+                                            : cc_registry_for_images(&pull->snapshots->registry);
+    int rc = cc_snapshot_pull_to_store(&registry, &options, &store, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);
     rc = vk_import_end(&import, rc, err);
     if (pull->ticket)

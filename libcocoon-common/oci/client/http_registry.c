@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "oci/docker_hub.h"
 #include "oci/http_registry_internal.h"
+#include "oci/image_reads.h"
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
 
@@ -35,8 +36,6 @@ static CC_YIELDS int open_manifest(struct cc_registry_session *session, struct c
                                    const char *repository, const char *reference, struct cc_http_response **ret,
                                    struct cc_err *err) {
     fetch->accept = manifest_accept;
-    /* These two tags are read before the first push to a repository. Image names must not create one. */
-    session->may_create = strcmp(reference, CC_TAG_HIBERNATE) == 0 || strcmp(reference, CC_TAG_LATEST) == 0;
     int rc = cc_registry_url(session, "manifests", reference, &fetch->url, err);
     if (rc == 0)
         rc = cc_registry_send_retrying(session, fetch, ret, err);
@@ -53,13 +52,14 @@ static CC_YIELDS int manifest_failure(struct cc_registry_session *session, const
     return cc_registry_status_error(session->registry, response, what, !fetch->redirected, NULL, err);
 }
 
-static CC_YIELDS int has_manifest(void *ctx, const char *repository, const char *reference, bool *ret_present,
-                                  char *ret_digest, int64_t *ret_bytes, struct cc_err *err) {
+static CC_YIELDS int has_manifest(void *ctx, enum cc_registry_action action, const char *repository,
+                                  const char *reference, bool *ret_present, char *ret_digest, int64_t *ret_bytes,
+                                  struct cc_err *err) {
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "HEAD"};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, &session, err);
+    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, action, &session, err);
     if (rc == 0)
         rc = open_manifest(&session, &fetch, repository, reference, &response, err);
     if (rc)
@@ -93,13 +93,13 @@ static CC_YIELDS int read_manifest(struct cc_http_response *response, const char
     return 0;
 }
 
-static CC_YIELDS int get_manifest(void *ctx, const char *repository, const char *reference,
-                                  struct cc_manifest_bytes *ret, struct cc_err *err) {
+static CC_YIELDS int get_manifest(void *ctx, enum cc_registry_action action, const char *repository,
+                                  const char *reference, struct cc_manifest_bytes *ret, struct cc_err *err) {
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "GET"};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, &session, err);
+    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, action, &session, err);
     if (rc == 0)
         rc = open_manifest(&session, &fetch, repository, reference, &response, err);
     if (rc)
@@ -268,12 +268,24 @@ static CC_NO_YIELD uint32_t layer_limit(void *ctx) {
 
 static CC_YIELDS int repeat_has_manifest(void *ctx, const char *repository, const char *reference, bool *ret_present,
                                          char *ret_digest, int64_t *ret_bytes, struct cc_err *err) {
-    RETURN_REPEATED(has_manifest(ctx, repository, reference, ret_present, ret_digest, ret_bytes, err));
+    RETURN_REPEATED(
+        has_manifest(ctx, CC_REGISTRY_PULL, repository, reference, ret_present, ret_digest, ret_bytes, err));
 }
 
 static CC_YIELDS int repeat_get_manifest(void *ctx, const char *repository, const char *reference,
                                          struct cc_manifest_bytes *ret, struct cc_err *err) {
-    RETURN_REPEATED(get_manifest(ctx, repository, reference, ret, err));
+    RETURN_REPEATED(get_manifest(ctx, CC_REGISTRY_PULL, repository, reference, ret, err));
+}
+
+static CC_YIELDS int repeat_has_image(void *ctx, const char *repository, const char *reference, bool *ret_present,
+                                      char *ret_digest, int64_t *ret_bytes, struct cc_err *err) {
+    RETURN_REPEATED(
+        has_manifest(ctx, CC_REGISTRY_LOOK_UP, repository, reference, ret_present, ret_digest, ret_bytes, err));
+}
+
+static CC_YIELDS int repeat_get_image(void *ctx, const char *repository, const char *reference,
+                                      struct cc_manifest_bytes *ret, struct cc_err *err) {
+    RETURN_REPEATED(get_manifest(ctx, CC_REGISTRY_LOOK_UP, repository, reference, ret, err));
 }
 
 static CC_YIELDS int repeat_list_tags(void *ctx, const char *repository, struct cc_arena *arena, struct cc_strlist *ret,
@@ -301,23 +313,22 @@ static CC_YIELDS int repeat_mount_unchecked(void *ctx, const char *repository, c
     RETURN_REPEATED(cc_registry_mount_blob_unchecked(ctx, repository, digest, from, ret_mounted, err));
 }
 
+/* The two ports differ only in how they read manifests. Every other request for an image follows such a read. */
+#define SHARED_OPS                                                                                                     \
+    .put_manifest = cc_registry_put_manifest, .delete_manifest = delete_manifest, .list_tags = repeat_list_tags,       \
+    .has_blob = repeat_has_blob, .put_blob = cc_registry_put_blob, .stream_blob = cc_registry_stream_blob,             \
+    .get_blob = cc_registry_get_blob, .stat_blob = repeat_stat_blob, .mount_blob = repeat_mount,                       \
+    .layer_limit = layer_limit, .mount_blob_unchecked = repeat_mount_unchecked,                                        \
+    .get_blob_unchecked = cc_registry_get_blob_unchecked, .is_public = cc_registry_is_public
+
 static const struct cc_registry_ops http_ops = {
-    .has_manifest = repeat_has_manifest,
-    .get_manifest = repeat_get_manifest,
-    .put_manifest = cc_registry_put_manifest,
-    .delete_manifest = delete_manifest,
-    .list_tags = repeat_list_tags,
-    .has_blob = repeat_has_blob,
-    .put_blob = cc_registry_put_blob,
-    .stream_blob = cc_registry_stream_blob,
-    .get_blob = cc_registry_get_blob,
-    .stat_blob = repeat_stat_blob,
-    .mount_blob = repeat_mount,
-    .layer_limit = layer_limit,
-    .mount_blob_unchecked = repeat_mount_unchecked,
-    .get_blob_unchecked = cc_registry_get_blob_unchecked,
-    .is_public = cc_registry_is_public,
-};
+    .has_manifest = repeat_has_manifest, .get_manifest = repeat_get_manifest, SHARED_OPS};
+static const struct cc_registry_ops image_ops = {
+    .has_manifest = repeat_has_image, .get_manifest = repeat_get_image, SHARED_OPS};
+
+struct cc_registry cc_registry_for_images(const struct cc_registry *registry) {
+    return (struct cc_registry){registry->ops == &http_ops ? &image_ops : registry->ops, registry->ctx, registry->keys};
+}
 
 static const char *system_getenv(void *ctx, const char *name) {
     (void)ctx;

@@ -24,7 +24,7 @@ int cc_http_registry_repositories(struct cc_http_registry *registry, const char 
     const char *prefix = *registry->path ? cc_arena_printf(arena, "%s/", registry->path) : "";
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
     /* A registry with tokens names the catalog's scope in its 401. */
-    int rc = cc_registry_session_open(registry, known, CC_REGISTRY_PULL, &session, err);
+    int rc = cc_registry_session_open(registry, known, CC_REGISTRY_LOOK_UP, &session, err);
 
     if (rc == 0)
         rc = cc_registry_list(&session, "_catalog", "repositories", arena, &all, err);

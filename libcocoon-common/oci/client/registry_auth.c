@@ -229,12 +229,12 @@ static CC_YIELDS int reload_credentials(struct cc_registry_session *session, boo
     return rc;
 }
 
-/* Quay answers a read of a repository that does not exist with 401, and creates it when a token with push scope is
- * requested. Other registries need the delete scope without naming it in a challenge. *ret_again is false when there
- * is no such token: the registry's refusal then stands. */
+/* Docker Hub and Quay answer a read of a repository that does not exist with 401, unless the token has push scope.
+ * Other registries need the delete scope without naming it in a challenge. *ret_again is false when there is no such
+ * token: the registry's refusal then stands. */
 static CC_YIELDS int widen_scope(struct cc_registry_session *session, int status, bool *ret_again, struct cc_err *err) {
-    bool helps = session->action == CC_REGISTRY_DELETE || (session->action == CC_REGISTRY_PULL && session->may_create &&
-                                                           !session->registry->is_untrusted && status == 401);
+    bool helps = session->action == CC_REGISTRY_DELETE ||
+                 (session->action == CC_REGISTRY_PULL && !session->registry->is_untrusted && status == 401);
     if (!helps || session->is_widened || session->registry->challenge.scheme != CC_CHALLENGE_BEARER)
         return 0;
     session->is_widened = true;

@@ -1,6 +1,7 @@
 /* The operation is_public: a read by a client that has no login. */
 #include "base/text.h"
 #include "oci/http_registry_internal.h"
+#include "oci/image_reads.h"
 
 /* A HEAD is enough where it names the digest, and does not count against Docker Hub's limit on pulls. A page that asks
  * for a login may come with a 200 too, so only the digest counts. */
@@ -35,7 +36,9 @@ int cc_registry_is_public(void *ctx, const char *repository, const char *tag, co
         return rc;
     stranger->scheme = own->scheme;
     cc_registry_credential_sources_limit(stranger->credentials, CC_LOGINS_NONE);
-    rc = read_digest(cc_http_registry_port(stranger), repository, tag, served, err);
+    const struct cc_registry port = cc_http_registry_port(stranger);
+
+    rc = read_digest(cc_registry_for_images(&port), repository, tag, served, err);
     cc_http_registry_free(stranger);
     if (rc != 0 && rc != CC_DENIED && rc != CC_NOT_FOUND)
         return rc;

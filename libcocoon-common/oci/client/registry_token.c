@@ -26,7 +26,7 @@ struct cc_registry_token {
 
 /* Every token server knows push and pull. Quay rejects a request that names delete. */
 static const char *scope_actions(const struct cc_registry_session *session) {
-    if (session->action == CC_REGISTRY_PULL && !session->is_widened)
+    if (session->action == CC_REGISTRY_LOOK_UP || (session->action == CC_REGISTRY_PULL && !session->is_widened))
         return "pull";
     return session->action == CC_REGISTRY_DELETE && session->is_widened ? "push,pull,delete" : "push,pull";
 }

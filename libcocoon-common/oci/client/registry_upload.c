@@ -40,14 +40,6 @@ static CC_YIELDS int send_small(struct cc_registry_session *session, struct cc_r
 /* --- has blob
  * --------------------------------------------------------------------------------------------------------- */
 
-/* The caller closes the session. */
-static CC_YIELDS int open_for_check(void *ctx, const char *repository, struct cc_registry_session *session,
-                                    struct cc_err *err) {
-    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, session, err);
-    session->may_create = true; /* a push follows */
-    return rc;
-}
-
 static CC_YIELDS int head_blob(struct cc_registry_session *session, const char *digest, bool *ret_present,
                                int64_t *ret_bytes, struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
@@ -71,7 +63,7 @@ int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, 
     bool present = false;
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = open_for_check(ctx, repository, &session, err);
+    int rc = cc_registry_session_open(ctx, repository, CC_REGISTRY_PULL, &session, err);
     if (rc == 0)
         rc = head_blob(&session, digest, &present, &bytes, err);
     if (rc == 0)
@@ -87,7 +79,7 @@ int cc_registry_stat_blob(void *ctx, const char *repository, const char *digest,
     struct cc_err failure = {0};
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = open_for_check(ctx, repository, &session, err);
+    int rc = cc_registry_session_open(ctx, repository, CC_REGISTRY_PULL, &session, err);
     if (rc)
         return rc;
     int read_rc = cc_blob_measure(&session, digest, &facts, &failure);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "oci/image_reads.h"
 
 static bool is_of_vm(const char *repository) {
     return cc_text_starts_with(repository, "vk-") && !strchr(repository, '/');
@@ -31,10 +32,11 @@ int cc_image_look_up(const struct cc_registry *registry, const struct cc_registr
     }
     const char *places[] = {cc_image_place(own, namespace, ref->relative, arena),
                             cc_image_place(own, NULL, ref->relative, arena), ref->relative};
+    const struct cc_registry images = cc_registry_for_images(registry);
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(places); i++) {
         bool is_present = false;
-        int rc = registry->ops->has_manifest(registry->ctx, places[i], ref->reference, &is_present, NULL, NULL, err);
+        int rc = images.ops->has_manifest(images.ctx, places[i], ref->reference, &is_present, NULL, NULL, err);
 
         /* Registries report an unknown repository in all three ways. */
         if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_DENIED && rc != CC_INVALID)

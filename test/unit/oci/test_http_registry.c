@@ -9,6 +9,7 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/codec.h"
+#include "oci/image_reads.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
 #include "support/vectors.h"
@@ -327,7 +328,8 @@ SCENE_TEST(http_registry__a_401_renews_the_token_once) {
     fake_http_forget(scene->server);
     ck_assert_int_eq(has_tag(scene, "denied", &present, &err), CC_DENIED);
     ck_assert_int_eq(err.status, 401);
-    ck_assert_int_eq(fake_http_request_count(scene->server), 3); /* refused, token, refused */
+    /* refused, token, refused, token with push scope, refused */
+    ck_assert_int_eq(fake_http_request_count(scene->server), 5);
 }
 
 #define TOKEN_FOR(actions) "GET /token?scope=repository%3Ap%2Fr%2Fvk-demo-web-0%3A" actions "&service=reg.example\n"
@@ -350,6 +352,30 @@ SCENE_TEST(http_registry__a_401_for_a_new_repository_is_asked_again_with_push_sc
     ck_assert_int_eq(has_tag(scene, "hibernate", &present, NULL), CC_DENIED);
     check_trace(scene, HEAD TOKEN_FOR("pull") HEAD TOKEN_FOR("push%2Cpull") HEAD);
 #undef HEAD
+}
+
+SCENE_TEST(http_registry__only_the_name_of_an_image_gets_no_push_scope) {
+#define WIDENED(request) request TOKEN_FOR("pull") request TOKEN_FOR("push%2Cpull") request
+#define LATEST "HEAD /v2/" R "/manifests/latest\n"
+    const struct cc_registry images = cc_registry_for_images(&scene->port);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+    bool present = true;
+    const struct rule rules[] = {PING_BEARER,
+                                 TOKEN_RULE,
+                                 {"HEAD", "/manifests/", .status = 401, .header = "WWW-Authenticate", .value = BEARER},
+                                 {"GET", "/tags/list", .status = 401, .header = "WWW-Authenticate", .value = BEARER}};
+    memcpy(scene->rules, rules, sizeof rules);
+    ck_assert_int_eq(images.ops->has_manifest(images.ctx, N, "latest", &present, NULL, NULL, NULL), CC_DENIED);
+    check_trace(scene, "GET /v2/\n" TOKEN_FOR("pull") LATEST TOKEN_FOR("pull") LATEST);
+    fake_http_forget(scene->server);
+    ck_assert_int_eq(has_tag(scene, "base", &present, NULL), CC_DENIED);
+    check_trace(scene, WIDENED("HEAD /v2/" R "/manifests/base\n"));
+    fake_http_forget(scene->server);
+    ck_assert_int_eq(scene->port.ops->list_tags(scene->port.ctx, N, &arena, &tags, NULL), CC_DENIED);
+    check_trace(scene, WIDENED("GET /v2/" R "/tags/list\n"));
+#undef LATEST
+#undef WIDENED
 }
 
 SCENE_TEST(http_registry__the_delete_scope_is_asked_for_only_after_a_refusal) {
@@ -1150,6 +1176,7 @@ int main(void) {
     tcase_add_test(tests, http_registry__expired_token_is_not_used);
     tcase_add_test(tests, http_registry__a_401_renews_the_token_once);
     tcase_add_test(tests, http_registry__a_401_for_a_new_repository_is_asked_again_with_push_scope);
+    tcase_add_test(tests, http_registry__only_the_name_of_an_image_gets_no_push_scope);
     tcase_add_test(tests, http_registry__the_delete_scope_is_asked_for_only_after_a_refusal);
     tcase_add_test(tests, http_registry__failures_of_authentication_are_errors_and_not_remembered);
     tcase_add_test(tests, http_registry__the_realm_must_be_worth_our_credentials);

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name_hash.h"
+#include "oci/image_reads.h"
 #include "oci/reference.h"
 #include "provider/host/name_owner.h"
 #include "provider/host/tenants.h"
@@ -55,13 +56,15 @@ static int judge(struct vk_op *op, const struct cc_snapshot_owner *owner, bool i
     return refuse(op, err);
 }
 
-/* One request gives the owner and the digest. */
-static int read_manifest(struct vk_op *op, struct source *source, struct cc_err *err) {
-    const struct cc_registry *registry = vk_registry(op->provider);
+/* One request gives the owner and the digest. has_copy: this host has a snapshot of that name, so a missing repository
+ * must read as absent. Any other name is only what a user has written. */
+static int read_manifest(struct vk_op *op, struct source *source, bool has_copy, struct cc_err *err) {
+    const struct cc_registry *own = vk_registry(op->provider);
+    const struct cc_registry registry = has_copy ? *own : cc_registry_for_images(own);
     struct cc_manifest_bytes bytes cc_cleanup(cc_manifest_bytes_done) = {0};
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     struct cc_strmap annotations = {0};
-    int rc = registry->ops->get_manifest(registry->ctx, source->repository, source->reference, &bytes, err);
+    int rc = registry.ops->get_manifest(registry.ctx, source->repository, source->reference, &bytes, err);
 
     if (rc == 0)
         rc = cc_manifest_parse(bytes.body.data, bytes.body.len, &manifest, err);
@@ -102,7 +105,7 @@ static int check_by_tag(struct vk_op *op, struct source tag, const struct vk_sna
     /* Another tag of the same snapshot may be shared with other namespaces. */
     const char *key = cc_arena_printf(&op->arena, "%s %s", copy->id, copy->name);
     struct cc_snapshot_owner *owner = &tag.owner;
-    int rc = vk_registry(op->provider) ? read_manifest(op, &tag, err) : 0;
+    int rc = vk_registry(op->provider) ? read_manifest(op, &tag, true, err) : 0;
 
     if (rc == CC_CANCELED)
         return rc;
@@ -164,7 +167,7 @@ static int check_local_guest(struct vk_op *op, const struct vk_snapshot_record *
 
     if (held)
         cc_snapshot_owner_of_pod(held, &tag.owner);
-    else if (vk_registry(op->provider) && read_manifest(op, &tag, err) == CC_CANCELED)
+    else if (vk_registry(op->provider) && read_manifest(op, &tag, true, err) == CC_CANCELED)
         return CC_CANCELED;
     if (vk_push_is_encrypted(op))
         tag.owner.shared_with = "";
@@ -230,7 +233,7 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
     bool reads_tag =
         vk_registry(op->provider) && (op->spec.force_pull || !is_open || (!*record && !(is_template && is_valid_name)));
 
-    if (reads_tag && cc_repository_is_valid(source->repository) && read_manifest(op, source, err) != 0)
+    if (reads_tag && cc_repository_is_valid(source->repository) && read_manifest(op, source, *record != NULL, err) != 0)
         return err->code;
     if (*record && reads_tag && !is_open && drop_unless_tagged(op, source, record, err) != 0)
         return err->code;

@@ -161,6 +161,21 @@ int vk_image_build(struct vk_image_space *space, const struct vk_image_order *or
     return rc != 0 || is_present ? rc : import(options, *ret, image.is_plain, &file, err);
 }
 
+/* A merged image is stored in gzip or in Zstandard (images/gzip.h). */
+CC_YIELDS static int detect_zstd(const struct vk_prepared *image, struct vk_image_file *file, bool *ret,
+                                 struct cc_err *err) {
+    static const unsigned char magic[] = {0x28, 0xb5, 0x2f, 0xfd};
+    unsigned char start[sizeof magic];
+
+    *ret = image->is_plain;
+    if (image->is_plain || image->is_disk || image->is_data || file->spool->size < (int64_t)sizeof start)
+        return 0;
+    int rc = vk_image_file_read(file, 0, start, sizeof start, err);
+
+    *ret = rc == 0 && memcmp(start, magic, sizeof magic) == 0;
+    return rc;
+}
+
 int vk_image_fetch(const struct vk_images_options *options, const struct vk_prepared *image, struct vk_image_task *task,
                    struct cc_err *err) {
     struct vk_image_file file cc_cleanup(vk_image_file_close) = {0};
@@ -177,5 +192,9 @@ int vk_image_fetch(const struct vk_images_options *options, const struct vk_prep
     rc = vk_image_store_get(options->sources.own, image, &file, err);
     task->stage = VK_IMAGE_IMPORTING;
     task->bytes = NULL;
-    return rc != 0 ? rc : import(options, vk_prepared_name(image, &arena), image->is_plain, &file, err);
+    bool is_zstd = false;
+
+    if (rc == 0)
+        rc = detect_zstd(image, &file, &is_zstd, err);
+    return rc != 0 ? rc : import(options, vk_prepared_name(image, &arena), is_zstd, &file, err);
 }

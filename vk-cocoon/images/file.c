@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "oci/image_merge.h"
+#include "oci/scratch.h"
 #include "oci/zstd_stream.h"
 
 int vk_image_disk_check(const struct vk_image_disk *disk, int64_t bytes, struct cc_err *err) {
@@ -45,6 +46,25 @@ CC_YIELDS static int append(void *ctx, const void *bytes, size_t count, struct c
 
 struct cc_writer vk_image_file_sink(struct vk_image_file *file) {
     return (struct cc_writer){append, file};
+}
+
+struct read_job {
+    int fd;
+    int64_t offset;
+    void *bytes;
+    size_t count;
+};
+
+static int run_read(void *arg, struct cc_err *err) {
+    const struct read_job *job = arg;
+
+    return cc_scratch_read(job->fd, job->offset, job->bytes, job->count, err);
+}
+
+int vk_image_file_read(void *ctx, int64_t offset, void *bytes, size_t count, struct cc_err *err) {
+    const struct vk_image_file *file = ctx;
+
+    return cc_work(run_read, &(struct read_job){file->spool->fd, offset, bytes, count}, err);
 }
 
 int vk_image_file_copy(const struct vk_image_file *file, bool is_zstd, const struct cc_writer *sink,

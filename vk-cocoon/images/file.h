@@ -24,6 +24,8 @@ CC_MUST_USE int vk_image_file_open(struct vk_image_file *file, const struct vk_i
 CC_YIELDS void vk_image_file_close(struct vk_image_file *file);
 /* Appends. Its errors are IO, and LIMIT for the reserve or beyond CC_MERGE_BYTES_MAX. */
 struct cc_writer vk_image_file_sink(struct vk_image_file *file);
+/* Reads exactly count bytes of a file whose writes have ended. ctx: the file. IO. */
+CC_YIELDS int vk_image_file_read(void *ctx, int64_t offset, void *bytes, size_t count, struct cc_err *err);
 /* Writes the whole file to the sink, decompressed if is_zstd. */
 CC_YIELDS CC_MUST_USE int vk_image_file_copy(const struct vk_image_file *file, bool is_zstd,
                                              const struct cc_writer *sink, struct cc_err *err);

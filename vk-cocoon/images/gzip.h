@@ -1,4 +1,5 @@
-/* Nodes of earlier releases pass a merged image to `cocoon image import` as it is stored, and that reads no zstd. */
+/* Nodes up to 0.8.0 pass a merged image to the runtime's import as it is stored, and that reads no zstd. Later nodes
+ * read both, so merged images can stay in zstd once no upgrade starts from 0.8.0. */
 #ifndef VK_IMAGES_GZIP_H
 #define VK_IMAGES_GZIP_H
 

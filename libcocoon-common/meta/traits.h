@@ -8,6 +8,8 @@
 #define CC_TRAIT_KVM "qemu-kvm"
 #define CC_TRAIT_EMULATION "qemu-tcg"
 #define CC_TRAIT_HARDWARE "hardware.v2" /* cocoon-qemu keeps a guest's CPU description, and a NIC without USO */
+/* The node's agent reads images that are stored in parts (oci/split_blob.h). */
+#define CC_TRAIT_SPLIT_IMAGES "split-images"
 
 /* Prefixes. */
 #define CC_TRAIT_VENDOR "vendor."

@@ -11,7 +11,7 @@
 #include "base/text.h"
 #include "sim.h"
 
-#define DATA_BYTES_MAX ((size_t)16 << 20)
+#define DATA_BYTES_MAX ((size_t)128 << 20)
 
 static void import(const char *name, const char *directory) {
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(DATA_BYTES_MAX);
@@ -19,7 +19,7 @@ static void import(const char *name, const char *directory) {
     char digest[CC_DIGEST_BYTES];
 
     if (!feof(stdin))
-        die("import %s: the simulated host takes at most 16 MiB", name);
+        die("import %s: the simulated host takes at most 128 MiB", name);
     cc_digest_of(bytes, count, digest);
     int file cc_cleanup(cc_fd_close_p) = open_file(directory, digest, O_WRONLY | O_CREAT);
 

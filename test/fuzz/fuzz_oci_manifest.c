@@ -7,6 +7,7 @@
 #include "fuzz/fuzz.h"
 #include "oci/snapshot.h"
 #include "oci/snapshot_config.h"
+#include "oci/split_blob.h"
 #include "oci/tombstone.h"
 
 static bool same_descriptor(const struct cc_descriptor *a, const struct cc_descriptor *b) {
@@ -31,7 +32,20 @@ static void check_written(const struct cc_manifest *manifest) {
         fuzz_require(same_descriptor(&manifest->layers[i], &again->layers[i]));
 }
 
+static void check_parts(const char *text, size_t size) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_blob_parts parts = {0};
+    struct cc_err err = {0};
+    int rc = cc_split_blob_parse(text, size, &arena, &parts, &err);
+    fuzz_require_error(rc, &err);
+    fuzz_require((rc == 0) == (parts.count > 0) && parts.count <= CC_PARTS_MAX);
+    for (size_t i = 0; i < parts.count; i++)
+        fuzz_require(cc_digest_is_valid(parts.items[i].digest) && parts.items[i].bytes > 0 &&
+                     parts.items[i].bytes <= CC_PART_BYTES_MAX);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    check_parts((const char *)data, size);
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     struct cc_err err = {0};
     int rc = cc_manifest_parse((const char *)data, size, &manifest, &err);

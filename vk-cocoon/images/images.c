@@ -24,6 +24,7 @@ struct vk_images {
     struct vk_gate preparations, merges, fetches;
     json_t *building; /* its keys are the pinned names of the sources that are being prepared */
     struct cc_event build_ended;
+    json_t *split; /* its keys are REPOSITORY:TAG of the images whose last check has found them in parts */
     struct vk_image_task *tasks;
 };
 
@@ -119,12 +120,29 @@ CC_YIELDS static int fetch(void *ctx, const char *namespace, const char *prepare
                      &(struct job){.images = images, .namespace = namespace, .prepared = prepared}, err);
 }
 
+CC_YIELDS static int confirm_stored(const struct vk_images *images, const struct vk_prepared *image,
+                                    struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *stored = cc_arena_printf(&arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(image, &arena));
+    bool has_parts = false;
+    int rc = vk_image_store_confirm(images->options.sources.own, image, &has_parts, err);
+
+    if (rc == 0 && has_parts)
+        json_object_set_new(images->split, stored, json_true());
+    else if (rc == 0)
+        json_object_del(images->split, stored);
+    return rc;
+}
+
+static bool is_split(void *images, const char *stored) {
+    return json_object_get(((struct vk_images *)images)->split, stored) != NULL;
+}
+
 CC_YIELDS static int check_durable(const struct vk_images *images, const char *prepared, struct cc_err *err) {
-    const struct cc_registry *registry = images->options.sources.own;
     struct vk_prepared image;
     int rc = parse_prepared(prepared, &image, err);
 
-    return rc == 0 && registry ? vk_image_store_confirm(registry, &image, err) : rc;
+    return rc == 0 && images->options.sources.own ? confirm_stored(images, &image, err) : rc;
 }
 
 /* 0 if a guest may boot from this result. */
@@ -413,7 +431,7 @@ CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
         rc = prepare(job, &source, &result, err);
     if (rc == 0 && !cc_text_equal(result, job->prepared))
         return cc_err_set(err, CC_CONFLICT, "the source or the boot layer has changed");
-    return rc;
+    return rc != 0 ? rc : check_durable(job->images, job->prepared, err);
 }
 
 CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepared, const char *image,
@@ -442,18 +460,24 @@ CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepa
 
 /* --- disks -------------------------------------------------------------------------------------------------------- */
 
+CC_YIELDS static int put_disk(const struct vk_images *images, const struct vk_prepared *image,
+                              const struct vk_disk *disk, struct cc_err *err) {
+    int rc = vk_image_store_put_disk(images->options.sources.own, image, &images->options.disks, disk, err);
+
+    return rc != 0 ? rc : confirm_stored(images, image, err);
+}
+
 CC_YIELDS static int run_store_disk(void *arg, struct cc_err *err) {
     struct job *job = arg;
-    const struct vk_images_options *options = &job->images->options;
     struct vk_prepared disk;
 
     if (parse_prepared(job->prepared, &disk, err) != 0)
         return err->code;
     disk.built_from = job->image;
-    int rc = vk_image_store_confirm(options->sources.own, &disk, err);
+    int rc = confirm_stored(job->images, &disk, err);
 
     if (rc == CC_NOT_FOUND && !cc_text_is_empty(job->disk.path))
-        rc = vk_image_store_put_disk(options->sources.own, &disk, &options->disks, &job->disk, err);
+        rc = put_disk(job->images, &disk, &job->disk, err);
     if (rc != 0)
         return rc;
     vk_image_cache_set(&job->images->cache, VK_IMAGE_DISKS, job->image, job->prepared);
@@ -486,7 +510,7 @@ CC_YIELDS static int run_confirm_data(void *arg, struct cc_err *err) {
     if (rc != CC_NOT_FOUND ||
         options->disks.find(options->disks.ctx, job->prepared, &job->arena, &disk, &(struct cc_err){0}) != 0)
         return rc;
-    return vk_image_store_put_disk(options->sources.own, &image, &options->disks, &disk, err);
+    return put_disk(job->images, &image, &disk, err);
 }
 
 CC_YIELDS static int confirm_data(void *ctx, const char *prepared, struct cc_err *err) {
@@ -560,6 +584,7 @@ struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_opt
     images->flights = cc_flights_new(loop);
     images->boots = cc_flights_new_cancelling(loop, VK_IMAGE_UNWANTED_MS);
     images->building = json_object();
+    images->split = json_object();
     vk_image_cache_init(&images->cache, options->journal);
     vk_image_space_init(&images->space, &images->options, &images->cache);
     vk_gate_init_capped(&images->preparations, VK_PREPARATIONS_AT_ONCE, VK_PREPARATIONS_PER_NAMESPACE);
@@ -576,6 +601,7 @@ void vk_images_free(struct vk_images *images) {
     vk_image_space_done(&images->space);
     vk_image_cache_done(&images->cache);
     json_decref(images->building);
+    json_decref(images->split);
     free(images);
 }
 
@@ -586,6 +612,7 @@ struct vk_image_preparer vk_images_port(struct vk_images *images) {
                                       .fetch = fetch,
                                       .confirm = confirm,
                                       .store_disk = store_disk,
+                                      .is_split = is_split,
                                       .pull = pull,
                                       .needs_tls_guard = needs_tls_guard,
                                       .keep = keep,

@@ -216,7 +216,7 @@ CC_YIELDS static int confirm_stored(const struct vk_image_space *space, const ch
     const struct cc_registry *registry = space->options->sources.own;
     struct vk_prepared image;
 
-    return registry && vk_prepared_parse(name, &image) ? vk_image_store_confirm(registry, &image, err) : 0;
+    return registry && vk_prepared_parse(name, &image) ? vk_image_store_confirm(registry, &image, NULL, err) : 0;
 }
 
 /* A prepared image or disk that the registry lacks may be the only copy for a guest that is hibernated there. */

@@ -21,16 +21,18 @@ CC_YIELDS CC_MUST_USE int vk_image_store_find(const struct cc_registry *registry
 CC_YIELDS CC_MUST_USE int vk_image_store_record(const struct cc_registry *registry, const char *source_tag,
                                                 const char *result, struct cc_err *err);
 
-/* Uploads the sealed file and tags it by its digest. Returns 0 only once tag and blob have been read back. */
+/* Uploads the sealed file and tags it by its digest. It is split if the registry refuses it as one blob
+ * (oci/split_blob.h). Returns 0 only once the tag and its blobs have been read back. */
 CC_YIELDS CC_MUST_USE int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepared *image,
                                              const struct vk_image_file *file, struct cc_err *err);
 /* The same for a disk of this host. */
 CC_YIELDS CC_MUST_USE int vk_image_store_put_disk(const struct cc_registry *registry, const struct vk_prepared *image,
                                                   const struct vk_disk_port *port, const struct vk_disk *disk,
                                                   struct cc_err *err);
-/* 0 if the image is durable; a missing tag is written again. NOT_FOUND if the registry has lost the image. */
+/* 0 if the image is durable; the missing tag of one blob is written again. NOT_FOUND if the registry has lost the
+ * image. ret_is_split may be NULL. */
 CC_YIELDS CC_MUST_USE int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image,
-                                                 struct cc_err *err);
+                                                 bool *ret_is_split, struct cc_err *err);
 /* Downloads it. NOT_FOUND; PROTOCOL if the content does not have the digest. */
 CC_YIELDS CC_MUST_USE int vk_image_store_get(const struct cc_registry *registry, const struct vk_prepared *image,
                                              struct vk_image_file *into, struct cc_err *err);

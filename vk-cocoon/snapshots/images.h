@@ -46,6 +46,9 @@ struct vk_image_preparer {
     /* 0 once the registry has this portable disk of the prepared image. name: of the disk (runtime/image_name.h). */
     CC_YIELDS int (*store_disk)(void *ctx, const char *name, const char *prepared, const struct vk_disk *disk,
                                 struct cc_err *err);
+    /* Whether the last success of confirm, confirm_data or store_disk for REPOSITORY:TAG has found it stored in parts.
+     * May be NULL. */
+    CC_NO_YIELD bool (*is_split)(void *ctx, const char *stored);
     /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced,
      * or is anonymous while the copy may have come with a login. */
     CC_YIELDS int (*pull)(void *ctx, const struct vk_image_pull *pull, struct cc_err *err);

@@ -180,6 +180,8 @@ static void order_boot(const struct job *job) {
         cc_json_set_text(annotations_of(job->pod), CC_KEY_BOOT_MOUNTS, cc_text_or(mounts, "[]"));
     if (states_mounts || cc_strlist_has(&traits, CC_TRAIT_MOUNTS))
         cc_json_set_text(selector, CC_KEY_MOUNTS_IMAGES, "true");
+    if (cc_strlist_has(&traits, CC_TRAIT_SPLIT_IMAGES))
+        cc_json_set_text(selector, CC_TRAIT_LABEL_PREFIX CC_TRAIT_SPLIT_IMAGES, "true");
 }
 
 /* A node restores an unmarked main or toolbox if it finds a snapshot, but boots it fresh should the registry deny the

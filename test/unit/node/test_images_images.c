@@ -9,8 +9,10 @@
 
 #include "base/text.h"
 #include "images/space.h"
+#include "images/store.h"
 #include "obs/log.h"
 #include "oci/media_types.h"
+#include "oci/split_blob.h"
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
 #include "support/node/fake_disks.h"
@@ -348,6 +350,117 @@ static void a_merged_image_is_a_cloud_image_in_gzip(void) {
     ck_assert(strcmp(tar + 1, content) == 0 && !vk_image_is_plain(name));
     ck_assert_int_eq(vk_snapshots_ensure_base_image(b.snapshots, &(struct vk_snapshot_record){.image = name}, &err), 0);
     ck_assert_str_eq(fake_host_image_digest(b.host, name), digest);
+}
+
+static void a_merged_image_in_zstd_is_imported_as_a_tar(void) {
+    const char *plain = boot(&a, IMAGE, false);
+    struct vk_prepared merged = *parsed(plain);
+
+    merged.is_plain = false;
+    ck_assert_int_eq(resume(&b, vk_prepared_name(&merged, &arena)), 0);
+    ck_assert_str_eq(fake_host_image_digest(b.host, vk_prepared_name(&merged, &arena)),
+                     fake_host_image_digest(a.host, plain));
+}
+
+static struct cc_registry_ops limited_ops;
+static int64_t layer_bytes_max;
+
+CC_YIELDS static int put_limited(void *ctx, const char *repository, const char *digest, int64_t size,
+                                 const struct cc_reader *body, int (*rewind)(void *ctx), bool force,
+                                 struct cc_err *error) {
+    if (size <= layer_bytes_max)
+        return cc_memory_registry_port(own).ops->put_blob(ctx, repository, digest, size, body, rewind, force, error);
+    cc_err_set(error, CC_INVALID, "too large");
+    error->status = CC_REGISTRY_TOO_LARGE;
+    return CC_INVALID;
+}
+
+/* The source then has 5 MiB that do not compress well. */
+static void limit_layers(int64_t bytes) {
+    enum { BYTES = 5 << 20 };
+    char *content = cc_arena_alloc(&arena, BYTES);
+
+    for (size_t i = 0; i < BYTES - 1; i++)
+        content[i] = (char)(1 + cc_random_below(255));
+    fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_PLAIN, content);
+    limited_ops = *own_port.ops;
+    limited_ops.put_blob = put_limited;
+    own_port.ops = &limited_ops;
+    layer_bytes_max = bytes;
+}
+
+static const char *manifest_of(const char *name) {
+    const char *digest = cc_memory_registry_tag(own, VK_PREPARED_REPOSITORY, vk_prepared_tag(parsed(name), &arena));
+
+    return cc_arena_strdup(&arena, cc_memory_registry_manifest(own, VK_PREPARED_REPOSITORY, digest, NULL));
+}
+
+static struct cc_blob_parts parts_of(const char *name) {
+    struct cc_blob_parts parts = {0};
+
+    ck_assert_int_eq(cc_split_blob_parse(manifest_of(name), strlen(manifest_of(name)), &arena, &parts, &err), 0);
+    return parts;
+}
+
+static bool is_reported_split(const char *name) {
+    return vk_images_port(a.images).is_split(
+        a.images, cc_arena_printf(&arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(parsed(name), &arena)));
+}
+
+static void a_refused_image_is_stored_in_parts(void) {
+    limit_layers(4 << 20);
+    const char *name = boot(&a, IMAGE, false);
+
+    ck_assert(!is_durable(name) && parts_of(name).count == 2 && parts_of(name).items[0].bytes == 4 << 20);
+    ck_assert(confirm(&a, name) == 0 && is_reported_split(name));
+    ck_assert_int_eq(resume(&b, name), 0);
+    ck_assert_str_eq(fake_host_image_digest(b.host, name), fake_host_image_digest(a.host, name));
+
+    cc_memory_registry_drop_blob(own, VK_PREPARED_REPOSITORY, parts_of(name).items[1].digest);
+    ck_assert_int_eq(vk_image_store_confirm(&own_port, parsed(name), NULL, &err), CC_NOT_FOUND);
+    layer_bytes_max = INT64_MAX;
+    ck_assert(confirm(&a, name) == 0 && is_durable(name) && !is_reported_split(name));
+}
+
+static void parts_in_another_order_are_not_imported(void) {
+    limit_layers(2 << 20);
+    const char *name = boot(&a, IMAGE, false);
+    const struct cc_blob_parts parts = parts_of(name);
+    char *manifest = cc_arena_strdup(&arena, manifest_of(name));
+    char *first = strstr(manifest, parts.items[0].digest), *second = strstr(manifest, parts.items[1].digest);
+
+    memcpy(first, parts.items[1].digest, CC_DIGEST_BYTES - 1);
+    memcpy(second, parts.items[0].digest, CC_DIGEST_BYTES - 1);
+    cc_memory_registry_put_tag(own, VK_PREPARED_REPOSITORY, vk_prepared_tag(parsed(name), &arena), manifest);
+    ck_assert(resume(&b, name) == CC_PROTOCOL && !fake_host_has_image(b.host, name));
+}
+
+static void no_guest_boots_before_all_parts_are_stored(void) {
+    limit_layers(1 << 19);
+    expect_failure(IMAGE, "too large");
+    layer_bytes_max = 2 << 20;
+    cc_memory_registry_fail(own, CC_REGISTRY_PUT_BLOB, 3, 1, CC_UNAVAILABLE, 503, NULL, false);
+    ck_assert(!boot(&a, IMAGE, false) && cc_memory_registry_tag_count(own) == 0);
+    ck_assert_int_eq(resume(&b, boot(&a, IMAGE, false)), 0);
+}
+
+CC_NO_YIELD static int read_zeros(void *ctx CC_UNUSED, int64_t offset CC_UNUSED, void *bytes, size_t count,
+                                  struct cc_err *error CC_UNUSED) {
+    memset(bytes, 0, count);
+    return 0;
+}
+
+static void parts_replace_no_blob_and_hide_no_damage(void) {
+    enum { BYTES = 3 << 20 };
+    const char *digest = cc_memory_registry_put_blob(own, "r", cc_arena_alloc(&arena, BYTES), BYTES);
+    struct cc_blob_source zeros = {digest, BYTES, read_zeros, NULL};
+    struct cc_blob_parts parts;
+
+    limit_layers(2 << 20);
+    ck_assert(cc_split_blob_put(&own_port, "r", &zeros, &arena, &parts, &err) == 0 && parts.count == 0);
+    ck_assert(cc_split_blob_put(&own_port, "other", &zeros, &arena, &parts, &err) == 0 && parts.count == 3);
+    zeros.digest = CC_EMPTY_JSON_DIGEST;
+    ck_assert_int_eq(cc_split_blob_put(&own_port, "other", &zeros, &arena, &parts, &err), CC_IO);
 }
 
 static void the_snapshot_registry_comes_first(void) {
@@ -771,6 +884,11 @@ static void (*const tests[])(void) = {
     a_lost_image_is_repaired_or_reported,
     an_unchanged_image_is_inspected_once,
     a_merged_image_is_a_cloud_image_in_gzip,
+    a_merged_image_in_zstd_is_imported_as_a_tar,
+    a_refused_image_is_stored_in_parts,
+    parts_in_another_order_are_not_imported,
+    no_guest_boots_before_all_parts_are_stored,
+    parts_replace_no_blob_and_hide_no_damage,
     the_snapshot_registry_comes_first,
     without_a_registry_it_is_imported,
     failures_name_their_cause,

@@ -1,6 +1,7 @@
 #include "provider/ops/push_image.h"
 
 #include "base/text.h"
+#include "meta/platform.h"
 #include "meta/runtime.h"
 #include "provider/host/vms.h"
 #include "runtime/image_name.h"
@@ -8,8 +9,8 @@
 #include "snapshots/disks.h"
 #include "snapshots/mounts.h"
 
-int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed_image *of,
-                            struct cc_strmap *annotations, struct cc_arena *arena, struct cc_err *err) {
+CC_YIELDS static int confirm_images(struct vk_provider *provider, const struct vk_pushed_image *of,
+                                    struct cc_strmap *annotations, struct cc_arena *arena, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(provider->options.snapshots);
     struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
     const char *name = cc_arena_strdup(arena, of->name);
@@ -33,6 +34,22 @@ int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed
     cc_strmap_set(annotations, arena, CC_ANNOTATION_PREPARED_IMAGE,
                   cc_arena_printf(arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(&image, arena)));
     return !preparer ? 0 : preparer->confirm(preparer->ctx, of->namespace, name, of->source, err);
+}
+
+int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed_image *of,
+                            struct cc_strmap *annotations, struct cc_arena *arena, struct cc_err *err) {
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(provider->options.snapshots);
+    bool has_split_image = false;
+    int rc = confirm_images(provider, of, annotations, arena, err);
+
+    /* The annotations name the snapshot's image, its disk and its mounts. */
+    for (size_t i = 0; rc == 0 && preparer && preparer->is_split && i < annotations->count; i++)
+        has_split_image |= preparer->is_split(preparer->ctx, annotations->items[i].value);
+    if (has_split_image)
+        cc_strmap_set(
+            annotations, arena, CC_ANNOTATION_PLATFORM,
+            cc_platform_union(cc_strmap_text(annotations, CC_ANNOTATION_PLATFORM), CC_TRAIT_SPLIT_IMAGES, arena));
+    return rc;
 }
 
 int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations, struct cc_err *err) {

@@ -13,6 +13,7 @@
 #include "meta/vm_spec.h"
 #include "oci/http_registry.h"
 #include "oci/snapshot.h"
+#include "oci/split_blob.h"
 #include "system/command.h"
 #include "programs/cli.h"
 #include "base/file.h"
@@ -229,6 +230,12 @@ CC_YIELDS static int check_image(const struct ch_host *host, struct cc_registry 
     int rc = registry.ops->has_blob(registry.ctx, "prepared-images", digest, &is_stored, err);
 
     if (rc != 0 || is_stored)
+        return rc;
+    const char *tag = cc_arena_printf(&arena, "%s%s", cc_text_starts_with(part, "prepared.invalid/") ? "plain-" : "",
+                                      strchr(part, ':') + 1);
+
+    rc = cc_split_blob_check(&registry, "prepared-images", tag, err);
+    if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
     rc = ch_cli_find_image(host, name, err);
     if (rc != 0)

@@ -92,7 +92,8 @@ class Story:
             expect(f"the tag of {name} is deleted", self.tag_is_deleted(name), True)
             expect(f"the manifest of {name} is deleted", self.stored(name, digests[name]) is None, self.registry.frees_storage)
             warnings = [line for line in log if "storage was not freed" in line and digests[name] in line]
-            expect(f"warnings about the storage of {name}", len(warnings), 0 if self.registry.frees_storage else 1)
+            expect(f"warnings about the storage of {name}", len(warnings),
+                   0 if self.registry.frees_storage or self.registry.hides_untagged else 1)
 
     def log_in(self):
         config = self.cluster.dir / "docker/config.json"

@@ -89,6 +89,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     if (identity->encryption != CC_ENCRYPTION_OFF)
         cc_json_set_text(labels, CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     cc_platform_add_labels(platform_of(identity), labels);
+    if (cc_json_member(labels, CC_RUNTIME_LABEL))
+        cc_json_set_text(labels, CC_TRAIT_LABEL_PREFIX CC_TRAIT_SPLIT_IMAGES, "true");
     return labels;
 }
 

@@ -2,6 +2,7 @@
 #ifndef KC_DOCTOR_CHECKS_H
 #define KC_DOCTOR_CHECKS_H
 
+#include "doctor/growth.h"
 #include "doctor/report.h"
 #include "oci/registry.h"
 
@@ -39,7 +40,9 @@ CC_YIELDS const char *kc_doctor_node_namespace(struct kc_doctor *doctor);
 /* A variable of the operator's Deployment, or a flag if name is "--FLAG=", in the app's arena; NULL when it cannot be
  * read. */
 CC_YIELDS const char *kc_doctor_operator_setting(struct kc_doctor *doctor, const char *name);
-/* Pushes, overwrites, reads and deletes one tag of KC_DOCTOR_REPOSITORY. base: for messages. */
-CC_YIELDS void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry, const char *base);
+/* Pushes, overwrites, reads and deletes one tag of KC_DOCTOR_REPOSITORY. base: for messages. The result is
+ * KC_REPLACED_UNKNOWN after a failure. */
+CC_YIELDS enum kc_replaced kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry,
+                                                    const char *base);
 
 #endif

@@ -27,8 +27,7 @@ struct probe {
 
 /* --- steps -------------------------------------------------------------------------------------------------------- */
 
-/* The operator asks this about each new VM, whose repository does not exist yet. Only for this tag does the client
- * get past Quay's 401. */
+/* The operator asks this about each new VM, whose repository does not exist yet. */
 CC_YIELDS static int look_up_missing_tag(struct probe *probe, struct cc_err *err) {
     bool is_present = false;
     int rc = cc_registry_has_tag(probe->registry, KC_DOCTOR_REPOSITORY, CC_TAG_HIBERNATE, &is_present, err);
@@ -146,7 +145,7 @@ static const char *remedy_for(const struct step *step, const struct cc_err *why,
 }
 
 /* Also after an interrupt. Errors are dropped: the verdict names the cause already. */
-CC_YIELDS static void clean_up(const struct probe *probe) {
+CC_YIELDS static enum kc_replaced clean_up(const struct probe *probe) {
     const struct cc_registry *registry = probe->registry;
     struct cc_err ignored = {0};
     char digest[CC_DIGEST_BYTES];
@@ -156,8 +155,7 @@ CC_YIELDS static void clean_up(const struct probe *probe) {
         cc_ignore(cc_registry_delete_tag_if_present(registry, KC_DOCTOR_REPOSITORY, probe->tag, NULL, &ignored),
                   "best effort");
     cc_digest_of(probe->manifests[0], strlen(probe->manifests[0]), digest);
-    if (probe->is_overwritten)
-        cc_ignore(registry->ops->delete_manifest(registry->ctx, KC_DOCTOR_REPOSITORY, digest, &ignored), "best effort");
+    return probe->is_overwritten ? kc_delete_replaced(registry, KC_DOCTOR_REPOSITORY, digest) : KC_REPLACED_UNKNOWN;
 }
 
 /* The tag reads as absent by now. If the registry still has a manifest there, it is a tombstone. */
@@ -179,7 +177,8 @@ CC_YIELDS static void report_success(struct kc_doctor *doctor, const struct prob
         kc_doctor_add(doctor, KC_CHECK_REGISTRY, KC_OK, NULL, "%s: pushed, read and deleted a probe artifact", base);
 }
 
-void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry, const char *base) {
+enum kc_replaced kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry,
+                                          const char *base) {
     struct cc_arena *arena = &doctor->app->arena;
     struct probe probe = {.registry = registry, .tag = cc_arena_printf(arena, "probe-%016" PRIx64, cc_random())};
     struct cc_err why = {0};
@@ -200,7 +199,9 @@ void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry
     }
     if (rc == 0)
         report_success(doctor, &probe, base);
-    clean_up(&probe);
+    enum kc_replaced replaced = clean_up(&probe);
+
+    return rc == 0 ? replaced : KC_REPLACED_UNKNOWN;
 }
 
 static bool is_true(const char *text) {
@@ -241,7 +242,7 @@ void kc_doctor_check_registry(struct kc_doctor *doctor) {
                       "write it as host[:port][/path], with http:// only if it has no TLS", "%s", why.msg);
     } else {
         struct cc_registry port = cc_http_registry_port(registry);
-        kc_doctor_probe_registry(doctor, &port, base);
+        kc_doctor_check_growth(doctor, &port, base, kc_doctor_probe_registry(doctor, &port, base));
         check_exposure(doctor, &port, base);
         if (doctor->app->arguments.keys)
             kc_doctor_check_keys(doctor, &port);

@@ -280,7 +280,7 @@ SUITES = [
                 samples=ci(Timed(20), "drain_uploads_first killed_node_completes_the_move failed_upload_falls_back")),
     integration("python-env", RELEASE, 30, "hack/python-env hack/python", prepare=(PACKAGES,), needs=""),
     integration("registries", RELEASE, 240, f"{LIB}oci/"),
-    integration("registry-jobs", SLOW, 300, f"{LIB}oci/client/ {LIB}oci/registry/split_blob {VK}images/store {PLUGIN}doctor/growth"),
+    integration("registry-jobs", RELEASE, 300, f"{LIB}oci/client/ {LIB}oci/registry/split_blob {VK}images/store {PLUGIN}doctor/growth"),
     integration("registry-limits", RELEASE, 240, TRANSFERS),
 
     # --- simulated hosts, at large sizes or with earlier releases

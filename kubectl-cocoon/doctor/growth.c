@@ -19,9 +19,6 @@
 #define EXAMPLE_MIB 100
 #define QUAY_DAYS 14
 
-static const struct cc_kube_resource daemon_sets = {
-    .api_version = "apps/v1", .kind = "DaemonSet", .plural = "daemonsets", .namespaced = true};
-
 enum kc_replaced kc_delete_replaced(const struct cc_registry *registry, const char *repository, const char *digest) {
     struct cc_err why = {0};
     bool is_present = false;
@@ -52,10 +49,9 @@ static int read_interval(void *interval_s, const json_t *daemon_set, struct cc_e
 }
 
 CC_YIELDS static int64_t interval_s_of(struct kc_doctor *doctor) {
-    const struct cc_kube_selection agents = {
-        .resource = &daemon_sets,
-        .namespace = cc_text_or(kc_doctor_operator_setting(doctor, "--node-namespace="), "cocoon-node"),
-        .label_selector = "app.kubernetes.io/part-of=cocoon"};
+    const struct cc_kube_selection agents = {.resource = &kc_daemon_set_resource,
+                                             .namespace = kc_doctor_node_namespace(doctor),
+                                             .label_selector = "app.kubernetes.io/part-of=cocoon"};
     int64_t interval_s = INTERVAL_S_DEFAULT;
     CC_DEADLINE_MS(KC_CALL_MS);
 

@@ -7,7 +7,7 @@ from .suite import Check, Suite, Timed
 
 # The minutes for make check, for all of .ci/run, and for what make check-release adds to that.
 LIMITS = {(Check.QUICK,): 5, (Check.STATIC, Check.QUICK, Check.CI): 45, (Check.RELEASE,): 140}
-SLOWDOWN = 2  # the same run has taken twice as long on a slow machine as on the one that times the suites
+SLOWDOWN = 2  # the same run has taken twice as long on a slow machine as on the one that timed the suites
 SLOTS = 4  # of two cores
 BUILD_MINUTES = {Check.CI: 3, Check.RELEASE: 3}  # for the builds from the compiler's cache: the usual one, and that with the sanitizers
 

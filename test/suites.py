@@ -372,7 +372,7 @@ SUITES = [
     Suite("endurance-moves", 'SEED=${CODE_SEED:-} MINUTES=${MINUTES:-5} test/endurance/moves.py "$@"', CAMPAIGN, 420,
           f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms"),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', CAMPAIGN, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
-    Suite("stock-kernel", 'test/kvm/stock_kernel_check.py "$@"', RELEASE, 300, f"{VK}kernel/ {VK}firewall/batch {VK}firewall/nft", CLUSTER, "vms"),
+    Suite("stock-kernel", 'test/kvm/stock_kernel_check.py "$@"', CAMPAIGN, 300, f"{VK}kernel/ {VK}firewall/batch {VK}firewall/nft", CLUSTER, "vms"),
     Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', CAMPAIGN, 1200, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/systemd",
           (*VMS, UNIT_TESTS), "vms"),
     Suite("baseline-upgrade", "test/integration/test_baseline.py a_warm_guest_of_the_last_release", RELEASE, 40, f"{OP}pool/", CLUSTER,

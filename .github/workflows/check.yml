@@ -62,7 +62,9 @@ jobs:
       # This does the same for a guest that writes during its save.
       - run: ORACLE_ROUNDS=8 test/run oracle drafts_equal_dumps
         if: ${{ !cancelled() }}
-      - run: make -k check check-long
+      - run: make check
+        if: ${{ !cancelled() }}
+      - run: hack/check ci
         if: ${{ !cancelled() }}
 
   # This job uses no container, so that it tests Ubuntu, AppArmor, systemd and Docker's firewall. Its summary has the

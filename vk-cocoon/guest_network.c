@@ -2,7 +2,6 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "dns/service.h"
 
 CC_NO_YIELD static void set_condition(void *ctx, bool is_ready, const char *reason, const char *message) {
     struct vk_guest_network *network = ctx;
@@ -43,6 +42,20 @@ CC_NO_YIELD static void notice_nodes(void *firewall) {
     vk_firewall_notice_nodes(firewall);
 }
 
+CC_YIELDS static bool open_dns(struct vk_guest_network *network) {
+    struct cc_err err = {0};
+    int rc = vk_dns_service_open(&network->dns_options, &network->dns, &err);
+
+    if (rc != CC_CANCELED)
+        vk_firewall_set_dns(network->firewall, rc == 0 ? NULL : &err);
+    return rc == 0;
+}
+
+CC_YIELDS static void retry_dns(void *network) {
+    for (bool is_open = false; !is_open && cc_sleep_ms(VK_DNS_OPEN_RETRY_MS, NULL) == 0;)
+        is_open = open_dns(network);
+}
+
 void vk_guest_network_choose_dns(const struct vk_guest_network_options *options,
                                  const struct vk_host_namespaces_options *namespaces) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -69,15 +82,15 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
     network->adds_credentials = !vk_credentials_why_unsupported(network->credentials);
     if (firewall.settings->mode == VK_GUEST_NETWORK_OFF)
         return;
-    struct vk_dns_service_options dns = {.loop = loop,
-                                         .firewall = network->firewall,
-                                         .events = firewall.events,
-                                         .network = firewall.settings,
-                                         .roots = {.host = network->host_root, .pod = network->namespaces ? "/" : NULL},
-                                         .namespaces = network->namespaces};
-    struct cc_err err = {0};
-
-    vk_firewall_set_dns(network->firewall, vk_dns_service_open(&dns, &network->dns, &err) == 0 ? NULL : &err);
+    network->dns_options =
+        (struct vk_dns_service_options){.loop = loop,
+                                        .firewall = network->firewall,
+                                        .events = firewall.events,
+                                        .network = firewall.settings,
+                                        .roots = {.host = network->host_root, .pod = network->namespaces ? "/" : NULL},
+                                        .namespaces = network->namespaces};
+    if (!open_dns(network))
+        network->dns_opener = cc_fiber_start(loop, "dns retry", retry_dns, network);
     network->nodes = nodes;
     vk_peer_nodes_on_addresses(nodes, notice_nodes, network->firewall);
 }
@@ -86,6 +99,7 @@ void vk_guest_network_close(struct vk_guest_network *network) {
     if (network->nodes)
         vk_peer_nodes_on_addresses(cc_take(network->nodes), NULL, NULL);
     vk_credentials_free(cc_take(network->credentials));
+    cc_fiber_join_p(&network->dns_opener);
     vk_dns_service_stop(network->dns);
     vk_firewall_free(cc_take(network->firewall));
     vk_dns_service_free(cc_take(network->dns));

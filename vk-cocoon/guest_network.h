@@ -3,9 +3,12 @@
 #define VK_GUEST_NETWORK_H
 
 #include "credentials/service.h"
+#include "dns/service.h"
 #include "firewall/firewall.h"
 #include "node/node_object.h"
 #include "snapshots/peer_nodes.h"
+
+#define VK_DNS_OPEN_RETRY_MS 2000
 
 /* Zeroed storage is closed. It must not move while it is open. */
 struct vk_guest_network {
@@ -13,6 +16,8 @@ struct vk_guest_network {
     const struct vk_host_namespaces_options *namespaces; /* likewise; NULL = this process is in them */
     struct vk_firewall *firewall;
     struct vk_dns_service *dns;
+    struct vk_dns_service_options dns_options;
+    struct cc_fiber *dns_opener; /* after a failure */
     struct vk_credentials *credentials;
     struct vk_peer_nodes *nodes;
     struct vk_node_condition condition; /* for the Node; its strings last until the close */

@@ -5,6 +5,7 @@ import contextlib
 import os
 import pathlib
 import signal
+import socket
 import struct
 import subprocess
 import sys
@@ -270,13 +271,17 @@ def names_while_the_agent_restarts(case):
     await_new_standby(host, standby)
     expect("that address with the next agent", listed.reaches("203.0.113.13", ECHO + 1), True)
     expect("unlisted names at the cluster's DNS", [name for name in cluster.names if "other.example" in name], [])
-    expect("queries at the public server", public.messages, [])
 
     host.vk.kill()
-    host.machine.run("nft", "delete", "table", "inet", "cocoon")
-    wait("the standby exits without the rules", PATIENCE, lambda: not standbys(host))
-    host.vk.start()
+    host.vk.env["VK_GUEST_DNS_PORT"] = "12554"
+    with host.machine.socket(socket.SOCK_DGRAM) as other_program:
+        other_program.bind(("0.0.0.0", 12554))
+        host.vk.start()
+        wait("the standby of the last port exits", PATIENCE, lambda: not standbys(host))
+        expect("a public server while the new port is in use", plain.reaches(public.address, 53), False)
     await_new_standby(host)
+    wait("a Service once the port is free", PATIENCE, lambda: plain.resolve("web", server=public.address, timeout=1).addresses)
+    expect("queries at the public server", public.messages, [])
 
 
 def failures(case):

@@ -225,8 +225,8 @@ struct vk_dns *vk_dns_start(const struct vk_dns_options *options) {
     dns->resolver = (struct vk_dns_resolver){
         .clients = {.loop = options->loop, .guests = options->guests, .events = options->events},
         .servers = options->servers,
-        .cluster.servers = options->servers->cluster,
-        .others.servers = options->servers->others,
+        .cluster.servers = &options->servers->cluster,
+        .others.servers = &options->servers->others,
     };
     dns->udp = options->sockets.udp;
     dns->tcp = options->sockets.tcp;

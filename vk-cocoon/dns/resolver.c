@@ -1,5 +1,6 @@
 #include "dns/resolver.h"
 
+#include "base/text.h"
 #include "dns/route.h"
 
 struct lookup {
@@ -10,6 +11,7 @@ struct lookup {
     struct cc_arena *arena;
     struct vk_dns_response response;
     struct cc_err cluster_failure; /* code 0 = there was none */
+    bool has_other_types;          /* a search domain has the name, but no record of this type */
 };
 
 /* NULL when the guest has left, or its list has changed, since the query arrived. */
@@ -19,17 +21,44 @@ static struct vk_dns_client *client_of(const struct lookup *lookup) {
     return client && client->guest.serial == lookup->serial ? client : NULL;
 }
 
-/* NOT_FOUND when none of the names exists. */
+CC_YIELDS static int ask_cluster(struct lookup *lookup, const char *name, struct cc_err *err) {
+    int rc = vk_dns_upstream_ask(&lookup->resolver->cluster, name, lookup->query->type, lookup->arena,
+                                 &lookup->response, err);
+
+    lookup->resolver->is_cluster_suspect |= rc == CC_TIMEOUT;
+    return rc;
+}
+
+/* One lookup at a time waits for the check, so that a silent server does not hold up all others. */
+CC_YIELDS static bool is_cluster_silent(struct lookup *lookup) {
+    struct vk_dns_resolver *resolver = lookup->resolver;
+
+    if (resolver->is_cluster_suspect && !resolver->is_cluster_probed) {
+        const char *name =
+            cc_arena_printf(lookup->arena, "kubernetes.default.svc.%s", resolver->servers->cluster_domain);
+
+        resolver->is_cluster_probed = true;
+        resolver->is_cluster_silent = vk_dns_upstream_ask(&resolver->cluster, name, ns_t_a, lookup->arena,
+                                                          &lookup->response, &(struct cc_err){0}) == CC_TIMEOUT;
+        resolver->is_cluster_suspect = resolver->is_cluster_silent;
+        resolver->is_cluster_probed = false;
+    }
+    return resolver->is_cluster_silent;
+}
+
+/* NOT_FOUND when none of the names exists. Outside the cluster, a zone may have no record for any name that it lacks.
+ */
 CC_YIELDS static int search_cluster(struct lookup *lookup, const struct cc_strlist *names, struct cc_err *err) {
     for (size_t i = 0; i < names->count; i++) {
-        int rc = vk_dns_upstream_ask(&lookup->resolver->cluster, names->items[i], lookup->query->type, lookup->arena,
-                                     &lookup->response, err);
+        int rc = ask_cluster(lookup, names->items[i], err);
         if (rc != 0)
             return rc;
-        if (lookup->response.code == ns_r_noerror) {
-            vk_dns_response_flatten(&lookup->response, lookup->query, VK_DNS_TTL_S);
+        if (lookup->response.code != ns_r_noerror)
+            continue;
+        vk_dns_response_flatten(&lookup->response, lookup->query, VK_DNS_TTL_S);
+        if (lookup->response.count > 0 || cc_text_ends_with(names->items[i], lookup->resolver->servers->cluster_domain))
             return 0;
-        }
+        lookup->has_other_types = true;
     }
     return CC_NOT_FOUND;
 }
@@ -91,7 +120,7 @@ CC_YIELDS static int forward(struct lookup *lookup, struct cc_err *err) {
     int rc = CC_UNAVAILABLE;
 
     if (resolver->servers->asks_cluster_first && (failure->code == 0 || failure->code == CC_PROTOCOL)) {
-        rc = vk_dns_upstream_ask(&resolver->cluster, query->name, query->type, lookup->arena, &lookup->response, err);
+        rc = ask_cluster(lookup, query->name, err);
         if (rc == CC_PROTOCOL || rc == CC_CANCELED)
             return rc;
         if (rc != 0)
@@ -101,6 +130,9 @@ CC_YIELDS static int forward(struct lookup *lookup, struct cc_err *err) {
         rc = vk_dns_upstream_ask(&resolver->others, query->name, query->type, lookup->arena, &lookup->response, err);
     if (rc == 0 && lookup->response.code == ns_r_nxdomain && failure->code != 0)
         rc = (*err = *failure).code;
+    /* musl discards a name's addresses if its query for the other family gets NXDOMAIN. */
+    if (rc == 0 && lookup->response.code == ns_r_nxdomain && lookup->has_other_types)
+        lookup->response = (struct vk_dns_response){.code = ns_r_noerror};
     return rc;
 }
 
@@ -155,12 +187,16 @@ struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const st
     };
     struct vk_dns_route route = vk_dns_route_of(&rights, query, arena);
     struct cc_err err = {0};
-    int rc = search_cluster(&lookup, &route.cluster_names, &err);
+    bool is_forwarded = route.otherwise == VK_DNS_FORWARD || route.otherwise == VK_DNS_FORWARD_AND_OPEN;
+    bool needs_cluster = route.cluster_names.count > 0 || resolver->servers->asks_cluster_first;
+    int rc = is_forwarded && needs_cluster && is_cluster_silent(&lookup)
+                 ? cc_err_set(&err, CC_TIMEOUT, "the cluster's DNS does not respond")
+                 : search_cluster(&lookup, &route.cluster_names, &err);
 
     if (rc != 0 && rc != CC_NOT_FOUND)
         lookup.cluster_failure = err;
     /* Public names still resolve while the cluster's DNS is down. */
-    if (rc == CC_NOT_FOUND || (rc != 0 && route.otherwise == VK_DNS_FORWARD))
+    if (rc == CC_NOT_FOUND || (rc != 0 && is_forwarded))
         rc = act(&lookup, route.otherwise, &err);
     if (rc == 0)
         return lookup.response;

@@ -14,6 +14,8 @@ struct vk_dns_resolver {
     struct vk_dns_clients clients;
     const struct vk_dns_servers *servers;
     struct vk_dns_upstream cluster, others;
+    /* A guest can make a query time out, so that only raises a suspicion, which a query of our own then checks. */
+    bool is_cluster_suspect, is_cluster_probed, is_cluster_silent;
 };
 
 /* client: found since the last yield. When this returns, the guest can connect to the addresses of a listed name. A

@@ -92,6 +92,20 @@ struct vk_dns_servers vk_dns_servers_find(const struct vk_guest_network_options 
     return servers;
 }
 
+void vk_dns_servers_refresh(struct vk_dns_servers *servers, const struct vk_guest_network_options *options,
+                            struct vk_dns_roots roots) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (options->dns_upstreams.count > 0)
+        return;
+    struct vk_destinations found = read_resolv_conf(roots.host, RESOLV_CONF, &arena).servers;
+
+    if (found.count == 0)
+        return;
+    memcpy(servers->others.items, found.items, found.count * sizeof *found.items); /* both have MAXNS places */
+    servers->others.count = found.count;
+}
+
 static const char *list_reachable(struct vk_destinations servers, struct cc_arena *arena) {
     const char *list = NULL;
 

@@ -25,6 +25,10 @@ struct vk_dns_roots {
 struct vk_dns_servers vk_dns_servers_find(const struct vk_guest_network_options *options, struct vk_dns_roots roots,
                                           struct cc_arena *arena);
 
+/* Reads the host's servers again, which DHCP may have changed. A file without any changes nothing. */
+void vk_dns_servers_refresh(struct vk_dns_servers *servers, const struct vk_guest_network_options *options,
+                            struct vk_dns_roots roots);
+
 /* The servers that a guest can ask without the forwarder, as a value for COCOON_DNS, in the arena. If there is none,
  * it is the guest's own loopback address, because an empty value selects the runtime's public servers. */
 const char *vk_dns_servers_for_guests(const struct vk_guest_network_options *options, struct vk_dns_roots roots,

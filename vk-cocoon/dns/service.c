@@ -64,6 +64,7 @@ void vk_dns_service_update(struct vk_dns_service *service) {
         return;
     const struct vk_dns_service_options *options = &service->options;
 
+    vk_dns_servers_refresh(&service->servers, options->network, options->roots);
     if (vk_dns_table_write(service->table, &service->servers, options->firewall, &guests, &err) != 0)
         cc_log_warn("guests would resolve no names while this agent restarts", CC_KV("error", err.msg));
     vk_dns_sockets_dismiss(&service->last_standby);

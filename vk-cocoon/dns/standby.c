@@ -2,7 +2,9 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <netinet/in.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "aio/process.h"
@@ -106,8 +108,10 @@ struct service {
 
 CC_YIELDS static void end_when_unused(void *arg) {
     const struct service *service = arg;
+    struct sockaddr_in address = {0};
 
-    while (vk_dns_table_is_in_use(service->table)) {
+    while (getsockname(service->sockets.udp, (struct sockaddr *)&address, &(socklen_t){sizeof address}) == 0 &&
+           vk_dns_table_is_in_use(service->table, ntohs(address.sin_port))) {
         if (cc_sleep_ms(IN_USE_CHECK_MS, NULL) != 0)
             return;
     }

@@ -201,11 +201,12 @@ struct vk_dns_guests vk_dns_table_guests(struct vk_dns_table *table) {
     return (struct vk_dns_guests){&ops, table};
 }
 
-bool vk_dns_table_is_in_use(const struct vk_dns_table *table) {
+bool vk_dns_table_is_in_use(const struct vk_dns_table *table, uint16_t port) {
+    char *chain cc_cleanup(cc_free_p) = cc_xasprintf(VK_CHAIN_TO_FORWARDER, port);
     bool has_rules = false;
     char name[IF_NAMESIZE];
 
-    if (vk_nft_has_rules(table->nft_fd, VK_TABLE_INET, VK_CHAIN_TO_FORWARDER, &has_rules, NULL) == 0 && !has_rules)
+    if (vk_nft_has_rules(table->nft_fd, VK_TABLE_INET, chain, &has_rules, NULL) == 0 && !has_rules)
         return false;
     for (size_t i = 0; i < table->count; i++) {
         if (if_indextoname((unsigned)table->guests[i].client.port, name))

@@ -18,7 +18,8 @@ void vk_dns_table_free(struct vk_dns_table *table); /* NULL is fine */
 /* Both are borrowed from the table. Its `allow` changes the guest's set in the kernel, and blocks meanwhile. */
 const struct vk_dns_servers *vk_dns_table_servers(const struct vk_dns_table *table);
 struct vk_dns_guests vk_dns_table_guests(struct vk_dns_table *table);
-/* False once the kernel has none of its guests' ports, or no longer has the rules that redirect their queries. */
-bool vk_dns_table_is_in_use(const struct vk_dns_table *table);
+/* False once the kernel has none of its guests' ports, or no longer has the rules that redirect their queries to that
+ * port. */
+bool vk_dns_table_is_in_use(const struct vk_dns_table *table, uint16_t port);
 
 #endif

@@ -80,20 +80,20 @@ int vk_dns_upstream_ask(struct vk_dns_upstream *upstream, const char *name, uint
 
     cc_buf_init(&request, NS_PACKETSZ);
     *ret = (struct vk_dns_response){.code = ns_r_nxdomain};
-    if (upstream->servers.count == 0)
+    if (upstream->servers->count == 0)
         return cc_err_set(err, CC_UNAVAILABLE, "the node has no IPv4 DNS server; set VK_GUEST_DNS_UPSTREAMS");
     if (getrandom(&exchange.query.id, sizeof exchange.query.id, 0) < 0)
         return cc_err_errno(err, errno, "getrandom");
     if (!vk_dns_query_write(&exchange.query, &request))
         return 0; /* a name that is too long does not exist */
     for (int i = 0; i < VK_DNS_ATTEMPTS; i++) {
-        const struct vk_destination *server = &upstream->servers.items[index];
+        const struct vk_destination *server = &upstream->servers->items[index % upstream->servers->count];
         exchange.server.sin_addr.s_addr = htonl(server->first);
         exchange.server.sin_port = htons(server->port ? server->port : NS_DEFAULTPORT);
         rc = attempt(&exchange, ret, err);
         if (rc == 0 || rc == CC_CANCELED)
             return rc;
-        upstream->preferred = index = (index + 1) % upstream->servers.count;
+        upstream->preferred = index = (index + 1) % upstream->servers->count;
     }
     cc_err_wrap(err, "DNS server %s", inet_ntop(AF_INET, &exchange.server.sin_addr, address, sizeof address));
     return rc;

@@ -9,8 +9,8 @@
 #define VK_DNS_ATTEMPTS 2
 
 struct vk_dns_upstream {
-    struct vk_destinations servers;
-    size_t preferred; /* moves to the next server after a failure */
+    const struct vk_destinations *servers; /* borrowed; they may change during a query, but not to none */
+    size_t preferred;                      /* moves to the next server after a failure */
 };
 
 /* Asks over UDP, and over TCP if the response is truncated. On success its code is NOERROR or NXDOMAIN, and it lives in

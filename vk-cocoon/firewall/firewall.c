@@ -35,10 +35,13 @@ void vk_firewall_notice_nodes(struct vk_firewall *firewall) {
 }
 
 void vk_firewall_set_dns(struct vk_firewall *firewall, const struct cc_err *failure) {
-    if (failure)
+    if (failure) {
         vk_problem_set(&firewall->dns_problem, "DNSUnavailable", failure->msg, "set VK_GUEST_DNS_PORT to a free port");
-    else
-        firewall->model.dns_port = firewall->options.settings->dns_port;
+        return;
+    }
+    firewall->dns_problem.reason = NULL;
+    firewall->model.dns_port = firewall->options.settings->dns_port;
+    vk_firewall_touch(firewall);
 }
 
 static void collect(void *ctx) {

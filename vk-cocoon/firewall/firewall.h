@@ -48,7 +48,7 @@ struct vk_firewall *vk_firewall_new(struct cc_loop *loop, const struct vk_firewa
 /* After the provider. The rules stay. NULL is fine. */
 CC_YIELDS void vk_firewall_free(struct vk_firewall *firewall);
 struct vk_isolation vk_firewall_port(struct vk_firewall *firewall);
-/* Before the port's `start`: the DNS forwarder listens, or has failed with this error. */
+/* The DNS forwarder listens, or has failed with this error. First call it before the port's `start`. */
 void vk_firewall_set_dns(struct vk_firewall *firewall, const struct cc_err *failure);
 /* The cache of Nodes has changed. */
 void vk_firewall_notice_nodes(struct vk_firewall *firewall);

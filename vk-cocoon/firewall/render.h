@@ -10,8 +10,9 @@
 #define VK_SET_MACS "macs"
 #define VK_SET_BOUND "bound"
 #define VK_SET_SEALED "sealed"
-#define VK_CHAIN_PREROUTING "prerouting"     /* always has rules, in both tables */
-#define VK_CHAIN_TO_FORWARDER "to_forwarder" /* of the inet table; a DNS standby exits when it has no rules */
+#define VK_CHAIN_PREROUTING "prerouting" /* always has rules, in both tables */
+/* Of the inet table, with the forwarder's port. The DNS standby on that port exits when it has no rules. */
+#define VK_CHAIN_TO_FORWARDER "to_forwarder_%u"
 
 /* For firewall/failsafe.h: the stamps, and the hook priorities by which they are set. A stamp is a packet's priority,
  * since kube-proxy and network plugins need its mark. The low bits select the default queue. */

@@ -91,7 +91,8 @@ void vk_render_dns(struct vk_render *render) {
 
     VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 %s", action);
     VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 %s", render->private, action);
-    vk_render_chain(render, VK_TABLE_INET, VK_CHAIN_TO_FORWARDER, "type nat hook prerouting priority -110");
+    vk_render_chain(render, VK_TABLE_INET, cc_arena_printf(&render->arena, VK_CHAIN_TO_FORWARDER, port),
+                    "type nat hook prerouting priority -110");
 }
 
 void vk_render_listed_egress(struct vk_render *render) {

@@ -77,6 +77,13 @@ START_TEST(dns_servers__all_are_the_administrators) {
     struct vk_dns_servers servers = vk_dns_servers_find(&options, roots, &arena);
     const char *for_guests = vk_dns_servers_for_guests(&options, roots, &arena);
 
+    struct vk_dns_servers later = vk_dns_servers_find(&options, roots, &arena);
+
+    put(root, "etc/real", "nameserver 192.0.2.7\n");
+    vk_dns_servers_refresh(&later, &options, roots);
+    put(root, "etc/real", "");
+    vk_dns_servers_refresh(&later, &options, roots);
+    ck_assert_str_eq(describe(later.others), upstream.first != 0 ? choices[_i].others : " c0000207");
     ck_assert_int_eq(nftw(root, remove_entry, 4, FTW_DEPTH | FTW_PHYS), 0);
     ck_assert_str_eq(describe(servers.cluster), choices[_i].cluster);
     ck_assert_pstr_eq(servers.cluster_domain, choices[_i].domain);
@@ -90,9 +97,9 @@ END_TEST
 
 /* --- failures ----------------------------------------------------------------------------------------------------- */
 
-enum { DOWN = -1 };
+enum { DOWN = -1, SILENT = -2 };
 struct server {
-    int fd, code; /* for a name outside the cluster, or DOWN */
+    int fd, code; /* for a name outside the cluster, or DOWN or SILENT */
     size_t asked;
     struct vk_destination address;
     struct cc_fiber *fiber;
@@ -110,12 +117,13 @@ CC_YIELDS static void serve(void *arg) {
             recvfrom(server->fd, bytes, sizeof bytes, 0, (struct sockaddr *)&peer, &(socklen_t){sizeof peer});
 
         ck_assert(count > 0 && vk_dns_query_parse(bytes, (size_t)count, &arena, &query));
+        bool is_searched = cc_text_ends_with(query.name, ".empty.example");
         bool is_outside = !cc_text_ends_with(query.name, ".k.local");
+        int code = is_outside ? server->code : ns_r_nxdomain;
 
-        server->asked += is_outside;
+        server->asked += is_outside && !is_searched;
         cc_buf_init(&response, NS_PACKETSZ);
-        vk_dns_response_write(&query, &(struct vk_dns_response){.code = is_outside ? server->code : ns_r_nxdomain},
-                              &response);
+        vk_dns_response_write(&query, &(struct vk_dns_response){.code = is_searched ? ns_r_noerror : code}, &response);
         ck_assert(sendto(server->fd, response.data, response.len, 0, (struct sockaddr *)&peer, sizeof peer) > 0);
     }
 }
@@ -129,7 +137,7 @@ static void start(struct server *server, int code) {
               getsockname(server->fd, (struct sockaddr *)&address, &(socklen_t){sizeof address}) == 0);
     ck_assert(code != DOWN || connect(server->fd, (struct sockaddr *)&address, sizeof address) == 0);
     server->address = (struct vk_destination){INADDR_LOOPBACK, INADDR_LOOPBACK, ntohs(address.sin_port)};
-    server->fiber = code == DOWN ? NULL : cc_fiber_start(cc_loop_current(), "server", serve, server);
+    server->fiber = code < 0 ? NULL : cc_fiber_start(cc_loop_current(), "server", serve, server);
 }
 
 static void stop(struct server *server) {
@@ -162,8 +170,8 @@ CC_YIELDS static void resolve(void *arg) {
     struct vk_dns_resolver resolver = {
         .clients = {.loop = cc_loop_current(), .guests = {&ops, NULL}},
         .servers = &(struct vk_dns_servers){.cluster_domain = "k.local", .asks_cluster_first = true},
-        .cluster.servers = {&cluster.address, 1},
-        .others.servers = {&host.address, 1}};
+        .cluster.servers = &(struct vk_destinations){&cluster.address, 1},
+        .others.servers = &(struct vk_destinations){&host.address, 1}};
     struct vk_dns_query query = {.name = "wiki.corp.example", .type = ns_t_a};
 
     ck_assert_int_eq(vk_dns_resolve(&resolver, vk_dns_clients_find(&resolver.clients, 1), &query, &arena).code,
@@ -179,6 +187,67 @@ START_TEST(dns_servers__the_hosts_stand_in_only_for_a_silent_cluster) {
 }
 END_TEST
 
+/* A zone of the search list has no record for any name, and never says that one does not exist. */
+CC_YIELDS static void resolve_with_an_empty_zone([[maybe_unused]] void *arg) {
+    static const struct vk_dns_guests_ops ops = {.find = find_guest};
+    struct vk_dns_servers servers = {.cluster_domain = "k.local", .asks_cluster_first = true};
+    struct server cluster;
+
+    cc_strlist_add(&servers.search, &arena, "empty.example");
+    start(&cluster, ns_r_nxdomain);
+    struct vk_dns_resolver resolver = {.clients = {.loop = cc_loop_current(), .guests = {&ops, NULL}},
+                                       .servers = &servers,
+                                       .cluster.servers = &(struct vk_destinations){&cluster.address, 1}};
+    struct vk_dns_query query = {.name = "example.com", .type = ns_t_a};
+
+    ck_assert_int_eq(vk_dns_resolve(&resolver, vk_dns_clients_find(&resolver.clients, 1), &query, &arena).code,
+                     ns_r_noerror);
+    ck_assert_uint_eq(cluster.asked, 1);
+    vk_dns_clients_done(&resolver.clients);
+    stop(&cluster);
+}
+
+START_TEST(dns_servers__the_search_passes_an_empty_response) {
+    cc_test_run(resolve_with_an_empty_zone, NULL);
+}
+END_TEST
+
+/* Another lookup is waiting for the check of the cluster's DNS, which has been silent. */
+CC_YIELDS static void resolve_beside_a_check([[maybe_unused]] void *arg) {
+    static const struct vk_dns_guests_ops ops = {.find = find_guest};
+    struct server cluster, host;
+
+    start(&cluster, SILENT);
+    start(&host, ns_r_noerror);
+    struct vk_dns_resolver resolver = {
+        .clients = {.loop = cc_loop_current(), .guests = {&ops, NULL}},
+        .servers = &(struct vk_dns_servers){.cluster_domain = "k.local", .asks_cluster_first = true},
+        .cluster.servers = &(struct vk_destinations){&cluster.address, 1},
+        .others.servers = &(struct vk_destinations){&host.address, 1},
+        .is_cluster_suspect = true,
+        .is_cluster_probed = true,
+        .is_cluster_silent = true};
+    struct vk_dns_query query = {.name = "example.com", .type = ns_t_a};
+    const struct vk_dns_client *client = vk_dns_clients_find(&resolver.clients, 1);
+
+    ck_assert_int_eq(vk_dns_resolve(&resolver, client, &query, &arena).code, ns_r_noerror);
+    ck_assert_int_eq(recv(cluster.fd, &(char){0}, 1, 0), -1);
+
+    cluster.code = ns_r_nxdomain;
+    cluster.fiber = cc_fiber_start(cc_loop_current(), "server", serve, &cluster);
+    resolver.is_cluster_probed = false;
+    ck_assert_int_eq(vk_dns_resolve(&resolver, client, &query, &arena).code, ns_r_nxdomain);
+    ck_assert(!resolver.is_cluster_suspect && host.asked == 1);
+    vk_dns_clients_done(&resolver.clients);
+    stop(&cluster);
+    stop(&host);
+}
+
+START_TEST(dns_servers__a_silent_cluster_is_passed_over_until_it_responds) {
+    cc_test_run(resolve_beside_a_check, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("dns_servers");
     TCase *tcase = tcase_create("all");
@@ -186,6 +255,8 @@ int main(void) {
     tcase_add_checked_fixture(tcase, NULL, free_arena);
     tcase_add_loop_test(tcase, dns_servers__all_are_the_administrators, 0, CC_ARRAY_LENGTH(choices));
     tcase_add_loop_test(tcase, dns_servers__the_hosts_stand_in_only_for_a_silent_cluster, 0, CC_ARRAY_LENGTH(failures));
+    tcase_add_test(tcase, dns_servers__the_search_passes_an_empty_response);
+    tcase_add_test(tcase, dns_servers__a_silent_cluster_is_passed_over_until_it_responds);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

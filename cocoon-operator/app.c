@@ -38,6 +38,7 @@
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
+#include "kube/metrics_login.h"
 #include "obs/health.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -67,6 +68,7 @@ struct app {
     struct cc_kube kube, urgent_kube;
     struct cc_metrics *metrics;
     struct cc_http_server *health_server, *metrics_server;
+    struct cc_metrics_login *metrics_login;
     struct cc_http_registry *http_registry;
     struct cc_registry registry;
     bool has_registry;
@@ -199,7 +201,8 @@ static int serve_metrics(struct app *app, struct cc_err *err) {
     if (cc_text_is_empty(app->options->metrics_address))
         return 0;
     app->metrics_server = cc_http_server_new(app->loop, NULL);
-    cc_metrics_add_route(app->metrics_server, app->metrics);
+    struct cc_metrics_login_options login = {.kube = &app->kube, .metrics = app->metrics};
+    app->metrics_login = cc_metrics_login_new(app->metrics_server, &login);
     int rc = cc_http_server_listen(app->metrics_server, app->options->metrics_address, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "metrics endpoint");
 }
@@ -664,6 +667,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     op_base_sweeper_done(&app->bases);
     op_cocoonset_free(app->cocoonset);
     cc_http_server_free(app->metrics_server);
+    cc_metrics_login_free(app->metrics_login);
     cc_http_server_free(app->health_server);
     /* Nothing of this replica works any more: a successor may start at once (decision 38). */
     cc_fiber_join_p(&app->election);

@@ -33,6 +33,7 @@
 #include "node/node_controller.h"
 #include "node/node_ip.h"
 #include "meta/guest_size.h"
+#include "kube/metrics_login.h"
 #include "obs/health.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -64,6 +65,7 @@ struct app {
     struct cc_kube kube;
     struct cc_metrics *metrics;
     struct cc_http_server *server;
+    struct cc_metrics_login *metrics_login;
     struct cc_http_registry *http_registry;
     struct cc_registry registry;
     struct vk_host_namespaces_options namespaces;
@@ -207,7 +209,8 @@ static bool is_ready(void *ctx, const char **ret_reason) {
 static int open_server(struct app *app, struct cc_err *err) {
     struct cc_http_server_limits limits = {.header_read_ms = 10000};
     app->server = cc_http_server_new(app->loop, &limits);
-    cc_metrics_add_route(app->server, app->metrics);
+    struct cc_metrics_login_options login = {&app->kube, app->metrics, vk_serving_tls(app->serving)};
+    app->metrics_login = cc_metrics_login_new(app->server, &login);
     struct cc_health_options health = {.ready = is_ready, .ctx = app};
     cc_health_add_routes(app->server, &health);
     int rc = cc_http_server_listen(app->server, app->options.metrics_addr, err);
@@ -266,7 +269,6 @@ static int open_kubelet(struct app *app, struct cc_err *err) {
 static void close_kubelet(struct app *app) {
     vk_kubelet_free(app->kubelet);
     vk_figures_free(app->figures);
-    vk_serving_free(app->serving);
     app->kubelet_parts = (struct vk_kubelet_parts){0};
 }
 
@@ -747,6 +749,8 @@ static void stop_parts(struct app *app) {
     cc_event_recorder_free(app->pod_events);
     cc_event_recorder_free(app->provider_events);
     cc_http_server_free(app->server);
+    cc_metrics_login_free(app->metrics_login);
+    vk_serving_free(app->serving); /* both servers use its certificate */
     vk_host_network_free(app->network);
     vk_cocoon_cli_free(app->cli);
     vk_macos_cli_free(app->macos);

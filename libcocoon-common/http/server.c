@@ -147,6 +147,11 @@ char *cc_http_server_query(const struct cc_http_server_request *request, const c
     return cc_http_server_query_at(request, key, 0);
 }
 
+void cc_http_server_admit(struct cc_http_server_response *response) {
+    if (response->exchange)
+        response->exchange->connection->is_admitted = true;
+}
+
 /* --- listening --------------------------------------------------------------------------------------------------- */
 
 /* "host:port", ":port", "[v6]:port" into two texts. False when it is none of them. */
@@ -251,11 +256,33 @@ static void set_options(int fd) {
         (void)setsockopt(fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
 }
 
+static bool is_stranger(const struct cc_http_connection *connection) {
+    return !connection->is_admitted && !connection->is_evicted && !connection->is_turned_away;
+}
+
+/* Taking from the busiest address lets another client finish its login, however fast a stranger connects. */
+static bool evict_stranger(struct cc_http_server *server) {
+    int counts[UINT8_MAX + 1] = {0}, most = 0;
+    struct cc_http_connection *evicted = NULL;
+    for (struct cc_http_connection *at = server->connections; at; at = at->next) {
+        if (is_stranger(at) && ++counts[at->peer_group] >= most) {
+            most = counts[at->peer_group];
+            evicted = at;
+        }
+    }
+    if (!evicted)
+        return false;
+    evicted->is_evicted = true;
+    server->evicted_count++;
+    cc_fiber_cancel(evicted->fiber);
+    return true;
+}
+
 static void take_connection(struct cc_http_server *server, int fd, const struct sockaddr_storage *address,
                             socklen_t length) {
-    bool is_full = server->connection_count >= server->limits.connections;
-    if (is_full &&
-        (!server->security.open || server->connection_count >= server->limits.connections + CC_HTTP_TURNED_AWAY_MAX))
+    int excess = server->connection_count - server->evicted_count - server->limits.connections;
+    bool is_full = excess >= 0 && !evict_stranger(server);
+    if (is_full && (!server->security.open || excess >= CC_HTTP_TURNED_AWAY_MAX))
         return turn_away(server, fd);
     struct cc_http_connection *connection = CC_NEW(struct cc_http_connection);
     connection->server = server;
@@ -264,6 +291,7 @@ static void take_connection(struct cc_http_server *server, int fd, const struct 
     connection->reader = (struct cc_reader){socket_read, connection};
     connection->writer = (struct cc_writer){socket_write, connection};
     describe_peer(address, length, connection->peer);
+    connection->peer_group = (uint8_t)cc_text_hash(connection->peer, 0);
     set_options(fd);
     connection->fiber = cc_fiber_start(server->loop, "http connection", cc_http_connection_main, connection);
     if (!connection->fiber) {
@@ -287,6 +315,7 @@ void cc_http_connection_free(struct cc_http_connection *connection) {
     if (connection->next)
         connection->next->previous = connection->previous;
     server->connection_count--;
+    server->evicted_count -= connection->is_evicted;
     cc_event_set(&server->changed);
     if (connection->stream)
         server->security.close(connection->stream);
@@ -304,7 +333,8 @@ static void accept_main(void *arg) {
         int fd = accept4(listener->fd, (struct sockaddr *)&address, &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd >= 0) {
             take_connection(listener->server, fd, &address, length);
-            rc = cc_yield_if_due(NULL);
+            /* An evicted connection keeps its descriptor until its fiber has run. */
+            rc = listener->server->evicted_count > 0 ? cc_yield(NULL) : cc_yield_if_due(NULL);
         } else if (errno == EAGAIN) {
             rc = cc_io_wait(listener->fd, CC_IO_READ, NULL);
         } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {

@@ -20,7 +20,7 @@
 struct cc_http_server_limits {
     size_t header_bytes;    /* 0 = 1 MiB; beyond: 431 */
     size_t body_bytes;      /* 0 = 64 KiB; beyond: 413 */
-    int connections;        /* 0 = 256; beyond: 503 and close */
+    int connections;        /* 0 = 256; beyond: see cc_http_server_admit */
     int64_t header_read_ms; /* 0 = 32 s; beyond: 408. Head and body of a request have so much each */
     int64_t idle_ms;        /* 0 = 90 s, between requests; also for one response (or one write of a streamed one) */
 };
@@ -43,6 +43,8 @@ struct cc_http_security {
     void (*finish)(void *stream); /* says that nothing more comes; best effort */
     void (*close)(void *stream);
     void *ctx;
+    bool admits;      /* `open` succeeds only for permitted clients, which then need no cc_http_server_admit */
+    bool is_optional; /* a client whose first byte does not begin a handshake is served in clear text */
 };
 
 struct cc_http_server;
@@ -55,6 +57,7 @@ struct cc_http_server_request {
     size_t body_bytes;
     const struct cc_http_server_request_headers *headers;
     const struct cc_tls_peer *client; /* NULL without TLS or without a certificate */
+    bool is_encrypted;
 };
 /* NULL when absent. */
 const char *cc_http_server_header(const struct cc_http_server_request *request, const char *name);
@@ -76,6 +79,10 @@ struct cc_http_server_response {
 /* Adds a header. name is a token; a value with control characters is not sent. Content-Type, Content-Length,
  * Transfer-Encoding, Connection and Date are the server's own. */
 void cc_http_server_set_header(struct cc_http_server_response *response, const char *name, const char *value);
+/* Says that the client has proved its right to this request, which protects its connection. For a new connection, a
+ * full server closes one that was never admitted: the oldest of the address that has the most. Without one, it answers
+ * 503. */
+void cc_http_server_admit(struct cc_http_server_response *response);
 /* The connection ends with this answer. Before it is streamed. */
 void cc_http_server_close(struct cc_http_server_response *response);
 /* Streams the body instead of filling response->body: sends the head now, with Content-Length when bytes >= 0, else
@@ -113,8 +120,8 @@ struct cc_http_server *cc_http_server_new(struct cc_loop *loop, const struct cc_
  * literals. A known path asked with another method: 405 with Allow; no match: 404. */
 void cc_http_server_route(struct cc_http_server *server, const char *method, const char *path, cc_http_handler handler,
                           void *ctx);
-/* All connections speak TLS. Before listening. Beyond limits.connections a few more get 503 over TLS, others are
- * closed. */
+/* Connections speak TLS. Before listening. When it is full of admitted ones, a few more get 503 over TLS, and others
+ * are closed. */
 void cc_http_server_secure(struct cc_http_server *server, const struct cc_http_security *security);
 /* address: "host:port", ":port" (all addresses), "[v6]:port"; port 0 = any. IO/DENIED when it cannot be bound (decision
  * 75: callers exit 1). Starts accepting. */

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "http/server_internal.h"
 
+#define TLS_HANDSHAKE_RECORD 0x16
 #define READ_BYTES ((size_t)8192)
 #define IDLE_KEPT_BYTES ((size_t)16 * 1024) /* buffer that a connection keeps between requests */
 #define LINGER_MS 500                       /* after an error, so that the client gets to read the answer */
@@ -134,7 +135,8 @@ static bool answer(struct cc_http_connection *connection, const struct cc_http_h
                                              .body = body->data,
                                              .body_bytes = body->len,
                                              .headers = &head->headers,
-                                             .client = connection->client};
+                                             .client = connection->client,
+                                             .is_encrypted = connection->stream != NULL};
     struct cc_http_server_response response;
     cc_http_response_init(&response);
     response.exchange = &exchange;
@@ -196,15 +198,30 @@ static void buffer_init(struct cc_http_connection *connection) {
     cc_buf_init(&connection->in, connection->server->limits.header_bytes + 2 * READ_BYTES);
 }
 
+/* The first byte, which stays unread. -1 when none comes. */
+static int peek_byte(const struct cc_http_connection *connection) {
+    unsigned char byte = 0;
+    CC_DEADLINE_MS(connection->server->limits.header_read_ms);
+    bool has_come = cc_io_wait(connection->fd, CC_IO_READ, NULL) == 0 &&
+                    recv(connection->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+    return has_come ? byte : -1;
+}
+
 /* False when no request can follow. */
 static bool secure(struct cc_http_connection *connection) {
     const struct cc_http_security *security = &connection->server->security;
     if (!security->open)
         return true;
-    if (security->open(security->ctx, connection->fd, &connection->stream, &connection->client, NULL) != 0)
+    int first = security->is_optional ? peek_byte(connection) : TLS_HANDSHAKE_RECORD;
+    if (first < 0)
         return false;
-    connection->reader = (struct cc_reader){security->read, connection->stream};
-    connection->writer = (struct cc_writer){security->write, connection->stream};
+    if (first == TLS_HANDSHAKE_RECORD) {
+        if (security->open(security->ctx, connection->fd, &connection->stream, &connection->client, NULL) != 0)
+            return false;
+        connection->reader = (struct cc_reader){security->read, connection->stream};
+        connection->writer = (struct cc_writer){security->write, connection->stream};
+        connection->is_admitted = security->admits;
+    }
     if (connection->is_turned_away)
         answer_refusal(connection, &(struct cc_http_refusal){503, "too many connections"});
     return !connection->is_turned_away;

@@ -39,7 +39,10 @@ struct cc_http_connection {
     struct cc_buf in; /* received and not yet used */
     bool served;      /* at least one request */
     bool is_turned_away;
-    void *stream; /* of the TLS adapter, NULL without */
+    bool is_admitted;
+    bool is_evicted;    /* its fiber is cancelled, and its place is free */
+    uint8_t peer_group; /* the same for all connections of an address, and rarely for others */
+    void *stream;       /* of the TLS adapter, NULL without */
     const struct cc_tls_peer *client;
     struct cc_http_connection *previous, *next;
 };
@@ -54,8 +57,8 @@ struct cc_http_server {
     size_t kept_count;
     struct cc_http_listener listeners[CC_HTTP_LISTENERS_MAX];
     size_t listener_count;
-    struct cc_http_connection *connections;
-    int connection_count;
+    struct cc_http_connection *connections; /* the newest first */
+    int connection_count, evicted_count;
     struct cc_event changed; /* a connection has ended */
 };
 

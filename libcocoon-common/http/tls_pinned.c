@@ -127,5 +127,6 @@ struct cc_http_security cc_tls_pinned_port(struct cc_tls_pinned *tls) {
                                      .write = stream_write,
                                      .finish = cc_tls_pinned_stream_finish,
                                      .close = cc_tls_pinned_stream_close,
-                                     .ctx = tls};
+                                     .ctx = tls,
+                                     .admits = true};
 }

@@ -106,10 +106,14 @@ void cc_health_add_routes(struct cc_http_server *server, const struct cc_health_
     cc_http_server_route(server, NULL, "/readyz/", handle, &endpoints[1]);
 }
 
+void cc_metrics_respond(struct cc_metrics *metrics, struct cc_http_server_response *response) {
+    response->content_type = "text/plain; version=0.0.4; charset=utf-8";
+    cc_metrics_write(metrics, &response->body);
+}
+
 static void handle_metrics(void *ctx, const struct cc_http_server_request *request CC_UNUSED,
                            struct cc_http_server_response *response) {
-    response->content_type = "text/plain; version=0.0.4; charset=utf-8";
-    cc_metrics_write(ctx, &response->body);
+    cc_metrics_respond(ctx, response);
 }
 
 void cc_metrics_add_route(struct cc_http_server *server, struct cc_metrics *metrics) {

@@ -17,7 +17,9 @@ struct cc_health_options {
 /* Adds GET /healthz, /readyz, their named sub-paths and ?verbose, ?exclude to the server. options is copied, NULL =
  * always ready. */
 void cc_health_add_routes(struct cc_http_server *server, const struct cc_health_options *options);
-/* Adds GET /metrics. */
+/* Fills the response with the exposition. */
+void cc_metrics_respond(struct cc_metrics *metrics, struct cc_http_server_response *response);
+/* Adds GET /metrics for everyone. Metrics that name the objects of tenants need kube/metrics_login.h instead. */
 void cc_metrics_add_route(struct cc_http_server *server, struct cc_metrics *metrics);
 
 #endif

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 
-from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Mismatch, enter_namespace, http_get, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Mismatch, enter_namespace, http_get, metrics_at, wait
 
 SETS = int(os.environ.get("BENCH_SETS", "100"))
 BASELINE = "0.5.0"  # stays the same after a release, so that small regressions cannot add up unnoticed
@@ -65,7 +65,7 @@ def in_turns(rounds, contenders):
 def requests_by_verb(port):
     """rest_client_requests_total of a daemon, summed over codes and hosts."""
     verbs = {}
-    for labels, value in re.findall(r"^rest_client_requests_total\{(.*?)\} (\d+)", http_get(f"http://127.0.0.1:{port}/metrics"), re.M):
+    for labels, value in re.findall(r"^rest_client_requests_total\{(.*?)\} (\d+)", metrics_at(port), re.M):
         method = re.search(r'method="(\w+)"', labels).group(1)
         verbs[method] = verbs.get(method, 0) + int(value)
     return verbs

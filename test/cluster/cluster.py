@@ -112,6 +112,12 @@ def http_get(url, timeout=30):
         return answer.read().decode()
 
 
+def metrics_at(port, cluster=None):
+    """A daemon's exposition, read as the administrator of its cluster: by default, of the one that started last."""
+    token = ((cluster or Cluster.latest).dir / "kube/tokens.csv").read_text().split(",")[0]
+    return http_get(urllib.request.Request(f"http://127.0.0.1:{port}/metrics", headers={"Authorization": f"Bearer {token}"}))
+
+
 def log_observed(lines):
     if os.environ.get("CC_OBSERVED_LOG"):
         with open(os.environ["CC_OBSERVED_LOG"], "a", encoding="utf-8") as log:
@@ -431,6 +437,7 @@ class Cluster:
         self.expected_refusals.append(".")
 
     def start_servers(self):
+        Cluster.latest = self
         flags = f"{rights.audit_flags(self.dir)} {self.env.get('KUBE_APISERVER_FLAGS', '')}"
         subprocess.run([REPO / "hack/kube", "start", self.dir / "kube"], check=True, env=dict(self.env, KUBE_APISERVER_FLAGS=flags))
         line = (self.dir / "kube/env").read_text().splitlines()[1]
@@ -508,8 +515,7 @@ class Cluster:
 
     def metrics(self, daemon):
         """The exposition of the operator (None) or of a node."""
-        port = daemon.metrics_port if daemon else self.metrics_port
-        return http_get(f"http://127.0.0.1:{port}/metrics")
+        return metrics_at((daemon or self).metrics_port, self)
 
     def observe(self):
         """What docs/reference/observability.md is held to (hack/check-observability): lines "event <daemon> <type> <reason>" and

@@ -68,7 +68,8 @@ class Installation:
     def pulls(self):
         """How many snapshots the node agent has downloaded since its start, or has tried to."""
         port = json.loads((self.data / "cocoon-local.json").read_text())["ports"]["metrics"]
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=PATIENCE) as response:
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/metrics", headers={"Authorization": f"Bearer {self.token}"})
+        with urllib.request.urlopen(request, timeout=PATIENCE) as response:
             return sum(float(line.split()[-1]) for line in response if line.startswith(b"cocoon_vk_snapshot_pull_total"))
 
     def stopped_for_space(self):

@@ -78,8 +78,11 @@ class Installation:
 
     def agent_metrics(self):
         """Only root can reach the agent's metrics port."""
-        code = "import http.client as h, sys; c = h.HTTPConnection(sys.argv[1]); c.request('GET', '/metrics'); print(c.getresponse().read().decode())"
-        text = subprocess.check_output([*AS_ROOT, sys.executable, "-Ic", code, f"127.0.0.1:{self.state()['ports']['metrics']}"], text=True)
+        code = ("import http.client as h, sys; c = h.HTTPConnection(sys.argv[1]); "
+                "c.request('GET', '/metrics', headers={'Authorization': 'Bearer ' + input()}); print(c.getresponse().read().decode())")
+        token = self.shell("kubectl config view --raw -o 'jsonpath={.users[0].user.token}'")
+        text = subprocess.check_output([*AS_ROOT, sys.executable, "-Ic", code, f"127.0.0.1:{self.state()['ports']['metrics']}"],
+                                       input=token, text=True)
         return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in text.splitlines() if line[:1].isalpha())}
 
     def agent_peak_mib(self):

@@ -4,6 +4,7 @@ run beside the cluster with the tokens of the chart's own service accounts, and 
 Prints `N passed, M failed`.
 
 usage: test/integration/test_chart.py [NAME]     VARIANT=release|asan; CHART_UPDATE_DOCS=1 writes test/integration/plugin_output.md anew"""
+import base64
 import json
 import os
 import pathlib
@@ -488,12 +489,36 @@ class Suite:
         with urllib.request.urlopen(request, timeout=10, context=context) as answer:
             return answer.read().decode()
 
+    def scrape_as_the_monitors(self):
+        c = self.cluster
+        text = helm("template", "cocoon", CHART, "-n", "cocoon-system", "--set", "registry.url=none,"
+                    "monitoring.serviceMonitor.enabled=true,monitoring.podMonitor.enabled=true",
+                    "--show-only=templates/monitoring.yaml", "--show-only=templates/monitoring-rbac.yaml").stdout
+        objects = [each for each in yaml.safe_load_all(text) if each]
+        login = json.dumps({"apiVersion": "v1", "kind": "List",
+                            "items": [each for each in objects if each["kind"] in ("ServiceAccount", "Secret", "ClusterRoleBinding")]})
+        c.kubectl("create", "-f", "-", input=login)
+        context = ssl.create_default_context()
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        for kind, field, port in (("ServiceMonitor", "endpoints", c.metrics_port), ("PodMonitor", "podMetricsEndpoints", c.nodes[0].metrics_port)):
+            [monitor] = [each for each in objects if each["kind"] == kind]
+            [endpoint] = monitor["spec"][field]
+            name, key = (endpoint["authorization"]["credentials"][part] for part in ("name", "key"))
+            place = ("secret", name, "-n", monitor["metadata"]["namespace"])
+            token = base64.b64decode(wait("the token", 30, lambda place=place, key=key: c.get(*place).get("data", {}).get(key))).decode()
+            request = urllib.request.Request(f"{endpoint['scheme']}://127.0.0.1:{port}{endpoint['path']}",
+                                             headers={"Authorization": f"Bearer {token}"})
+            with urllib.request.urlopen(request, timeout=10, context=context) as answer:
+                expect(f"metrics for the {kind}", b"# TYPE" in answer.read(), True)
+        c.kubectl("delete", "--ignore-not-found", "-f", "-", input=login)  # a token goes with its account
+
     def test_main_job_with_the_charts_rights(self):
         """The policies are on: only the operator's account may make these pods."""
         c = self.cluster
         scenario = Scenario(c, say=lambda text: None, patience=int(os.environ.get("DEMO_PATIENCE", "60")))
         scenario.create()
         self.kubelet_api("/pods")
+        self.scrape_as_the_monitors()
         c.kubectl("label", "node", "cocoon-node-1", "cocoonstack.io/pool-")  # the agent puts it back
         self.plugin_flows(scenario)
         scenario.scale_up()

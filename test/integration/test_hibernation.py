@@ -9,7 +9,7 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
-from cluster import Mismatch, enter_namespace, wait, http_get  # noqa: E402
+from cluster import Mismatch, enter_namespace, wait  # noqa: E402
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 NS = "default"
@@ -79,7 +79,7 @@ class Test:
                 if e["involvedObject"]["name"] == name}
 
     def metric(self, name):
-        text = http_get(f"http://127.0.0.1:{self.cluster.metrics_port}/metrics")
+        text = self.cluster.metrics(None)
         return sum(float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if line.startswith(name))
 
     # --- acting -----------------------------------------------------------------------------------------------------

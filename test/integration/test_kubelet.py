@@ -3,7 +3,9 @@
 Prints `N passed, M failed`."""
 import base64
 import concurrent.futures
+import contextlib
 import hashlib
+import http.client
 import json
 import os
 import pathlib
@@ -211,7 +213,7 @@ class Suite(kubelet_suite.Suite):
                      f'container_cpu_usage_seconds_total{{namespace="default",pod="{POD}",container="agent"}}'):
             if name not in text:
                 raise Mismatch(f"{name} is missing in {text}")
-        own = http_get(f"http://127.0.0.1:{self.node.metrics_port}/metrics")
+        own = self.cluster.metrics(self.node)
         for name in ("cocoon_vk_vm_memory_rss_bytes{", "cocoon_vk_vm_cpu_seconds_total{", "cocoon_vk_node_cpu_seconds_total "):
             if name not in own:
                 raise Mismatch(f"{name} is missing in the daemon's own metrics")
@@ -249,33 +251,61 @@ class Suite(kubelet_suite.Suite):
         wait("the API server is back", 30, lambda: self.cluster.node_is_ready(self.node.name))
         wait("reviews are back", 30, lambda: self.request("/metrics/resource", token=token)[0] == 200)
 
+    def scrape(self, port, path="/metrics", token=None, tls=True, source="127.0.0.1"):
+        """Status and body from a metrics port."""
+        options = {"timeout": 30, "source_address": (source, 0)}
+        connection = (http.client.HTTPSConnection("127.0.0.1", port, context=self.certificates.context(), **options) if tls
+                      else http.client.HTTPConnection("127.0.0.1", port, **options))
+        with contextlib.closing(connection):
+            connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
+            answer = connection.getresponse()
+            return answer.status, answer.read().decode()
+
+    def test_metrics_need_a_login(self):
+        reader, tenant = self.token("scraper", ["--verb=get", "--non-resource-url=/metrics"]), self.token("tenant")
+        elsewhere = f"{self.node.subnet}.1"
+        for port in (self.node.metrics_port, self.cluster.metrics_port):
+            for who, token, status in (("nobody", None, 401), ("a forger", "nonsense", 401), ("a tenant", tenant, 403), ("the reader", reader, 200)):
+                for tls, source, want in ((True, elsewhere, status), (False, "127.0.0.1", status), (False, elsewhere, 400)):
+                    have, text = self.scrape(port, token=token, tls=tls, source=source)
+                    expect(f"port {port} for {who} from {source}, TLS {tls}", (have, "# TYPE" in text), (want, want == 200))
+        for port in (self.node.metrics_port, self.cluster.health_port):
+            for path in ("/healthz", "/readyz"):
+                expect(f"a probe of {path}", self.scrape(port, path, tls=False, source=elsewhere), (200, "ok"))
+
     def test_crowd(self):
-        """A thousand connections: 512 are served, the others are turned away, and nothing stays behind."""
+        """A tenant's thousand connections to each port keep nobody out, and end nobody's connection."""
         def memory():
             text = pathlib.Path(f"/proc/{self.node.vk.pid}/status").read_text()
             return int(next(line.split()[1] for line in text.splitlines() if line.startswith("VmRSS:")))
 
-        before, crowd, turned_away = memory(), [], 0
-        try:
-            for _ in range(1000):
-                connection = socket.create_connection((f"{self.node.subnet}.1", self.node.kubelet_port), timeout=10)
-                crowd.append(connection)
-            most = memory()
+        def ask(connection, token):
+            connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
+            with connection.getresponse() as answer:
+                answer.read()
+                return answer.status
 
-            def answered():
-                try:
-                    with self.connect("apiserver") as late:
-                        return late.recv(100)
-                except OSError:
-                    return None
-            turned_away = sum(1 for _ in range(3) if (answered() or b"HTTP/1.1 503").startswith(b"HTTP/1.1 503"))
-        finally:
-            for connection in crowd:
-                connection.close()
-        expect("late ones that were turned away", turned_away, 3)
+        def crowd(address, port, status):
+            kept, refused = (http.client.HTTPSConnection(address, port, context=self.certificates.context(), timeout=30) for _ in range(2))
+            with contextlib.closing(kept), contextlib.closing(refused), contextlib.ExitStack() as stack:
+                expect("before the crowd", (ask(kept, reader), ask(refused, tenant)), (status, 403))
+                silent = [stack.enter_context(socket.create_connection((address, port), timeout=10)) for _ in range(1000)]
+                expect("the oldest silent connection is closed", silent[0].recv(1), b"")
+                if refused.sock:
+                    expect("so is that of a user without the right", refused.sock.recv(1), b"")
+                expect("the permitted user's connection", ask(kept, reader), status)
+                kept.close()
+                expect("their new connection", ask(kept, reader), status)
+                expect("exec", self.exec("echo", "served").stdout, b"served\n")
+                expect("a probe", self.scrape(self.node.metrics_port, "/readyz", tls=False)[0], 200)
+                return memory()
+
+        reader = self.token("crowded", ["--verb=get", "--non-resource-url=/metrics"], ["--verb=get", "--resource=nodes/metrics"])
+        tenant, before = self.token("crowding"), memory()
+        most = max(crowd(f"{self.node.subnet}.1", self.node.kubelet_port, 404), crowd("127.0.0.1", self.node.metrics_port, 200),
+                   crowd("127.0.0.1", self.cluster.metrics_port, 200))
         if most - before > 64 << 10:
             raise Mismatch(f"memory grew from {before} kB to {most} kB")
-        wait("served again", 30, lambda: self.request("/healthz", "apiserver")[0] == 200)
 
     # --- facts of the API server on which the node's status rests -------------------------------------------------------
     def test_status_patch(self):

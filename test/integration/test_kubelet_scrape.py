@@ -26,8 +26,8 @@ class Suite(kubelet_suite.Suite):
         return text
 
     def outputs(self):
-        return {"cocoon-operator": http_get(f"http://127.0.0.1:{self.cluster.metrics_port}/metrics"),
-                "vk-cocoon": http_get(f"http://127.0.0.1:{self.node.metrics_port}/metrics"),
+        return {"cocoon-operator": self.cluster.metrics(None),
+                "vk-cocoon": self.cluster.metrics(self.node),
                 "resource": self.resource()}
 
     def test_promtool(self):
@@ -38,8 +38,10 @@ class Suite(kubelet_suite.Suite):
 
     def test_prometheus(self):
         port = free_ports(1)[0]
-        jobs = [{"job_name": "operator", "static_configs": [{"targets": [f"127.0.0.1:{self.cluster.metrics_port}"]}]},
-                {"job_name": "node", "static_configs": [{"targets": [f"127.0.0.1:{self.node.metrics_port}"]}]},
+        (self.dir / "reader").write_text(self.token("reader", ["--verb=get", "--non-resource-url=/metrics"]))
+        login = {"scheme": "https", "tls_config": {"insecure_skip_verify": True}, "authorization": {"credentials_file": str(self.dir / "reader")}}
+        jobs = [{"job_name": "operator", **login, "static_configs": [{"targets": [f"127.0.0.1:{self.cluster.metrics_port}"]}]},
+                {"job_name": "node", **login, "static_configs": [{"targets": [f"127.0.0.1:{self.node.metrics_port}"]}]},
                 {"job_name": "resource", "scheme": "https", "metrics_path": "/metrics/resource",
                  "tls_config": {"insecure_skip_verify": True}, "authorization": {"credentials_file": str(self.dir / "token")},
                  "static_configs": [{"targets": [f"{self.node.subnet}.1:{self.node.kubelet_port}"]}]}]

@@ -12,7 +12,7 @@ import sys
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, VM, Case, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
 from claims import await_claim, cocoonclaim, cocoonpool, fill_pool  # noqa: E402
-from cluster import enter_namespace, families, http_get, log_observed, wait  # noqa: E402
+from cluster import enter_namespace, families, log_observed, wait  # noqa: E402
 from lab_machine import BROADCAST, Machine, mac_bytes, udp_packet  # noqa: E402
 from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
 from nft_faults import BROKEN, NftFaults  # noqa: E402
@@ -64,7 +64,7 @@ def node_report(case, host):
 
 def denied(case, host, direction, action="drop", pod="demo-0"):
     labels = [f'namespace="{case.namespace}"', f'pod="{pod}"', f'direction="{direction}"', f'action="{action}"']
-    metrics = http_get(f"http://127.0.0.1:{host.metrics_port}/metrics")
+    metrics = case.cluster.metrics(host)
     log_observed(f"metric node {family}" for family in families(metrics))  # this series goes with its pod
     return sum(float(line.split()[-1]) for line in metrics.splitlines()
                if line.startswith("cocoon_vk_guest_denied_packets_total") and all(label in line for label in labels))

@@ -16,7 +16,7 @@ import urllib.request
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
-from cluster import Mismatch, enter_namespace, http_get, wait  # noqa: E402
+from cluster import Mismatch, enter_namespace, wait  # noqa: E402
 from old_agents import old_agent, run_current_agent, run_old_agent  # noqa: E402
 from test_hibernation import NS, PATIENCE, Test, expect  # noqa: E402
 
@@ -71,7 +71,7 @@ class Snapshots(Test):
         return len(pathlib.Path(self.cluster.registry.log).read_text(errors="replace"))
 
     def node_metric(self, node, name):
-        text = http_get(f"http://127.0.0.1:{node.metrics_port}/metrics")
+        text = self.cluster.metrics(node)
         return sum(float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if line.startswith(name))
 
     def suspend(self, name, vm):

@@ -21,7 +21,7 @@
 
 struct vk_kubelet {
     struct vk_kubelet_options options;
-    struct vk_auth *auth;
+    struct cc_logins *logins;
     struct cc_http_server *server;
     struct vk_shares sessions;
     struct vk_forward_shares forwards;
@@ -210,9 +210,9 @@ static void serve(void *ctx, const struct cc_http_server_request *request, struc
     struct vk_kubelet *kubelet = ctx;
     char *user cc_cleanup(cc_free_p) = NULL;
     struct cc_err err = {0};
-    int status = vk_auth_check(kubelet->auth, request, &user, &err);
+    int status = vk_auth_check(kubelet->logins, kubelet->options.node_name, request, &user, &err);
     if (status != 200) {
-        if (status == 500)
+        if (status == 500 && err.code != CC_CANCELED) /* a full server cancels strangers */
             cc_log_warn("a request to the kubelet API could not be reviewed", CC_KV("path", request->path),
                         CC_KV("peer", request->peer), CC_KV("error", err.msg));
         /* The handshake settled who the client is: one that came before we knew the authorities of clients would stay
@@ -221,6 +221,7 @@ static void serve(void *ctx, const struct cc_http_server_request *request, struc
             cc_http_server_close(response);
         return vk_respond_text(response, status, err.msg);
     }
+    cc_http_server_admit(response);
     struct call call = {.kubelet = kubelet, .request = request, .response = response, .user = user};
     dispatch(&call);
     if (call.session)
@@ -246,7 +247,7 @@ struct vk_kubelet *vk_kubelet_new(struct cc_loop *loop, const struct vk_kubelet_
     kubelet->sessions.free = sessions;
     kubelet->forwards.all.free = VK_FORWARD_NODE_PAIRS_MAX;
     kubelet->forwards.loopback.free = sessions;
-    kubelet->auth = vk_auth_new(options->kube, options->node_name);
+    kubelet->logins = cc_logins_new(options->kube);
     kubelet->server = cc_http_server_new(loop, &limits);
     if (options->tls) {
         struct cc_http_security security = cc_tls_server_port(options->tls);
@@ -270,6 +271,6 @@ void vk_kubelet_free(struct vk_kubelet *kubelet) {
     if (!kubelet)
         return;
     cc_http_server_free(kubelet->server);
-    vk_auth_free(kubelet->auth);
+    cc_logins_free(kubelet->logins);
     free(kubelet);
 }

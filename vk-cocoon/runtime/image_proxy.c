@@ -118,6 +118,7 @@ static int listen_locally(struct vk_image_proxy *proxy, struct cc_err *err) {
     proxy->authorization = cc_arena_printf(&proxy->arena, "\r\nProxy-Authorization: Basic %s\r\n", encoded);
     security.open = open_tunnel;
     security.ctx = proxy;
+    security.admits = true;
     proxy->http = cc_http_server_new(
         cc_loop_current(), &(struct cc_http_server_limits){.connections = CONNECTIONS_MAX, .idle_ms = STALL_MS});
     cc_http_server_secure(proxy->http, &security);

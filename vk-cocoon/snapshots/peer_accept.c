@@ -214,5 +214,6 @@ struct cc_http_security vk_peer_accept_port(struct vk_peer_accept *acceptor) {
                                      .write = connection_write,
                                      .finish = connection_finish,
                                      .close = connection_close,
-                                     .ctx = acceptor};
+                                     .ctx = acceptor,
+                                     .admits = true};
 }

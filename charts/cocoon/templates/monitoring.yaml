@@ -12,7 +12,13 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: cocoon-operator}
   endpoints:
-  - {port: metrics, path: /metrics, interval: {{ $m.serviceMonitor.interval }}}
+  - port: metrics
+    path: /metrics
+    interval: {{ $m.serviceMonitor.interval }}
+    scheme: https
+    tlsConfig: {insecureSkipVerify: true}
+    authorization:
+      credentials: {name: cocoon-metrics-reader, key: token}
 ---
 {{- end }}
 {{- if and $m.podMonitor.enabled .Values.node.enabled }}
@@ -28,7 +34,13 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: vk-cocoon}
   podMetricsEndpoints:
-  - {port: metrics, path: /metrics, interval: {{ $m.podMonitor.interval }}}
+  - port: metrics
+    path: /metrics
+    interval: {{ $m.podMonitor.interval }}
+    scheme: https
+    tlsConfig: {insecureSkipVerify: true}
+    authorization:
+      credentials: {name: cocoon-metrics-reader, key: token}
 ---
 {{- end }}
 {{- if $m.rules.enabled }}

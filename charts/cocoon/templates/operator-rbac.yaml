@@ -47,6 +47,13 @@ rules:
 - apiGroups: [authorization.k8s.io]
   resources: [selfsubjectaccessreviews]
   verbs: [create]
+# Authenticates and authorizes those who read its metrics.
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 # The operator exits at its start if one of these lacks a field that it uses.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]

@@ -1,6 +1,7 @@
 #include "http/server.h"
 
 #include <check.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -617,12 +618,70 @@ START_TEST(server__looks_for_dead_clients) {
 }
 END_TEST
 
+static void log_in(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
+                   struct cc_http_server_response *response) {
+    cc_http_server_admit(response);
+    cc_buf_puts(&response->body, "admitted");
+}
+
+static void ask_on(int fd, const char *request, const char *answer) {
+    struct cc_buf in cc_cleanup(cc_buf_done);
+    cc_buf_init(&in, 10000);
+    cc_raw_send(fd, request, strlen(request));
+    cc_raw_receive_until(fd, answer, &in);
+}
+#define LOG_IN "GET /login HTTP/1.1\r\n" HOST "\r\n"
+
+/* A client with the address 127.0.0.host, which has been served once without a login. */
+static int connect_stranger(int port, uint8_t host) {
+    struct sockaddr_in own = {.sin_family = AF_INET, .sin_addr = {htonl(0x7f000000U | host)}};
+    struct sockaddr_in other = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    ck_assert(bind(fd, (struct sockaddr *)&own, sizeof own) == 0 &&
+              connect(fd, (struct sockaddr *)&other, sizeof other) == 0);
+    ck_assert_int_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
+    ask_on(fd, "GET / HTTP/1.1\r\n" HOST "\r\n", "[0:]");
+    return fd;
+}
+
+static void expect_closed(int fd) {
+    size_t count = 1;
+    CC_DEADLINE_MS(5000);
+    ck_assert_int_eq(cc_io_read(fd, &(char){0}, 1, &count, NULL), 0);
+    ck_assert_uint_eq(count, 0);
+    close(fd);
+}
+
+static void evicts(struct cc_http_server *server, int port) {
+    cc_http_server_route(server, NULL, "/login", log_in, NULL);
+    int admitted = connect_stranger(port, 2);
+    ask_on(admitted, LOG_IN, "admitted");
+    int slow = connect_stranger(port, 3), older = connect_stranger(port, 2), newer = connect_stranger(port, 2);
+    for (int i = 0; i < 10; i++) {
+        int newest = connect_stranger(port, 2);
+        expect_closed(older);
+        older = newer;
+        newer = newest;
+    }
+    ask_on(slow, LOG_IN, "admitted");
+    ask_on(admitted, LOG_IN, "admitted");
+    ck_assert_int_eq(cc_http_server_connections(server), 4);
+    close(admitted), close(slow), close(older), close(newer);
+}
+
+START_TEST(server__full_one_closes_the_oldest_stranger_of_the_busiest_address) {
+    run_server(evicts, (struct cc_http_server_limits){.connections = 4});
+}
+END_TEST
+
 static void too_many(struct cc_http_server *server, int port) {
     int fds[2];
-    for (size_t i = 0; i < 2; i++)
+    cc_http_server_route(server, NULL, "/login", log_in, NULL);
+    for (size_t i = 0; i < 2; i++) {
         fds[i] = cc_raw_connect(port);
-    while (cc_http_server_connections(server) < 2)
-        ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
+        ask_on(fds[i], LOG_IN, "admitted");
+    }
     expect(port, "GET / HTTP/1.1\r\n" HOST "\r\n", 503, "too many connections\n");
     close(fds[0]);
     while (cc_http_server_connections(server) > 1)
@@ -779,6 +838,7 @@ int main(void) {
     tcase_add_test(tests, server__slow_and_silent_clients);
     tcase_add_test(tests, server__client_that_reads_nothing_is_dropped);
     tcase_add_test(tests, server__connections_are_limited);
+    tcase_add_test(tests, server__full_one_closes_the_oldest_stranger_of_the_busiest_address);
     tcase_add_test(tests, server__looks_for_dead_clients);
     tcase_add_test(tests, server__expect_continue);
     tcase_add_test(tests, server__streams);

@@ -729,25 +729,41 @@ START_TEST(tls__replaces_pair) {
 }
 END_TEST
 
-static void turns_away(void *arg) {
-    (void)arg;
+static void log_in(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
+                   struct cc_http_server_response *response) {
+    cc_http_server_admit(response);
+}
+
+static void expect_no_answer(int fd) {
+    struct cc_buf answer cc_cleanup(cc_buf_done);
+    cc_buf_init(&answer, 10000);
+    cc_raw_receive(fd, 5000, &answer);
+    ck_assert(!cc_text_contains(answer.data, "HTTP") && !cc_text_contains(answer.data, "...open"));
+    close(fd);
+}
+
+static void turns_away(void *arg CC_UNUSED) {
+    static const char request[] = "GET /login HTTP/1.1\r\nHost: x\r\n\r\n";
     struct scene scene;
     open_scene(&scene, 1);
-    int idle = cc_raw_connect(cc_http_server_port(scene.server)), status = 0;
-    while (cc_http_server_connections(scene.server) == 0)
-        ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
-    char *text = ask_as(&scene, NULL, NULL, &status);
+    cc_http_server_route(scene.server, NULL, "/login", log_in, NULL);
+    /* Clear text is no handshake. */
+    int plain = cc_raw_connect(cc_http_server_port(scene.server)), status = 0;
+    cc_raw_send(plain, request, sizeof request - 1);
+    expect_no_answer(plain);
+    /* A silent client loses its place, and an admitted one keeps it. */
+    int silent = cc_raw_connect(cc_http_server_port(scene.server));
+    SSL *ssl = connect_client(&scene, TLS1_3_VERSION);
+    expect_no_answer(silent);
+    ck_assert_int_gt(SSL_write(ssl, request, sizeof request - 1), 0);
+    ck_assert_int_eq(await_client(ssl, read_byte), 1);
+    char *text cc_cleanup(cc_free_p) = ask_as(&scene, NULL, NULL, &status);
     ck_assert_int_eq(status, 503);
     ck_assert_str_eq(text, "too many connections\n");
-    free(text);
-    /* Clear text is no handshake. */
-    cc_raw_send(idle, "GET /who HTTP/1.1\r\nHost: x\r\n\r\n", 30);
-    struct cc_buf answer;
-    cc_buf_init(&answer, 10000);
-    cc_raw_receive(idle, 5000, &answer);
-    ck_assert(!cc_text_contains(answer.data, "HTTP") && !cc_text_contains(answer.data, "...open"));
-    cc_buf_done(&answer);
-    close(idle);
+    SSL_free(ssl);
+    CC_DEADLINE_MS(10000);
+    while (cc_http_server_connections(scene.server) > 0)
+        ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
     assert_answer(&scene, NULL, NULL, "nobody");
     close_scene(&scene);
 }

@@ -54,7 +54,7 @@ START_TEST(auth__attributes) {
 }
 END_TEST
 
-static int check(struct vk_auth *auth, const char *method, const char *path, const char *authorization,
+static int check(struct cc_logins *auth, const char *method, const char *path, const char *authorization,
                  const struct cc_tls_peer *client, char **ret_user) {
     struct cc_http_field field = {"authorization", authorization};
     struct cc_http_server_request_headers headers = {.items = &field, .count = authorization ? 1 : 0};
@@ -62,7 +62,7 @@ static int check(struct vk_auth *auth, const char *method, const char *path, con
         .method = method, .path = path, .query = "", .peer = "", .headers = &headers, .client = client};
     char *user = NULL;
     struct cc_err err = {0};
-    int status = vk_auth_check(auth, &request, &user, &err);
+    int status = vk_auth_check(auth, "host1", &request, &user, &err);
     ck_assert((status == 200) == (user != NULL));
     ck_assert(status == 200 || err.msg[0]);
     if (ret_user)
@@ -76,7 +76,7 @@ static void decides(void *arg) {
     (void)arg;
     struct kubelet_world world;
     kubelet_world_open(&world);
-    struct vk_auth *auth = vk_auth_new(&world.kube, "host1");
+    struct cc_logins *auth = cc_logins_new(&world.kube);
     static const char *const nobody[] = {NULL,
                                          "",
                                          "Bearer",
@@ -102,7 +102,7 @@ static void decides(void *arg) {
     ck_assert_int_eq(check(auth, "GET", "/pods", "Bearer proxy", NULL, NULL), 200);
     ck_assert_int_eq(check(auth, "GET", "/containerLogs/a/b/c", "Bearer proxy", NULL, NULL), 200);
     ck_assert_int_eq(check(auth, "GET", "/exec/a/b/c", "Bearer proxy", NULL, NULL), 403);
-    vk_auth_free(auth);
+    cc_logins_free(auth);
     kubelet_world_close(&world);
 }
 START_TEST(auth__decides) {
@@ -114,7 +114,7 @@ static void asks_precisely(void *arg) {
     (void)arg;
     struct kubelet_world world;
     kubelet_world_open(&world);
-    struct vk_auth *auth = vk_auth_new(&world.kube, "host1");
+    struct cc_logins *auth = cc_logins_new(&world.kube);
     ck_assert_int_eq(check(auth, "POST", "/exec/a/b/c", "Bearer admin", NULL, NULL), 200);
     char *text = cc_json_dump_sorted(world.last_access);
     ck_assert_str_eq(text,
@@ -143,7 +143,7 @@ static void asks_precisely(void *arg) {
     ck_assert_int_eq(check(auth, "GET", "/pods", "Bearer admin", &client, NULL), 200);
     client = (struct cc_tls_peer){.is_trusted = true, .common_name = ""};
     ck_assert_int_eq(check(auth, "GET", "/pods", NULL, &client, NULL), 401);
-    vk_auth_free(auth);
+    cc_logins_free(auth);
     kubelet_world_close(&world);
 }
 START_TEST(auth__asks_precisely) {
@@ -155,7 +155,7 @@ static void caches(void *arg) {
     (void)arg;
     struct kubelet_world world;
     kubelet_world_open(&world);
-    struct vk_auth *auth = vk_auth_new(&world.kube, "host1");
+    struct cc_logins *auth = cc_logins_new(&world.kube);
     for (int i = 0; i < 3; i++)
         ck_assert_int_eq(check(auth, "GET", "/healthz", "Bearer admin", NULL, NULL), 200);
     ck_assert_uint_eq(world.token_reviews, 1);
@@ -163,19 +163,19 @@ static void caches(void *arg) {
     /* Another verb is another question. */
     ck_assert_int_eq(check(auth, "POST", "/healthz", "Bearer admin", NULL, NULL), 200);
     ck_assert_uint_eq(world.access_reviews, 2);
-    ck_assert_int_eq(cc_sleep_ms(VK_AUTH_TOKEN_MS - 1, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(CC_LOGIN_TOKEN_MS - 1, NULL), 0);
     ck_assert_int_eq(check(auth, "GET", "/healthz", "Bearer admin", NULL, NULL), 200);
     ck_assert_uint_eq(world.token_reviews, 1);
     ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
     ck_assert_int_eq(check(auth, "GET", "/healthz", "Bearer admin", NULL, NULL), 200);
     ck_assert_uint_eq(world.token_reviews, 2);
     ck_assert_uint_eq(world.access_reviews, 2);
-    ck_assert_int_eq(cc_sleep_ms(VK_AUTH_ALLOW_MS - VK_AUTH_TOKEN_MS, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(CC_LOGIN_ALLOW_MS - CC_LOGIN_TOKEN_MS, NULL), 0);
     ck_assert_int_eq(check(auth, "GET", "/healthz", "Bearer admin", NULL, NULL), 200);
     ck_assert_uint_eq(world.access_reviews, 3);
 
     ck_assert_int_eq(check(auth, "GET", "/stats", "Bearer weak", NULL, NULL), 403);
-    ck_assert_int_eq(cc_sleep_ms(VK_AUTH_DENY_MS - 1, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(CC_LOGIN_DENY_MS - 1, NULL), 0);
     ck_assert_int_eq(check(auth, "GET", "/stats", "Bearer weak", NULL, NULL), 403);
     ck_assert_uint_eq(world.access_reviews, 4);
     ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
@@ -190,7 +190,7 @@ static void caches(void *arg) {
 
     /* However many tokens there are, so many are remembered. */
     char token[40];
-    for (int i = 0; i < VK_AUTH_CACHE_MAX + 10; i++) {
+    for (int i = 0; i < CC_LOGIN_CACHE_MAX + 10; i++) {
         snprintf(token, sizeof token, "Bearer stranger-%d", i);
         ck_assert_int_eq(check(auth, "GET", "/stats", token, NULL, NULL), 401);
     }
@@ -199,7 +199,7 @@ static void caches(void *arg) {
     ck_assert_uint_eq(world.token_reviews, before);
     ck_assert_int_eq(check(auth, "GET", "/stats", "Bearer stranger-0", NULL, NULL), 401);
     ck_assert_uint_eq(world.token_reviews, before + 1);
-    vk_auth_free(auth);
+    cc_logins_free(auth);
     kubelet_world_close(&world);
 }
 START_TEST(auth__caches) {

@@ -302,6 +302,13 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         cc_buf_puts(&response->body, request->body);
         return;
     }
+    if (cc_text_ends_with(request->path, "/tokenreviews") ||
+        cc_text_ends_with(request->path, "/subjectaccessreviews")) {
+        response->status = 201;
+        cc_buf_puts(&response->body,
+                    "{\"status\":{\"authenticated\":true,\"user\":{\"username\":\"u\"},\"allowed\":true}}");
+        return;
+    }
     if (cc_text_ends_with(request->path, "/selfsubjectaccessreviews")) {
         answer_review(scene, request, response);
         return;
@@ -340,7 +347,9 @@ CC_YIELDS static int get_status(struct scene *scene, const char *path, char *bod
     struct cc_http_client_options options = {.proxy_url = ""};
     struct cc_http_client *client = cc_http_client_new(scene->loop, &options);
     char *url = cc_xasprintf("http://%s%s", scene->health, path);
-    struct cc_http_request request = {.method = "GET", .url = url};
+    const struct cc_http_header login = {"Authorization", "Bearer scraper"};
+    struct cc_http_request request = {
+        .method = "GET", .url = url, .headers = &login, .header_count = cc_text_equal(path, "/metrics")};
     struct cc_http_response *response = NULL;
     int status = -1;
 

@@ -312,7 +312,7 @@ SUITES = [
           (PACKAGES, UNIT_TESTS), "vms"),
 
     # --- other tools, and more of the simulator
-    Suite("toolchains", "hack/check-toolchains ${*:-minimums}", RELEASE, 5, f"{LIB}base/minimum", (PACKAGES,)),
+    Suite("toolchains", "hack/check-toolchains ${*:-minimums mbedtls}", RELEASE, 40, f"{LIB}http/tls_ {LIB}base/minimum", (PACKAGES,)),
     # The unit tests have all run under the sanitizers, so valgrind takes only a part of them.
     Suite("valgrind", f"make -s valgrind PARTS=${{CI_VALGRIND_PARTS:-16}} BASE={SEED}", CAMPAIGN, 600, "hack/*valgrind"),
     Suite("fuzz", f'make -s fuzz BASE={SEED} FUZZ_S=${{CI_FUZZ_S:-3}} ONLY="$*"', CAMPAIGN, 600, "hack/fuzz",

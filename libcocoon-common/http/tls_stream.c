@@ -1,17 +1,15 @@
 /* One TLS connection of a server: its handshake and its bytes. */
 #include <errno.h>
-#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
 #include "aio/io.h"
-#include "aio/sync.h"
 #include "base/alloc.h"
 #include "http/tls_internal.h"
+#include "http/tls_turns.h"
 
 #define HELLO_BYTES 512 /* enough for a hello's list of suites */
-#define ADDRESS_QUEUES 251
 /* mbedTLS reads a record in two parts, and sends an alert for each request to renegotiate. */
 #define RECORD_PART_COST 1
 #define ALERT_COST 2
@@ -29,11 +27,6 @@ struct tls_stream {
     bool has_more;     /* another record of the same write follows, and may share a packet with this one */
     bool can_write;    /* false after an error, or after a record that was sent in part */
 };
-
-/* A handshake takes milliseconds, and seconds with a crafted chain, so a worker computes it. Only one does at a time:
- * handshakes share keys and the state of PSA, which not every build of mbedTLS locks. Each address has at most one
- * place in that queue, so that a stranger's many connections do not keep the others waiting. */
-static struct cc_mutex computing, address_queues[ADDRESS_QUEUES];
 
 static int socket_result(ssize_t count, int would_block) {
     if (count >= 0)
@@ -84,40 +77,11 @@ static int await_socket(struct tls_stream *stream, int result, const char *what,
     return cc_tls_error(err, CC_PROTOCOL, result, what);
 }
 
-static struct cc_mutex *queue_of(int fd) {
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } peer = {.v6 = {}};
-    size_t index = 0;
-
-    if (getpeername(fd, &peer.any, &(socklen_t){sizeof peer}) == 0 && peer.any.sa_family == AF_INET)
-        index = ntohl(peer.v4.sin_addr.s_addr) % ADDRESS_QUEUES;
-    for (size_t i = 0; peer.any.sa_family == AF_INET6 && i < sizeof peer.v6.sin6_addr; i++)
-        index = (index << 8 | peer.v6.sin6_addr.s6_addr[i]) % ADDRESS_QUEUES;
-    return &address_queues[index];
-}
-
 static int advance(void *arg, struct cc_err *err CC_UNUSED) {
     struct tls_stream *stream = arg;
 
     stream->result = mbedtls_ssl_handshake(&stream->ssl);
     return 0;
-}
-
-static int advance_in_turn(struct tls_stream *stream, struct cc_mutex *queue, struct cc_err *err) {
-    int rc = cc_mutex_lock(queue, err);
-
-    if (rc != 0)
-        return rc;
-    rc = cc_mutex_lock(&computing, err);
-    if (rc == 0) {
-        rc = cc_work(advance, stream, err);
-        cc_mutex_unlock(&computing);
-    }
-    cc_mutex_unlock(queue);
-    return rc;
 }
 
 /* A silent client gets no buffers. */
@@ -139,40 +103,36 @@ static int await_hello(struct tls_stream *stream, struct cc_err *err) {
 }
 
 /* An unfinished handshake may hold a key in PSA, which must not be dropped while a worker computes. */
-static void abandon_handshake(struct tls_stream *stream) {
-    CC_SHIELD_MS(INT64_MAX);
-
-    cc_ignore(cc_mutex_lock(&computing, nullptr), "a shielded wait without a deadline cannot fail");
-    mbedtls_ssl_free(&stream->ssl);
-    mbedtls_ssl_init(&stream->ssl);
-    cc_mutex_unlock(&computing);
+CC_NO_YIELD static void abandon_handshake(void *ssl) {
+    mbedtls_ssl_free(ssl);
+    mbedtls_ssl_init(ssl);
 }
 
-static int handshake(struct tls_stream *stream, struct cc_err *err) {
+static int handshake(struct tls_stream *stream, struct in6_addr address, struct cc_err *err) {
     CC_DEADLINE_MS(CC_TLS_HANDSHAKE_MS);
-    struct cc_mutex *queue = queue_of(stream->fd);
     int rc = await_hello(stream, err);
 
     while (rc == 0) {
-        rc = advance_in_turn(stream, queue, err);
+        rc = cc_tls_turns_work(address, advance, stream, err);
         if (rc != 0 || stream->result == 0)
             break;
         rc = await_socket(stream, stream->result, "TLS handshake", err);
     }
     if (rc != 0 && stream->result != 0)
-        abandon_handshake(stream);
+        cc_tls_turns_between(abandon_handshake, &stream->ssl);
     return rc;
 }
 
 int cc_tls_stream_open(struct cc_tls_context *context, int fd, void **ret_stream, const struct cc_tls_peer **ret_peer,
                        struct cc_err *err) {
     struct tls_stream *stream = CC_NEW(struct tls_stream);
+    const struct in6_addr address = cc_tls_turns_address(fd);
 
     context->references++;
     stream->context = context;
     stream->fd = fd;
     mbedtls_ssl_init(&stream->ssl);
-    int rc = handshake(stream, err);
+    int rc = handshake(stream, address, err);
     if (rc != 0) {
         cc_tls_stream_close(stream);
         return rc;
@@ -180,6 +140,8 @@ int cc_tls_stream_open(struct cc_tls_context *context, int fd, void **ret_stream
     stream->cost = 0;
     stream->can_write = true;
     stream->peer = cc_tls_peer_new(&stream->ssl);
+    if (stream->peer && stream->peer->is_trusted)
+        cc_tls_turns_trust(address);
     *ret_stream = stream;
     *ret_peer = stream->peer;
     return 0;

@@ -24,6 +24,7 @@
 #include "hibernation/controller.h"
 #include "fleet/fleet.h"
 #include "fleet/lost_hosts.h"
+#include "fleet/relocation.h"
 #include "hosts/controller.h"
 #include "http/server.h"
 #include "http/url.h"
@@ -558,6 +559,16 @@ CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
     return op_collector_run(&(struct op_collector){retention_of(app), &app->kube, &app->registry}, err);
 }
 
+CC_YIELDS static int run_relocation(void *arg, struct cc_err *err) {
+    struct app *app = arg;
+    const struct op_relocation_options options = {.kube = &app->kube,
+                                                  .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
+                                                  .hosts = op_hosts_nodes(app->hosts),
+                                                  .namespace = app->options->release_namespace,
+                                                  .host_labels = app->options->host_labels};
+    return op_relocation_run(&options, err);
+}
+
 /* Each with its own queue and workers, until this fiber is cancelled. */
 CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     struct cc_group group;
@@ -572,6 +583,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "pools", run_pool, app, NULL), "the error comes with the wait");
+    if (!cc_text_is_empty(app->options->release_namespace))
+        cc_ignore(cc_group_go(&group, "relocation", run_relocation, app, NULL), "the error comes with the wait");
     if (app->has_registry && retention_of(app).seconds > 0)
         cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);

@@ -32,6 +32,7 @@ static const struct flag flags[] = {
     {"guard-namespace", "GUARD_NAMESPACE", FLAG_NAMESPACE, FIELD(guard_namespace)},
     {"autoscaling", "AUTOSCALING", FLAG_BOOL, FIELD(is_autoscaled)},
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_NAMESPACE, FIELD(activator_namespace)},
+    {"release-namespace", "RELEASE_NAMESPACE", FLAG_NAMESPACE, FIELD(release_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_DURATION, FIELD(discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
     {"late-write-wait", "LATE_WRITE_WAIT", FLAG_DURATION, FIELD(late_write_wait)},
@@ -68,6 +69,7 @@ const char *op_options_usage(void) {
            "  --guard-namespace NAME               of the pods that make a drain wait for VMs (GUARD_NAMESPACE)\n"
            "  --autoscaling[=BOOL]                 waiting guests request hosts from an autoscaler (AUTOSCALING)\n"
            "  --activator-namespace NAME           of the pods that hold connections (ACTIVATOR_NAMESPACE)\n"
+           "  --release-namespace NAME             of the chart's pods that leave VM hosts (RELEASE_NAMESPACE)\n"
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"

@@ -28,6 +28,7 @@ struct op_options {
     const char *guard_namespace;     /* NULL or "" = drains of hosts are not guarded */
     bool is_autoscaled;              /* waiting guests request hosts */
     const char *activator_namespace; /* NULL or "" = no activator holds connections */
+    const char *release_namespace;   /* NULL or "" = no pod is moved off a VM host */
     const char *discard_retention;   /* NULL or "" = the default */
     const char *endpoints_delay;     /* likewise */
     const char *late_write_wait;     /* likewise */

@@ -99,6 +99,7 @@ static json_t *list_rights(const struct op_options *options, const char *lease_n
         {"coordination.k8s.io", "leases", "create", NULL, lease_namespace, !options->leader_elect},
         {"coordination.k8s.io", "leases", "get update", OP_LEASE_NAME, lease_namespace, !options->leader_elect},
         {"coordination.k8s.io", "leases", "get", NULL, "kube-node-lease", !options->fails_over_deleted_hosts},
+        {"apps", "replicasets", "list", NULL, options->release_namespace, cc_text_is_empty(options->release_namespace)},
         {"", "podtemplates", "get", "cocoon-host-guard", guards, cc_text_is_empty(guards)},
         {"policy", "poddisruptionbudgets", "list watch create delete", NULL, guards, cc_text_is_empty(guards)},
         {"", "podtemplates", "get list watch", NULL, guards, !options->is_autoscaled},

@@ -48,7 +48,7 @@ void kc_doctor_check_placement(struct kc_doctor *doctor) {
     else if (*survey.found)
         kc_doctor_add(doctor, KC_CHECK_OPERATOR, KC_WARNING,
                       "add a node that is not a VM host, and the operator moves them there. If they stay, check that "
-                      "node's architecture, taints and free capacity, and the events of these pods",
+                      "node's architecture, taints and free capacity, and the operator's log",
                       "a guest that escapes from its VM can take the tokens of these pods on VM hosts: %s",
                       survey.found + 2);
 }

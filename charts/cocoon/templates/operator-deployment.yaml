@@ -69,6 +69,7 @@ spec:
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}
+        - {name: RELEASE_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- if .Values.autoscaling.nodePools }}
         - {name: AUTOSCALING, value: "true"}
         {{- end }}

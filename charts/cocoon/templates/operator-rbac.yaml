@@ -156,6 +156,28 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-operator-leader}
 subjects:
 - {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: cocoon-operator-relocation
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
+rules:
+# The templates from which it replaces the chart's pods that are on VM hosts.
+- apiGroups: [apps]
+  resources: [replicasets]
+  verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: cocoon-operator-relocation
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-operator-relocation}
+subjects:
+- {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
 {{- if .Values.operator.failOverDeletedHosts }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

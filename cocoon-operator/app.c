@@ -51,6 +51,7 @@
 #include "retention/collector.h"
 #include "service/controller.h"
 #include "snapshot/controller.h"
+#include "store/image_owners.h"
 
 #define PROGRAM "cocoon-operator"
 
@@ -79,6 +80,7 @@ struct app {
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
+    struct op_image_owners image_owners;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
@@ -521,6 +523,8 @@ CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
      * namespace's. */
     app->namespaces = cc_cache_new(
         app->loop, &(struct cc_cache_options){&app->kube, .selection = {&cc_namespace_resource, .namespace = ""}});
+    if (app->has_registry)
+        op_image_owners_init(&app->image_owners, &app->registry, app->namespaces);
     set_up_controllers(app);
     set_up_pools(app);
     return sync_caches(app, err);
@@ -585,6 +589,9 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "pools", run_pool, app, NULL), "the error comes with the wait");
     if (!cc_text_is_empty(app->options->release_namespace))
         cc_ignore(cc_group_go(&group, "relocation", run_relocation, app, NULL), "the error comes with the wait");
+    if (app->has_registry)
+        cc_ignore(cc_group_go(&group, "image owners", op_image_owners_run, &app->image_owners, NULL),
+                  "the error comes with the wait");
     if (app->has_registry && retention_of(app).seconds > 0)
         cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
@@ -677,6 +684,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     op_snapshot_free(app->snapshot);
     op_service_free(app->service);
     op_hibernation_free(app->hibernation);
+    op_image_owners_done(&app->image_owners);
     op_base_sweeper_done(&app->bases);
     op_cocoonset_free(app->cocoonset);
     cc_http_server_free(app->metrics_server);

@@ -5,6 +5,7 @@
 #include "cluster/connection.h"
 #include "cluster/notice.h"
 #include "cluster/registry.h"
+#include "images/folder.h"
 #include "images/images.h"
 #include "images/source.h"
 #include "oci/image_grants.h"
@@ -84,6 +85,10 @@ CC_YIELDS static int set_name(struct kc_app *app, struct target *target, const c
             err, CC_INVALID,
             "the repository %s is reserved for snapshots and prepared images; give another name after the source",
             target->repository);
+    const struct cc_registry registry = cc_http_registry_port(target->registry);
+
+    if (owner && kc_image_folder(app, &registry, owner, &owner, err) != 0)
+        return err->code;
     if (needs_place)
         target->repository = cc_image_place(&target->base, owner, target->repository, arena);
     target->reference = cc_arena_printf(arena, "%s%s:%s", prefix, target->repository, target->tag);

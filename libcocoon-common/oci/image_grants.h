@@ -20,17 +20,21 @@ struct cc_image_grants {
 CC_MUST_USE int cc_image_grants_parse(const char *text, struct cc_arena *arena, struct cc_image_grants *ret,
                                       struct cc_err *err);
 
-/* The repository below the snapshot registry `own` that belongs to the namespace, or with NULL to all:
- * namespaces/NAMESPACE/NAME or shared/NAME. Docker Hub has no folders, so there every slash is an underscore, which no
- * namespace contains. In the arena. */
-const char *cc_image_place(const struct cc_registry_base *own, const char *namespace, const char *name,
+/* The repository below the snapshot registry `own` that belongs to a folder, or with NULL to all:
+ * namespaces/FOLDER/NAME or shared/NAME. Docker Hub has no folders, so there every slash is an underscore, which no
+ * folder contains. In the arena. */
+const char *cc_image_place(const struct cc_registry_base *own, const char *folder, const char *name,
                            struct cc_arena *arena);
 /* repository: relative to the snapshot registry. Whether it is the place of some namespace's image. */
 bool cc_image_has_owner(const struct cc_registry_base *own, const char *repository);
+/* The folder below namespaces/ in which the image lies, in the arena; NULL = none, as always if own is NULL. */
+const char *cc_image_folder_of(const struct cc_registry_base *own, const struct cc_image_ref *ref,
+                               struct cc_arena *arena);
 /* Whether it lies in Docker Hub's library/, as does every name without a slash. */
 bool cc_image_is_official(const struct cc_image_ref *ref);
 /* own: the snapshot registry; NULL = none. Docker Hub's official images are public, and given to all so that its login
- * raises their rate limit. An item above namespaces/ does not cover the images there. */
+ * raises their rate limit. An item above namespaces/ does not cover the images there. Those in the
+ * namespace's own folders (oci/image_owners.h) are not counted here, because its name does not decide that. */
 bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,
                        const struct cc_image_ref *ref);
 /* The item that would give it, in the arena. */

@@ -603,6 +603,8 @@ class Cluster:
         base = self.oci_registry.split("/", 1)[1] + "/"
         found = {}
         for repository in json.loads(http_get(self.registry_url + "/v2/_catalog?n=1000"))["repositories"]:
+            if repository.endswith("/cocoon-image-owners"):  # has a tag for every namespace
+                continue
             try:
                 listed = json.loads(http_get(f"{self.registry_url}/v2/{repository}/tags/list"))["tags"] or []
             except urllib.error.HTTPError as error:

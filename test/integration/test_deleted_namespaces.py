@@ -12,6 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Case, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites
 from cluster import as_documents, enter_namespace, http_get, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
+from oci_layout import entry, push, tar_of, write_layout
 from tenants import SYSTEM, User, account_with_rules, attempt, refusal
 from test_manual import bash, block
 from test_named_snapshots import await_snapshot, steps, tags, take, work
@@ -201,6 +202,10 @@ def erased(case):
         guests = neighbour.start(KEEPING)
         neighbour.suspend()
         kept = tags(neighbour)
+        layout = write_layout(case.cluster.dir / "erased-image", [tar_of([entry("secret")])])
+        images = [f"namespaces/{name}" for name in ("erased/app", "erased.6f1c/team/app", "erased-not/app")] + ["namespaces_erased_app"]
+        for image in images:
+            push(layout, f"{case.cluster.oci_registry}/{image}:1")
         case.start(KEEPING, cocoonset("left", hibernatePolicy="release"), cocoonset("running", snapshotPolicy="always"))
         for name in ("demo", "left"):
             case.suspend(name)
@@ -217,6 +222,7 @@ def erased(case):
                                                                        ("running-0", "latest"))], [True, True, True])
         administrator(case, "Erase a tenant", CATALOG=catalog)
         expect("tags", {vm: found for vm, found in tags(case).items() if found}, kept)
+        expect("images", [image for image in images if image in case.cluster.tags()], ["namespaces/erased-not/app"])
         expect("namespaces that have keys", {key["metadata"]["name"].split(".")[0] for key in case.api.get(f"{KEYS}/secrets")["items"]},
                {neighbour.namespace})
         expect("exit status of vk-cocoon", node.vk.stop(), 0)

@@ -23,9 +23,9 @@ class Administrator:
         for tool in ("skopeo", "gzip"):
             (self.dir / tool).symlink_to(shutil.which(tool))
 
-    def image(self, *words, code=0):
+    def image(self, *words, code=0, folder=None):
         env = dict(self.cluster.env, OCI_REGISTRY=self.cluster.oci_registry, PATH=self.dir, TMPDIR=self.dir / "tmp")
-        done = subprocess.run([self.cluster.build / "kubectl-cocoon", "image", *words], env=env, cwd=self.dir,
+        done = subprocess.run([(folder or self.cluster.build) / "kubectl-cocoon", "image", *words], env=env, cwd=self.dir,
                               capture_output=True, text=True, check=False)
         expect(f"exit status of {words}: {done.stderr}", done.returncode, code)
         expect("temporary files", os.listdir(self.dir / "tmp"), [])

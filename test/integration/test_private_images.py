@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
 """A private image belongs to the namespaces that were given it: real registries, the real merge, and process guests."""
+import functools
 import json
 import pathlib
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, Suite, cocoonset, expect, is_ready, run_suites
+from cases import PATIENCE, SET, VM, Case, Suite, cocoonset, expect, expect_in, is_ready, run_suites
 from cluster import enter_namespace, wait
 from oci_layout import entry, tar_of, write_layout
+from old_releases import folder_of
 from private_registry import PrivateRegistry, Stranger
 from tenants import TenantCluster
+from test_deleted_namespaces import ADOPT, EARLIER, administrator, namesake
+from test_image_commands import Administrator
 from test_images import Scene
 from test_named_snapshots import await_restore, snapshots, take
 
@@ -118,7 +122,101 @@ def guests_outlast_their_item(case):
     case.await_running("fork")
 
 
-SUITE = Suite([second_namespace, mounts_of_a_second_namespace, the_cli_gets_no_login, guests_outlast_their_item], cluster_class=TenantCluster)
+def await_owner(case):
+    uid = case.api.get(case.core)["metadata"]["uid"]
+    wait("the record of the owner", PATIENCE, lambda: uid in str(case.cluster.manifest("cocoon-image-owners", case.namespace)))
+
+
+def expect_refused(later, attempts):
+    """attempts: the agent of each set, and a part of its refusal."""
+    later.apply(*(cocoonset(name, agent=agent) for name, (agent, _) in attempts.items()))
+
+    def outcome(name, part):
+        pod = later.pods().get(f"{name}-0", {"metadata": {}})
+        if is_ready(pod):
+            return "booted"
+        expect_in(f"the message of {name}", part, pod["metadata"].get("annotations", {}).get(VM + "lifecycle-state-message", ""))
+        return "refused"
+    for name, (_, part) in attempts.items():
+        expect(f"the outcome of {name}", wait(f"the outcome of {name}", PATIENCE, functools.partial(outcome, name, part)), "refused")
+        later.delete(name=name)
+
+
+def image_of(case, name, image):
+    case.start(cocoonset(name, agent={"image": image}))
+    return case.vm_of(case.pods()[f"{name}-0"])[1]["config"]["image"]
+
+
+def later_namespace(case):
+    """The host has prepared the first tenant's images and cached their names. `idle` was pushed, and never used."""
+    scene, admin = Scene(case, COCOON_SIM_PROFILE="cocoon-qemu"), Administrator(case)
+    folder, own = f"namespaces/{case.namespace}", case.cluster.oci_registry
+    [loaded] = admin.image("load", admin.build("first.tar"), "app:1", "-n", case.namespace)
+    scene.publish("idle:1", base=f"{own}/{folder}")
+    scene.publish("base:1", base=f"{own}/shared")
+    first = scene.boot("demo", "app:1", mounts=[{"image": "app:1", "mountPath": "/data"}])
+    uid, digest = case.api.get(case.core)["metadata"]["uid"], loaded.split("@")[1]
+    with namesake(case) as later:
+        names = {"short": "app:1", "idle": "idle:1", "folder": f"{folder}/app:1", "full": f"{own}/{folder}/app:1", "digest": f"app@{digest}"}
+        expect_refused(later, {name: ({"image": image}, EARLIER) for name, image in names.items()}
+                       | {"mount": ({"image": "base:1", "mounts": [{"image": "app:1", "mountPath": "/data"}]}, EARLIER)})
+        [loaded] = admin.image("load", admin.build("second.tar"), "app:1", "-n", case.namespace)
+        its_folder = f"{folder}.{later.api.get(later.core)['metadata']['uid']}"
+        expect("the place of its own image", loaded.split("@")[0], f"{its_folder}/app:1")
+        second = image_of(later, "own", "app:1")
+        expect("it has booted the first tenant's image", second == first, False)
+        with case.cluster.operator_stopped():  # a new leader must keep the record
+            pass
+        with namesake(later) as third:
+            expect_refused(third, {"first": ({"image": "app:1"}, EARLIER), "second": ({"image": f"{its_folder}/app:1"}, "was not given")})
+            administrator(third, "Hand images to a new namespace")
+            expect("adopted UIDs", third.api.get(third.core)["metadata"]["annotations"][ADOPT], uid)
+            expect("the image that was handed over", image_of(third, "heir", "app:1"), first)
+
+
+def images_of_the_last_release(case):
+    """That release stores an image and a guest. Each of its programs then works beside this tree's."""
+    old, cluster = folder_of("0.8.0"), case.cluster
+
+    def run_operator(folder):
+        with cluster.operator_stopped():
+            cluster.operator.argv[0] = str(folder / "cocoon-operator")
+
+    def run_agent(node, folder):
+        node.vk.stop()
+        node.vk.argv[0] = str(folder / "vk-cocoon")
+        node.vk.start()
+
+    run_operator(old)
+    try:
+        with Case(cluster, "from-last-release") as tenant:
+            scene, admin = Scene(tenant), Administrator(tenant)
+            upgraded = tenant.add_node(**scene.settings)
+            run_agent(scene.node, old)
+            admin.image("load", admin.build("old.tar"), "app:1", "-n", tenant.namespace, folder=old)
+            image = scene.boot("demo", "app:1")
+            guests = tenant.boot_ids()
+            tenant.suspend()
+            expect("on a new node under the old operator", scene.boot("early", "app:1", upgraded), image)
+            run_operator(cluster.build)
+            await_owner(tenant)
+            expect("on a new node", scene.boot("late", "app:1", upgraded), image)
+            admin.image("load", admin.build("new.tar"), "new:1", "-n", tenant.namespace)
+            scene.boot("of-new-plugin", "new:1")
+            admin.image("load", admin.build("older.tar"), "older:1", "-n", tenant.namespace, folder=old)
+            scene.boot("of-old-plugin", "older:1", upgraded)
+            run_agent(scene.node, cluster.build)
+            tenant.edit(suspend=False)
+            tenant.await_running()
+            expect("the stored guest", tenant.boot_ids()["demo-0"], guests["demo-0"])
+            with namesake(tenant) as later:
+                expect_refused(later, {"taker": ({"image": "app:1"}, EARLIER)})
+    finally:
+        run_operator(cluster.build)
+
+
+SUITE = Suite([second_namespace, mounts_of_a_second_namespace, the_cli_gets_no_login, guests_outlast_their_item],
+              alone=[later_namespace, images_of_the_last_release], cluster_class=TenantCluster)
 
 if __name__ == "__main__":
     enter_namespace()

@@ -10,7 +10,7 @@
 #define VK_IMAGE_CACHE_ENTRIES_MAX 1024 /* of each table; beyond it, the least recently used entry is dropped */
 
 enum vk_image_table {
-    VK_IMAGE_PLACES,  /* a namespace and a name without a host -> its full name in the snapshot registry */
+    VK_IMAGE_PLACES,  /* a namespace's folder and a name without a host -> its full name in the snapshot registry */
     VK_IMAGE_NAMES,   /* the key of an access (images/source.h) -> the name to boot or pull */
     VK_IMAGE_RECIPES, /* that key -> the merge version and boot layer with which it was resolved */
     VK_IMAGE_TARGETS, /* that key -> the digest of the manifest or index that it referred to then */
@@ -20,6 +20,7 @@ enum vk_image_table {
     VK_IMAGE_COPIES,  /* an image on this host -> whether it may be removed (images/space.h) */
     VK_IMAGE_PUBLIC,  /* its keys are the images whose last pull by the runtime had no login */
     VK_IMAGE_DISKS,   /* a prepared image -> the disk of it that a push last needed; "" = unknown */
+    VK_IMAGE_OWNERS,  /* a namespace's name -> the UID that owns its folder (oci/image_owners.h) */
     VK_IMAGE_TABLE_COUNT,
 };
 

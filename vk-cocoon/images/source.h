@@ -5,12 +5,14 @@
 #include "images/file.h"
 #include "images/manifest.h"
 #include "images/registries.h"
+#include "kube/client.h"
 
 struct vk_image_sources {
     const struct cc_registry *own; /* the snapshot registry; NULL = none */
     struct cc_registry_base own_base;
     struct vk_registries others;
     struct cc_image_grants grants;
+    const struct cc_kube *kube; /* tells the namespaces of one name apart; NULL = no cluster */
 };
 
 /* Zeroed storage is closed. Its address must not change while it is open. */

@@ -35,10 +35,10 @@ static char separator_of(const struct cc_registry_base *own) {
     return cc_registry_host_equal(own->host, CC_DOCKER_HUB_INDEX) ? '_' : '/';
 }
 
-const char *cc_image_place(const struct cc_registry_base *own, const char *namespace, const char *name,
+const char *cc_image_place(const struct cc_registry_base *own, const char *folder, const char *name,
                            struct cc_arena *arena) {
-    char *place = cc_arena_strdup(arena, namespace ? cc_arena_printf(arena, OWNED "/%s/%s", namespace, name)
-                                                   : cc_arena_printf(arena, SHARED "/%s", name));
+    char *place = cc_arena_strdup(arena, folder ? cc_arena_printf(arena, OWNED "/%s/%s", folder, name)
+                                                : cc_arena_printf(arena, SHARED "/%s", name));
     char separator = separator_of(own);
 
     for (char *at = strchr(place, '/'); at; at = strchr(at + 1, '/'))
@@ -67,13 +67,22 @@ static bool applies(const struct cc_image_grant *item, const char *namespace) {
     return !item->namespace || !namespace || cc_text_equal(item->namespace, namespace);
 }
 
+const char *cc_image_folder_of(const struct cc_registry_base *own, const struct cc_image_ref *ref,
+                               struct cc_arena *arena) {
+    const char *relative = own ? cc_image_ref_below(ref, own) : NULL;
+
+    if (!relative || !cc_image_has_owner(own, relative))
+        return NULL;
+    const char *folder = relative + strlen(OWNED "/");
+
+    return cc_arena_strndup(arena, folder, (size_t)(strchr(folder, separator_of(own)) - folder));
+}
+
 bool cc_image_is_given(const struct cc_image_grants *grants, const struct cc_registry_base *own, const char *namespace,
                        const struct cc_image_ref *ref) {
     const char *relative = own ? cc_image_ref_below(ref, own) : NULL;
     bool has_owner = relative && cc_image_has_owner(own, relative);
 
-    if (has_owner && below(relative + strlen(OWNED "/"), namespace, separator_of(own)))
-        return true;
     if (relative ? below(relative, SHARED, separator_of(own)) != NULL : cc_image_is_official(ref))
         return true;
     for (size_t i = 0; i < grants->count; i++) {

@@ -4,35 +4,13 @@
 
 #include "aio/fiber.h"
 #include "base/text.h"
-#include "oci/media_types.h"
-
-#define BLOB_BYTES (sizeof CC_EMPTY_JSON - 1)
-#define BLOB "{\"mediaType\":\"" CC_TYPE_OCI_EMPTY "\",\"digest\":\"" CC_EMPTY_JSON_DIGEST "\",\"size\":2}"
+#include "oci/empty_artifact.h"
 
 /* All daemons write the same bytes, so their pushes do not disturb each other. */
-static const char manifest[] = "{\"schemaVersion\":2,\"mediaType\":\"" CC_TYPE_OCI_MANIFEST
-                               "\",\"artifactType\":\"" CC_TYPE_PROBE "\",\"config\":" BLOB ",\"layers\":[" BLOB "]}";
-
-CC_NO_YIELD static int read_blob(void *ctx, void *bytes, size_t capacity, size_t *ret_count,
-                                 struct cc_err *err CC_UNUSED) {
-    size_t *offset = ctx, left = BLOB_BYTES - *offset;
-
-    *ret_count = left < capacity ? left : capacity;
-    memcpy(bytes, &CC_EMPTY_JSON[*offset], *ret_count);
-    *offset += *ret_count;
-    return 0;
-}
-
-static int rewind_blob(void *ctx) {
-    *(size_t *)ctx = 0;
-    return 0;
-}
+static const char manifest[] = "{" CC_EMPTY_ARTIFACT_FIELDS(CC_TYPE_PROBE) "}";
 
 CC_YIELDS static int push(const struct cc_registry *registry, struct cc_err *err) {
-    size_t offset = 0;
-    const struct cc_reader body = {read_blob, &offset};
-    int rc = registry->ops->put_blob(registry->ctx, CC_EXPOSURE_REPOSITORY, CC_EMPTY_JSON_DIGEST, (int64_t)BLOB_BYTES,
-                                     &body, rewind_blob, true, err);
+    int rc = cc_empty_artifact_put_blob(registry, CC_EXPOSURE_REPOSITORY, err);
 
     return rc != 0 ? rc
                    : registry->ops->put_manifest(registry->ctx, CC_EXPOSURE_REPOSITORY, CC_EXPOSURE_TAG,

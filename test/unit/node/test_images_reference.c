@@ -62,7 +62,7 @@ START_TEST(reference__list) {
         {"", "own.example/c/shared/app", true},
         {"", "own.example/c/shared2/app", false},
         {"", "own.example/shared/app", false},
-        {"", "own.example/c/namespaces/team/app", true},
+        {"", "own.example/c/namespaces/team/app", false}, /* its UID decides */
         {"", "own.example/c/namespaces/team", false},
         {"", "own.example/c/namespaces/team2/app", false},
         {"own.example", "own.example/c/app", true},

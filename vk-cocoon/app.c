@@ -330,7 +330,7 @@ static int open_images(struct app *app, struct cc_err *err) {
         .disks = vk_cli_disks_port(&app->disks),
         .runtime = vk_cocoon_cli_port(app->cli),
         .sources = {app->http_registry ? &app->registry : NULL, options->registry_base,
-                    vk_http_registries_port(&app->image_registries), options->image_registries},
+                    vk_http_registries_port(&app->image_registries), options->image_registries, &app->kube},
         .spool = {spool_directory(app), .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .runtime_disk = {options->root_directory, .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.images", options->root_directory)),
@@ -531,7 +531,7 @@ static void open_provider(struct app *app) {
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
         .pre_copy_ms = options->pre_copy_s * 1000,
-        .copies_need_login = !options->accepts_open_registry && options->encryption != CC_ENCRYPTION_ENCRYPT,
+        .copies_need_login = !options->accepts_open_registry,
         .copy_interval_ms = options->copy_interval_s * 1000,
         .copy_limit_bytes = options->local_copies_mib << 20,
     };

@@ -746,7 +746,8 @@ class Suite:
             used.add((user, reference.get("resource", "") + (f"/{sub}" if sub else ""), record["verb"]))
         granted = set()
         for user, roles in ((OPERATOR, [("clusterrole", "cocoon-operator", None), ("role", "cocoon-operator-leader", "cocoon-system"),
-                                        ("role", "cocoon-host-guard", "cocoon-system")]),
+                                        ("role", "cocoon-host-guard", "cocoon-system"),
+                                        ("role", "cocoon-operator-relocation", "cocoon-system")]),
                             (AGENT, [("clusterrole", "vk-cocoon", None), ("role", "vk-cocoon", "kube-node-lease"),
                                      ("role", "vk-cocoon", "kube-system"), ("role", "vk-cocoon-environment", "default"),
                                      ("role", "vk-cocoon-egress-ca", "cocoon-node")])):

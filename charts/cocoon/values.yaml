@@ -4,8 +4,8 @@ registry:
   # Required. Where snapshots are stored: [oci://]host[:port][/path], or `none` to keep each on its node. A registry without
   # TLS needs `http://` before its host.
   url: ""
-  # Accepts a registry that serves snapshots without a login, so that anyone who reaches it can read the guests' memory.
-  # Otherwise such a registry stops new guests and periodic copies, unless snapshots are encrypted.
+  # Accepts a registry that serves snapshots without a login, so that anyone who reaches it can read the tenants' images
+  # and all snapshots that are not encrypted. Otherwise such a registry stops new guests and periodic copies.
   open: false
   # Name of a Secret of type kubernetes.io/dockerconfigjson with pull, push and delete rights. It must exist in the release
   # namespace and in node.namespace. Rotating it needs no restart.

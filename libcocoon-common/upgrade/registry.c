@@ -13,12 +13,14 @@ static bool is_on(const json_t *container, const char *name) {
 }
 
 static bool needs_login(const json_t *container) {
-    return !is_on(container, CC_EXPOSURE_VARIABLE) && !is_on(container, "REQUIRE_ENCRYPTION");
+    return !is_on(container, CC_EXPOSURE_VARIABLE);
 }
 
-/* If new guests are refused already, an upgrade does no harm, and may be what gives the daemons their login. */
+/* If new guests are refused already, an upgrade does no harm, and may be what gives the daemons their login.
+ * 0.8.0 refused none while it encrypted. */
 static bool is_gated_already(const json_t *installed, const char *url) {
-    return needs_login(installed) && cc_text_equal(cc_upgrade_setting(installed, "OCI_REGISTRY"), url);
+    return needs_login(installed) && !is_on(installed, "REQUIRE_ENCRYPTION") &&
+           cc_text_equal(cc_upgrade_setting(installed, "OCI_REGISTRY"), url);
 }
 
 CC_YIELDS static bool is_open(struct cc_registry_base base) {

@@ -219,13 +219,16 @@ def registry_access(fleet):
     expect("requests in plain HTTP after HTTPS has failed", set(seen), {("/v2/", None)})
     fleet.upgrade(f"registry.url=http://{url}", "registry.open=true")
     fleet.upgrade(f"registry.url=http://{url},registry.open=true")
-    fleet.upgrade(f"registry.url=http://{url},encryption.mode=Encrypt")
+    fleet.upgrade(f"registry.url=http://{url},encryption.mode=Encrypt", "registry.open=true")
     front.registry = Registry(front)
     fleet.upgrade(f"registry.url=http://{url}")
     front.registry = Anonymous(front)
     fleet.uninstall("Deployment")
     fleet.api.must("POST", INSTALLED["Deployment"], fleet.render(CHART, f"--set=registry.url=http://{url}")[1]["Deployment", "cocoon-operator"])
     fleet.upgrade(f"registry.url=http://{url},registry.existingSecret=login")  # new guests are refused already
+    encrypted = f"registry.url=http://{url},encryption.mode=Encrypt"
+    fleet.install(f"--set={encrypted}")
+    fleet.upgrade(encrypted, "registry.open=true")
 
 
 def exempt_namespaces(fleet):

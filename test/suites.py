@@ -278,7 +278,7 @@ SUITES = [
     integration("lost-hosts", RELEASE, 120, f"{HOSTS} {OP}cocoonset/memory/failover {OP}guest/saved_states",
                 samples=ci(100, "tainted drained_then_lost other_hosts")),
     integration("lost-vms", RELEASE, 90, f"{OP}snapshot/lost {VK}provider/host/set_aside", samples=ci(80, "only_writers_of_sets_get_it")),
-    integration("month", RELEASE, 300, f"{OP}cocoonset/ {POOLS}"),
+    integration("month", CAMPAIGN, 300, f"{OP}cocoonset/ {POOLS}"),
     integration("pre-copy", RELEASE, 90, f"{VK}snapshots/ {VK}provider/ops/",
                 samples=ci(60, "drain_uploads_first killed_node_completes_the_move failed_upload_falls_back")),
     integration("python-env", RELEASE, 30, "hack/python-env hack/python", prepare=(PACKAGES,), needs=""),
@@ -310,7 +310,7 @@ SUITES = [
     Suite("e2b-all", 'test/e2b/run.py "$@"', CAMPAIGN, 600, f"{E2B} {BUILDER} test/e2b/programs/", E2B_PROGRAMS, "vms"),
     integration("site-browser", RELEASE, 60, "hack/build-site hack/site/", prepare=("hack/deps browser", "hack/build-site"), needs=""),
     Suite("cells", 'test/e2b/cells.py "$@"', RELEASE, 300, CELLS, VMS, "vms"),
-    Suite("credentials-stalls", "STALLS=1 hack/run-unit build/$VARIANT node/test_credentials_proxy", RELEASE, 120, f"{VK}credentials/",
+    Suite("credentials-stalls", "STALLS=1 hack/run-unit build/$VARIANT node/test_credentials_proxy", CAMPAIGN, 120, f"{VK}credentials/",
           (PACKAGES, UNIT_TESTS), "vms"),
 
     # --- other tools, and more of the simulator

@@ -1,6 +1,6 @@
 """test/run bench-calls [GROUP...]: the calls of the client, the plugin and E2B's SDKs on real VMs, the worst ratio first.
 
-A call is compared with a floor, which is a plain operation that does the same work, or else with release 0.7.0.
+A call is compared with a floor, which is a plain operation that does the same work, or else with the last release.
 Each build has a cluster of its own, and they take turns. BENCH_ROUNDS (3) is the number of rounds, and BENCH_LARGE_MIB
 (2000) the size of the largest guest. BENCH_TRACE=1 prints the requests and the runtime's commands of each call.
 The group `unusual` runs only when it is named."""
@@ -20,7 +20,7 @@ from cluster import enter_namespace
 from contenders import THIS_BUILD, builds_of, finish
 from default_image import default_layout
 
-RELEASE = "0.7.0"
+RELEASE = bench.last_release()
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
 GROUPS = {"commands": commands.commands, "bytes": data.bytes_, "files": data.files, "lifecycle": lifecycle.lifecycle,
           "claims": lifecycle.claims, "builds": builds.builds, "e2b": e2b_sdks.e2b, "cells": e2b_sdks.cells,

@@ -2,7 +2,6 @@
 #ifndef KC_DOCTOR_CHECKS_H
 #define KC_DOCTOR_CHECKS_H
 
-#include "doctor/growth.h"
 #include "doctor/report.h"
 #include "oci/registry.h"
 
@@ -40,6 +39,23 @@ CC_YIELDS const char *kc_doctor_node_namespace(struct kc_doctor *doctor);
 /* A variable of the operator's Deployment, or a flag if name is "--FLAG=", in the app's arena; NULL when it cannot be
  * read. */
 CC_YIELDS const char *kc_doctor_operator_setting(struct kc_doctor *doctor, const char *name);
+#define KC_GROWTH_SAMPLES_MAX 32 /* guests whose last copy is read */
+
+/* What becomes of a manifest whose tag has been overwritten. */
+enum kc_replaced {
+    KC_REPLACED_UNKNOWN,
+    KC_REPLACED_DELETED,
+    KC_REPLACED_HIDDEN, /* it reads as absent at once, so only the registry can free it, as on Quay */
+    KC_REPLACED_KEPT,   /* a DELETE leaves it */
+};
+
+/* Deletes such a manifest, as a node does after each copy. Errors give KC_REPLACED_UNKNOWN. */
+CC_YIELDS enum kc_replaced kc_delete_replaced(const struct cc_registry *registry, const char *repository,
+                                              const char *digest);
+/* Adds a warning if copies are on and `replaced` is HIDDEN or KEPT. It then lists all pods of the cluster, and gives
+ * the rate for an example guest if it may not, or no guest has a copy. base: for messages. */
+CC_YIELDS void kc_doctor_check_growth(struct kc_doctor *doctor, const struct cc_registry *registry, const char *base,
+                                      enum kc_replaced replaced);
 /* Pushes, overwrites, reads and deletes one tag of KC_DOCTOR_REPOSITORY. base: for messages. The result is
  * KC_REPLACED_UNKNOWN after a failure. */
 CC_YIELDS enum kc_replaced kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry,

@@ -1,4 +1,5 @@
-#include "doctor/growth.h"
+/* The part of the check `registry` that says how fast periodic copies fill a registry that does not free them. */
+#include "doctor/checks.h"
 
 #include <inttypes.h>
 
@@ -7,7 +8,6 @@
 #include "api/pod.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "doctor/checks.h"
 #include "meta/keys.h"
 #include "meta/last_copy.h"
 #include "oci/reference.h"

@@ -48,16 +48,18 @@ def row(what, value, unit, bar=None):
 
 
 class Registry(http.server.BaseHTTPRequestHandler):
-    """Empty, and counts."""
+    """Has only the owners of the namespaces' images, and counts."""
     protocol_version = "HTTP/1.1"
     count = 0
 
     def answer(self):
         Registry.count += 1
-        status = 200 if self.path.rstrip("/") == "/v2" else 404
-        self.send_response(status)
-        self.send_header("Content-Length", "0")
+        is_owners = "/cocoon-image-owners/tags/list" in self.path
+        body = b'{"tags":["default","kube-system","kube-public","kube-node-lease"]}' if is_owners else b""
+        self.send_response(200 if is_owners or self.path.rstrip("/") == "/v2" else 404)
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
+        self.wfile.write(body)
 
     do_GET = do_HEAD = do_DELETE = do_POST = answer
 
@@ -134,6 +136,7 @@ def phases(api):
 
 def start(cluster):
     """API server and operator; no scheduler, no controllers."""
+    Cluster.latest = cluster
     subprocess.run([REPO / "hack/kube", "start", cluster.dir / "kube"], check=True, env=dict(
         cluster.env, KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount"))
     cluster.env["PATH"] = (cluster.dir / "kube/env").read_text().splitlines()[1].split("=", 1)[1].split(":$PATH")[0] + \

@@ -175,7 +175,16 @@ CC_YIELDS static int put(const struct cc_registry *registry, const struct vk_pre
     struct cc_blob_parts parts = {0};
     int rc = cc_split_blob_put(registry, VK_PREPARED_REPOSITORY, source, &arena, &parts, err);
 
-    return rc != 0 ? rc : tag_and_read_back(registry, image, source->bytes, &parts, err);
+    if (rc == 0)
+        rc = tag_and_read_back(registry, image, source->bytes, &parts, err);
+    if (rc != 0 || parts.count == 0)
+        return rc;
+    /* Another host may have stored one blob meanwhile. Readers prefer that, so the tag must keep it from collection. */
+    bool is_whole = false;
+
+    rc = registry->ops->has_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, &is_whole, err);
+    return rc == 0 && is_whole ? tag_and_read_back(registry, image, source->bytes, &(struct cc_blob_parts){0}, err)
+                               : rc;
 }
 
 int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepared *image,

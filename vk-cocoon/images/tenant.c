@@ -23,15 +23,16 @@ CC_YIELDS static int read_uids(const struct cc_kube *kube, const char *name, str
     return 0;
 }
 
-/* A record never changes, so the host's copy serves while the registry fails. */
+/* A record never changes, so the host's copy serves while the registry fails, or has lost the record. */
 CC_YIELDS static int read_owner(const struct cc_registry *registry, struct vk_image_cache *cache, const char *namespace,
                                 struct cc_arena *arena, const char **ret, struct cc_err *err) {
     int rc = cc_image_owner_read(registry, namespace, arena, ret, err);
 
-    if (rc == 0 && **ret)
+    if (rc == 0 && **ret) {
         vk_image_cache_set(cache, VK_IMAGE_OWNERS, namespace, *ret);
-    const char *known =
-        rc == 0 || rc == CC_CANCELED ? NULL : vk_image_cache_get(cache, VK_IMAGE_OWNERS, namespace, arena);
+        return 0;
+    }
+    const char *known = rc == CC_CANCELED ? NULL : vk_image_cache_get(cache, VK_IMAGE_OWNERS, namespace, arena);
 
     if (!known)
         return rc;

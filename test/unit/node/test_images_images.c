@@ -422,6 +422,35 @@ static void a_refused_image_is_stored_in_parts(void) {
     ck_assert(confirm(&a, name) == 0 && is_durable(name) && !is_reported_split(name));
 }
 
+/* Its blob arrives between this host's refusal and its tag. */
+CC_YIELDS static int put_manifest_after_a_rival(void *ctx, const char *repository, const char *reference,
+                                                const char *type, const void *bytes, size_t count,
+                                                struct cc_err *error) {
+    struct cc_blob_parts parts = {0};
+
+    if (cc_split_blob_parse(bytes, count, &arena, &parts, &(struct cc_err){0}) == 0) {
+        struct cc_buf whole cc_cleanup(cc_buf_done) = {0};
+
+        cc_buf_init(&whole, INT32_MAX);
+        for (size_t i = 0; i < parts.count; i++)
+            ck_assert_int_eq(cc_buf_append(&whole,
+                                           cc_memory_registry_blob(own, repository, parts.items[i].digest, NULL),
+                                           (size_t)parts.items[i].bytes),
+                             0);
+        cc_memory_registry_put_blob(own, repository, whole.data, whole.len);
+    }
+    return cc_memory_registry_port(own).ops->put_manifest(ctx, repository, reference, type, bytes, count, error);
+}
+
+static void the_tag_names_a_blob_that_another_host_has_stored(void) {
+    limit_layers(4 << 20);
+    limited_ops.put_manifest = put_manifest_after_a_rival;
+    const char *name = boot(&a, IMAGE, false);
+
+    ck_assert(cc_text_contains(manifest_of(name), parsed(name)->digest) &&
+              !cc_text_contains(manifest_of(name), CC_TYPE_PART));
+}
+
 static void parts_in_another_order_are_not_imported(void) {
     limit_layers(2 << 20);
     const char *name = boot(&a, IMAGE, false);
@@ -889,6 +918,7 @@ static void (*const tests[])(void) = {
     parts_in_another_order_are_not_imported,
     no_guest_boots_before_all_parts_are_stored,
     parts_replace_no_blob_and_hide_no_damage,
+    the_tag_names_a_blob_that_another_host_has_stored,
     the_snapshot_registry_comes_first,
     without_a_registry_it_is_imported,
     failures_name_their_cause,

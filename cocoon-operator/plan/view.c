@@ -80,7 +80,7 @@ bool op_vm_was_never_created(const struct op_view *view, const struct cc_pod *po
     enum cc_pod_reason reason = cc_pod_reason(pod);
     if (cc_pod_defers_boot(pod) && (cc_text_is_empty(lifecycle.state) || reason == CC_POD_REASON_BOOT_DEFERRED))
         return true;
-    /* An older node keeps retrying, and the phase must not follow each attempt. One that succeeds publishes a VM id. */
+    /* A retry may begin before the node sees the request, and the phase must not follow it. A success has a VM id. */
     bool is_retry = cc_text_equal(lifecycle.state, CC_STATE_CREATING) && op_view_phase_is(view, OP_PHASE_SUSPENDED);
     return (cc_pod_is_lifecycle_failed(pod) || is_retry) && reason == CC_POD_REASON_SOURCE_UNAVAILABLE &&
            lifecycle.observed_generation >= view->set->base.meta.generation;

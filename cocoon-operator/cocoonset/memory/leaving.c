@@ -12,14 +12,6 @@ static void add(struct op_pass *pass, struct cc_strlist *names, const char *vm_n
         cc_strlist_add_unique(names, &pass->arena, vm_name);
 }
 
-/* Older operators drop the tag of a sub-agent that `restore` does not list; main and toolboxes they restore anyway. */
-static bool needs_restore_owed(const struct op_pass *pass, const struct op_owned_pod *owned) {
-    const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
-    enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
-    return owned->kind == OP_POD_SUB_AGENT && owned->slot <= pass->set->agent.replicas &&
-           op_pod_reports_hibernated(owned->pod) && (state == OP_VM_UNRECORDED || state == OP_VM_RECORDED);
-}
-
 /* No status lists a pod that is being deleted, nor does a spec need to ask for it again. */
 static bool add_sleepers_on_their_way(struct op_pass *pass, struct cc_strlist *names) {
     bool changed = false;
@@ -31,9 +23,7 @@ static bool add_sleepers_on_their_way(struct op_pass *pass, struct cc_strlist *n
         if (!cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_hibernating(pod) || !cc_pod_is_managed(pod) ||
             cc_text_is_empty(vm_name))
             continue;
-        if (needs_restore_owed(pass, &pods.items[i]))
-            changed |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
-        else if (cc_is_older_vm_name(op_pass_namespace(pass), pod->base.meta.name, vm_name))
+        if (cc_is_older_vm_name(op_pass_namespace(pass), pod->base.meta.name, vm_name))
             changed |= op_pass_record(pass, vm_name, OP_VM_ON_SNAPSHOT); /* op_pass_vm_name finds it there */
         else
             add(pass, names, vm_name);

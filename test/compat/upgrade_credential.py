@@ -32,7 +32,8 @@ def start_limited(case, node, key):
     store(case, "limited", f"{API}/token", key)
     case.apply(cocoonset("limited", egress=egress({API: "limited"}), agent={"envFrom": [{"secretRef": {"name": "limited"}}]}))
     case.await_condition(f"{case.namespace}/limited", "cocoonstack.io/egress-credential", name="limited")
-    case.await_running("limited")
+    if is_from_before("0.8.0"):  # since then, a pod without its variables is not Ready
+        case.await_running("limited")
     expect("guests with the limited key", search_guests(case, node, Search(key=key)).places["key"], {})
 
 

@@ -153,7 +153,8 @@ def expect_refused(guest, command, remedy):
 
 def dropped_from_prepared():
     guest, values = Guest.of_readme(), stored_values()
-    for setting, remedy in (("hosts.prepare=false", "hosts.prepare=true"), ("hosts.runtime=cli", "hosts.runtime=qemu"),
+    for setting, remedy in (("hosts.prepare=false,node.guestNetwork.cidrs={10.92.0.0/14}", "hosts.prepare=true"),
+                            ("hosts.runtime=cli", "hosts.runtime=qemu"),
                             ("node.guestNetwork.cidrs={10.100.0.0/14}", "10.92.0.0/22")):
         expect_refused(guest, f"{upgrade_with(values)} --set '{setting}'", remedy)
     helm_upgrade(f"--set=node.guestNetwork.cidrs={{{WIDER_RANGE}}}")

@@ -369,7 +369,8 @@ class Suite:
         c = self.cluster
 
         def warnings(allow):
-            c.apply(render(["node-daemonset"], "node.guestNetwork.cidrs={10.90.0.0/16}", f"node.guestNetwork.allow={{{allow}}}"))
+            agents = render(["node-daemonset"], "node.guestNetwork.cidrs={10.90.0.0/16}", f"node.guestNetwork.allow={{{allow}}}")
+            c.apply(agents.replace("privileged: true", "privileged: false"))  # as this API server demands
             report = json.loads(self.run_hook("-ojson", "--skip=registry,drain,operator").stdout)
             return [f"{f['message']}; {f['remedy']}" for f in report["checks"] if f["check"] == "network" and f["status"] == "warning"]
         try:

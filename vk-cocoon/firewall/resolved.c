@@ -75,14 +75,14 @@ bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source
     return true;
 }
 
-void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn fn, void *ctx) {
+void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn on_client, void *ctx) {
     VK_EACH_GUEST (guest, &firewall->model) {
         VK_EACH_BINDING (binding, guest) {
             if (binding->address == 0)
                 continue;
             struct vk_firewall_client client = client_of(&firewall->model, guest, binding);
 
-            fn(ctx, &client);
+            on_client(ctx, &client);
         }
     }
 }

@@ -33,7 +33,7 @@ struct vk_firewall_client {
 /* False when no guest is bound to that source address. */
 bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret);
 typedef CC_NO_YIELD void (*vk_firewall_client_fn)(void *ctx, const struct vk_firewall_client *client);
-void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn fn, void *ctx);
+void vk_firewall_each_client(const struct vk_firewall *firewall, vk_firewall_client_fn on_client, void *ctx);
 
 struct vk_resolved {
     uint32_t address;

@@ -383,8 +383,8 @@ SUITES = [
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms",
-          samples=ci(80, "requests_are_checked")
-          + release(200, "moves_and_forks guests_trust_the_ca snapshots_grant_nothing only_its_guest_gets_the_key one_git_repository")),
+          samples=ci(80, "requests_are_checked only_its_guest_gets_the_key")
+          + release(200, "moves_and_forks guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key one_git_repository")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
           '--python-executable "$bin/python" python/cocoon_sandbox python/examples', CAMPAIGN, 1200,
@@ -470,7 +470,7 @@ PROMISES = {
             "isolation:static_toolbox isolation:edited_pod writers:foreign_source ownership:clone_from_another_namespace",
         "A user cannot boot another namespace's private images": "private-images:second_namespace",
         "The E2B server's keys belong to one namespace": "e2b:other_namespace_is_refused",
-        "A host adds a key only to requests for its names": "credentials:requests_are_checked",
+        "A host adds a key only for its guest and its names": "credentials:only_its_guest_gets_the_key credentials:requests_are_checked",
         "Secrets reach only their guests, in the listed namespaces": "claims:secrets_follow_their_guests claims:missing_right_secret_and_key",
         "No new guest starts while the registry needs no login": "open-registry:no_login",
         "Snapshots can be encrypted": "encryption:every_tag_is_encrypted encryption:rights_to_keys",
@@ -490,7 +490,6 @@ LATER_PROMISES = {
     "A scale-down saves its guests": "discards:sub_agent_is_scaled_away",
     "A guest's memory and snapshots never hold its key": "credentials:moves_and_forks",
     "A credential can be limited to one git repository": "credentials:one_git_repository",
-    "Only its own guest can use a credential": "credentials:only_its_guest_gets_the_key",
     "Sandboxes run notebook cells": "cells:cells_of_the_client",
     "A server supports E2B's TypeScript SDK": "e2b-real:typescript",
 }

@@ -181,7 +181,8 @@ def no_proxy_without_the_failsafe(case):
 
 
 def only_its_guest_gets_the_key(case):
-    lab, host, key, guest = start(case, cocoonset("listed", egress=WITHOUT_KEY), cocoonset("open"))
+    """Guests may reach this host, so that only the proxy's own rule keeps them from its port."""
+    lab, host, key, guest = start(case, cocoonset("listed", egress=WITHOUT_KEY), cocoonset("open"), VK_GUEST_ALLOW="hosts")
     other, victim = other_namespace(case), guest.machine
     lab.add_secret("git", domains=f"{GIT},{API}")
     case.start(cocoonset("git", egress=egress({GIT: "git"}, API)))

@@ -141,7 +141,7 @@ CC_YIELDS static int act(struct lookup *lookup, enum vk_dns_action action, struc
 
     switch (action) {
     case VK_DNS_DENY_UNLISTED:
-        return cc_err_set(err, CC_DENIED, "it is not in spec.egress.domains");
+        return cc_err_set(err, CC_DENIED, "it is not in spec.egress.domains; a Service needs an egress policy instead");
     case VK_DNS_DENY_BY_POLICY:
         return cc_err_set(err, CC_DENIED, "the pod's NetworkPolicies do not allow this egress");
     case VK_DNS_NO_SUCH_NAME:

@@ -93,7 +93,7 @@ static const char *baseline_of_egress(const struct question *question) {
     if (!cc_addresses_contain(model->private, peer) || matches(&baseline->ranges, question->flow))
         return NULL;
     return for_administrator(
-        question, "it is a private address outside this namespace",
+        question, "it is a private address outside this namespace, or a Service without a ready pod",
         cc_arena_printf(question->arena, "%s%s or, for a pod, %s", question->address, question->port_suffix, other));
 }
 

@@ -75,11 +75,11 @@ int vk_image_admit(const struct vk_image_sources *sources, struct vk_image_cache
     ret->remedy = cc_arena_printf(
         arena, "an administrator can add %s to " CC_IMAGE_GRANTS_VALUE " (" CC_IMAGE_GRANTS_VARIABLE ")",
         cc_image_grant_for(namespace, &ref, arena));
-    if (folder && !ret->is_given && cc_text_equal(folder, namespace))
+    if (may_be_loaded && folder && !ret->is_given && cc_text_equal(folder, namespace))
         return cc_err_set(
             err, CC_DENIED,
-            "it belongs to an earlier namespace of this name; an administrator can run `kubectl cocoon "
-            "image load`, push it to the folder namespaces/%s, or annotate the namespace with " CC_KEY_ADOPT_NAMESPACES,
+            "it belongs to an earlier namespace of this name; an administrator can load it again, which stores it in "
+            "the folder namespaces/%s, or name the earlier namespace's UID in the annotation " CC_KEY_ADOPT_NAMESPACES,
             tenant.folders.items[0]);
     if (ret->is_own && !ret->is_given)
         return cc_err_set(err, CC_DENIED,

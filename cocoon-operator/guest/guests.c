@@ -225,6 +225,9 @@ static const char *snapshot_of(const struct cc_guest_status *guest, const struct
     /* A VM starts from one snapshot, and a cold boot does not make it another guest. */
     if (cc_text_equal(guest->vm_id, vm_id) && *known.digest)
         return guest->snapshot;
+    /* This VM vanished before the entry named it. Its loss is later than the snapshot that it had resumed. */
+    if (!cc_text_equal(guest->vm_id, vm_id) && *shown.digest && cc_pod_has_id_of_lost_vm(pod))
+        return cc_memory_id_encode(&shown, arena);
     if (has_loss && ((cc_text_is_empty(guest->snapshot) && !follows_reboot) || (was_rebooted && *known.digest)))
         return cc_memory_id_encode(&(struct cc_memory_id){.epoch = last_committed(&shown)}, arena);
     if (*shown.digest && !was_rebooted && (!has_loss || cc_epoch_compare(shown.epoch, known.epoch) > 0))

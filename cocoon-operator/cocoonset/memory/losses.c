@@ -449,6 +449,28 @@ CC_YIELDS static int record_pushed_snapshot(struct op_pass *pass, const struct c
     return op_pass_store(pass, err);
 }
 
+/* Returns the entry of the pod's slot if it shows a hibernated guest although the pod has a later VM; else NULL. */
+static const struct cc_guest_status *find_outdated(struct op_pass *pass, const struct cc_pod *pod) {
+    const char *name = pod->base.meta.name;
+    const struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, name) : NULL;
+
+    return guest && guest->hibernated && op_pod_has_vm(pod) && op_is_managed_slot(pass->set, name) &&
+                   !cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID))
+               ? guest
+               : NULL;
+}
+
+bool op_loss_list_resumed_vm(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_guest_status *guest = find_outdated(pass, pod);
+    struct op_owned_pod owned = op_classify_one(pod);
+
+    if (!guest || !op_guest_is_in(guest, pod))
+        return false;
+    op_pass_retire(pass, cc_object_ref(&pod->base));
+    op_guests_refresh(&pass->guests, pass->set, &(struct op_pods){.items = &owned, .count = 1}, &pass->arena);
+    return true;
+}
+
 /* A cache that lags may show a pod, or an annotation, from before what the status has: the server is asked before
  * anything is reported. */
 CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_store,
@@ -471,6 +493,8 @@ CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owne
         *ret_store = true; /* the tag is deleted once the guest runs */
     }
     follow_guest(pass, owned, tag.saved, ret_store);
+    if (cc_pod_has_id_of_lost_vm(owned->pod))
+        *ret_store |= op_loss_list_resumed_vm(pass, owned->pod);
     if (!read_report(pass, owned->pod, &loss))
         return 0;
     int rc = record_pushed_snapshot(pass, &loss, err);
@@ -518,6 +542,25 @@ int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
     if (rc != 0)
         pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
     return rc == 0 && must_store ? op_losses_store(pass, err) : rc;
+}
+
+/* The pod is read live, because the entry must not return to a pod that it has left. */
+int op_losses_store_resumed(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    struct op_owned_pod owned = op_classify_one(pod);
+    bool is_present = false, must_store = false;
+
+    if (!op_pass_registry(pass) || !find_outdated(pass, pod))
+        return 0;
+    cc_object_ref(&pod->base); /* a read replaces the reference that `owned` holds */
+    int rc = op_pass_read_pod(pass, &owned, &is_present, err);
+
+    if (rc == 0 && is_present)
+        rc = observe_pod(pass, &owned, &must_store, err);
+    op_pass_retire(pass, &owned.pod->base);
+    if (rc != 0 || !is_present)
+        return rc;
+    op_loss_list_resumed_vm(pass, owned.pod);
+    return op_losses_store(pass, err);
 }
 
 int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {

@@ -104,9 +104,10 @@ CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, 
     struct cc_guest_status *guest = guest_in(pass, pod);
     const struct cc_pod *live = NULL;
 
+    if (cc_pod_is_hibernated_by_eviction(pod))
+        return op_losses_store_resumed(pass, pod, err);
     if (guest && cc_object_is_deleting(&pod->base.meta))
-        return pod->base.meta.deletion_grace_s == 0 || cc_pod_is_hibernated_by_eviction(pod) ||
-                       cc_pod_has_id_of_lost_vm(pod)
+        return pod->base.meta.deletion_grace_s == 0 || cc_pod_has_id_of_lost_vm(pod)
                    ? 0
                    : forget_snapshot(pass, guest, err);
     const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
@@ -196,19 +197,6 @@ CC_YIELDS static const char *find_obstacle(struct op_pass *pass, const struct cc
                : "the registry does not have its whole snapshot; to give up the host's copy, delete the Node";
 }
 
-/* A status write lists no terminating pod, so a guest that resumed just before its eviction may still be listed with
- * the VM that it left. A failover finds the newer copies by the VM's id. */
-static void list_resumed_vm(struct op_pass *pass, const struct cc_pod *pod) {
-    const struct cc_guest_status *guest = guest_in(pass, pod);
-    struct op_owned_pod owned = op_classify_one(pod);
-
-    if (!guest || !guest->hibernated || !op_pod_has_vm(pod) ||
-        cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID)))
-        return;
-    op_pass_retire(pass, cc_object_ref(&pod->base));
-    op_guests_refresh(&pass->guests, pass->set, &(struct op_pods){.items = &owned, .count = 1}, &pass->arena);
-}
-
 CC_YIELDS static int release(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     const char *name = pod->base.meta.name;
     enum host_state host;
@@ -223,7 +211,7 @@ CC_YIELDS static int release(struct op_pass *pass, const struct cc_pod *pod, str
         return 0;
     }
     /* The loss is reported from status.guests, so the entry must name this VM and the cause before the pod is gone. */
-    list_resumed_vm(pass, pod);
+    op_loss_list_resumed_vm(pass, pod);
     struct cc_guest_status *guest = guest_in(pass, pod);
     if (guest)
         guest->is_host_lost = op_pod_has_vm(pod) && !op_pod_reports_hibernated(pod);

@@ -62,7 +62,7 @@ MUTANTS = [
         "name": "base-survives-a-deletion",
         "scenario": "v3-base-given-up",
         "why": "a pod that its user has deleted comes back with the old guest",
-        "edits": [(PODS, "deletion_grace_s == 0 || cc_pod_is_hibernated_by_eviction(pod)", "deletion_grace_s >= 0")],
+        "edits": [(PODS, "deletion_grace_s == 0 || cc_pod_has_id_of_lost_vm(pod)", "deletion_grace_s >= 0")],
     },
     {
         "name": "base-is-not-read-back",

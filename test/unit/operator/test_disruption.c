@@ -110,6 +110,27 @@ static void saved_guest_is_stored_before_its_eviction_is_acknowledged(void *arg 
     op_test_end(&t);
 }
 
+/* Should its host die now, a failover finds the copies of that VM by the id in the status. */
+static void guest_that_resumed_just_before_its_eviction_is_listed(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_running(&t, true, SPEC(""));
+    push_and_go(&t, "demo-1", VM_S1);
+    op_passes(&t, 3);
+    op_drop_pod(&t, "demo-1");
+    op_put_agent(&t, 1, P_RUNS);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_RESTORE, "true");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_VM_ID, "resumed");
+    evict(&t, "demo-1");
+    op_passes(&t, 2);
+    ck_assert_str_eq(op_set_text(&t, "status/guests/1/vmID"), "resumed");
+    const json_t *guests = cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "guests", NULL);
+
+    ck_assert(!cc_json_bool(json_array_get(guests, 1), "hibernated"));
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_EVICTION_RECORDED));
+    op_test_end(&t);
+}
+
 static void loss_during_an_unseen_eviction_is_reported(void *arg) {
     struct op_test t;
     (void)arg;
@@ -798,6 +819,7 @@ static void (*const CASES[])(void *) = {
     eviction_is_recorded_before_it_is_acknowledged,
     eviction_that_no_operator_saw_is_no_loss,
     saved_guest_is_stored_before_its_eviction_is_acknowledged,
+    guest_that_resumed_just_before_its_eviction_is_listed,
     loss_during_an_unseen_eviction_is_reported,
     node_of_a_local_snapshot_outlives_a_stale_cache,
     status_that_another_leader_changed_is_written_again,

@@ -19,6 +19,7 @@ static const struct row {
     {"a cold boot", FIRST, "old", "", LOSS("VMStopped", "old"), FIRST},
     {"a cold boot of a VM whose start no status has shown", FIRST, "new", SECOND, LOSS("VMStopped", "new"), "2.1"},
     {"a fresh boot in the same pod", "", "new", "", LOSS("VMGone", "old"), "1.1"},
+    {"a VM that vanished before a status showed it", "", "new", SECOND, LOSS("VMGone", "new"), SECOND},
     {"a loss stays", "1.1", "new", "", LOSS("VMGone", "old"), "1.1"},
     {"a hibernate that begins after a loss", "1.1", "old", "2.1", LOSS("VMStopped", "old"), "1.1"},
     {"a loss that is first seen during a hibernate", "", "old", "2.1", LOSS("VMStopped", "old"), "2.0"},

@@ -14,7 +14,7 @@ import unittest
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / "hack"), str(REPO / "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
-from checks.budget import minutes_of  # noqa: E402
+from checks.budget import BUILD_MINUTES, minutes_of  # noqa: E402
 from checks.plan import named_part  # noqa: E402
 from checks.schedule import next_step  # noqa: E402
 from checks.step import BACKGROUND, Step  # noqa: E402
@@ -254,7 +254,8 @@ class Plan(unittest.TestCase):
                        samples=(Sample(Check.QUICK, Timed(60), "a b"), Sample(Check.STATIC, 240, variables="SIZE=1")))]
         self.assertEqual([[step.command for step in named_part(name, table).steps] for name in ("quick", "static", "campaign")],
                          [['set -- a b && run "$@"'], ['export SIZE=1 && run "$@"'], ['run "$@"']])
-        self.assertEqual([minutes_of([check], table) for check in (Check.QUICK, Check.STATIC, Check.RELEASE)], [1, 2, 0])
+        self.assertEqual([minutes_of([check], table) for check in (Check.QUICK, Check.STATIC, Check.RELEASE)],
+                         [1, 2, BUILD_MINUTES[Check.RELEASE]])
 
 
 if __name__ == "__main__":

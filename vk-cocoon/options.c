@@ -9,6 +9,7 @@
 #include "base/quantity.h"
 #include "base/text.h"
 #include "oci/late_write.h"
+#include "removed_options.h"
 #include "runtime/cli_arguments.h"
 #include "snapshots/snapshots.h"
 
@@ -337,7 +338,9 @@ static int read_encryption(const struct reader *reader, struct cc_err *err) {
 
 int vk_options_read_rest(const struct vk_environment *environment, struct vk_options *options, struct cc_err *err) {
     struct reader reader = {environment, options};
-    int rc = read_resources(&reader, err);
+    int rc = vk_refuse_removed_options(environment, err);
+    if (!rc)
+        rc = read_resources(&reader, err);
     if (!rc)
         rc = read_restore_mode(&reader, err);
     if (!rc)

@@ -176,6 +176,25 @@ START_TEST(options__first_fault_is_reported_in_the_order_of_the_contract) {
 }
 END_TEST
 
+START_TEST(options__a_removed_variable_is_refused_by_name) {
+    static const char *const rows[][2] = {
+        {"VK_ORPHAN_POLICY", "destroy"}, {"VK_ORPHAN_POLICY", "alert"}, {"COCOON_K8S_QPS", "0"},
+        {"COCOON_K8S_QPS", "-1"},        {"COCOON_K8S_BURST", "9"},
+    };
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char *text cc_cleanup(cc_free_p) = cc_xasprintf("%s has been removed", rows[i][0]);
+
+        expect_rest_error(VARIABLES("OCI_REGISTRY", "none", rows[i][0], rows[i][1]), text);
+    }
+    expect_rest_error(VARIABLES("COCOON_K8S_BURST", "9", "COCOON_K8S_QPS", "7"),
+                      "unset COCOON_K8S_BURST, COCOON_K8S_QPS");
+    CC_VECTOR("08-10.3");
+    CC_VECTOR("08-10.7");
+    CC_VECTOR("08-10.18");
+    CC_VECTOR("08-10.19");
+}
+END_TEST
+
 START_TEST(options__reserve_percent_is_a_whole_number_from_0_to_100) {
     static const char *const bad[] = {"101", "-1", "x", "1.5", " 5"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(bad); i++)
@@ -319,6 +338,7 @@ int main(void) {
     tcase_add_test(tests, options__names_and_addresses_are_checked);
     tcase_add_test(tests, options__vnc_password_is_strict_and_never_shown);
     tcase_add_test(tests, options__first_fault_is_reported_in_the_order_of_the_contract);
+    tcase_add_test(tests, options__a_removed_variable_is_refused_by_name);
     tcase_add_test(tests, options__reserve_percent_is_a_whole_number_from_0_to_100);
     tcase_add_test(tests, options__registry_is_required_and_none_is_explicit);
     tcase_add_test(tests, options__malformed_numbers_are_fatal_with_their_range);

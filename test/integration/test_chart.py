@@ -41,6 +41,7 @@ UNUSED = {
     (OPERATOR, "nodes/status", "patch"): "while a host is unprotected: test_hosts",
     (OPERATOR, "pods/status", "patch"): "a guest that must leave its host despite a budget: test_memory_pressure",
     (OPERATOR, "nodes", "delete"): "test_lost_hosts",
+    (OPERATOR, "replicasets", "list"): "while one of the chart's pods is on a VM host: test_relocation",
     **{(OPERATOR, *permission): "test_activator" for permission in USED_FOR_SERVICES},
     (OPERATOR, "cocoonsets/finalizers", "update"): "asked by OwnerReferencesPermissionEnforcement inside the API server, which "
                                                    "is on here: without the right no pod is created",
@@ -69,6 +70,7 @@ KEYS_OF_0_8 = {f"cocoonstack.io/{name}" for name in (
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
             "app.kubernetes.io/version",  # of the operator's Deployment, which only administrators can write
+            "controller.kubernetes.io/pod-deletion-cost",  # of the chart's own pods, and only Kubernetes reads it
             "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/memory-pressure",
             "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
             "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
@@ -223,8 +225,11 @@ class Suite:
 
     def test_profiles(self):
         recommended = "--set=node.approveCertificates=true", "--set=registry.url=none,hosts.nodeCIDRs={10.0.0.0/24}"
-        for overlay, part in {"k3s": "10.43.0.10", "kind": "10.96.0.10", "gke": "kind: ResourceQuota", "eks": "/var/lib/kubelet/pki"}.items():
-            text = helm("template", "c", CHART, *recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
+        drained = "key: node.kubernetes.io/unschedulable\n        operator: Exists"
+        for overlay, part in {"k3s": drained, "kind": drained, "gke": "kind: ResourceQuota", "eks": "/var/lib/kubelet/pki"}.items():
+            with tempfile.NamedTemporaryFile("w") as values:  # an overlay overrides a file, but not --set
+                print("node: {approveCertificates: true}", file=values, flush=True)
+                text = helm("template", "c", CHART, recommended[1], f"-f{values.name}", f"-f{CHART}/profiles/{overlay}.yaml").stdout
             approves = overlay in ("k3s", "gke")
             expect(f"{overlay} has {part}, requests and the right to approve", (part in text, "name: VK_SERVING_CSR" in text, "/approval" in text),
                    (True, approves, approves))

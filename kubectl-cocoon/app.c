@@ -67,10 +67,11 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_create(app, err);
     case KC_EXEC:
     case KC_SHELL:
-    case KC_CP:
     case KC_PORT_FORWARD:
     case KC_LOGS:
         return kc_session(app, err);
+    case KC_CP:
+        return kc_copy(app, err);
     case KC_DELETE:
         return kc_delete(app, err);
     case KC_BUILD:

@@ -4,7 +4,7 @@
 
 #include "base/strmap.h"
 #include "cluster/context.h"
-#include "aio/io.h"
+#include "cluster/guest_exec.h"
 
 #define KC_EXIT_SIGNAL_BASE 128
 
@@ -19,10 +19,6 @@ CC_YIELDS CC_MUST_USE int kc_kubectl_exec(struct kc_app *app, const char *pod, c
 CC_YIELDS CC_MUST_USE int kc_kubectl_test_path(struct kc_app *app, const char *pod, const char *operator_word,
                                                const char *path, int *ret_exit_code, struct cc_err *err);
 
-struct kc_input {
-    CC_YIELDS int (*produce)(void *ctx, const struct cc_writer *sink, struct cc_err *err);
-    void *ctx;
-};
 /* The same for an exec of `command`, which ends with NULL, that reads what `input` produces. An error of the input
  * ends kubectl. If kubectl fails before it has read everything, only its exit code says so. */
 CC_YIELDS CC_MUST_USE int kc_kubectl_feed(struct kc_app *app, const char *pod, const char *const *command,

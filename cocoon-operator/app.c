@@ -55,7 +55,7 @@
 
 #define PROGRAM "cocoon-operator"
 
-/* Everything that the process owns; built up by the app's own fiber in the order of contract/04 B2. */
+/* Everything that the process owns; built up by the app's own fiber. */
 struct app {
     struct cc_loop *loop;
     const struct op_options *options;
@@ -173,7 +173,7 @@ static void set_identity(struct app *app) {
     app->identity = cc_arena_printf(&app->arena, "%s_%s", host, cc_uuid_random(app->loop, uuid));
 }
 
-/* Decision 39: a standby is ready too, as soon as it could take over. */
+/* A standby is ready too, as soon as it could take over. */
 static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = (const struct app *)ctx;
     const struct cc_cache *namespaces = app->elected.set ? app->namespaces : NULL;
@@ -256,7 +256,7 @@ static void set_up_metrics(struct app *app) {
         cc_metric_set(leading, 0, (const char *[]){OP_LEASE_NAME});
 }
 
-/* Decision 80: of all pods of the cluster only those that a controller may ask for. A pod that comes before the
+/* Of all pods of the cluster only those that a controller may ask for. A pod that comes before the
  * CocoonHibernation that names it is dropped here and read from the server by that controller. */
 static bool keep_pod(void *ctx, const struct cc_object *object) {
     struct app *app = (struct app *)ctx;
@@ -430,7 +430,7 @@ CC_NO_YIELD static void on_won(void *ctx) {
     cc_event_set(&app->elected);
 }
 
-/* Another replica may be working already: nothing of this one may run on, so nothing is waited for (F04). */
+/* Another replica may be working already: nothing of this one may run on, so nothing is waited for. */
 CC_NO_YIELD static void on_lost(void *ctx, const char *why) {
     (void)ctx;
     cc_log_error("leadership lost", CC_KV("lease", OP_LEASE_NAME), CC_KV("error", why));
@@ -645,7 +645,7 @@ CC_YIELDS static void work(void *arg) {
 CC_YIELDS static void await_signals(void *arg) {
     struct app *app = (struct app *)arg;
     int number;
-    /* Goes on waiting after the first one, so that further ones are ignored while the process stops (contract/04 B12).
+    /* Goes on waiting after the first one, so that further ones are ignored while the process stops.
      */
     while (cc_signal_wait_terminate(&number, NULL) == 0) {
         if (app->stop.set)
@@ -655,7 +655,7 @@ CC_YIELDS static void await_signals(void *arg) {
     }
 }
 
-/* --- stop: contract/04 B12 --------------------------------------------------------------------------------------- */
+/* --- stop -------------------------------------------------------------------------------------------------------- */
 
 static void on_shutdown_limit(struct cc_timer *timer) {
     (void)timer;
@@ -690,7 +690,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_http_server_free(app->metrics_server);
     cc_metrics_login_free(app->metrics_login);
     cc_http_server_free(app->health_server);
-    /* Nothing of this replica works any more: a successor may start at once (decision 38). */
+    /* Nothing of this replica works any more: a successor may start at once. */
     cc_fiber_join_p(&app->election);
     cc_event_recorder_free(app->events);
     cc_http_registry_free(app->http_registry);

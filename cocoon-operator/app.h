@@ -1,4 +1,4 @@
-/* The operator as a process: contract/04 B2, B4, B5, B12, decisions 20, 38, 39, 59, 75. */
+/* The operator as a process. */
 #ifndef OP_APP_H
 #define OP_APP_H
 
@@ -9,7 +9,7 @@
 #define OP_SYNC_LIMIT_MS 120000    /* caches, from start */
 #define OP_SHUTDOWN_LIMIT_MS 30000 /* then exit 1 */
 
-/* The program: flags, variables, log, process. Returns the exit code of contract/04 B2: 0, 1, or 2 for a bad flag. */
+/* The program: flags, variables, log, process. Returns the exit code: 0, 1, or 2 for a bad flag. */
 int op_main(int argc, char **argv);
 
 /* Runs the whole process on a fresh real loop: set-up, work until SIGINT, SIGTERM or a failure, clean stop. Returns the

@@ -1,5 +1,5 @@
 /* `cocoon-operator apply-crds`: brings the CRDs of a cluster up to date before an upgrade, and checks them after an
- * installation (decision 78). */
+ * installation. */
 #ifndef OP_APPLY_CRDS_H
 #define OP_APPLY_CRDS_H
 

@@ -124,7 +124,7 @@ static int read_variables(op_getenv_fn get_env, void *ctx, struct cc_arena *aren
         const char *value = flag->variable ? get_env(ctx, flag->variable) : NULL;
         if (cc_text_is_empty(value))
             continue;
-        /* A malformed boolean keeps the default (decision 62). */
+        /* A malformed boolean keeps the default. */
         if (set_flag(options, flag, cc_arena_strdup(arena, value), err) != 0 && flag->kind == FLAG_COUNT)
             return cc_err_set(err, CC_INVALID, "%s=\"%s\" is not a number: accepted is 1..%d", flag->variable, value,
                               OP_CONCURRENCY_MAX);
@@ -139,7 +139,7 @@ static const struct flag *find_flag(const char *name, size_t length) {
     return NULL;
 }
 
-/* One or two dashes; --name=value or --name value; a bare boolean is true (contract/04 B1). */
+/* One or two dashes; --name=value or --name value; a bare boolean is true. */
 static enum op_options_outcome read_flags(int argc, char *const *argv, struct op_options *options, struct cc_err *err) {
     for (int i = 1; i < argc; i++) {
         const char *argument = argv[i];

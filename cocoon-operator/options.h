@@ -1,4 +1,4 @@
-/* Flags and environment of the operator: contract/04 B1, decisions 20, 23, 24, 59, 62. A flag beats its variable beats
+/* Flags and environment of the operator. A flag beats its variable beats
  * the default. Pure but for the text that it gives back. */
 #ifndef OP_OPTIONS_H
 #define OP_OPTIONS_H
@@ -68,7 +68,7 @@ int64_t op_options_late_write_ms(const struct op_options *options);
 /* Whole text, with a final line end. */
 const char *op_options_usage(void);
 
-/* OCI_REGISTRY (decision 20): unset is INVALID ("OCI_REGISTRY must be set"); *ret_none for the value `none`. */
+/* OCI_REGISTRY: unset is INVALID ("OCI_REGISTRY must be set"); *ret_none for the value `none`. */
 CC_MUST_USE int op_options_registry(const struct op_options *options, bool *ret_none, struct cc_err *err);
 
 #endif

@@ -157,7 +157,7 @@ static int open_serving(struct app *app, struct cc_err *err) {
     return vk_serving_new(app->loop, &serving, cc_now_wall().ns / CC_NS_PER_S, &app->serving, err);
 }
 
-/* contract/08 1.3: nothing is written to the API server, or to the host, before all of this has passed. */
+/* Nothing is written to the API server, or to the host, before all of this has passed. */
 static int configure(struct app *app, struct cc_err *err) {
     const struct vk_environment *environment = &app->arguments->environment;
     int rc = vk_options_read_identity(environment, &app->options, err);
@@ -205,7 +205,7 @@ static bool is_ready(void *ctx, const char **ret_reason) {
     return !*ret_reason;
 }
 
-/* The port is bound before the first API write, so that a busy one leaves no trace (decision 75). */
+/* The port is bound before the first API write, so that a busy one leaves no trace. */
 static int open_server(struct app *app, struct cc_err *err) {
     struct cc_http_server_limits limits = {.header_read_ms = 10000};
     app->server = cc_http_server_new(app->loop, &limits);
@@ -227,7 +227,7 @@ static void allow_descriptors(int64_t sessions) {
     cc_ignore(setrlimit(RLIMIT_NOFILE, &limit), "a session that lacks a descriptor fails with that error");
 }
 
-/* Reachable before the Node says where it is (contract/08 7.1). Until then it knows no pods. */
+/* Reachable before the Node says where it is. Until then it knows no pods. */
 static int open_kubelet(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
     app->figures_options = (struct vk_figures_options){
@@ -621,7 +621,7 @@ static void open_pods(struct app *app) {
 
 /* --- start -------------------------------------------------------------------------------------------------------- */
 
-/* Startup reconcile: any error ends the daemon before its Node says that it is ready (contract/07 14). */
+/* Startup reconcile: any error ends the daemon before its Node says that it is ready. */
 static int reconcile_startup(struct app *app, struct cc_err *err) {
     struct cc_object_list pods = {0};
     int rc = vk_pods_list(&app->kube, app->options.node_name, &pods, err);
@@ -669,7 +669,7 @@ static int start_parts(struct app *app, struct cc_err *err) {
         return rc;
 
     open_node(app, &capacity);
-    /* Before any of its pods is touched: they would be another agent's (decision 69). */
+    /* Before any of its pods is touched: they would be another agent's. */
     rc = vk_node_controller_check_name(app->node, err);
     if (!rc)
         rc = await_cli(app, err);

@@ -1,4 +1,4 @@
-/* The daemon put together: order of start, run and stop. contract/08 chapter 7. */
+/* The daemon put together: order of start, run and stop. */
 #ifndef VK_APP_H
 #define VK_APP_H
 
@@ -10,12 +10,12 @@
 #define VK_STOP_GRACE_MS 25000
 
 struct vk_app_arguments {
-    const char *kubeconfig; /* --kubeconfig, NULL when not given (decision 59) */
+    const char *kubeconfig; /* --kubeconfig, NULL when not given */
     struct vk_environment environment;
 };
 
 /* Runs the daemon on a loop of its own until SIGTERM or SIGINT: 0. Every fatal error, a port that cannot be bound
- * included (decision 75), is logged and gives 1. */
+ * included, is logged and gives 1. */
 CC_MUST_USE int vk_app_run(const struct vk_app_arguments *arguments);
 
 #endif

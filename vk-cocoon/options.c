@@ -30,7 +30,7 @@ static const char *text_of(const struct reader *reader, const char *name, const 
     return cc_arena_strdup(&reader->options->arena, cc_text_or(value, fallback));
 }
 
-/* Decisions 24 and 62: a malformed number is fatal. */
+/* A malformed number is fatal. */
 static int read_int(const struct reader *reader, const char *name, int64_t fallback, int64_t min, int64_t max,
                     int64_t *ret, struct cc_err *err) {
     const char *value = vk_environment_text(reader->environment, name);
@@ -44,7 +44,7 @@ static int read_int(const struct reader *reader, const char *name, int64_t fallb
     return CC_OK;
 }
 
-/* Decision 62: a malformed boolean keeps the default. */
+/* A malformed boolean keeps the default. */
 static bool read_bool(const struct reader *reader, const char *name, bool fallback) {
     bool value = fallback;
     cc_ignore(cc_parse_bool(vk_environment_text(reader->environment, name), &value), "malformed keeps the default");
@@ -68,7 +68,7 @@ static int read_quantity(const struct reader *reader, const char *name, const ch
 
 /* --- first half --------------------------------------------------------------------------------------------------- */
 
-/* contract/08 1.2 note 3: the stricter of the two published rules. The value is a secret: it is not in the message. */
+/* The stricter of the two published rules. The value is a secret: it is not in the message. */
 static int check_vnc_password(const char *password, struct cc_err *err) {
     bool is_bad = strlen(password) > VK_VNC_PASSWORD_BYTES_MAX;
     for (const char *c = password; *c; c++)
@@ -163,7 +163,7 @@ int vk_options_read_identity(const struct vk_environment *environment, struct vk
 
     int64_t port = VK_DEFAULT_KUBELET_PORT;
     cc_ignore(cc_parse_int64(vk_environment_text(environment, "VK_KUBELET_PORT"), 1, 65535, &port),
-              "contract/08 1.2: anything else silently means the default");
+              "anything else silently means the default");
     options->kubelet_port = (int)port;
     options->kubelet_host = text_of(&reader, "VK_KUBELET_BIND_ADDRESS", "");
     if (*options->kubelet_host && inet_pton(AF_INET, options->kubelet_host, &(struct in_addr){0}) != 1)

@@ -1,9 +1,7 @@
-/* Configuration of vk-cocoon: environment variables only, no flags, no file. contract/08 chapter 1, decisions 20-24,
- * 62, 69,
- * 73. An empty value counts as unset wherever there is a default. Every error is fatal and names the variable, its
- * value and what is accepted.
+/* Configuration of vk-cocoon: environment variables only, no flags, no file. An empty value counts as unset wherever
+ * there is a default. Every error is fatal and names the variable, its value and what is accepted.
  *
- * Reading comes in two halves because contract/08 1.3 fixes which fault is reported first: between them the caller
+ * Reading comes in two halves because the order of the errors is fixed: between them the caller
  * finds the node address and the API server. */
 #ifndef VK_OPTIONS_H
 #define VK_OPTIONS_H
@@ -66,7 +64,7 @@ struct vk_options {
     const char *boot_layer; /* "" = that of the installation */
     struct cc_image_grants image_registries;
     struct vk_guest_network_options guest_network;
-    bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
+    bool registry_less;   /* OCI_REGISTRY=none */
     const char *registry; /* as written; "" when registry-less */
     struct cc_registry_base registry_base;
     bool accepts_open_registry; /* OCI_REGISTRY_OPEN */
@@ -74,12 +72,12 @@ struct vk_options {
     enum cc_base_check base_check; /* SNAPSHOT_BASE_CHECK */
     int64_t cache_mib, cache_free_percent, local_copies_mib;
     int64_t late_write_s, pre_copy_s, copy_interval_s;
-    int64_t pushes_at_once, pulls_at_once, peer_restores_at_once; /* decision 58 */
+    int64_t pushes_at_once, pulls_at_once, peer_restores_at_once;
     bool has_default_pushes;
     const char *cocoon_binary, *cocoon_macos_binary;
     const char *root_directory, *leases_path, *staging_directory, *snapshot_directory, *cgroup_parent;
-    const char *control_socket;  /* NULL = off (decision 73) */
-    bool host_namespaces;        /* decision 77 */
+    const char *control_socket; /* NULL = off */
+    bool host_namespaces;
     bool hibernates_on_shutdown; /* VK_HIBERNATE_ON_SHUTDOWN */
     bool hibernates_on_any_stop; /* its value `always` */
     enum cc_encryption_mode encryption;

@@ -1,4 +1,4 @@
-/* The end of every reconcile: one that waits or fails leaves a true status too (decision 95), so that no step has to
+/* The end of every reconcile: one that waits or fails leaves a true status too, so that no step has to
  * write one before it returns. */
 #ifndef OP_COCOONSET_CONCLUDE_H
 #define OP_COCOONSET_CONCLUDE_H

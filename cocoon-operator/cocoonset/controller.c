@@ -20,7 +20,7 @@
 #include "plan/status.h"
 #include "pods/failures.h"
 
-/* --- watches: contract/03 part E -------------------------------------------------------------------------------- */
+/* --- watches ---------------------------------------------------------------------------------------------------- */
 
 static void enqueue(struct op_cocoonset *controller, const char *namespace, const char *name, bool initial) {
     struct cc_arena arena;
@@ -119,9 +119,9 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
         enqueue(controller, before->meta.namespace, old_set, initial);
 }
 
-/* Once a CocoonHibernation is gone its pod is the set's again: the set wakes it and reclaims its snapshot (decision
- * 51); one that is going may wait for the set to record that snapshot. One that has settled Active lets a migration
- * begin that waited for it (8.1): nothing else would cause that pass. */
+/* Once a CocoonHibernation is gone its pod is the set's again: the set wakes it and reclaims its snapshot; one that is
+ * going may wait for the set to record that snapshot. One that has settled Active lets a migration begin that waited
+ * for it (8.1): nothing else would cause that pass. */
 CC_NO_YIELD static void on_hibernation(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                        bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;

@@ -1,4 +1,4 @@
-/* The CocoonSet controller: contract/03 under the step numbers of mission/cocoonset.md. */
+/* The CocoonSet controller. */
 #ifndef OP_COCOONSET_CONTROLLER_H
 #define OP_COCOONSET_CONTROLLER_H
 

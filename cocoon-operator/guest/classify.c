@@ -76,7 +76,7 @@ static int compare_toolboxes(const void *left, const void *right) {
     return *a < *b ? -1 : 1;
 }
 
-/* Of neighbours that claim the same place the last stays (contract/02 17.4). */
+/* Of neighbours that claim the same place the last stays. */
 static size_t keep_last_of_equals(struct op_owned_pod **items, size_t count,
                                   bool (*same)(const struct op_owned_pod *a, const struct op_owned_pod *b)) {
     size_t kept = 0;

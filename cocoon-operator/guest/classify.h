@@ -1,4 +1,4 @@
-/* Who is who among the pods of a set: contract/03 step 4, contract/02 chapter 17. Pure, no I/O. */
+/* Who is who among the pods of a set. Pure, no I/O. */
 #ifndef OP_GUEST_CLASSIFY_H
 #define OP_GUEST_CLASSIFY_H
 

@@ -1,4 +1,4 @@
-/* Events and durations of a transition's end, each once: contract/04 A11, decision 16. */
+/* Events and durations of a transition's end, each once. */
 #ifndef OP_HIBERNATION_ANNOUNCE_H
 #define OP_HIBERNATION_ANNOUNCE_H
 

@@ -16,7 +16,7 @@
 #include "kube/patch.h"
 #include "meta/keys.h"
 
-/* --- watches: contract/04 A12 ------------------------------------------------------------------------------------- */
+/* --- watches ------------------------------------------------------------------------------------------------------ */
 
 CC_NO_YIELD const char *op_hibernation_index_by_pod(const struct cc_object *object, struct cc_arena *arena) {
     const char *pod = cc_cocoonhibernation_of(object)->pod_name;
@@ -63,7 +63,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
     enqueue_of_pod(controller, after ? after : before, initial);
 }
 
-/* A set that stops being suspended lets its waiting CRs go on (decision 72). */
+/* A set that stops being suspended lets its waiting CRs go on. */
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_hibernation *controller = (struct op_hibernation *)ctx;
     const struct cc_object *set = after ? after : before;
@@ -133,7 +133,7 @@ int op_hibernation_run(struct op_hibernation *controller, struct cc_err *err) {
     return cc_controller_run(controller->loop, &options, err);
 }
 
-/* --- one pass: contract/04 A4 ------------------------------------------------------------------------------------- */
+/* --- one pass ----------------------------------------------------------------------------------------------------- */
 
 /* No write of status or pod before it is durable. *ret_ends: it was missing, and the pass did nothing else. */
 CC_YIELDS static int ensure_finalizer(struct op_hibernation_pass *pass, bool *ret_ends, struct cc_err *err) {
@@ -149,7 +149,7 @@ CC_YIELDS static int ensure_finalizer(struct op_hibernation_pass *pass, bool *re
     return rc == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
 }
 
-/* Decision 52: without a registry a snapshot cannot leave its node, so nothing is begun. Phases of a time with a
+/* Without a registry a snapshot cannot leave its node, so nothing is begun. Phases of a time with a
  * registry are left alone. */
 CC_YIELDS static int refuse_without_registry(struct op_hibernation_pass *pass, struct cc_err *err) {
     static const char message[] = "this operator runs without a registry (OCI_REGISTRY is \"none\"): "
@@ -255,7 +255,7 @@ static void watch_deadline(struct op_hibernation_pass *pass, const char *key) {
 }
 
 /* A reconcile that fails before it has written anything for this generation would leave the outcome of the previous
- * desire standing, Ready=True included (decision 95). Written once a generation: each write causes a reconcile. */
+ * desire standing, Ready=True included. Written once a generation: each write causes a reconcile. */
 CC_YIELDS static void show_failure(struct op_hibernation_pass *pass, const struct cc_err *failure) {
     const struct cc_object_meta *meta = &pass->hibernation->base.meta;
     const struct cc_condition *ready = op_ready_condition(pass->hibernation);

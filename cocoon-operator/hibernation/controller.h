@@ -1,4 +1,4 @@
-/* The CocoonHibernation controller: contract/04 part A, decisions 16-18, 51, 52, 72, 80. */
+/* The CocoonHibernation controller. */
 #ifndef OP_HIBERNATION_CONTROLLER_H
 #define OP_HIBERNATION_CONTROLLER_H
 
@@ -8,7 +8,7 @@
 CC_NO_YIELD const char *op_hibernation_index_by_pod(const struct cc_object *object, struct cc_arena *arena);
 
 struct op_hibernation;
-/* Adds the watch handlers of 04 A12. */
+/* Adds the watch handlers. */
 struct op_hibernation *op_hibernation_new(struct cc_loop *loop, const struct op_hibernation_options *options);
 /* Runs the workers until the fiber is cancelled. Caches must be synced. */
 CC_YIELDS int op_hibernation_run(struct op_hibernation *controller, struct cc_err *err);

@@ -1,4 +1,4 @@
-/* What a pass makes of a CocoonHibernation and its pod: contract/04 A3, A4. Pure. */
+/* What a pass makes of a CocoonHibernation and its pod. Pure. */
 #ifndef OP_HIBERNATION_DECIDE_H
 #define OP_HIBERNATION_DECIDE_H
 
@@ -39,7 +39,7 @@ bool op_is_confirmed(const struct cc_pod *pod);
 bool op_is_settled(const struct cc_cocoonhibernation *hibernation);
 /* Condition Ready, NULL when there is none. */
 const struct cc_condition *op_ready_condition(const struct cc_cocoonhibernation *hibernation);
-/* It waits for its suspended set (decision 72), or for an operator with a registry (decision 52): no deadline runs. */
+/* It waits for its suspended set, or for an operator with a registry: no deadline runs. */
 bool op_is_put_off(const struct cc_cocoonhibernation *hibernation);
 /* Time is up: it is in `phase` for more than the limit. */
 bool op_is_expired(const struct cc_cocoonhibernation *hibernation, const char *phase, int64_t limit_ms,

@@ -105,7 +105,7 @@ static bool is_to_be_handed_over(const struct op_hibernation_pass *pass, const s
            !cc_object_is_deleting(&pod->base.meta);
 }
 
-/* Decision 51: the tag is all there is of a VM that sleeps on it, or whose pod its set is about to make again. The pods
+/* The tag is all there is of a VM that sleeps on it, or whose pod its set is about to make again. The pods
  * are read live, since this cannot be undone. */
 CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name, enum verdict *ret,
                            struct cc_err *err) {

@@ -18,7 +18,7 @@ CC_YIELDS static int give_up(struct op_hibernation_pass *pass, const char *vm_na
 }
 
 /* An unreadable registry is no proof of absence: the clock of Hibernating starts, but a CR that is Hibernated stays so,
- * since that phase is what brings its pod back from the snapshot (decision 18). */
+ * since that phase is what brings its pod back from the snapshot. */
 CC_YIELDS static int keep_trying(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
     struct cc_err probe = *err;
     if (!cc_text_equal(pass->hibernation->phase, OP_CR_HIBERNATED) &&

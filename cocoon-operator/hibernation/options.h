@@ -17,7 +17,7 @@ struct op_hibernation_options {
     const struct cc_kube *kube;
     struct cc_cache *sets, *pods, *hibernations; /* handlers are added here: create before cc_cache_start */
     size_t hibernations_by_pod;                  /* index of that cache with op_hibernation_index_by_pod */
-    const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
+    const struct cc_registry *registry;          /* NULL = registry-less */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;

@@ -1,4 +1,4 @@
-/* One pass over a CocoonHibernation: what its steps share, and the writes they make. contract/04 A4, A7. */
+/* One pass over a CocoonHibernation: what its steps share, and the writes they make. */
 #ifndef OP_HIBERNATION_PASS_H
 #define OP_HIBERNATION_PASS_H
 
@@ -49,7 +49,7 @@ CC_YIELDS CC_MUST_USE int op_hibernation_lock_vm(struct op_hibernation_pass *pas
                                                  bool *ret_waited, struct cc_err *err);
 
 /* The pod that the CR names, into pass->pod (NULL: there is none): from the cache, or from the server, since the cache
- * dropped the pod when it came before its CR did (decision 80). */
+ * dropped the pod when it came before its CR did. */
 CC_YIELDS CC_MUST_USE int op_hibernation_find_pod(struct op_hibernation_pass *pass, struct cc_err *err);
 enum op_pod_set { OP_POD_SET_ALLOWS_WAKE, OP_POD_SET_SUSPENDED, OP_POD_SET_GONE };
 /* The state of the set that controls pass->pod, if any. Asks the API server when the cache lacks that set. */

@@ -1,4 +1,4 @@
-/* The three paths of a pass: contract/04 A5, A6, A10. The pod was found and its VM is locked, but for the deletion,
+/* The three paths of a pass. The pod was found and its VM is locked, but for the deletion,
  * which sees to both itself. */
 #ifndef OP_HIBERNATION_STEPS_H
 #define OP_HIBERNATION_STEPS_H

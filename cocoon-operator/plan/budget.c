@@ -49,7 +49,7 @@ struct op_rebuild_decision op_rebuild_decide(const struct cc_pod *pod, bool matc
         bool now_parked = cc_parse_int64(dead_letter, 0, INT64_MAX, &parked_at) && parked_at == generation;
         return (struct op_rebuild_decision){.action = now_parked ? OP_REBUILD_LEAVE_PARKED : OP_REBUILD_UNPARK};
     }
-    /* A count belongs to the generation that it was made at (decision 6). */
+    /* A count belongs to the generation that it was made at. */
     bool counts = entry && entry->generation == generation;
     int64_t count = counts && entry->count > 0 ? entry->count : 0;
     if (count >= CC_REBUILD_BUDGET)

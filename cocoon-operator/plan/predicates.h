@@ -1,4 +1,4 @@
-/* Which watch events cause a pass: contract/03 part E. Pure. */
+/* Which watch events cause a pass. Pure. */
 #ifndef OP_PLAN_PREDICATES_H
 #define OP_PLAN_PREDICATES_H
 

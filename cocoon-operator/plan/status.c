@@ -45,7 +45,7 @@ static void list_agents(const struct op_pods *pods, struct cc_arena *arena, stru
         fill_agent(pods->main, 0, CC_ROLE_MAIN, "", &status->agents[status->agent_count++]);
         status->ready_agents += cc_pod_program_is_ready(pods->main->pod);
     }
-    /* Sub-agents beyond spec.agent.replicas are counted and listed as long as they are there (contract/01 3.1). */
+    /* Sub-agents beyond spec.agent.replicas are counted and listed as long as they are there. */
     for (size_t i = 0; i < pods->sub_agent_count; i++) {
         const struct op_owned_pod *sub = pods->sub_agents[i];
         fill_agent(sub, sub->slot, CC_ROLE_SUB_AGENT, main_vm, &status->agents[status->agent_count++]);
@@ -78,7 +78,7 @@ static void list_toolboxes(const struct op_pods *pods, struct cc_arena *arena, s
     }
 }
 
-/* --- conditions: contract/01 3.2 ---------------------------------------------------------------------------------- */
+/* --- conditions --------------------------------------------------------------------------------------------------- */
 
 struct writer {
     const struct cc_cocoonset *set;

@@ -1,4 +1,4 @@
-/* The status of a set, computed from its classified pods: contract/03 step 14, contract/01 chapter 3. Pure. */
+/* The status of a set, computed from its classified pods. Pure. */
 #ifndef OP_PLAN_STATUS_H
 #define OP_PLAN_STATUS_H
 

@@ -1,5 +1,4 @@
-/* What a set waits for, read from its pods: the reason and message of its conditions Reconciling and Stalled
- * (contract/01 3.2). Pure.
+/* What a set waits for, read from its pods: the reason and message of its conditions Reconciling and Stalled. Pure.
  *
  * An ordinary wait is described only by what the status lists anyway (which pods exist, are Ready and have a VM id), so
  * its message never costs a status write of its own. */

@@ -7,7 +7,7 @@
 
 #include "aio/sync.h"
 
-#define OP_VM_LOCKS 64 /* contract/04 A12 */
+#define OP_VM_LOCKS 64
 
 struct op_vm_locks {
     uint64_t seed;

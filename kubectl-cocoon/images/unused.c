@@ -1,5 +1,5 @@
 /* A prepared image is in use while a pod or a snapshot's manifest names it. Each of its names ends with the
- * digits of its digest (contract/13), so those are what is compared. */
+ * digits of its digest, so those are what is compared. */
 #include "aio/fiber.h"
 #include "api/conditions.h"
 #include "base/json.h"

@@ -266,7 +266,7 @@ static int pump(struct run *run, struct cc_err *err) {
     return 0;
 }
 
-/* A launch or removal that is cut in the middle would leave its pieces behind (contract/06 10.1). */
+/* A launch or removal that is cut in the middle would leave its pieces behind. */
 static void ask_to_end(struct run *run, int64_t grace_ms) {
     struct cc_exit ended;
     CC_SHIELD_MS(grace_ms);
@@ -277,7 +277,7 @@ static void ask_to_end(struct run *run, int64_t grace_ms) {
         cc_ignore(cc_process_wait(run->process, &ended, NULL), "the run has failed already");
 }
 
-/* contract/06 1: on cancel SIGKILL to the direct child, then wait for it and for its output pipes to close. */
+/* On cancel SIGKILL to the direct child, then wait for it and for its output pipes to close. */
 static void kill_and_drain(struct run *run, int64_t grace_ms) {
     if (grace_ms > 0)
         ask_to_end(run, grace_ms);

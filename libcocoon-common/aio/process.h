@@ -1,4 +1,4 @@
-/* Child processes with piped streams. contract/06 section 1: exact argv, no shell, SIGKILL to the direct child on
+/* Child processes with piped streams. Exact argv, no shell, SIGKILL to the direct child on
  * cancel, then wait for it and for its output pipes to close. */
 #ifndef CC_AIO_PROCESS_H
 #define CC_AIO_PROCESS_H

@@ -153,7 +153,7 @@ static int open_stream(enum cc_stdio mode, bool child_reads, int pipe_bytes, int
     int rc = child_reads ? open_pipe(ret_child, ret_parent, err) : open_pipe(ret_parent, ret_child, err);
     if (rc == 0)
         rc = cc_io_set_nonblocking(*ret_parent, err);
-    /* Best effort: the system's limit may be lower (contract/06 1). */
+    /* Best effort: the system's limit may be lower. */
     if (rc == 0 && pipe_bytes > 0)
         (void)fcntl(*ret_parent, F_SETPIPE_SZ, pipe_bytes);
     return rc;

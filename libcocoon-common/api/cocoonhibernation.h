@@ -1,4 +1,4 @@
-/* CocoonHibernation: contract/01 chapter 4. */
+/* CocoonHibernation. */
 #ifndef CC_API_COCOONHIBERNATION_H
 #define CC_API_COCOONHIBERNATION_H
 

@@ -17,7 +17,6 @@ const struct cc_kube_resource cc_cocoonset_resource = {.api_version = "cocoonset
                                                        .namespaced = true,
                                                        .decode = cc_cocoonset_decode};
 
-/* contract/01 2.1 */
 static const struct cc_api_field SET_FIELDS[] = {
     {"suspend", CC_API_BOOL, offsetof(struct cc_cocoonset, suspend)},
     {"snapshotPolicy", CC_API_TEXT, offsetof(struct cc_cocoonset, snapshot_policy)},
@@ -31,7 +30,6 @@ static const struct cc_api_field SET_FIELDS[] = {
     {"confirmEgress", CC_API_BOOL, offsetof(struct cc_cocoonset, confirms_egress)},
     {"egress", CC_API_JSON, offsetof(struct cc_cocoonset, egress)},
 };
-/* contract/01 2.2 */
 static const struct cc_api_field AGENT_FIELDS[] = {
     {"replicas", CC_API_INT32, offsetof(struct cc_agent_spec, replicas)},
     {"image", CC_API_TEXT, offsetof(struct cc_agent_spec, image)},
@@ -46,7 +44,6 @@ static const struct cc_api_field AGENT_FIELDS[] = {
     {"mounts", CC_API_JSON, offsetof(struct cc_agent_spec, vm.mounts)},
     {"serviceAccountName", CC_API_TEXT, offsetof(struct cc_agent_spec, service_account)},
 };
-/* contract/01 2.3 */
 static const struct cc_api_field VM_FIELDS[] = {
     {"os", CC_API_TEXT, offsetof(struct cc_vm_options, os)},
     {"backend", CC_API_TEXT, offsetof(struct cc_vm_options, backend)},
@@ -61,7 +58,6 @@ static const struct cc_api_field VM_FIELDS[] = {
     {"resources", CC_API_RESOURCES, offsetof(struct cc_vm_options, resources)},
     {"ports", CC_API_JSON, offsetof(struct cc_vm_options, ports)},
 };
-/* contract/01 2.4 */
 static const struct cc_api_field TOOLBOX_FIELDS[] = {
     {"name", CC_API_TEXT, offsetof(struct cc_toolbox_spec, name)},
     {"image", CC_API_TEXT, offsetof(struct cc_toolbox_spec, image)},

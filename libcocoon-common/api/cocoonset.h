@@ -1,4 +1,4 @@
-/* CocoonSet: contract/01 chapters 2 and 3. Enums stay texts ("" = absent): unknown values pass through, defaults are
+/* CocoonSet. Enums stay texts ("" = absent): unknown values pass through, defaults are
  * applied by the functions of api/enums.h. */
 #ifndef CC_API_COCOONSET_H
 #define CC_API_COCOONSET_H

@@ -1,4 +1,4 @@
-/* The status of a CocoonSet: contract/01 3.1 to 3.3. */
+/* The status of a CocoonSet. */
 #include "api/cocoonset_internal.h"
 
 #include "api/conditions.h"

@@ -1,4 +1,4 @@
-/* Conditions and their merge rule: contract/01 3.3. */
+/* Conditions and their merge rule. */
 #ifndef CC_API_CONDITIONS_H
 #define CC_API_CONDITIONS_H
 

@@ -6,7 +6,7 @@
 
 #define ENUM_TEXTS_MAX 4
 
-/* contract/01 5.1. The first column is the default, NULL where there is none. */
+/* The first column is the default, NULL where there is none. */
 struct enum_texts {
     const char *fallback;
     const char *texts[ENUM_TEXTS_MAX];

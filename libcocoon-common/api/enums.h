@@ -1,4 +1,4 @@
-/* Enum texts of the API: validity and defaults. contract/01 5.1. Valid() is exact membership ("" is not valid);
+/* Enum texts of the API: validity and defaults. Valid() is exact membership ("" is not valid);
  * Default() replaces only the empty text. */
 #ifndef CC_API_ENUMS_H
 #define CC_API_ENUMS_H

@@ -69,7 +69,6 @@ static uint64_t digest_map(uint64_t digest, const struct cc_strmap *map) {
     return digest_bytes(digest, "", 1);
 }
 
-/* contract/08 3.2 */
 static uint64_t relevant_digest(const json_t *spec, const struct cc_object_meta *meta) {
     static const char *const MEMBERS[] = {"containers", "initContainers", "ephemeralContainers", "tolerations",
                                           "activeDeadlineSeconds"};

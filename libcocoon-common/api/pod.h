@@ -76,7 +76,7 @@ struct cc_pod {
      * expression */
     struct cc_strlist *required_hostnames;
     size_t required_hostname_count;
-    /* Digest of containers, initContainers, tolerations, activeDeadlineSeconds, labels and annotations (08 3.2): equal
+    /* Digest of containers, initContainers, tolerations, activeDeadlineSeconds, labels and annotations: equal
      * digests = nothing relevant changed. */
     uint64_t relevant_digest;
     /* status */

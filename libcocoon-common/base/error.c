@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 
-/* Messages hold texts of others, whole or cut by a precision: every byte that is not UTF-8 becomes '?' (decision 46).
+/* Messages hold texts of others, whole or cut by a precision: every byte that is not UTF-8 becomes '?'.
  */
 static void replace_invalid(char *text) {
     size_t length = strlen(text);

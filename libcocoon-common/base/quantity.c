@@ -236,7 +236,7 @@ int cc_quantity_parse(const char *text, struct cc_quantity *ret, struct cc_err *
 /* ---- Canonical text ---- */
 
 /* The Go parts keep a text that they hold for canonical, and print every other one anew. Drift compares texts, so the
- * question "is it canonical" has to be asked their way, also where it lets 1.500G pass. contract/02 5.4 */
+ * question "is it canonical" has to be asked their way, also where it lets 1.500G pass. */
 #define KEPT_DECIMAL_DIGITS_MAX 18
 #define KEPT_BINARY_DIGITS_MAX 14
 

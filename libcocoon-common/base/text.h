@@ -24,7 +24,7 @@ const char *cc_text_or(const char *text, const char *fallback);
 /* A new text without leading and trailing blanks (space, tab, CR, LF, VT, FF); caller frees. */
 char *cc_text_trim(const char *text);
 
-/* Strict decimal as contract/02 section 4.2: optional sign, digits only, whole text, in range. False leaves *ret alone.
+/* Strict decimal: optional sign, digits only, whole text, in range. False leaves *ret alone.
  */
 bool cc_parse_int64(const char *text, int64_t min, int64_t max, int64_t *ret);
 bool cc_parse_int32(const char *text, int32_t min, int32_t max, int32_t *ret);
@@ -34,7 +34,7 @@ bool cc_parse_bool(const char *text, bool *ret);
 bool cc_utf8_is_valid(const char *text, size_t bytes);
 /* Largest length <= limit that does not cut a character (text is valid UTF-8). */
 size_t cc_utf8_cut(const char *text, size_t bytes, size_t limit);
-/* A new text: invalid bytes become U+FFFD, cut at a character to at most limit bytes. Caller frees. Decision 46. */
+/* A new text: invalid bytes become U+FFFD, cut at a character to at most limit bytes. Caller frees. */
 char *cc_utf8_publishable(const char *text, size_t limit);
 
 /* FNV-1a, whose first state is mixed with the seed. For spreading names, not for telling them apart. */

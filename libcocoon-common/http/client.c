@@ -421,7 +421,7 @@ static void add_line(struct curl_slist **list, const char *line) {
     *list = longer;
 }
 
-/* The Host header is the authority as it was written, like Go's; libcurl would drop a default port (field case F12). */
+/* The Host header is the authority as it was written, like Go's; libcurl would drop a default port. */
 static void set_host_header(struct cc_http_response *response, const struct cc_http_request *request,
                             const struct cc_url *url) {
     for (size_t i = 0; i < request->header_count; i++)
@@ -485,7 +485,7 @@ static bool method_has_body(const char *method) {
 }
 
 /* Bodies go through the read callback and have no way to be rewound: on a kept connection that breaks before the
- * answer, libcurl would send a request again on its own, and a write must not be sent twice (contract/04 C5.5). */
+ * answer, libcurl would send a request again on its own, and a write must not be sent twice. */
 static void set_body(struct cc_http_response *response, CURL *easy, const struct cc_http_request *request) {
     bool streamed = request->stream.read != NULL;
     if (strcmp(request->method, "HEAD") == 0)
@@ -671,7 +671,7 @@ static int head_error(const struct cc_http_response *response, struct cc_err *er
 }
 
 /* A kept connection that gave no answer in time may be dead without a sign, and those beside it with it: the next
- * requests make new ones, or each would have to find out for itself (field case F10). */
+ * requests make new ones, or each would have to find out for itself. */
 static void distrust_kept_connections(const struct cc_http_response *response) {
     const struct generation *generation = response->generation;
     long new_connections = 0;

@@ -1,4 +1,4 @@
-/* HTTP/1.1 client on libcurl's multi interface driven by the loop (decisions 74, 76). Streaming both ways with
+/* HTTP/1.1 client on libcurl's multi interface driven by the loop. Streaming both ways with
  * back-pressure; keep-alive; bounded connections per host; the scope's deadline and cancellation close the connection.
  * Redirects are not followed here: callers decide. Bodies are not decompressed. */
 #ifndef CC_HTTP_CLIENT_H

@@ -1,4 +1,4 @@
-/* Which proxy a request uses, read from the environment as Go's HTTP client reads it (decision 76, field case F12):
+/* Which proxy a request uses, read from the environment as Go's HTTP client reads it:
  * HTTPS_PROXY or HTTP_PROXY by the scheme of the URL, NO_PROXY with networks, addresses, host:port, domains and "*". */
 #ifndef CC_HTTP_NO_PROXY_H
 #define CC_HTTP_NO_PROXY_H

@@ -123,8 +123,8 @@ void cc_http_server_route(struct cc_http_server *server, const char *method, con
 /* Connections speak TLS. Before listening. When it is full of admitted ones, a few more get 503 over TLS, and others
  * are closed. */
 void cc_http_server_secure(struct cc_http_server *server, const struct cc_http_security *security);
-/* address: "host:port", ":port" (all addresses), "[v6]:port"; port 0 = any. IO/DENIED when it cannot be bound (decision
- * 75: callers exit 1). Starts accepting. */
+/* address: "host:port", ":port" (all addresses), "[v6]:port"; port 0 = any. IO/DENIED when it cannot be bound (callers
+ * exit 1). Starts accepting. */
 CC_MUST_USE int cc_http_server_listen(struct cc_http_server *server, const char *address, struct cc_err *err);
 /* The port of the first address. */
 int cc_http_server_port(const struct cc_http_server *server);

@@ -1,5 +1,5 @@
 /* The frames of a SPDY/3.1 server as kubectl and kube-apiserver speak it, without I/O: bytes in, events out, and the
- * frames that we send. contract/08 4.5. */
+ * frames that we send. */
 #ifndef CC_HTTP_SPDY_H
 #define CC_HTTP_SPDY_H
 

@@ -1,4 +1,4 @@
-/* SPDY header blocks: one zlib stream a direction, with a preset dictionary. contract/08 4.5. */
+/* SPDY header blocks: one zlib stream a direction, with a preset dictionary. */
 #include <string.h>
 
 #include "base/assert.h"

@@ -1,4 +1,4 @@
-/* Certificates and requests for them that we make ourselves. contract/08 4.2. */
+/* Certificates and requests for them that we make ourselves. */
 #include <arpa/inet.h>
 #include <openssl/ec.h>
 #include <openssl/err.h>

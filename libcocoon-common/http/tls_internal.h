@@ -37,7 +37,7 @@ struct cc_tls_context *cc_tls_server_context(const struct cc_tls_server *tls);
 /* Sets "<what>: <mbedTLS's text for the result>". */
 int cc_tls_error(struct cc_err *err, enum cc_code code, int result, const char *what);
 
-/* Who the client of a finished handshake is (contract/08 4.3.1). NULL when it showed no certificate. */
+/* Who the client of a finished handshake is. NULL when it showed no certificate. */
 struct cc_tls_peer *cc_tls_peer_new(const mbedtls_ssl_context *ssl);
 void cc_tls_peer_free(struct cc_tls_peer *peer); /* NULL is fine */
 

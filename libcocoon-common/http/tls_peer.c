@@ -1,4 +1,4 @@
-/* The names in a client's certificate. contract/08 4.3.1. */
+/* The names in a client's certificate. */
 #include <mbedtls/oid.h>
 #include <string.h>
 

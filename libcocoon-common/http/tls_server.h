@@ -1,6 +1,6 @@
-/* TLS for the HTTP server, on mbedTLS: TLS 1.2, and with mbedTLS 3.6 also TLS 1.3, with ECDHE and ChaCha20 or GCM only
- * (contract/08 4.2), and optional client certificates (4.3). Keys are ECDSA or RSA. The pair and the authorities may be
- * replaced at any time: running connections keep theirs. Handshakes are computed on a worker thread. */
+/* TLS for the HTTP server, on mbedTLS: TLS 1.2, and with mbedTLS 3.6 also TLS 1.3, with ECDHE and ChaCha20 or GCM only,
+ * and optional client certificates. Keys are ECDSA or RSA. The pair and the authorities may be replaced at any time:
+ * running connections keep theirs. Handshakes are computed on a worker thread. */
 #ifndef CC_HTTP_TLS_SERVER_H
 #define CC_HTTP_TLS_SERVER_H
 
@@ -48,10 +48,10 @@ struct cc_tls_pair {
 };
 void cc_tls_pair_done(struct cc_tls_pair *pair);
 /* ECDSA P-256, serial 1, CN = host name, valid for 3650 days from now_unix_s; names: the host name and `localhost`, the
- * address and 127.0.0.1; for servers only (contract/08 4.2). address "" = none. */
+ * address and 127.0.0.1; for servers only. address "" = none. */
 CC_MUST_USE int cc_tls_self_signed(const char *host_name, const char *address, int64_t now_unix_s,
                                    struct cc_tls_pair *ret, struct cc_err *err);
-/* ret->certificate is a PKCS #10 request as the signer kubernetes.io/kubelet-serving wants it (contract/08 4.2): O
+/* ret->certificate is a PKCS #10 request as the signer kubernetes.io/kubelet-serving wants it: O
  * `system:nodes`, CN `system:node:<name>`; names: the node's, the address and 127.0.0.1. A new P-256 key. */
 CC_MUST_USE int cc_tls_kubelet_request(const char *node_name, const char *address, struct cc_tls_pair *ret,
                                        struct cc_err *err);

@@ -1,4 +1,4 @@
-/* The system's trusted roots as Go finds them (decision 76): the file SSL_CERT_FILE or the first known bundle that can
+/* The system's trusted roots as Go finds them: the file SSL_CERT_FILE or the first known bundle that can
  * be read, and all files of the directories in SSL_CERT_DIR (separated by ':') or of the known ones. */
 #ifndef CC_HTTP_TRUST_H
 #define CC_HTTP_TRUST_H

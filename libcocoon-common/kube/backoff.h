@@ -1,4 +1,4 @@
-/* Back-off of lists and watches: contract/04 C4.13. */
+/* Back-off of lists and watches. */
 #ifndef CC_KUBE_BACKOFF_H
 #define CC_KUBE_BACKOFF_H
 

@@ -13,7 +13,7 @@
 #include "kube/parse.h"
 
 #define READ_BYTES ((size_t)8 * 1024) /* most objects fit */
-#define LOST_CONNECTION_WAIT_MS 1000  /* contract/04 C5.5 */
+#define LOST_CONNECTION_WAIT_MS 1000
 
 /* --- paths
  * ------------------------------------------------------------------------------------------------------------ */
@@ -134,11 +134,11 @@ static int64_t retry_wait_ms(const struct cc_kube_call *call, const struct cc_er
 
     if (!is_read && cc_write_may_arrive_late(failure))
         return 0;
-    /* contract/04 C5.3: only when the server names a time. It has not carried the request out then, whatever the verb.
+    /* Only when the server names a time. It has not carried the request out then, whatever the verb.
      */
     if (failure->status == 429 || failure->status >= 500)
         return failure->retry_after_ms;
-    /* contract/04 C5.5: a write is never repeated blindly; its pass is run again instead. */
+    /* A write is never repeated blindly; its pass is run again instead. */
     if (is_read && failure->status == 0 && (failure->code == CC_OUTCOME_UNKNOWN || failure->code == CC_PROTOCOL))
         return LOST_CONNECTION_WAIT_MS;
     return 0;

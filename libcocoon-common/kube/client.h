@@ -1,4 +1,4 @@
-/* Typed calls on top of the kube port: paths, paging, Status errors, 429 and 5xx with Retry-After (04 C5). Stateless
+/* Typed calls on top of the kube port: paths, paging, Status errors, 429 and 5xx with Retry-After. Stateless
  * but for counters: nothing per call lives in the client. Every call is bounded by the scope's deadline and by
  * CC_KUBE_CALL_MS. */
 #ifndef CC_KUBE_CLIENT_H
@@ -19,7 +19,7 @@
 /* One object. The store takes 1.5 MiB, of which the server writes '<', '>', '&' and control characters as six bytes
  * each. Lists and watches deliver a placeholder (CC_OBJECT_UNREADABLE) for a larger one. */
 #define CC_KUBE_OBJECT_BYTES_MAX (16 * 1024 * 1024)
-#define CC_KUBE_LIST_PAGE 500                /* decision 61 */
+#define CC_KUBE_LIST_PAGE 500
 #define CC_KUBE_LIST_PAGES_MAX 10000         /* of one list; more is LIMIT */
 #define CC_KUBE_STATUS_BYTES_MAX (64 * 1024) /* body of a refusal; what is beyond is not read */
 #define CC_KUBE_RETRIES_MAX 10               /* after 429 or 5xx with Retry-After, any verb (C5.3) */
@@ -29,7 +29,7 @@ struct cc_kube {
     struct cc_kube_transport transport;
     struct cc_metric *requests_total; /* rest_client_requests_total{code,method,host}; NULL = not counted */
     const char *host;                 /* label of that counter */
-    const char *user_agent_suffix;    /* "/leader-election" (contract/04 C5.9), or NULL */
+    const char *user_agent_suffix;    /* "/leader-election", or NULL */
     /* Fields that may be missing from the Pods which any call returns; NULL = none. Borrowed. */
     const struct cc_kube_unread *unread_of_pods;
 };

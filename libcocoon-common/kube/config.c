@@ -134,7 +134,7 @@ static int load_in_cluster(const struct cc_kube_config_sources *sources, struct 
     return 0;
 }
 
-/* --- the order (decision 59)
+/* --- the order
  * ------------------------------------------------------------------------------------------ */
 
 static int load_home(const struct cc_kube_config_sources *sources, struct cc_kube_config **ret, struct cc_err *err) {

@@ -1,4 +1,4 @@
-/* Finding the API server and the credentials: contract/04 C1-C3, decision 59. */
+/* Finding the API server and the credentials. */
 #ifndef CC_KUBE_CONFIG_H
 #define CC_KUBE_CONFIG_H
 
@@ -61,7 +61,7 @@ struct cc_kube_config_sources {
     const char *service_account_directory; /* NULL = CC_SERVICE_ACCOUNT_DIRECTORY */
 };
 
-/* Order: flag; KUBECONFIG; in-cluster; ~/.kube/config (decision 59). Of a KUBECONFIG list missing files are skipped;
+/* Order: flag; KUBECONFIG; in-cluster; ~/.kube/config. Of a KUBECONFIG list missing files are skipped;
  * when none is left, in-cluster is tried, then it is an error. Caller cc_kube_config_free()s. Errors name the file and
  * the field. */
 CC_MUST_USE int cc_kube_config_load(const struct cc_kube_config_sources *sources, struct cc_kube_config **ret,
@@ -69,7 +69,7 @@ CC_MUST_USE int cc_kube_config_load(const struct cc_kube_config_sources *sources
 void cc_kube_config_free(struct cc_kube_config *config);
 CC_DEFINE_CLEANUP(struct cc_kube_config, cc_kube_config_free)
 
-/* The namespace file of the service account ("" when there is none): where the leader lease lives (04 B4). */
+/* The namespace file of the service account ("" when there is none): where the leader lease lives. */
 CC_MUST_USE int cc_kube_in_cluster_namespace(const struct cc_kube_config_sources *sources, struct cc_arena *arena,
                                              const char **ret, struct cc_err *err);
 

@@ -1,4 +1,4 @@
-/* The controller: workers that drain a queue. contract/04 B3, B7, B10. */
+/* The controller: workers that drain a queue. */
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -82,7 +82,7 @@ static void clear_context(size_t inherited) {
     }
 }
 
-/* contract/04 B10: an error beats what the result asks for. Returns the word for the metric. */
+/* An error beats what the result asks for. Returns the word for the metric. */
 static const char *settle(struct controller *controller, const char *key, int rc,
                           const struct cc_reconcile_result *result, const struct cc_err *err) {
     struct cc_work_queue *queue = controller->options->queue;

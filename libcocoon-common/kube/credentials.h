@@ -1,5 +1,5 @@
 /* Credentials that change while the process runs: the bearer token and the client certificate, from files or from a
- * credential plugin. No requests: for http_transport.c and its tests. contract/04 C2.1-C2.7, field case F11. */
+ * credential plugin. No requests: for http_transport.c and its tests. */
 #ifndef CC_KUBE_CREDENTIALS_H
 #define CC_KUBE_CREDENTIALS_H
 

@@ -1,4 +1,4 @@
-/* Correlation of events (contract/04 B6): which become new objects, which raise a count, which are dropped. No I/O, no
+/* Correlation of events: which become new objects, which raise a count, which are dropped. No I/O, no
  * clock: for event_recorder.c and its tests. */
 #ifndef CC_KUBE_EVENT_CACHE_H
 #define CC_KUBE_EVENT_CACHE_H

@@ -65,7 +65,7 @@ static void free_event_p(struct event **event) {
     free_event(*event);
 }
 
-/* --- the Event object (contract/04 B6) ---------------------------------------------------------------------------- */
+/* --- the Event object --------------------------------------------------------------------------------------------- */
 
 static const char *type_text(enum cc_event_type type) {
     return type == CC_EVENT_WARNING ? "Warning" : "Normal";
@@ -201,7 +201,7 @@ static void correlate_and_send(struct cc_event_recorder *recorder, const struct 
         "%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s", recorder->component, recorder->host, event->api_version,
         event->kind, event->namespace, event->name, event->uid, type_text(event->type), event->reason);
 
-    /* Each reason has its own budget, so that repeats of one never suppress another (decision 90). */
+    /* Each reason has its own budget, so that repeats of one never suppress another. */
     cc_event_cache_add(recorder->cache, key, key, event->message, new_name, event->at, &verdict);
     if (verdict.drop) {
         cc_log_debug("event dropped by the rate limit", CC_KV("object", event->name), CC_KV("reason", event->reason));

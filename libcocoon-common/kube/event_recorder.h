@@ -1,4 +1,4 @@
-/* core/v1 Events with count aggregation: 04 B6, F05. Recording never fails the caller and never waits: a bounded queue
+/* core/v1 Events with count aggregation. Recording never fails the caller and never waits: a bounded queue
  * is drained by a fiber of its own. */
 #ifndef CC_KUBE_EVENT_RECORDER_H
 #define CC_KUBE_EVENT_RECORDER_H
@@ -26,7 +26,7 @@ struct cc_event_object {
     const struct cc_kube_resource *resource;
     const char *namespace, *name, *uid, *resource_version;
 };
-/* A NULL recorder is silent. The message is made publishable (decision 46) and cut. */
+/* A NULL recorder is silent. The message is made publishable and cut. */
 void cc_event_record(struct cc_event_recorder *recorder, const struct cc_event_object *object, enum cc_event_type type,
                      const char *reason, const char *format, ...) CC_PRINTF(5, 6);
 /* The object is gone for good: once its queued events are sent, their counts and rate limits are freed. Does not yield.

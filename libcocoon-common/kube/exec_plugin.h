@@ -1,4 +1,4 @@
-/* Runs a credential plugin once and reads its answer. No caching: that is credentials.c. contract/04 C2.7. */
+/* Runs a credential plugin once and reads its answer. No caching: that is credentials.c. */
 #ifndef CC_KUBE_EXEC_PLUGIN_H
 #define CC_KUBE_EXEC_PLUGIN_H
 

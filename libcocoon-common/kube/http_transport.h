@@ -1,4 +1,4 @@
-/* The kube port over libcurl: URL prefix, TLS, proxy, bearer token with rotation (04 C2: re-read each minute, the last
+/* The kube port over libcurl: URL prefix, TLS, proxy, bearer token with rotation (re-read each minute, the last
  * good one is kept over an empty read, a 401 drops what was read before the request), client certificate re-read every
  * 5 minutes, the authority's file when a connection fails, credential plugins. */
 #ifndef CC_KUBE_HTTP_TRANSPORT_H

@@ -1,4 +1,4 @@
-/* Kubeconfig files: merging and reading of one context. For config.c and its tests. contract/04 C1.2-C1.4, C2, C3. */
+/* Kubeconfig files: merging and reading of one context. For config.c and its tests. */
 #ifndef CC_KUBE_KUBECONFIG_H
 #define CC_KUBE_KUBECONFIG_H
 

@@ -1,5 +1,5 @@
 /* One entry of a section of a kubeconfig: its members with their types checked, and messages that name file, entry and
- * field. For kubeconfig*.c. contract/04 C1.4, C2.4. */
+ * field. For kubeconfig*.c. */
 #ifndef CC_KUBE_KUBECONFIG_ENTRY_H
 #define CC_KUBE_KUBECONFIG_ENTRY_H
 

@@ -1,4 +1,4 @@
-/* The credential plugin of a kubeconfig user: contract/04 C2.7. */
+/* The credential plugin of a kubeconfig user. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* The user of a kubeconfig: credentials, plugin, impersonation. contract/04 C2. */
+/* The user of a kubeconfig: credentials, plugin, impersonation. */
 #include <string.h>
 
 #include "base/json.h"

@@ -44,7 +44,7 @@ static bool is_mine(const struct election *election, const json_t *lease) {
 }
 
 /* Expiry is judged by the local clock, from the moment the record was last seen to change: times that other hosts wrote
- * are never compared (contract/04 B4). */
+ * are never compared. */
 static void observe(struct election *election, json_t *take_lease) {
     const json_t *old = spec_of(election->observed), *new = spec_of(take_lease);
 
@@ -230,7 +230,7 @@ static int hold(struct election *election, struct cc_err *err) {
     }
 }
 
-/* Decision 38: a successor need not wait for the lease to expire. */
+/* A successor need not wait for the lease to expire. */
 static void release(struct election *election) {
     struct cc_err err = {0};
     bool must_read = election->unsure;

@@ -1,4 +1,4 @@
-/* Leader election on a Lease: 04 B4, decision 38 (released on a clean stop), F04. */
+/* Leader election on a Lease, which is released on a clean stop. */
 #ifndef CC_KUBE_LEADER_H
 #define CC_KUBE_LEADER_H
 

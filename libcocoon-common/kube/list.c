@@ -1,4 +1,4 @@
-/* Lists in pages, cut into items while they arrive. contract/04 C4.3, C4.4, decision 61. */
+/* Lists in pages, cut into items while they arrive. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -128,7 +128,7 @@ static int fetch_all(struct list *list, struct cc_kube_call *call, void (*restar
         int rc = fetch_page(list, call, err);
 
         if (rc == CC_GONE && continued) {
-            /* The token has expired: begin again, in one piece, so that it cannot happen twice (decision 61). */
+            /* The token has expired: begin again, in one piece, so that it cannot happen twice. */
             free(cc_take(list->next));
             free(cc_take(list->resource_version));
             list->whole = true;

@@ -1,4 +1,4 @@
-/* Who sends a request to one of our servers, and whether they may: what a kubelet does (contract/08 4.3, decision 25).
+/* Who sends a request to one of our servers, and whether they may: what a kubelet does.
  * Client certificates and tokens say who it is, and the API server says what they may. Nothing is ever allowed by
  * default or on a failing review. */
 #ifndef CC_KUBE_LOGIN_H

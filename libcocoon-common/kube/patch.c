@@ -15,8 +15,7 @@ json_t *cc_patch_annotations(const char *uid) {
 }
 
 void cc_patch_annotation(json_t *patch, const char *key, const char *value) {
-    /* A removed key is a null of its own: `annotations: null` would wipe what others have just added
-     * (contract/02 14.1). */
+    /* A removed key is a null of its own: `annotations: null` would wipe what others have just added. */
     cc_json_set_text(cc_json_path(patch, "metadata", "annotations", NULL), key, value);
 }
 

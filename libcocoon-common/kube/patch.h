@@ -1,5 +1,5 @@
-/* Merge-patch builders: key-level, nobody concatenates JSON. All return new objects (json_decref). contract/02 14,
- * decisions 15, 53. */
+/* Merge-patch builders: key-level, nobody concatenates JSON. All return new objects (json_decref). Decisions 15 and 53.
+ */
 #ifndef CC_KUBE_PATCH_H
 #define CC_KUBE_PATCH_H
 

@@ -1,6 +1,6 @@
 /* Incremental scanner: cuts a list body into its items, or a watch stream into its frames, so that the parser never
  * sees more than one object at a time. No I/O: feed bytes, pull results. Memory is bounded by item_bytes_max; a
- * larger or too deeply nested item does not fail the others (kube/parse.h). contract/04 C4.6. */
+ * larger or too deeply nested item does not fail the others (kube/parse.h). */
 #ifndef CC_KUBE_SCAN_H
 #define CC_KUBE_SCAN_H
 

@@ -1,4 +1,4 @@
-/* Refusals of the API server: the Status document and what callers branch on. contract/04 C5.1, C5.2, decision 54. */
+/* Refusals of the API server: the Status document and what callers branch on. Decision 54. */
 #include <string.h>
 
 #include "base/json.h"
@@ -43,7 +43,7 @@ static enum cc_code code_of(const char *method, int status, const json_t *docume
     case 429:
         return CC_THROTTLED;
     case 504:
-        /* The request may have been carried out behind the one that gave up waiting (field case F02). */
+        /* The request may have been carried out behind the one that gave up waiting. */
         return is_write ? CC_OUTCOME_UNKNOWN : CC_UNAVAILABLE;
     }
     if (status >= 500)

@@ -1,4 +1,4 @@
-/* One watch stream. contract/04 C4.5-C4.10. */
+/* One watch stream. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

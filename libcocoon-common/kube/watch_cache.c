@@ -17,7 +17,7 @@
 #include "kube/event_recorder.h"
 
 #define HANDLERS_MAX 12
-#define MISSING_RETRY_MS 10000 /* contract/04 C4.17 */
+#define MISSING_RETRY_MS 10000
 #define MISSING_GIVE_UP_MS 120000
 #define SHORT_WATCH_MS 1000 /* C4.12 */
 #define TRIM_AFTER_OBJECTS 1000
@@ -158,7 +158,7 @@ static void apply_object(struct cc_cache *cache, const char *key, const struct c
         remove_object(cache, key, NULL);
 }
 
-/* --- decoding: one malformed object is that object's problem (field case F08) ------------------------------------- */
+/* --- decoding: one malformed object is that object's problem ------------------------------------------------------ */
 
 /* "namespace/name"; caller frees. It is built for every event, where printf would show in the profile. */
 static char *key_of(const char *namespace, const char *name) {
@@ -288,7 +288,7 @@ static int list(struct cc_cache *cache, struct cc_err *err) {
     char *version = NULL;
 
     /* The list includes every write that was observed before it began. If it has an older version of one, versions
-     * went backwards, and the list is right (decision 89). */
+     * went backwards, and the list is right. */
     cc_cache_store_forget_observed(cache->store);
     cache->has_refused = false;
     int rc =
@@ -404,7 +404,7 @@ static int watch(struct cc_cache *cache, struct cc_err *err) {
     if (rc == 0 && !has_worked)
         return cc_err_set(err, CC_UNAVAILABLE, "the watch of %s ended at once",
                           cache->options.selection.resource->plural);
-    /* A connection that delivered events before it broke is no reason to back off (decision 89). */
+    /* A connection that delivered events before it broke is no reason to back off. */
     if (rc == CC_UNAVAILABLE && has_worked && events > 0) {
         cc_log_debug("watch interrupted, reconnecting", CC_KV("kind", cache->options.selection.resource->kind),
                      CC_KV("error", err->msg));

@@ -1,4 +1,4 @@
-/* Informer cache: list, then watch, into typed immutable objects; handlers and indexes. 04 C4, decisions 61, 80. */
+/* Informer cache: list, then watch, into typed immutable objects; handlers and indexes. */
 #ifndef CC_KUBE_WATCH_CACHE_H
 #define CC_KUBE_WATCH_CACHE_H
 
@@ -49,7 +49,7 @@ void cc_cache_add_handler(struct cc_cache *cache, cc_cache_handler handler, void
 /* Returns the index number for cc_cache_by_index. Before cc_cache_start. */
 size_t cc_cache_add_index(struct cc_cache *cache, cc_cache_index index);
 /* Starts the fiber that lists and watches until cc_cache_free. A malformed object fails only itself: one log line per
- * object and resourceVersion (F08). Back-off 800 ms doubling to 30 s with jitter, reset after 2 min (C4.13). */
+ * object and resourceVersion. Back-off 800 ms doubling to 30 s with jitter, reset after 2 min. */
 void cc_cache_start(struct cc_cache *cache);
 /* Ends the watch and lists again, for a caller whose live read returned an older version than the cache had before that
  * read: etcd was restored, and the server may never tell the watch. Does not wait. Does nothing while a list is due, or

@@ -15,7 +15,7 @@
 #define ASKED_MS_MAX 300000
 #define PRUNE_SLACK 64
 #define BACKOFF_BASE_MS 5
-#define BACKOFF_CAP_MS 300000 /* decision 56 */
+#define BACKOFF_CAP_MS 300000
 
 enum priority { NORMAL, LOW };
 
@@ -53,7 +53,7 @@ struct cc_work_queue {
     size_t kept_count;               /* by the last pruning */
 };
 
-/* --- metrics (contract/04 B7) ------------------------------------------------------------------------------------- */
+/* --- metrics ------------------------------------------------------------------------------------------------------ */
 
 static const double duration_bounds[] = {1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 1e-1, 1, 10, 100, 1000};
 

@@ -1,4 +1,4 @@
-/* Work queue of keys with per-item exponential back-off and delayed adds (04 B10, decision 56), and the controller that
+/* Work queue of keys with per-item exponential back-off and delayed adds, and the controller that
  * drains it with N workers. A key is never processed twice at once; adds during processing run it again afterwards.
  *
  * Namespaces take turns. One may use all N workers; N more are reserved, one each, for namespaces that have none. */
@@ -22,7 +22,7 @@ struct cc_work_queue;
 struct cc_work_queue_options {
     const char *name;           /* label of the metrics; borrowed for ever */
     int64_t backoff_base_ms;    /* 0 = 5 */
-    int64_t backoff_cap_ms;     /* 0 = 300000 (decision 56) */
+    int64_t backoff_cap_ms;     /* 0 = 300000 */
     struct cc_metrics *metrics; /* workqueue_* families are declared once per registry; NULL = none */
 };
 struct cc_work_queue *cc_work_queue_new(struct cc_loop *loop, const struct cc_work_queue_options *options);

@@ -1,5 +1,5 @@
 /* The fields of a set's spec that a pod cannot change in place, as the spec, the admitted pod or the pod's record
- * (CC_KEY_BUILT_FROM, decision 84) has them. The record lets drift be judged without what admission did to the pod.
+ * (CC_KEY_BUILT_FROM) has them. The record lets drift be judged without what admission did to the pod.
  * Pure. Strings are borrowed from the argument or live in the arena; "" = absent. */
 #ifndef CC_META_BUILT_FROM_H
 #define CC_META_BUILT_FROM_H

@@ -84,8 +84,8 @@ bool cc_quantity_matches(const char *wanted, const char *present) {
            (cc_quantity_millis(&a) == cc_quantity_millis(&b) && cc_quantity_millis(&a) < INT64_MAX);
 }
 
-/* Only what the spec names is compared: the rest is what a LimitRange or the API server put there (decisions 14 and
- * 66). Without a request of its own a container asks for its limit. */
+/* Only what the spec names is compared: the rest is what a LimitRange or the API server put there. Without a request of
+ * its own a container asks for its limit. */
 bool cc_compute_matches(struct cc_compute wanted, struct cc_compute present) {
     const char *request = cc_text_or(wanted.request, wanted.limit);
 
@@ -120,7 +120,7 @@ static unsigned compare(const struct subject *subject, const struct cc_built_fro
         [NETWORK] = cc_text_is_empty(a->network) || cc_text_equal(a->network, b->network),
         [NO_NETWORK] = !cc_text_is_empty(a->network) || cc_text_is_empty(b->network),
         [SNAPSHOT_POLICY] = cc_text_equal(a->snapshot_policy, b->snapshot_policy),
-        /* A sub-agent keeps the VM that it was forked from (contract/02 18.1). */
+        /* A sub-agent keeps the VM that it was forked from. */
         [FORK_FROM] = (!toolbox && subject->slot > 0) || !*b->fork_from,
         [CONN_TYPE] = cc_text_equal(a->conn_type, b->conn_type),
         [BACKEND] = cc_text_equal(a->backend, b->backend),

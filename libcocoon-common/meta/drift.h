@@ -1,4 +1,4 @@
-/* Does a pod still match its spec? contract/02 chapter 18, decisions 14, 66 and 84. Pure. */
+/* Does a pod still match its spec? Pure. */
 #ifndef CC_META_DRIFT_H
 #define CC_META_DRIFT_H
 

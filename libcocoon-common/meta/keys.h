@@ -1,4 +1,4 @@
-/* Every label, annotation, finalizer and fixed name of the contract. contract/02 chapters 2 and 3. */
+/* Every label, annotation, finalizer and fixed name of the contract. */
 #ifndef CC_META_KEYS_H
 #define CC_META_KEYS_H
 
@@ -59,7 +59,7 @@
 #define CC_KEY_SHARE_SNAPSHOTS "cocoonset.cocoonstack.io/share-snapshots" /* namespaces joined by ',', or "*" */
 #define CC_KEY_ADOPT_SNAPSHOTS "cocoonset.cocoonstack.io/adopt-snapshots" /* cluster ids joined by ',', or "*" */
 #define CC_KEY_CLONE_FROM_DIR "vm.cocoonstack.io/clone-from-dir"
-/* The literal key is not known (contract/02 section 20): nobody reads it yet (decision 35). */
+/* The literal key is not known: nobody reads it yet. */
 #define CC_KEY_SNAPSHOT_ANNOTATIONS "vm.cocoonstack.io/snapshot-annotations"
 
 #define CC_KEY_LIFECYCLE_STATE "vm.cocoonstack.io/lifecycle-state"

@@ -1,4 +1,4 @@
-/* The lifecycle triple: contract/02 chapter 8. One unit: state, generation and message change together. */
+/* The lifecycle triple. One unit: state, generation and message change together. */
 #include <stdio.h>
 #include <string.h>
 

@@ -53,7 +53,6 @@ json_t *cc_build_owner_references(const struct cc_cocoonset *set) {
     return owners;
 }
 
-/* contract/02 16.1 */
 static json_t *build_metadata(const struct cc_cocoonset *set, const char *pod_name, enum cc_role role, const char *slot,
                               const struct cc_strmap *annotations) {
     json_t *metadata = object_of_text("name", pod_name);
@@ -111,7 +110,7 @@ static int build_quantities(const struct cc_resource_list *list, const char *sto
         }
         cc_json_set_text(object, list->items[i].name, list->items[i].quantity);
     }
-    /* The VM's disk counts against the node's ephemeral storage. contract/02 16.3 */
+    /* The VM's disk counts against the node's ephemeral storage. */
     if (storage)
         cc_json_set_text(object, EPHEMERAL_STORAGE, storage);
     *ret = object;
@@ -172,7 +171,7 @@ static int build_container(const struct cc_vm_options *options, const char *stor
     return 0;
 }
 
-/* One term, one expression: `kubernetes.io/hostname In [node]` (contract/02 16.4). A Node whose name is too long for
+/* One term, one expression: `kubernetes.io/hostname In [node]`. A Node whose name is too long for
  * that label is selected by the field metadata.name. */
 static json_t *build_hostname_term(const char *node) {
     bool has_label = cc_name_is_label_value(node);
@@ -262,7 +261,7 @@ void cc_pod_place(json_t *pod, const char *pinned_node, const char *preferred_no
     add_affinity(spec, pinned_node, preferred_node);
 }
 
-/* ---- The three kinds: contract/02 16.2 ---- */
+/* ---- The three kinds ---- */
 
 static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struct cc_pod_build_options *options,
                        struct cc_arena *arena, json_t **ret, struct cc_err *err) {

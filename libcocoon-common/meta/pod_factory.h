@@ -1,4 +1,4 @@
-/* The pods that the operator creates: contract/02 chapter 16. Pure: a JSON object ready to POST. */
+/* The pods that the operator creates. Pure: a JSON object ready to POST. */
 #ifndef CC_META_POD_FACTORY_H
 #define CC_META_POD_FACTORY_H
 

@@ -1,4 +1,4 @@
-/* The labels and annotations that a pod takes from its set and that follow an edit in place (decision 84). Each
+/* The labels and annotations that a pod takes from its set and that follow an edit in place. Each
  * function adds to the `metadata` object of a merge patch what `present` lacks; for a pod that is being built,
  * `present` is NULL and `metadata` is the pod's. Pure. */
 #ifndef CC_META_POD_METADATA_H

@@ -1,5 +1,5 @@
-/* What a pod's status and annotations say about its VM: contract/02 chapter 13, contract/03 A.2. Also the two snapshot
- * decisions of contract/02 11.2 and 11.3. */
+/* What a pod's status and annotations say about its VM. Also the two snapshot
+ * decisions. */
 #include "api/enums.h"
 #include "base/text.h"
 #include "meta/pod_reason.h"

@@ -1,4 +1,4 @@
-/* rebuild-history, and the wait before the next rebuild: contract/03 11.3, decision 6. */
+/* rebuild-history, and the wait before the next rebuild. */
 #include <stdlib.h>
 #include <string.h>
 

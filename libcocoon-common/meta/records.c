@@ -1,4 +1,4 @@
-/* hibernate-reclaim and delete-vm-names: contract/02 3.7, contract/03 A.3 and A.4. */
+/* hibernate-reclaim and delete-vm-names. */
 #include "meta/records.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* The operator's own annotations on a CocoonSet: hibernate-reclaim, delete-vm-names, rebuild-history. contract/02 3.7,
- * contract/03 A.3, A.4, 11.3, decision 6. Pure; byte-stable encodings. */
+/* The operator's own annotations on a CocoonSet: hibernate-reclaim, delete-vm-names, rebuild-history. Pure; byte-stable
+ * encodings. */
 #ifndef CC_META_RECORDS_H
 #define CC_META_RECORDS_H
 
@@ -27,7 +27,7 @@ struct cc_reclaim_record {
 bool cc_reclaim_parse(const char *text, struct cc_arena *arena, struct cc_reclaim_record *ret);
 /* NULL when vms is empty (the annotation is to be removed). In the arena. */
 const char *cc_reclaim_encode(const struct cc_reclaim_record *record, struct cc_arena *arena);
-/* The VM of that pod: its own name, unless the record has one of an older form (contract/02 10.4), since a VM that
+/* The VM of that pod: its own name, unless the record has one of an older form, since a VM that
  * sleeps keeps the name that its snapshot has. In the arena, or of the record. */
 const char *cc_reclaim_vm_name(const struct cc_reclaim_record *record, const char *namespace, const char *pod_name,
                                struct cc_arena *arena);

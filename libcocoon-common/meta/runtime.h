@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* In a snapshot's manifest: REPOSITORY:TAG of the prepared image that its guest booted from (contract/13). */
+/* In a snapshot's manifest: REPOSITORY:TAG of the prepared image that its guest booted from. */
 #define CC_ANNOTATION_PREPARED_IMAGE "cocoonstack.snapshot.prepared-image"
 /* In a snapshot's manifest: REPOSITORY:TAG of the disk that cocoon-qemu built from that image. */
 #define CC_ANNOTATION_PREPARED_DISK "cocoonstack.snapshot.prepared-disk"

@@ -1,4 +1,4 @@
-/* Annotations that a pod asks for on the manifests pushed for it: contract/02 chapter 9. */
+/* Annotations that a pod asks for on the manifests pushed for it. */
 #include <string.h>
 
 #include "base/json.h"

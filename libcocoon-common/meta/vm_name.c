@@ -34,7 +34,7 @@ static void dots_to_dashes(char *text) {
 
 static const char *full_name(const char *namespace, const char *pod_name, uint8_t hash[CC_SHA256_BYTES],
                              struct cc_arena *arena) {
-    /* The hash is over the name with its dots: that is what tells `demo.v1` from `demo-v1`. contract/02 10.1 */
+    /* The hash is over the name with its dots: that is what tells `demo.v1` from `demo-v1`. */
     char *key = cc_arena_printf(arena, "%s/%s", namespace, pod_name);
     char hex[HASH_HEX_BYTES];
 

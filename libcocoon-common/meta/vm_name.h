@@ -1,4 +1,4 @@
-/* VM names, slots, roles: contract/02 chapters 10 and 12, contract/01 chapter 6. Pure. */
+/* VM names, slots, roles. Pure. */
 #ifndef CC_META_VM_NAME_H
 #define CC_META_VM_NAME_H
 
@@ -27,7 +27,7 @@ const char *cc_agent_vm_name(const char *namespace, const char *set, int32_t slo
 /* Slot, or -1 for everything that is not exactly an agent name of this set. */
 int32_t cc_agent_slot(const char *namespace, const char *set, const char *vm_name);
 
-/* VM names of older operators: contract/02 10.4. Read, never given to a new VM. True when vm_name is one of that pod.
+/* VM names of older operators. Read, never given to a new VM. True when vm_name is one of that pod.
  */
 bool cc_is_older_vm_name(const char *namespace, const char *pod_name, const char *vm_name);
 /* A name, of any form, that an agent or a toolbox of this set has or had. A shortened one is recognised
@@ -41,7 +41,7 @@ enum cc_role cc_role_from_slot(int32_t slot);
 const char *cc_owner_set(const struct cc_object_meta *meta);
 /* From the owner and the VM name, never from labels. */
 enum cc_role cc_role_of_pod(const struct cc_pod *pod, const char *vm_name);
-/* connection type (01 6.3). */
+/* Connection type. */
 const char *cc_connection_type(const char *os, bool has_vnc_port, const char *override);
 /* nodeSelector, label, annotation, "default". */
 const char *cc_pod_pool(const struct cc_pod *pod);

@@ -1,4 +1,4 @@
-/* VMSpec and VMRuntime on a pod: contract/02 chapters 5 and 6. */
+/* VMSpec and VMRuntime on a pod. */
 #include "meta/vm_spec.h"
 
 #include <stddef.h>
@@ -71,7 +71,7 @@ bool cc_vm_spec_equal(const struct cc_vm_spec *a, const struct cc_vm_spec *b) {
     return true;
 }
 
-/* ---- From the custom resource: contract/02 5.3 ---- */
+/* ---- From the custom resource ---- */
 
 static int apply_options(const struct cc_cocoonset *set, const struct cc_vm_options *options, struct cc_arena *arena,
                          struct cc_vm_spec *ret, struct cc_err *err) {
@@ -131,12 +131,12 @@ bool cc_toolbox_is_static(const struct cc_toolbox_spec *toolbox) {
     return cc_text_equal(toolbox->mode, "static");
 }
 
-/* ---- Runtime: contract/02 chapter 6 ---- */
+/* ---- Runtime ---- */
 
 void cc_vm_runtime_parse(const struct cc_strmap *annotations, struct cc_vm_runtime *ret) {
     *ret = (struct cc_vm_runtime){.vm_id = cc_strmap_text(annotations, CC_KEY_VM_ID),
                                   .ip = cc_strmap_text(annotations, CC_KEY_IP)};
-    /* Unreadable is none; a negative port passes and nobody takes it for one. contract/02 section 4.3 */
+    /* Unreadable is none; a negative port passes and nobody takes it for one. */
     cc_ignore(cc_parse_int32(cc_strmap_text(annotations, CC_KEY_VNC_PORT), INT32_MIN, INT32_MAX, &ret->vnc_port),
               "0 stays");
 }
@@ -150,7 +150,7 @@ void cc_vm_runtime_apply(const struct cc_vm_runtime *runtime, struct cc_strmap *
         cc_strmap_set(annotations, arena, CC_KEY_VNC_PORT, cc_arena_printf(arena, "%d", runtime->vnc_port));
 }
 
-/* ---- Flags and generations: contract/02 chapters 4 and 7 ---- */
+/* ---- Flags and generations ---- */
 
 bool cc_flag_is_set(const struct cc_strmap *annotations, const char *key) {
     return cc_text_equal(cc_strmap_text(annotations, key), TRUE_TEXT);

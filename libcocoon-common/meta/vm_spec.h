@@ -1,4 +1,4 @@
-/* VMSpec, VMRuntime, flags, lifecycle: how they are written to and read from pod annotations. contract/02 chapters 4-9.
+/* VMSpec, VMRuntime, flags, lifecycle: how they are written to and read from pod annotations.
  * Pure: nothing here yields or fails but where said. Texts of decoded structs are borrowed from the pod. */
 #ifndef CC_META_VM_SPEC_H
 #define CC_META_VM_SPEC_H
@@ -72,7 +72,7 @@ bool cc_should_keep_latest(const struct cc_cocoonset *set, const char *vm_name);
 /* Whether the guest is saved before it is removed from a set that stays and has that spec.snapshotPolicy. */
 bool cc_should_keep_discarded(const char *set_policy, enum cc_role role);
 
-/* Predicates of chapter 13 and 03 A.2. */
+/* Predicates. */
 bool cc_pod_is_ready(const struct cc_pod *pod);
 bool cc_pod_is_failed(const struct cc_pod *pod); /* phase Failed */
 bool cc_pod_is_lifecycle_failed(const struct cc_pod *pod);
@@ -99,7 +99,7 @@ bool cc_pod_is_woken_at(const struct cc_pod *pod, int64_t generation);
 /* Message of PodScheduled=False/Unschedulable, NULL when schedulable (an empty message counts as schedulable). */
 const char *cc_pod_unschedulable(const struct cc_pod *pod);
 
-/* Chapter 9; INVALID names the key. ret may get no entries. */
+/* INVALID names the key. ret may get no entries. */
 CC_MUST_USE int cc_snapshot_annotations_parse(const char *text, struct cc_arena *arena, struct cc_strmap *ret,
                                               struct cc_err *err);
 

@@ -6,7 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-/* One endpoint with its one check, which has the endpoint's name (contract/04 B5). */
+/* One endpoint with its one check, which has the endpoint's name. */
 struct endpoint {
     const char *name;
     bool (*ready)(void *ctx, const char **ret_reason);

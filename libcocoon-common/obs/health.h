@@ -1,4 +1,4 @@
-/* /healthz, /readyz (04 B5) and /metrics on the plain HTTP server. */
+/* /healthz, /readyz and /metrics on the plain HTTP server. */
 #ifndef CC_OBS_HEALTH_H
 #define CC_OBS_HEALTH_H
 

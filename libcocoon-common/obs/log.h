@@ -1,4 +1,4 @@
-/* Structured log: one line a record on stdout, text or JSON (decision 23). Fields come from the call and from the
+/* Structured log: one line a record on stdout, text or JSON. Fields come from the call and from the
  * fiber's context (aio/fiber.h). Never log secrets, tokens or a pod's environment. */
 #ifndef CC_OBS_LOG_H
 #define CC_OBS_LOG_H

@@ -236,7 +236,7 @@ static void put(struct cc_buf *into, const char *text) {
     cc_ignore(cc_buf_puts(into, text), "an exposition beyond the caller's bound is refused by the caller");
 }
 
-/* Backslash, double quote and line feed are escaped in label values (F18); help has no quotes to protect. */
+/* Backslash, double quote and line feed are escaped in label values; help has no quotes to protect. */
 static void put_escaped(struct cc_buf *into, const char *text, bool quotes) {
     for (; *text; text++) {
         if (*text == '\\')

@@ -1,4 +1,4 @@
-/* AWS credentials and endpoints from the standard variables: contract/05 11.6. Configuration files of the AWS CLI and
+/* AWS credentials and endpoints from the standard variables. Configuration files of the AWS CLI and
  * the instance metadata service are not used. */
 #ifndef CC_OCI_AWS_KEYS_H
 #define CC_OCI_AWS_KEYS_H

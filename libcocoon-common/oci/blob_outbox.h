@@ -1,5 +1,5 @@
 /* Sends sealed spools as blobs, a bounded number at once, while their owner makes the next ones. What the registry said
- * it had is kept for a while: should it say otherwise when it sees the manifest, it is sent after all (field case F26).
+ * it had is kept for a while: should it say otherwise when it sees the manifest, it is sent after all.
  */
 #ifndef CC_OCI_BLOB_OUTBOX_H
 #define CC_OCI_BLOB_OUTBOX_H

@@ -1,4 +1,4 @@
-/* Docker credential helpers: the programs docker-credential-<name>. contract/05 11.6. */
+/* Docker credential helpers: the programs docker-credential-<name>. */
 #ifndef CC_OCI_CREDENTIAL_HELPER_H
 #define CC_OCI_CREDENTIAL_HELPER_H
 

@@ -1,6 +1,5 @@
 /* Where a registry client's credentials come from: DOCKER_AUTH_CONFIG, then Google's identity for Google's hosts, then
- * Docker's configuration, then an ECR login for ECR's hosts; the first that is not anonymous wins. contract/05 11.6,
- * contract/04 B9, decision 81. */
+ * Docker's configuration, then an ECR login for ECR's hosts; the first that is not anonymous wins. */
 #ifndef CC_OCI_CREDENTIALS_H
 #define CC_OCI_CREDENTIALS_H
 

@@ -1,4 +1,4 @@
-/* The deletion of a tag, for callers that report what it left behind. contract/00 'Deleting a tag'. */
+/* The deletion of a tag, for callers that report what it left behind. */
 #ifndef CC_OCI_DELETE_TAG_H
 #define CC_OCI_DELETE_TAG_H
 

@@ -1,4 +1,4 @@
-/* Registry credentials from Docker's configuration: contract/05 11.6, contract/04 B9, decision 81. Read anew at each
+/* Registry credentials from Docker's configuration. Read anew at each
  * call. */
 #ifndef CC_OCI_DOCKER_CONFIG_H
 #define CC_OCI_DOCKER_CONFIG_H
@@ -25,7 +25,7 @@ CC_YIELDS CC_MUST_USE int cc_docker_config_lookup(const char *(*getenv_fn)(void 
                                                   const char *host, const char *repository, struct cc_arena *arena,
                                                   struct cc_registry_credentials *ret, struct cc_err *err);
 
-/* Of the variable alone, which comes before everything else (decision 81). *ret is left alone when it has nothing. */
+/* Of the variable alone, which comes before everything else. *ret is left alone when it has nothing. */
 CC_YIELDS CC_MUST_USE int cc_docker_config_of_environment(const char *(*getenv_fn)(void *ctx, const char *name),
                                                           void *ctx, const char *host, const char *repository,
                                                           struct cc_arena *arena, bool *ret_found,

@@ -1,4 +1,4 @@
-/* Logins for Amazon ECR, by its GetAuthorizationToken call: contract/05 11.6. */
+/* Logins for Amazon ECR, by its GetAuthorizationToken call. */
 #ifndef CC_OCI_ECR_IDENTITY_H
 #define CC_OCI_ECR_IDENTITY_H
 

@@ -1,5 +1,5 @@
 /* JSON text byte for byte as Go's encoding/json writes it: '<', '>', '&', U+2028 and U+2029 escaped, invalid UTF-8 as
- * \ufffd, members in the order they are added (contract/05 4). These bytes must not change, because
+ * \ufffd, members in the order they are added. These bytes must not change, because
  * cc_base_tag_take_snapshot encodes a stored manifest again, and its digest has to equal the one that a set records. */
 #ifndef CC_OCI_GO_JSON_H
 #define CC_OCI_GO_JSON_H

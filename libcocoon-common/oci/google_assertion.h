@@ -1,4 +1,4 @@
-/* A service account's key proves who we are: a signed JSON Web Token (RFC 7523). No requests. contract/05 11.6. */
+/* A service account's key proves who we are: a signed JSON Web Token (RFC 7523). No requests. */
 #ifndef CC_OCI_GOOGLE_ASSERTION_H
 #define CC_OCI_GOOGLE_ASSERTION_H
 

@@ -1,8 +1,8 @@
-/* Access tokens of Google's Application Default Credentials, for its registries: contract/05 11.6, contract/04 B9.
+/* Access tokens of Google's Application Default Credentials, for its registries.
  * Sources in this order: the file of GOOGLE_APPLICATION_CREDENTIALS (one that cannot be used leads straight to the last
  * source), ~/.config/gcloud/application_default_credentials.json, the metadata server (GCE_METADATA_HOST), the program
  * gcloud. Files may be of type service_account or authorized_user. A token is kept until 10 s before it expires;
- * failures are not remembered (decision 5). */
+ * failures are not remembered. */
 #ifndef CC_OCI_GOOGLE_IDENTITY_H
 #define CC_OCI_GOOGLE_IDENTITY_H
 

@@ -1,4 +1,4 @@
-/* The registry port over OCI distribution HTTP: contract/05 chapter 11, contract/04 B9, decisions 3-5, 74, 76. */
+/* The registry port over OCI distribution HTTP (decision 3). */
 #ifndef CC_OCI_HTTP_REGISTRY_H
 #define CC_OCI_HTTP_REGISTRY_H
 
@@ -15,8 +15,7 @@ struct cc_http_registry_options {
     const char *user_agent;
     const char *(*getenv)(void *ctx, const char *name); /* where credentials are; NULL = getenv(3) */
     void *getenv_ctx;
-    int64_t
-        retry_wait_ms; /* before the second attempt, three times as long before the third; 0 = 1 s (contract/05 11.4) */
+    int64_t retry_wait_ms; /* before the second attempt, three times as long before the third; 0 = 1 s */
     /* Waits for a throttling registry for up to CC_THROTTLE_MS a call, in addition to CC_REGISTRY_CALL_MS. Writes and
      * deletes of manifests keep to the latter. Otherwise a call returns THROTTLED within a few seconds. */
     bool is_patient;

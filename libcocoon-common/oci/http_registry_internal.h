@@ -72,7 +72,7 @@ struct cc_registry_fetch {
 CC_YIELDS CC_MUST_USE int cc_registry_fetch_once(struct cc_http_registry *registry, struct cc_registry_fetch *fetch,
                                                  struct cc_http_response **ret, struct cc_err *err);
 
-/* Responses and errors that a read or delete is repeated for (contract/05 11.4). */
+/* Responses and errors that a read or delete is repeated for. */
 bool cc_registry_response_is_retried(const struct cc_http_response *response);
 bool cc_registry_code_is_retried(int code);
 /* 1 s before the second attempt, 3 s before the third, each plus up to 10 %. attempt: 1 = the first has failed. */
@@ -80,7 +80,7 @@ CC_YIELDS CC_MUST_USE int cc_registry_backoff(const struct cc_http_registry *reg
 
 /* Turns an unexpected status into an error: reads the body for the registry's error codes. what: e.g. "put manifest
  * a:b". absent_is_an_answer: a 404 is NOT_FOUND (decision 4); else it is UNAVAILABLE. *ret_temporary (may be NULL):
- * contract/05 11.4, whether a whole upload is tried again. */
+ * whether a whole upload is tried again. */
 CC_YIELDS int cc_registry_status_error(const struct cc_http_registry *registry, struct cc_http_response *response,
                                        const char *what, bool absent_is_an_answer, bool *ret_temporary,
                                        struct cc_err *err);
@@ -89,10 +89,10 @@ CC_YIELDS int cc_registry_status_error(const struct cc_http_registry *registry, 
 bool cc_registry_same_origin(const char *a, const char *b);
 /* Resolves a Location or Link of `from` and checks it: no clear text after https, none outside loopback unless the
  * base says http://, no private or loopback address literal that is not the registry itself, unless a setting allows
- * private networks (contract/05 11.2). */
+ * private networks. */
 CC_MUST_USE int cc_registry_resolve(const struct cc_http_registry *registry, const char *from, const char *location,
                                     struct cc_arena *arena, const char **ret, struct cc_err *err);
-/* The same for the token server, which gets our credentials: the setting does not apply (contract/05 11.6). */
+/* The same for the token server, which gets our credentials: the setting does not apply. */
 CC_MUST_USE int cc_registry_resolve_realm(const struct cc_http_registry *registry, const char *from, const char *realm,
                                           struct cc_arena *arena, const char **ret, struct cc_err *err);
 /* scheme://host of the registry; a ping must have been answered. */
@@ -151,7 +151,7 @@ CC_YIELDS CC_MUST_USE int cc_registry_session_add_source(struct cc_registry_sess
                                                          const char **ret_path, struct cc_err *err);
 void cc_registry_session_close(struct cc_registry_session *session);
 /* Sends with the session's authorization. A 401 with a challenge: new authorization and the same request once more. A
- * read or DELETE that is still refused: once more with a wider scope (contract/05 11.6).
+ * read or DELETE that is still refused: once more with a wider scope.
  * `rewind` (may be NULL) restarts a stream. No retries. */
 CC_YIELDS CC_MUST_USE int cc_registry_send(struct cc_registry_session *session, struct cc_registry_fetch *fetch,
                                            int (*rewind)(void *ctx), struct cc_http_response **ret, struct cc_err *err);

@@ -1,4 +1,4 @@
-/* Which namespace owns which folder of images in the snapshot registry (contract/13, "Owners of loaded images").
+/* Which namespace owns which folder of images in the snapshot registry ("Owners of loaded images").
  *
  * Any registry client can push an image, so the image itself cannot record an owner. Instead namespaces/NAME belongs to
  * the first namespace of that name, whose UID the operator records. A later one has the folder namespaces/NAME.UID.

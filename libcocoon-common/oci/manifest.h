@@ -1,4 +1,4 @@
-/* Parsed manifests, their kinds, and the annotations of snapshots: contract/05 chapters 1-10. Pure. */
+/* Parsed manifests, their kinds, and the annotations of snapshots. Pure. */
 #ifndef CC_OCI_MANIFEST_H
 #define CC_OCI_MANIFEST_H
 
@@ -62,7 +62,7 @@ CC_MUST_USE int cc_manifest_parse(const char *bytes, size_t count, struct cc_man
 void cc_manifest_free(struct cc_manifest *manifest);
 CC_DEFINE_CLEANUP(struct cc_manifest, cc_manifest_free)
 enum cc_artifact_kind cc_manifest_kind(const struct cc_manifest *manifest);
-/* The child of an index that fits this system (contract/05 9.4): linux/amd64, else the first with a platform whose
+/* The child of an index that fits this system: linux/amd64, else the first with a platform whose
  * architecture is known. PROTOCOL: malformed, or no usable child. */
 CC_MUST_USE int cc_manifest_index_child(const char *bytes, size_t count, char ret_digest[CC_DIGEST_BYTES],
                                         struct cc_err *err);

@@ -1,4 +1,4 @@
-/* Media types of manifests, configs and layers: contract/05 chapter 1. */
+/* Media types of manifests, configs and layers. */
 #ifndef CC_OCI_MEDIA_TYPES_H
 #define CC_OCI_MEDIA_TYPES_H
 

@@ -1,4 +1,4 @@
-/* References: the configured base (OCI_REGISTRY) and image refs. contract/05 11.1, contract/02 11.4-11.5. */
+/* References: the configured base (OCI_REGISTRY) and image refs. */
 #ifndef CC_OCI_REFERENCE_H
 #define CC_OCI_REFERENCE_H
 
@@ -36,7 +36,7 @@ bool cc_tag_is_valid(const char *tag);
 
 /* Splits at the FIRST colon; no colon, or a leading one: (ref, "latest"). */
 void cc_ref_split(const char *ref, struct cc_arena *arena, const char **ret_repository, const char **ret_tag);
-/* 02 11.4: strict form of a registry-relative ref. */
+/* Strict form of a registry-relative ref. */
 bool cc_ref_is_relative(const char *ref);
 /* Local snapshot name of a clone source: `repo`, or `repo:tag` when the tag is neither empty nor latest; longer than 63
  * bytes: 50 bytes + "-" + 12 hex digits. */

@@ -1,6 +1,6 @@
 /* The registry port. Repositories are relative to the configured base (a VM name, or the repo part of an image ref).
  * "Absent" is only a 404 answer to the manifest or blob request itself (decision 4); every other failure is an error.
- * Every call but blob bodies is bounded by CC_REGISTRY_CALL_MS, retries included (F07), and by the scope; a manifest of
+ * Every call but blob bodies is bounded by CC_REGISTRY_CALL_MS, retries included, and by the scope; a manifest of
  * many layers may take longer to be accepted. A patient client repeats a throttled call (oci/throttle.h). */
 #ifndef CC_OCI_REGISTRY_H
 #define CC_OCI_REGISTRY_H
@@ -51,7 +51,7 @@ struct cc_registry_ops {
     /* Here and below, a blob is present or mounted only if its first byte can be read (oci/blob_probe.h). */
     CC_YIELDS int (*has_blob)(void *ctx, const char *repository, const char *digest, bool *ret_present,
                               struct cc_err *err);
-    /* Sends `size` bytes from `body`. force: without asking first (F26). rewind(ctx) lets a retry start again; NULL =
+    /* Sends `size` bytes from `body`. force: without asking first. rewind(ctx) lets a retry start again; NULL =
      * no retry once bytes were read. */
     CC_YIELDS int (*put_blob)(void *ctx, const char *repository, const char *digest, int64_t size,
                               const struct cc_reader *body, int (*rewind)(void *ctx), bool force, struct cc_err *err);

@@ -1,5 +1,5 @@
-/* Snapshot artifacts: config blob, push from an export archive and pull into an import archive.
- * contract/05 chapters 1-10, decisions 42, 64, 70, 71. Memory never depends on the size of a guest. */
+/* Snapshot artifacts: config blob, push from an export archive and pull into an import archive. Decisions 42 and 64.
+ * Memory never depends on the size of a guest. */
 #ifndef CC_OCI_SNAPSHOT_H
 #define CC_OCI_SNAPSHOT_H
 
@@ -64,7 +64,7 @@ struct cc_snapshot_push_result {
     int64_t uploaded_bytes;       /* v3: of the layers that were sent */
     uint32_t repacked;            /* v3: packs of the base that were given up to limit fragmentation */
 };
-/* Reads a tar archive (contract/05 5) from `archive`, sends every layer, then the config, then the manifest: the tag is
+/* Reads a tar archive from `archive`, sends every layer, then the config, then the manifest: the tag is
  * the commit point. Reading, compressing, hashing, spooling and sending overlap. `finish(ctx)` is called after the last
  * byte was read and before anything is committed: it must confirm that the exporter succeeded (its error aborts the
  * push). Does NOT read back: the caller does (decision 42).
@@ -121,7 +121,7 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_pull_with(const struct cc_registry *regist
 CC_YIELDS CC_MUST_USE int cc_snapshot_pull(const struct cc_registry *registry, const char *repository, const char *tag,
                                            const struct cc_writer *sink, struct cc_err *err);
 
-/* The disk of a cloud image (contract/05 chapter 10): its parts in the order of their titles, streamed into sink.
+/* The disk of a cloud image: its parts in the order of their titles, streamed into sink.
  * INVALID: the manifest is none of a cloud image; PROTOCOL: no disk layer, digests or sizes that do not match. */
 CC_YIELDS CC_MUST_USE int cc_cloud_image_pull(const struct cc_registry *registry, const char *repository,
                                               const struct cc_manifest *manifest, const struct cc_writer *sink,

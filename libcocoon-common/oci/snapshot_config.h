@@ -1,5 +1,5 @@
-/* The three documents of a snapshot and their codecs: the envelope snapshot.json of an archive (contract/05 5), the
- * config blob (contract/05 4) and the manifest. Pure. */
+/* The three documents of a snapshot and their codecs: the envelope snapshot.json of an archive, the
+ * config blob and the manifest. Pure. */
 #ifndef CC_OCI_SNAPSHOT_CONFIG_H
 #define CC_OCI_SNAPSHOT_CONFIG_H
 
@@ -70,7 +70,7 @@ const struct cc_snapshot_file *cc_snapshot_config_file(const struct cc_snapshot_
 /* Indented, no line end. Uses artifact_type, config, layers and annotations. */
 void cc_snapshot_manifest_encode(const struct cc_manifest *manifest, struct cc_buf *into);
 
-/* Layer type of a file by its name (contract/05 1). */
+/* Layer type of a file by its name. */
 const char *cc_snapshot_media_type(const char *file_name);
 /* Types that a reader accepts in a snapshot; a trailing "+zstd" is allowed and told. */
 bool cc_snapshot_media_type_is_known(const char *media_type, bool *ret_zstd);

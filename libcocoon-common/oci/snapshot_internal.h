@@ -57,7 +57,7 @@ struct cc_pull_plan {
     size_t file_count;
     int64_t in_bytes, out_bytes; /* for cc_prefetch_window */
 };
-/* Every layer is checked (contract/05 9.6, 9.7): PROTOCOL, LIMIT. */
+/* Every layer is checked: PROTOCOL, LIMIT. */
 CC_MUST_USE int cc_pull_plan_make(const struct cc_manifest *manifest, const struct cc_snapshot_config *config,
                                   struct cc_arena *arena, struct cc_pull_plan *ret, struct cc_err *err);
 

@@ -1,5 +1,5 @@
-/* Content that a registry refuses as one blob is stored in parts, which are the layers of a manifest in their order
- * (contract/13). The digest of the whole content remains its name. err must not be NULL. */
+/* Content that a registry refuses as one blob is stored in parts, which are the layers of a manifest in their order.
+ * The digest of the whole content remains its name. err must not be NULL. */
 #ifndef CC_OCI_SPLIT_BLOB_H
 #define CC_OCI_SPLIT_BLOB_H
 

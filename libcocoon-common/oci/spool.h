@@ -1,5 +1,5 @@
 /* A file without a name in the spool directory: one blob, written and hashed side by side on the worker pool while its
- * owner reads on, then read any number of times (decision 70). It goes with its descriptor, also when the process dies.
+ * owner reads on, then read any number of times. It goes with its descriptor, also when the process dies.
  */
 #ifndef CC_OCI_SPOOL_H
 #define CC_OCI_SPOOL_H

@@ -1,4 +1,4 @@
-/* Tar archives as cocoon exports and imports them (contract/05 5): USTAR, PAX records, the COCOON.sparse.* records. The
+/* Tar archives as cocoon exports and imports them: USTAR, PAX records, the COCOON.sparse.* records. The
  * reader does no I/O: feed bytes, pull events. The writer makes headers; bodies are the caller's to write. */
 #ifndef CC_OCI_TAR_H
 #define CC_OCI_TAR_H
@@ -12,7 +12,7 @@
 #include "base/error.h"
 
 #define CC_TAR_BLOCK_BYTES 512
-#define CC_TAR_PAX_BYTES_MAX ((size_t)1024 * 1024) /* of one entry's records, both ways (contract/05 5) */
+#define CC_TAR_PAX_BYTES_MAX ((size_t)1024 * 1024) /* of one entry's records, both ways */
 #define CC_TAR_NAME_BYTES_MAX 4096
 
 struct cc_tar_entry {

@@ -1,5 +1,4 @@
-/* The arithmetic of snapshot transfers: which entries are cut and compressed, and how much goes on at once. Pure.
- * contract/05 chapters 7 and 9, decision 71. */
+/* The arithmetic of snapshot transfers: which entries are cut and compressed, and how much goes on at once. Pure. */
 #ifndef CC_OCI_TRANSFER_PLAN_H
 #define CC_OCI_TRANSFER_PLAN_H
 

@@ -1,4 +1,4 @@
-/* zstd frames as contract/05 chapter 7 wants them: one frame a piece, its exact size in the frame header, no
+/* zstd frames of snapshot format v2: one frame a piece, its exact size in the frame header, no
  * dictionary. The work runs on the worker pool; memory does not depend on the size of a piece. */
 #ifndef CC_OCI_ZSTD_STREAM_H
 #define CC_OCI_ZSTD_STREAM_H
@@ -10,12 +10,12 @@
 #include "base/attributes.h"
 #include "base/error.h"
 
-/* Largest window that a frame may ask of a reader (contract/05 9): what a decoder may come to hold. Frames of our own
+/* Largest window that a frame may ask of a reader: what a decoder may come to hold. Frames of our own
  * need 4 MiB at most. */
 #define CC_ZSTD_WINDOW_LOG_MAX 29
 
 struct cc_zstd_encoder;
-/* level: as users give it; four settings exist (contract/05 7). */
+/* level: as users give it; four settings exist. */
 struct cc_zstd_encoder *cc_zstd_encoder_new(int level);
 void cc_zstd_encoder_free(struct cc_zstd_encoder *encoder); /* NULL is fine */
 CC_DEFINE_CLEANUP(struct cc_zstd_encoder, cc_zstd_encoder_free)

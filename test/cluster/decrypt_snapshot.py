@@ -1,4 +1,4 @@
-"""Reads an encrypted snapshot as docs/contract/09 and 12 describe it, with `cryptography` and the zstd program."""
+"""Reads an encrypted snapshot as docs/internals/snapshots.md describes it, with `cryptography` and the zstd program."""
 import base64
 import hashlib
 import itertools

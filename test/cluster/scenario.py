@@ -61,8 +61,7 @@ class Scenario:
         return found
 
     def expect_no_leases(self):
-        """A node agent that is killed between the remove of a VM and the release of its lease leaves it to its expiry
-        (contract/07 12 step 8): nobody knows the MAC any more."""
+        """A node agent that is killed between the remove of a VM and the release of its lease leaves it to its expiry: nobody knows the MAC any more."""
         if not self.may_leave_leases:
             expect("leases", [lease for node in self.cluster.nodes for lease in node.leases()], [])
 

@@ -1,4 +1,4 @@
-/* cocoon-sim as `cocoon-macos` (contract/06 chapter 10): guests that are processes like the others, known by their
+/* cocoon-sim as `cocoon-macos`: guests that are processes like the others, known by their
  * names, with a record of their own. Faults count its verbs as "macos.vm.run". */
 #include "sim.h"
 

@@ -1,4 +1,4 @@
-/* The host's network: a bridge, a veth pair per guest, cocoon-net's lease file and its control socket (contract/06 9).
+/* The host's network: a bridge, a veth pair per guest, cocoon-net's lease file and its control socket.
  */
 #include "sim.h"
 
@@ -192,7 +192,7 @@ static json_t *leases_read(void) {
     return json_array();
 }
 
-/* Temporary file and rename, `null` when there is none (contract/06 9.1). */
+/* Temporary file and rename, `null` when there is none. */
 static void leases_write(json_t *leases) {
     char *directory cc_cleanup(cc_free_p) = cc_xstrdup(lease_path());
     char *slash = strrchr(directory, '/');

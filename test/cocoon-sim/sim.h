@@ -1,6 +1,6 @@
 /* Called as `cocoon-macos` (a link of that name) it plays that CLI too: macos.c.
  *
- * cocoon-sim plays the `cocoon` CLI of a VM host (contract/06) for tests and the demo: state on disk, each VM a process
+ * cocoon-sim plays the `cocoon` CLI of a VM host for tests and the demo: state on disk, each VM a process
  * in its own network namespace whose memory is a counter that only grows (or, on demand, a real Linux under QEMU that
  * counts), real export archives, and faults on demand.
  *
@@ -77,7 +77,7 @@ bool guest_is_idle_wanted(void);
 uint64_t guest_memory_word(const json_t *vm, size_t index);
 /* Entry of the guest process: `cocoon-sim guest <directory>`. */
 int guest_main(const char *directory);
-/* A Windows guest has a SAC on its console: `i` lists its networks, `i N IP MASK GATEWAY` sets one (contract/06 7).
+/* A Windows guest has a SAC on its console: `i` lists its networks, `i N IP MASK GATEWAY` sets one.
  * They are lines "<number> <ip>" of the file sac.nets in its folder. */
 void console_make_nets(const json_t *vm);
 /* Writes config.json, the devices as a snapshot records them. */
@@ -116,7 +116,7 @@ char *network_gateway(void);
 /* Address of the MAC: an existing lease or a new one. Caller frees. */
 char *lease_grant(const char *mac);
 bool lease_release(const char *mac);
-/* `cocoon-sim net-daemon SOCKET`: the control socket of cocoon-net (contract/06 9.2). */
+/* `cocoon-sim net-daemon SOCKET`: the control socket of cocoon-net. */
 int network_daemon_main(const char *socket_path);
 /* NICs of a static network have their address in a `network` object, the others use DHCP. */
 json_t *nics_new(int count, const char *vm_id, const char *network);
@@ -191,7 +191,7 @@ void copy_files(const char *from, const char *to);
 void vm_boot(json_t *vm);
 const char *take_restore_mode(struct arguments *arguments);
 verb_fn vm_run, vm_clone, vm_stop, vm_net, image_pull, image_import;
-/* The words after `cocoon-macos`: "vm run ...", contract/06 chapter 10. */
+/* The words after `cocoon-macos`: "vm run ...". */
 int macos_main(int argc, char **argv);
 /* Pulls an image of one CLI: "images", "macos-images". */
 int image_pull_in(const char *kind, struct arguments *arguments);

@@ -31,7 +31,7 @@ static void check_auth(const struct cc_http_server_request *request) {
     fuzz_require(attributes.verb && attributes.count >= 1 && attributes.count <= 2);
     for (size_t i = 0; i < attributes.count; i++)
         fuzz_require(attributes.subresources[i] && *attributes.subresources[i]);
-    /* Decision 67: whoever runs something in a guest needs create on nodes/proxy, whatever the method. */
+    /* Whoever runs something in a guest needs create on nodes/proxy, whatever the method. */
     if (strncmp(request->path, "/exec/", 6) == 0)
         fuzz_require(strcmp(attributes.verb, "create") == 0 && attributes.count == 1 &&
                      strcmp(attributes.subresources[0], "proxy") == 0);

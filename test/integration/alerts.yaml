@@ -33,7 +33,7 @@ tests:
     eval_time: 1h
     exp_samples:
     - {labels: '{instance="a"}', value: 1}
-# A pass that fails for good, an hour after the start: at most 5 minutes lie between its tries (decision 56). One that a
+# A pass that fails for good, an hour after the start: at most 5 minutes lie between its tries. One that a
 # conflict fails now and then is no news.
 - interval: 30s
   input_series:

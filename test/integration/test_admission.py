@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The chart's ValidatingAdmissionPolicies against a real API server: contract/01 chapter 9, as far as CEL can.
+"""The chart's ValidatingAdmissionPolicies against a real API server.
 
 usage: test/integration/test_admission.py [-k NAME]       (from the root of the repository)
 
@@ -139,7 +139,7 @@ def an_image_by_digest_cannot_be_cloned(s):
 
 @case()
 def references_that_can_be_cloned(s):
-    """The whole table of contract/01 10.4."""
+    """Each combination."""
     for image in ('repo', 'repo:v1', 'ns/repo:v1.2-rc', 'ghcr.io/cocoonstack/cocoon/ubuntu:24.04', 'snap_shot-x:latest'):
         allowed(s.set({'image': image}))
     for image in ('registry:5000/repo:tag', 'registry:5000/repo', 'repo@sha256:deadbeef', 'https://host/noble.img', 'Repo:tag',
@@ -320,7 +320,7 @@ def a_set_with_many_toolboxes(s):
                'spec.toolboxes[255].name "t5" duplicates an earlier toolbox')
 
 
-# Decision 40: there is no webhook server, so nothing patches and there are no samples of it; what is allowed stays the same.
+# There is no webhook server, so nothing patches and there are no samples of it; what is allowed stays the same.
 @case('01-10.7.14')
 def other_pods_are_nobodys_business(s):
     made = allowed(s.pod('p', 'somebody', gated=False))

@@ -319,7 +319,7 @@ for action in FAULTS:
 
 
 def inspect_case(action):
-    """A look before a delete that saves first (contract/07 12): an unclear answer keeps the VM, a clear one lets it go."""
+    """A look before a delete that saves first: an unclear answer keeps the VM, a clear one lets it go."""
     def run(lane):
         name = "inspect-" + fault_name(action)
         lane.create(name, policy="always")
@@ -417,7 +417,7 @@ def list_case(action):
         lane.mark()
         lane.fault("vm.list", action)
         lane.node.vk.start()
-        if action.startswith("hang") or action == "skip":  # no text at all is an empty list (contract/06 3.1)
+        if action.startswith("hang") or action == "skip":  # no text at all is an empty list
             wait("ready after a slow or empty list", 20, lambda: b"ok" in ready(lane.node))
         else:
             wait("the daemon gives up", 15, lambda: not lane.node.vk.alive())
@@ -970,7 +970,7 @@ def hibernation_toggled(lane):
 
 @case("hibernations")
 def hibernation_deleted_asleep(lane):
-    """Decision 51: the tag stays while the pod is asleep on it, and the set's own step wakes the pod."""
+    """The tag stays while the pod is asleep on it, and the set's own step wakes the pod."""
     vm_name = lane.vm_of("single-0")
     before = lane.count(vm_name)
     lane.api.merge(f"{HIBERNATIONS}/single-0", {"spec": {"desire": "Hibernate"}})
@@ -985,7 +985,7 @@ def hibernation_deleted_asleep(lane):
 
 @case("hibernations")
 def hibernation_beside_a_suspend(lane):
-    """Decision 17: the suspend wins over a Wake, and says so; both withdrawn, everything runs."""
+    """The suspend wins over a Wake, and says so; both withdrawn, everything runs."""
     vm_name = lane.vm_of("single-0")
     before = lane.count(vm_name)
     hibernate_pod(lane, "single-0", "single-0")

@@ -196,7 +196,7 @@ class Suite(kubelet_suite.Suite):
         expect("exec without an upgrade", self.request(exec_path, "apiserver")[0], 400)
 
     def test_rights(self):
-        """get nodes/metrics reads figures and nothing else; get nodes/proxy does not run commands (decision 67)."""
+        """get nodes/metrics reads figures and nothing else; get nodes/proxy does not run commands."""
         metrics = self.token("reader", ["--verb=get", "--resource=nodes/metrics,nodes/stats"])
         expect("/metrics/resource", self.request("/metrics/resource", token=metrics)[0], 200)
         expect("/stats/summary", self.request("/stats/summary", token=metrics)[0], 200)

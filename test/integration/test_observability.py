@@ -122,7 +122,7 @@ class Run:
         def asleep(phase):
             return self.cluster.get("cocoonhibernation", "demo-1").get("status", {}).get("phase") == phase
         wait("demo-1 sleeps", 60, lambda: asleep("Hibernated"), 0.3)
-        time.sleep(1.1)  # what is announced again must be later by the clock of conditions, which counts seconds (contract/04)
+        time.sleep(1.1)  # what is announced again must be later by the clock of conditions, which counts seconds
         self.cluster.patch("cocoonhibernation", "demo-1", {"spec": {"desire": "Wake"}})
         wait("demo-1 is awake", 60, lambda: asleep("Active"), 0.3)
 

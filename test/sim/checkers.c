@@ -141,7 +141,7 @@ static void look_at_remove(struct sim_daemon *daemon, const char *vm_name) {
 
     if (!live)
         return;
-    /* contract/07 14.2: it would queue behind a live clone, and then take the finished VM. */
+    /* It would queue behind a live clone, and then take the finished VM. */
     if (cc_text_equal(live->record->state, "creating"))
         sim_violation(world, "h", "%s removes vm %s, which may still be in the making", daemon->name, vm_name);
     sim_returns_check_remove(daemon, live->record->id, guest_memory(live));
@@ -216,7 +216,7 @@ void sim_check_lease_release(struct sim_daemon *daemon, const char *mac) {
                               vm->record->name);
 }
 
-/* contract/07 13.2: with its NIC saved, a windows guest would wake on that of another VM. */
+/* With its NIC saved, a windows guest would wake on that of another VM. */
 void sim_check_save(struct sim_daemon *daemon, const char *vm_name) {
     struct sim_world *world = daemon->world;
     const struct sim_vm *vm = sim_ledger_vm(world, vm_name);
@@ -446,7 +446,7 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
         !sim_is_recorded(set, vm))
         sim_violation(daemon->world, "c", "%s asks pod %s to hibernate, which no reclaim record lists", daemon->name,
                       pod);
-    /* contract/07 10.4: whoever sees it ready finds it running. What is repeated says nothing new, and a write that
+    /* Whoever sees it ready finds it running. What is repeated says nothing new, and a write that
      * comes late may find the pod over. */
     const char *uid = cc_json_text(cc_json_member(body, "metadata"), "uid");
     bool is_another = !cc_text_is_empty(uid) &&
@@ -564,7 +564,7 @@ static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const
 
     if (vm && daemon->kind == SIM_OPERATOR && is_failed_first_boot(world, vm))
         sim_ledger_permit(world, vm, "its first boot was reported as failed");
-    /* Decision 52: without a registry only the main is brought back to the node that has its snapshot. */
+    /* Without a registry only the main is brought back to the node that has its snapshot. */
     if (vm && vm->is_sub_agent && !world->has_registry && sim_is_apart_from_main(world, vm) &&
         !sim_is_evicted(sim_pod(world, pod)))
         sim_ledger_permit(world, vm, "it is made anew on the node of its main");

@@ -378,7 +378,7 @@ static void note_clone(struct sim_world *world, struct sim_vm *vm, struct fake_v
                       host, wanted);
 }
 
-/* contract/07 5.3: a guest is what its pod asks for, also when it comes from a snapshot. A fork is what its main is. */
+/* A guest is what its pod asks for, also when it comes from a snapshot. A fork is what its main is. */
 static void note_restore(struct sim_world *world, struct sim_vm *vm, const struct fake_vm *live, size_t host) {
     const char *wanted = sim_annotation(sim_pod(world, vm->pod), CC_KEY_IMAGE);
     const char *image = sim_source_of_image(world, live->record->image);

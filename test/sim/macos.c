@@ -30,7 +30,7 @@
 static void check_remove(struct sim_daemon *daemon, const char *name) {
     const json_t *pod = sim_pod(daemon->world, POD);
 
-    /* The successor of a pod that was forced away waits until that one's guest is gone (F14). */
+    /* The successor of a pod that was forced away waits until that one's guest is gone. */
     if (sim_was_forced_on(daemon, POD) && cc_text_is_empty(sim_annotation(pod, CC_KEY_VM_ID)))
         return;
     if (pod && !sim_is_deleting(pod) && cc_text_equal(sim_annotation(pod, CC_KEY_VM_NAME), name) &&

@@ -1,5 +1,5 @@
 /* What kube-controller-manager does about nodes: one that is silent is tainted and its pods are not ready; the pods of
- * one that was deleted go at once. Pods of sets tolerate the taint for ever (contract/08), so nothing is evicted. */
+ * one that was deleted go at once. Pods of sets tolerate the taint for ever, so nothing is evicted. */
 #include "base/json.h"
 #include "base/text.h"
 #include "base_failovers.h"

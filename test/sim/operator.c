@@ -54,7 +54,6 @@ struct sim_operator_core {
     struct op_gate gate; /* its registry is NULL if there is no gate */
 };
 
-/* Decision 80. */
 static bool keep_pod(void *ctx, const struct cc_object *object) {
     (void)ctx;
     return cc_strmap_has(&object->meta.labels, CC_KEY_SET_NAME) ||
@@ -228,7 +227,7 @@ CC_NO_YIELD static void on_won(void *ctx) {
     cc_event_set(&core->elected);
 }
 
-/* The process exits at once (F04). */
+/* The process exits at once. */
 CC_NO_YIELD static void on_lost(void *ctx, const char *why) {
     struct sim_operator_core *core = ctx;
     sim_daemon_kill(core->daemon, why);

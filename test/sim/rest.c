@@ -170,7 +170,7 @@ static bool held_rests(struct look *look, const struct sim_vm *vm, const json_t 
            not_yet(look, "CocoonHibernation %s is %s, not Hibernated", vm->pod, phase);
 }
 
-/* Where the spec wants its main; without a registry nothing is moved (decision 52). */
+/* Where the spec wants its main; without a registry nothing is moved. */
 static bool is_on_its_node(struct look *look, const struct sim_vm *vm, const json_t *set, const json_t *pod) {
     const char *pin = cc_json_text(cc_json_member(set, "spec"), "nodeName");
     const char *node = cc_json_text(cc_json_member(pod, "spec"), "nodeName");

@@ -1,4 +1,4 @@
-/* Stories of a cluster that an older operator ran: its records are as contract/03 A.3 and contract/02 10.4 say, and the
+/* Stories of a cluster that an older operator ran: its records and VM names have the older forms, and the
  * one that comes after it goes on from there. */
 #include <stdio.h>
 

@@ -206,7 +206,7 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
      */
     if (sim_ledger_is_live(world, vm->name) || (vm->is_sub_agent && !asleep && !world->has_registry))
         sim_ledger_permit(world, vm, "its pod was deleted while awake");
-    /* Without a registry only the main is brought back to the node that has its snapshot (decision 52). */
+    /* Without a registry only the main is brought back to the node that has its snapshot. */
     if (!world->has_registry && (is_apart_from_main || cc_text_equal(vm->pod + strlen(vm->set), "-tb")))
         sim_ledger_permit(world, vm, "its pod was deleted, and no registry has its snapshot");
 }

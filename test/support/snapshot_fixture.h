@@ -1,4 +1,4 @@
-/* The v1 snapshot of contract/05 15.1: its export archive and the documents it becomes. */
+/* The v1 snapshot: its export archive and the documents it becomes. */
 #ifndef CC_TEST_SNAPSHOT_FIXTURE_H
 #define CC_TEST_SNAPSHOT_FIXTURE_H
 

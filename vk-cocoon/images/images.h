@@ -1,4 +1,4 @@
-/* Turns container images into images that the runtime boots, once for all hosts (contract/13). */
+/* Turns container images into images that the runtime boots, once for all hosts. */
 #ifndef VK_IMAGES_IMAGES_H
 #define VK_IMAGES_IMAGES_H
 

@@ -1,4 +1,4 @@
-/* Prepared images in the snapshot registry (contract/13). Nothing here deletes. err must not be NULL. */
+/* Prepared images in the snapshot registry. Nothing here deletes. err must not be NULL. */
 #ifndef VK_IMAGES_STORE_H
 #define VK_IMAGES_STORE_H
 

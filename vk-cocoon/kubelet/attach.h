@@ -1,5 +1,4 @@
-/* GET and POST /attach/{namespace}/{pod}[/{uid}]/{container}: the guest's serial console. contract/08 4.5, 06
- * chapter 7. */
+/* GET and POST /attach/{namespace}/{pod}[/{uid}]/{container}: the guest's serial console. */
 #ifndef VK_KUBELET_ATTACH_H
 #define VK_KUBELET_ATTACH_H
 

@@ -32,8 +32,7 @@ struct vk_auth_attributes vk_auth_attributes_of(const char *method, const char *
         if (is_below(path, rules[i].prefix))
             return (struct vk_auth_attributes){
                 verb_of(method), {rules[i].first, rules[i].second}, rules[i].second ? 2 : 1};
-    /* A WebSocket upgrade is a GET; that a command runs, or a port is opened, needs the same right in any dress
-     * (decision 67). */
+    /* A WebSocket upgrade is a GET; that a command runs, or a port is opened, needs the same right in any dress. */
     bool acts = is_below(path, "/exec") || is_below(path, "/attach") || is_below(path, "/portForward") ||
                 is_below(path, "/run");
     return (struct vk_auth_attributes){acts ? "create" : verb_of(method), {"proxy"}, 1};

@@ -1,4 +1,4 @@
-/* The rights that a request to the kubelet API needs: those of a kubelet (contract/08 4.3, decision 67). */
+/* The rights that a request to the kubelet API needs: those of a kubelet. */
 #ifndef VK_KUBELET_AUTH_H
 #define VK_KUBELET_AUTH_H
 

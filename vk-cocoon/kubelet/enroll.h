@@ -1,5 +1,5 @@
 /* The serving certificate by request: a CertificateSigningRequest for the signer kubernetes.io/kubelet-serving, which
- * an administrator or an approving controller has to approve (contract/08 4.2). Certificate and key, and a request that
+ * an administrator or an approving controller has to approve. Certificate and key, and a request that
  * is not answered yet with its key, are kept in two files, so that a restart neither asks anew nor leaves requests
  * behind.
  */

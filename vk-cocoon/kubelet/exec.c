@@ -50,7 +50,7 @@ static size_t count_raw(const char *query, const char *key) {
     return count;
 }
 
-/* False with the response filled. A word that cannot be decoded must not make another command of the rest (F22). */
+/* False with the response filled. A word that cannot be decoded must not make another command of the rest. */
 static bool read_command(struct exec_job *job, const struct cc_http_server_request *request,
                          struct cc_http_server_response *response) {
     size_t wanted = count_raw(cc_text_or(request->query, ""), "command");

@@ -1,4 +1,4 @@
-/* GET and POST /exec/{namespace}/{pod}[/{uid}]/{container}. contract/08 4.5, 06 6.1. */
+/* GET and POST /exec/{namespace}/{pod}[/{uid}]/{container}. */
 #ifndef VK_KUBELET_EXEC_H
 #define VK_KUBELET_EXEC_H
 

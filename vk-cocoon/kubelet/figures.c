@@ -96,7 +96,7 @@ static char *read_interfaces(const struct vk_figures_options *options, const str
     return read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
 }
 
-/* A macOS guest has no slice and no overlay of cocoon's (contract/06 11.1). */
+/* A macOS guest has no slice and no overlay of cocoon's. */
 static void read_macos(const struct vk_vm *vm, const char *stat_text, struct vk_vm_figures *ret) {
     struct stat status;
     ret->cpu_seconds = vk_figures_process_seconds(stat_text);

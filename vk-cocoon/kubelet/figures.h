@@ -1,4 +1,4 @@
-/* What node and VMs use, read from /proc and cgroups. contract/08 4.8, 5.2. What cannot be read counts as 0. */
+/* What node and VMs use, read from /proc and cgroups. What cannot be read counts as 0. */
 #ifndef VK_KUBELET_FIGURES_H
 #define VK_KUBELET_FIGURES_H
 

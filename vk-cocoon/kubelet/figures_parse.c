@@ -1,4 +1,4 @@
-/* Texts of the kernel. contract/08 4.8. */
+/* Texts of the kernel. */
 #include <string.h>
 
 #include "base/alloc.h"

@@ -1,4 +1,4 @@
-/* GET /containerLogs/{namespace}/{pod}/{container}. contract/08 4.4, 06 6.5. */
+/* GET /containerLogs/{namespace}/{pod}/{container}. */
 #ifndef VK_KUBELET_LOGS_H
 #define VK_KUBELET_LOGS_H
 

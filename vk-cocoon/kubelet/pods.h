@@ -1,4 +1,4 @@
-/* GET /pods and /runningpods/. contract/08 4.1. */
+/* GET /pods and /runningpods/. */
 #ifndef VK_KUBELET_PODS_H
 #define VK_KUBELET_PODS_H
 

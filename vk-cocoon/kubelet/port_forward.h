@@ -1,5 +1,5 @@
 /* GET and POST /portForward/{namespace}/{pod}[/{uid}]: TCP connections to the guest's address, or else its loopback,
- * many in one session. contract/08 4.6. Over SPDY/3.1, where the client opens two streams for each connection, and over
+ * many in one session. Over SPDY/3.1, where the client opens two streams for each connection, and over
  * WebSocket, where the query names the ports and each has one connection. */
 #ifndef VK_KUBELET_PORT_FORWARD_H
 #define VK_KUBELET_PORT_FORWARD_H

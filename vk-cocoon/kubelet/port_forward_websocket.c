@@ -1,5 +1,5 @@
 /* Port-forward over WebSocket: channel 2i carries the data of the i-th port of the query, 2i+1 its error; the first
- * message on each is the port, 16 bits, low byte first (contract/08 4.6.5). A connection has no half ends here: the
+ * message on each is the port, 16 bits, low byte first. A connection has no half ends here: the
  * session ends when all of them have. */
 #include <string.h>
 

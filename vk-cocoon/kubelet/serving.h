@@ -1,6 +1,6 @@
 /* What the kubelet API's TLS lives on: the serving certificate and the authorities of client certificates, both kept
  * fresh. The pair comes from two files, else by request from the cluster's signer when that is wanted, else it is
- * self-signed. contract/08 4.2 and 4.3.1. */
+ * self-signed. */
 #ifndef VK_KUBELET_SERVING_H
 #define VK_KUBELET_SERVING_H
 

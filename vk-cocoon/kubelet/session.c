@@ -226,7 +226,7 @@ int vk_session_finish(struct vk_session *session, int exit_code, const char *fai
     int rc = session->ops->end(session, VK_STDOUT, err);
     if (rc == 0)
         rc = session->ops->end(session, VK_STDERR, err);
-    /* The client reads the outputs to their end before it looks here (F21). */
+    /* The client reads the outputs to their end before it looks here. */
     if (rc == 0 && *status)
         rc = session->ops->send(session, VK_STATUS, status, strlen(status), err);
     if (rc == 0)

@@ -1,5 +1,4 @@
-/* The channels of one exec or attach session, over SPDY/3.1 (v2 to v4) or WebSocket (v4 and its elders).
- * contract/08 4.5. */
+/* The channels of one exec or attach session, over SPDY/3.1 (v2 to v4) or WebSocket (v4 and its elders). */
 #ifndef VK_KUBELET_SESSION_H
 #define VK_KUBELET_SESSION_H
 

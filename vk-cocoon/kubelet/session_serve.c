@@ -54,7 +54,7 @@ static void await_goodbye(struct vk_session *session) {
     while (!session->is_gone && !cc_fiber_is_canceled() && cc_http_server_is_sending(session->response));
 }
 
-/* To a client that reads on: nothing more comes (contract/08 4.5, session 4). */
+/* To a client that reads on: nothing more comes (session 4). */
 static void leave(struct vk_session *session) {
     CC_SHIELD_MS(VK_SESSION_GOODBYE_MS);
     if (session->ops == &vk_session_spdy)

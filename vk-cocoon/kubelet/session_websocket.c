@@ -30,7 +30,7 @@ static bool choose_protocol(struct vk_session *session, const struct cc_http_ser
     return true;
 }
 
-/* contract/08 4.5: clients take the first message as the sign that all is well. */
+/* Clients take the first message as the sign that all is well. */
 static int greet(struct vk_session *session) {
     const bool *channels = session->wants.channels;
     enum vk_channel lowest = channels[VK_STDOUT] ? VK_STDOUT : channels[VK_STDERR] ? VK_STDERR : VK_STATUS;

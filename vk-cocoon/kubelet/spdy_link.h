@@ -1,4 +1,4 @@
-/* An upgraded connection that speaks SPDY/3.1: one fiber receives, several send. contract/08 4.5. */
+/* An upgraded connection that speaks SPDY/3.1: one fiber receives, several send. */
 #ifndef VK_KUBELET_SPDY_LINK_H
 #define VK_KUBELET_SPDY_LINK_H
 

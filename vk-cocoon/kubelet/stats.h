@@ -1,4 +1,4 @@
-/* GET /stats/summary and /metrics/resource. contract/08 4.8, 4.9. */
+/* GET /stats/summary and /metrics/resource. */
 #ifndef VK_KUBELET_STATS_H
 #define VK_KUBELET_STATS_H
 

@@ -1,4 +1,4 @@
-/* What a client offers to speak after an upgrade. contract/08 4.5. */
+/* What a client offers to speak after an upgrade. */
 #ifndef VK_KUBELET_UPGRADE_H
 #define VK_KUBELET_UPGRADE_H
 

@@ -1,5 +1,5 @@
 /* An upgraded connection that speaks WebSocket: handshake, frames, pings. Reader, writer, lock and activity are those
- * of a vk_spdy_link. contract/08 4.5. */
+ * of a vk_spdy_link. */
 #ifndef VK_KUBELET_WEBSOCKET_LINK_H
 #define VK_KUBELET_WEBSOCKET_LINK_H
 

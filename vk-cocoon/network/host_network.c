@@ -110,7 +110,7 @@ static int network_release(void *ctx, const char *mac, struct cc_err *err) {
         return cc_err_set(err, CC_INVALID, "release lease: \"%.40s\" is not a MAC address", cc_text_or(mac, ""));
     memcpy(url + strlen(url), canonical, sizeof canonical);
 
-    /* The VM is gone: its lease is given back whatever became of the caller (contract/06 9.3). */
+    /* The VM is gone: its lease is given back whatever became of the caller. */
     CC_SHIELD_MS(RELEASE_MS);
     int rc = cc_http_open(network->control, &(struct cc_http_request){.method = "DELETE", .url = url}, &response, err);
     if (rc != 0)

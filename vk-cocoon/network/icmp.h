@@ -1,4 +1,4 @@
-/* One ICMP echo over a raw IPv4 socket. contract/06 chapter 13. */
+/* One ICMP echo over a raw IPv4 socket. */
 #ifndef VK_NETWORK_ICMP_H
 #define VK_NETWORK_ICMP_H
 

@@ -1,4 +1,4 @@
-/* Reader of cocoon-net's lease file. contract/06 9.1. Blocking, but the file is small and read again only when its
+/* Reader of cocoon-net's lease file. Blocking, but the file is small and read again only when its
  * modification time or size changed. */
 #ifndef VK_NETWORK_LEASE_FILE_H
 #define VK_NETWORK_LEASE_FILE_H

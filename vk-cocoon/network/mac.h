@@ -1,4 +1,4 @@
-/* MAC addresses as texts, and which leases a removed VM gives back. contract/06 9.2, 9.3. Pure. */
+/* MAC addresses as texts, and which leases a removed VM gives back. Pure. */
 #ifndef VK_NETWORK_MAC_H
 #define VK_NETWORK_MAC_H
 

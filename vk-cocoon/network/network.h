@@ -1,4 +1,4 @@
-/* The network port: DHCP leases of cocoon-net, lease release, and probes. contract/06 chapters 9 and 13. Real adapter:
+/* The network port: DHCP leases of cocoon-net, lease release, and probes. Real adapter:
  * network/host_network.h. */
 #ifndef VK_NETWORK_NETWORK_H
 #define VK_NETWORK_NETWORK_H
@@ -12,7 +12,7 @@
 struct cc_readiness_probe;
 struct vk_network_ops {
     /* Address leased to this MAC right now, "" when there is no unexpired lease. An unreadable or torn file is an
-     * error, never "no lease" (06 9.1). Does not yield. */
+     * error, never "no lease". Does not yield. */
     CC_NO_YIELD int (*lease)(void *ctx, const char *mac, struct cc_arena *arena, const char **ret_ip,
                              struct cc_err *err);
     /* Waits until the leases may have changed since the previous call returned; for one fiber at a time. NULL = they
@@ -38,7 +38,7 @@ struct vk_network {
     const struct vk_network_ops *ops;
     void *ctx;
     bool has_leases;  /* false: no lease file configured */
-    bool has_release; /* false: VK_COCOON_NET_CONTROL_SOCKET is "none" (decision 73) */
+    bool has_release; /* false: VK_COCOON_NET_CONTROL_SOCKET is "none" */
     bool skips_ping;  /* true: no raw socket, so ping succeeds without asking the guest */
 };
 

@@ -115,7 +115,7 @@ static void add(struct vk_capacity *capacity, const char *name, const char *amou
     capacity->items[capacity->count++] = (struct vk_resource){name, amount, allocatable};
 }
 
-/* A quantity as given, allocatable scaled on its exact value and rounded down (contract/08 2.4.1). is_bytes chooses how
+/* A quantity as given, allocatable scaled on its exact value and rounded down. is_bytes chooses how
  * the result is written. */
 static int add_override(struct vk_capacity *capacity, const char *name, const char *text, bool is_bytes,
                         struct cc_arena *arena, struct cc_err *err) {
@@ -142,7 +142,7 @@ static void add_fact(struct vk_capacity *capacity, const char *name, int64_t val
             cc_arena_printf(arena, "%lld", (long long)rest));
 }
 
-/* "hugepages-2Mi": the host's default size, also for an override (contract/08 2.4.2). */
+/* "hugepages-2Mi": the host's default size, also for an override. */
 static const char *hugepages_name(const struct vk_host_facts *facts, struct cc_arena *arena) {
     int64_t bytes = facts->hugepage_bytes ? facts->hugepage_bytes : DEFAULT_HUGEPAGE_BYTES;
     return cc_arena_printf(arena, "hugepages-%s", cc_quantity_format_bytes(bytes, arena));

@@ -1,4 +1,4 @@
-/* What this host offers: capacity and allocatable. contract/08 2.4, decision 37. Parsing and arithmetic are pure; only
+/* What this host offers: capacity and allocatable. Parsing and arithmetic are pure; only
  * vk_host_facts_read asks the system. */
 #ifndef VK_NODE_CAPACITY_H
 #define VK_NODE_CAPACITY_H
@@ -60,7 +60,7 @@ CC_MUST_USE int vk_capacity_compute(const struct vk_host_facts *facts, const str
                                     int64_t held_bytes, struct cc_arena *arena, struct vk_capacity *ret,
                                     struct cc_err *err);
 
-/* floor((available + held) * (100 - reserve) / 100), at most capacity (decision 37), never negative. */
+/* floor((available + held) * (100 - reserve) / 100), at most capacity, never negative. */
 int64_t vk_storage_allocatable(int64_t available_bytes, int64_t held_bytes, int reserve_percent,
                                int64_t capacity_bytes);
 /* Replaces the allocatable text of ephemeral-storage, in the arena; false when it already had that value. A pinned

@@ -1,4 +1,4 @@
-/* One daemon a host: an exclusive lock on $COCOON_ROOT_DIR/vk-cocoon.lock. Decision 69. */
+/* One daemon a host: an exclusive lock on $COCOON_ROOT_DIR/vk-cocoon.lock. */
 #ifndef VK_NODE_HOST_LOCK_H
 #define VK_NODE_HOST_LOCK_H
 

@@ -72,7 +72,7 @@ json_t *vk_lease_build(const json_t *have, const char *node_name, const char *no
     json_t *metadata = json_object_get(lease, "metadata");
     cc_json_set_text(metadata, "name", node_name);
     cc_json_set_text(metadata, "namespace", VK_LEASE_NAMESPACE);
-    /* A Lease whose owner is gone would be collected; a recreated Node has a new uid (F15). */
+    /* A Lease whose owner is gone would be collected; a recreated Node has a new uid. */
     if (*node_uid && !has_only_owner(metadata, node_uid))
         cc_json_set_new(metadata, "ownerReferences", build_owners(node_name, node_uid));
 
@@ -126,7 +126,7 @@ static int get_or_create(struct vk_lease *lease, bool *ret_created, struct cc_er
     return rc;
 }
 
-/* Up to VK_LEASE_ATTEMPTS at once, as contract/08 2.5 asks. */
+/* Up to VK_LEASE_ATTEMPTS at once. */
 static int try_put(struct vk_lease *lease, struct cc_err *err) {
     int rc = CC_OK;
     for (int attempt = 0; attempt < VK_LEASE_ATTEMPTS; attempt++) {

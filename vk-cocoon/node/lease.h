@@ -1,4 +1,4 @@
-/* The node's heartbeat: a Lease in kube-node-lease, renewed every 10 s. contract/08 2.5, F10, F15. */
+/* The node's heartbeat: a Lease in kube-node-lease, renewed every 10 s. */
 #ifndef VK_NODE_LEASE_H
 #define VK_NODE_LEASE_H
 
@@ -14,7 +14,7 @@
 #define VK_LEASE_RENEW_MS 10000
 #define VK_LEASE_OUTAGE_MS 20000
 #define VK_LEASE_ATTEMPTS 5
-#define VK_LEASE_CALL_MS 5000   /* one request: a dead connection is noticed within one interval (F10) */
+#define VK_LEASE_CALL_MS 5000   /* one request: a dead connection is noticed within one interval */
 #define VK_LEASE_BACKOFF_MS 200 /* doubling to */
 #define VK_LEASE_BACKOFF_MAX_MS 7000
 

@@ -83,7 +83,7 @@ static void remember(struct vk_node_controller *controller, const json_t *node) 
     vk_lease_set_owner(controller->lease, uid);
 }
 
-/* Decision 69. Once registered, our own Node that lost its label is still ours by its uid. */
+/* Once registered, our own Node that lost its label is still ours by its uid. */
 static int check_owner(const struct vk_node_controller *controller, const json_t *node, struct cc_err *err) {
     const char *name = controller->options.identity.name;
     const char *uid = cc_json_text(cc_json_member(node, "metadata"), "uid");
@@ -135,7 +135,7 @@ static int create(struct vk_node_controller *controller, struct cc_err *err) {
 }
 
 /* Brings a Node of ours to what is wanted. Two writes at most: the labels by a write of their own, so that they do not
- * depend on what a write to nodes/status keeps (contract/08 2.2.4), then the status. */
+ * depend on what a write to nodes/status keeps, then the status. */
 static int adjust(struct vk_node_controller *controller, const json_t *node, bool heartbeat, struct cc_err *err) {
     struct cc_kube_ref ref = ref_of(controller, NULL);
     json_t *labels cc_cleanup(cc_json_decref_p) = vk_node_label_patch(&controller->options.identity, node);
@@ -160,7 +160,7 @@ static int compare_once(struct vk_node_controller *controller, bool heartbeat, s
     json_t *node cc_cleanup(cc_json_decref_p) = NULL;
     int rc = cc_kube_get(controller->options.kube, &ref, &node, err);
     if (rc == CC_NOT_FOUND) {
-        /* Pods of a missing Node are force-deleted after 40 s (contract/08 2.6): it is made anew at once. */
+        /* Pods of a missing Node are force-deleted after 40 s: it is made anew at once. */
         bool was_deleted = vk_node_controller_is_registered(controller);
         if (was_deleted)
             cc_log_warn("the Node object was deleted: creating it again", CC_KV("node", ref.name));
@@ -203,7 +203,7 @@ static int compare(struct vk_node_controller *controller, bool heartbeat, struct
 
 /* --- storage ------------------------------------------------------------------------------------------------------ */
 
-/* contract/08 2.4.3-4: a failing statfs is logged and skipped. The comparison that follows sends a changed figure. */
+/* A failing statfs is logged and skipped. The comparison that follows sends a changed figure. */
 static void refresh_storage(struct vk_node_controller *controller) {
     const struct vk_node_controller_options *options = &controller->options;
     if (!options->storage || controller->capacity.storage_pinned)

@@ -1,4 +1,4 @@
-/* Keeps this host's Node object and its Lease. contract/08 2.2-2.6, decision 69, F15.
+/* Keeps this host's Node object and its Lease.
  *
  * The Node is compared with the server's object every 10 s, not with the own last write: a condition that somebody else
  * changed is put back, a deleted Node is created again (a new uid, and with it a new owner of the Lease). */

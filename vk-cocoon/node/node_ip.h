@@ -1,4 +1,4 @@
-/* The address of this node when VK_NODE_IP is unset: the first IPv4 address that is not loopback. contract/08 1.2. */
+/* The address of this node when VK_NODE_IP is unset: the first IPv4 address that is not loopback. */
 #ifndef VK_NODE_NODE_IP_H
 #define VK_NODE_NODE_IP_H
 

@@ -333,7 +333,7 @@ static json_t *difference_of_labels(const struct vk_node_identity *identity, con
     return NULL;
 }
 
-/* By value: the server writes quantities in its own form (contract/08 2.4.5). */
+/* By value: the server writes quantities in its own form. */
 static bool quantities_agree(const char *a, const char *b) {
     struct cc_quantity left, right;
     return a && b && !cc_quantity_parse(a, &left, NULL) && !cc_quantity_parse(b, &right, NULL) &&
@@ -382,7 +382,7 @@ static bool node_info_agrees(const struct vk_node_identity *identity, const json
 }
 
 /* The uid makes the server refuse the write when the Node was replaced since it was read: a stranger's Node is never
- * touched (decision 69). */
+ * touched. */
 static json_t *new_patch(const json_t *node, json_t *take_labels) {
     json_t *metadata = json_object();
     cc_json_set_text_nonempty(metadata, "uid", cc_json_text(cc_json_member(node, "metadata"), "uid"));

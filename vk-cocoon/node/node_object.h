@@ -1,4 +1,4 @@
-/* The Node object of this daemon as JSON, and the difference to what the API server has. Pure. contract/08 2.1-2.3.
+/* The Node object of this daemon as JSON, and the difference to what the API server has. Pure.
  *
  * Only what is ours is written: our conditions, two addresses, capacity and allocatable of our resources, the kubelet
  * port, the versions, our labels, and the annotations that name the host. Everything else on the Node belongs to others
@@ -62,7 +62,7 @@ struct vk_node_identity {
 /* The whole object for a POST. New reference. Transition times are `now`. */
 json_t *vk_node_build(const struct vk_node_identity *identity, const struct vk_capacity *capacity, struct cc_wall now);
 
-/* Decision 69: a Node may be ours only when it carries label type=virtual-kubelet. */
+/* A Node may be ours only when it carries label type=virtual-kubelet. */
 bool vk_node_is_virtual_kubelet(const json_t *node);
 
 /* Strategic merge patch of nodes/<name>/status that brings `node` (as just read) to what is wanted. Conditions that
@@ -73,7 +73,7 @@ json_t *vk_node_status_patch(const struct vk_node_identity *identity, const stru
                              const json_t *node, bool heartbeat, struct cc_wall now);
 
 /* Merge patch of nodes/<name> for our labels (null removes a class that is no longer set), NULL when they are right.
- * contract/08 2.2.4: labels are re-asserted by a write of their own. New reference. */
+ * Labels are re-asserted by a write of their own. New reference. */
 json_t *vk_node_label_patch(const struct vk_node_identity *identity, const json_t *node);
 
 #endif

@@ -126,7 +126,7 @@ static void on_pod(void *ctx, const struct cc_object *old_object, const struct c
     const char *key = cc_object_key(new_object ? &new_object->meta : &old_object->meta, &arena);
 
     /* The old incarnation must be torn down even when the watch shows the change as one update, or when the successor
-     * arrives before the pass starts (F14). */
+     * arrives before the pass starts. */
     if (old_pod && (!new_pod || !cc_text_equal(old_pod->base.meta.uid, new_pod->base.meta.uid))) {
         departed_add(state_of(controller, key), old_pod);
         if (controller->options.provider.ops->observe_gone)
@@ -185,7 +185,7 @@ static void record(const struct vk_pod_controller *controller, const struct cc_p
     cc_event_record(controller->options.events, &object, type, reason, "%s", message);
 }
 
-/* Superseded is dropped (decision 54, F13); another failure is logged: the pass that failed comes again and so does
+/* Superseded is dropped (decision 54); another failure is logged: the pass that failed comes again and so does
  * this. False after such a failure. */
 static bool write_status(const struct vk_pod_controller *controller, const struct cc_pod *pod, json_t *take_patch) {
     json_t *patch cc_cleanup(cc_json_decref_p) = take_patch;
@@ -273,7 +273,7 @@ static void unref_p(const struct cc_pod **pod) {
 }
 
 /* The next incarnation of this name that must go before anything else happens; a new reference, NULL = none. The API's
- * last copy is preferred to the provider's: it carries what was annotated just before the delete (contract/07 3.5). */
+ * last copy is preferred to the provider's: it carries what was annotated just before the delete. */
 static const struct cc_pod *next_predecessor(struct vk_pod_controller *controller, struct pod_state *state) {
     const struct cc_pod *current cc_cleanup(unref_p) = cached(controller, state->key);
     const char *current_uid = current ? current->base.meta.uid : "";
@@ -305,7 +305,6 @@ static int tear_down_predecessors(struct vk_pod_controller *controller, struct p
 
 /* --- a pod being deleted ------------------------------------------------------------------------------------------ */
 
-/* contract/08 3.5. */
 static int final_delete(struct vk_pod_controller *controller, struct pod_state *state, const struct cc_pod *pod,
                         struct cc_err *err) {
     CC_DEADLINE_MS(VK_POD_CALL_MS);
@@ -565,7 +564,6 @@ static int tear_down_dangling(void *arg, struct cc_err *err) {
     return CC_OK;
 }
 
-/* contract/08 3.8.1 */
 static int tear_down_all_dangling(struct vk_pod_controller *controller, struct cc_err *err) {
     struct cc_object_list list = {0};
     controller->options.provider.ops->list(controller->options.provider.ctx, &list);

@@ -1,5 +1,5 @@
 /* Delivers the pods of this node to the provider: list and watch, one queue keyed "namespace/name", create, update,
- * delete, the final DELETE. contract/08 3.1-3.8, contract/07 chapter 3, decisions 41, 53, 55, 56, F13, F14.
+ * delete, the final DELETE. Decisions 41, 53 and 55.
  *
  * One key is one pod name, but an operation always concerns one uid: a pod that was replaced under its name is torn
  * down under its old uid before the new one is created. The API object of a deleting pod goes only after the provider's

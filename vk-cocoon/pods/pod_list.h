@@ -1,4 +1,4 @@
-/* One live list of this node's pods, for startup reconcile. contract/07 14.1, decisions 41, 61. */
+/* One live list of this node's pods, for startup reconcile. Decision 41. */
 #ifndef VK_PODS_POD_LIST_H
 #define VK_PODS_POD_LIST_H
 

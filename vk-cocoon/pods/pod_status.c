@@ -11,7 +11,7 @@
 
 #define EXIT_CANNOT_RUN 128 /* as container runtimes report a container that did not start */
 
-/* Runtime, lifecycle and post-clone annotations: contract/02 chapter 3. */
+/* Runtime, lifecycle and post-clone annotations. */
 static const char *const own_keys[] = {
     CC_KEY_VM_ID,
     CC_KEY_IP,
@@ -80,8 +80,8 @@ bool vk_pod_is_finished(const struct cc_pod *pod) {
     return cc_text_equal(pod->phase, "Failed") || cc_text_equal(pod->phase, "Succeeded");
 }
 
-/* Body exactly {"metadata":{"uid"},"status":{...}}: pods/status would store other metadata too (contract/08 3.6.1), and
- * the uid keeps it off a successor (F13). */
+/* Body exactly {"metadata":{"uid"},"status":{...}}: pods/status would store other metadata too, and
+ * the uid keeps it off a successor. */
 static json_t *new_patch(const struct cc_pod *pod, json_t *take_status) {
     json_t *metadata = json_object();
     cc_json_set_text(metadata, "uid", pod->base.meta.uid);

@@ -1,4 +1,4 @@
-/* What the pod controller itself decides and writes about a pod: contract/08 3.2, 3.3, 3.7. Pure. */
+/* What the pod controller itself decides and writes about a pod. Pure. */
 #ifndef VK_PODS_POD_STATUS_H
 #define VK_PODS_POD_STATUS_H
 

@@ -1,4 +1,4 @@
-/* How long a key that the watch adds to a queue waits: contract/08 3.2, decision 60. Per key 5 ms * 2^n with n adds
+/* How long a key that the watch adds to a queue waits. Per key 5 ms * 2^n with n adds
  * since its last success, and a token bucket over all keys; the larger of the two counts. Pure but for its own table.
  */
 #ifndef VK_PODS_RATE_LIMIT_H
@@ -10,7 +10,7 @@
 #include "base/time.h"
 
 #define VK_RATE_BASE_MS 5
-#define VK_RATE_CAP_MS 300000 /* decision 56 */
+#define VK_RATE_CAP_MS 300000
 #define VK_RATE_PER_S 50.0
 #define VK_RATE_BURST 100
 

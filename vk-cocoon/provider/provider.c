@@ -234,7 +234,7 @@ static bool is_resuming(const struct vk_entry *entry) {
            (entry->state.phase == VK_PHASE_CREATING && cc_mono_is_before(cc_now_mono(), entry->held_until));
 }
 
-/* The pod controller knows these messages, and tries again without showing a failure (contract/07 12.2, 14.3). */
+/* The pod controller knows these messages, and tries again without showing a failure. */
 static int check_free(const struct vk_entry *entry, struct cc_err *err) {
     if (entry && vk_inbox_has_delete(entry))
         return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key));
@@ -543,7 +543,7 @@ static int sum_blocks(void *argument, struct cc_err *err) {
     for (size_t i = 0; i < disks->paths.count; i++) {
         struct stat file;
 
-        /* Allocated blocks, not the apparent size (decision 81). */
+        /* Allocated blocks, not the apparent size. */
         if (stat(disks->paths.items[i], &file) == 0)
             disks->bytes += (int64_t)file.st_blocks * 512;
     }

@@ -1,4 +1,4 @@
-/* The provider turns pods into VMs (contract/07). There is one for each daemon. It hands each request to the pod's
+/* The provider turns pods into VMs. There is one for each daemon. It hands each request to the pod's
  * worker; docs/internals/architecture.md describes the folders below. */
 #ifndef VK_PROVIDER_PROVIDER_H
 #define VK_PROVIDER_PROVIDER_H
@@ -14,7 +14,7 @@
 
 struct vk_provider;
 struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provider_options *options);
-/* Cancels background work and waits for it (07 chapter 18); VMs keep running. NULL is fine. */
+/* Cancels background work and waits for it; VMs keep running. NULL is fine. */
 CC_YIELDS void vk_provider_free(struct vk_provider *provider);
 
 /* Call once before pods are delivered, with a live list of every pod bound to this node. An error is fatal: the node
@@ -54,7 +54,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
 /* The watch shows that the pod has left the API server. Its guest loses its network. Its tag can no longer be
  * written, so a push is interrupted. */
 void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod);
-/* The API server's status of this pod may differ from ours (another writer): compare and push when it does (F15). */
+/* The API server's status of this pod may differ from ours (another writer): compare and push when it does. */
 void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod);
 
 /* The pod's guest is in use until vk_provider_end_session(*ret), which the caller calls also after an error, and before
@@ -82,10 +82,10 @@ enum vk_guest_state vk_provider_guest_state(const struct vk_provider *provider, 
  * no VM. DENIED or UNAVAILABLE: the address of a static toolbox is refused, or could not be checked. */
 CC_YIELDS CC_MUST_USE int vk_provider_address(struct vk_provider *provider, const char *namespace, const char *name,
                                               char **ret, struct cc_err *err);
-/* Bytes allocated by the disks of tracked VMs, for storage allocatable (08 2.4.3). */
+/* Bytes allocated by the disks of tracked VMs, for storage allocatable. */
 CC_YIELDS int64_t vk_provider_disk_bytes(struct vk_provider *provider);
 /* The daemon is about to stop: from now on no VM is started, removed or given up because it went down. When the whole
- * host shuts down they all do, and what is there at the next start is looked at then (decision 44). */
+ * host shuts down they all do, and what is there at the next start is looked at then. */
 void vk_provider_quiesce(struct vk_provider *provider);
 /* The host is shutting down. Stops every running guest at a local snapshot, several at once, without the API server or
  * the registry; the next process restores each in place. Returns the number of running guests that are not saved when

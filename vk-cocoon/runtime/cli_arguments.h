@@ -1,4 +1,4 @@
-/* The argument lists of every cocoon call, byte for byte. contract/06 2.1-2.5, chapter 4, 6.1, 6.5. Pure: a list is
+/* The argument lists of every cocoon call, byte for byte. Pure: a list is
  * made in the caller's arena and holds the words after the program's name.
  *
  * A positional word (VM id, snapshot name, image) that is empty or starts with '-' would be read as an option: INVALID.
@@ -22,7 +22,7 @@ struct vk_arguments {
     bool shares;      /* clone, restore, hibernate and snapshot save pass --share */
 };
 
-/* VK_RESTORE_MODE (06 2.8): auto, copy or mmap, trimmed, in any case; *ret is a literal. INVALID names the
+/* VK_RESTORE_MODE: auto, copy or mmap, trimmed, in any case; *ret is a literal. INVALID names the
  * variable. */
 CC_MUST_USE int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err);
 
@@ -32,7 +32,7 @@ const char *vk_restore_mode_for(const char *backend, const char *os, const char 
 /* restore_mode: the node's (copy or mmap; "" = no flag). firecracker does not take --nics. */
 CC_MUST_USE int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *options,
                                    const char *restore_mode, struct cc_err *err);
-/* An empty image stays an empty last word (07 5.5 F1). */
+/* An empty image stays an empty last word. */
 CC_MUST_USE int vk_arguments_run(struct vk_arguments *ret, const struct vk_run_options *options, struct cc_err *err);
 CC_MUST_USE int vk_arguments_vm_inspect(struct vk_arguments *ret, const char *id_or_name, struct cc_err *err);
 void vk_arguments_vm_list(struct vk_arguments *ret);

@@ -1,4 +1,4 @@
-/* The event stream of contract/06 chapter 4. */
+/* The event stream. */
 #include <string.h>
 
 #include "base/assert.h"

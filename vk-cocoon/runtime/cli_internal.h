@@ -54,7 +54,7 @@ void vk_cli_call_done(struct vk_cli_call *call);
 /* assignment: NAME=VALUE, borrowed. The new environment is in the arena. */
 void vk_cli_set_variable(struct cc_process_options *options, const char *assignment, struct cc_arena *arena);
 
-/* Style "json" of 06 chapter 1: stdout and stderr apart; an exit status other than 0 is CC_IO, the text to match
+/* Style "json": stdout and stderr apart; an exit status other than 0 is CC_IO, the text to match
  * phrases in is vk_cli_call_text. out_limit bounds stdout: more than that is CC_LIMIT. */
 CC_YIELDS CC_MUST_USE int vk_cli_run_json(struct vk_cocoon_cli *cli, struct vk_cli_call *call, size_t out_limit,
                                           struct cc_err *err);
@@ -76,7 +76,7 @@ void vk_cli_garbage(const struct vk_cocoon_cli *cli, const struct vk_cli_call *c
 /* A child that could not be started. "Not found" would be read as the absence of a VM, so every cause becomes CC_IO,
  * except the caller's own TIMEOUT and CANCELED. */
 int vk_cli_start_failed(const struct vk_cocoon_cli *cli, const char *verb, int rc, struct cc_err *err);
-/* The options of a child: its arguments and where it runs (decision 77). Streams are the caller's to fill in. */
+/* The options of a child: its arguments and where it runs. Streams are the caller's to fill in. */
 CC_MUST_USE int vk_cli_options(struct vk_cocoon_cli *cli, struct vk_cli_call *call, struct cc_process_options *ret,
                                struct cc_err *err);
 /* For a child that only serves us: it is killed when this process ends in whatever way. options: of vk_cli_options. */

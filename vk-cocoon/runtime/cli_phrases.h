@@ -1,4 +1,4 @@
-/* What cocoon's output is taken to mean: the only place where its texts are looked at. contract/06 2.4 and 2.6. Pure.
+/* What cocoon's output is taken to mean: the only place where its texts are looked at. Pure.
  *
  * A bare "not found" must never match: "executable file not found in $PATH" or "config file not found" says nothing
  * about a VM. Whatever is not in this table is inconclusive. */
@@ -26,10 +26,10 @@ enum vk_phrase {
 bool vk_output_says(const char *output, enum vk_phrase phrase);
 /* From the last line that starts with "Error:" to the end, without the log lines before it; all when there is none. */
 const char *vk_output_error(const char *output);
-/* Who holds the name after a failed save: the id that the output names, else the snapshot's own name (06 2.4 step 3).
+/* Who holds the name after a failed save: the id that the output names, else the snapshot's own name.
  */
 const char *vk_snapshot_holder(const char *output, const char *snapshot, struct cc_arena *arena);
-/* Old versions print a sentence in place of an empty JSON list (06 3.2). */
+/* Old versions print a sentence in place of an empty JSON list. */
 bool vk_output_is_empty_list(const char *output);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the CLI needs to take a prepared image: contract/13. */
+/* What the CLI needs to take a prepared image. */
 #include <string.h>
 
 #include "oci/docker_hub.h"

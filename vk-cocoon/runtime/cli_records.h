@@ -1,4 +1,4 @@
-/* cocoon's JSON: strict where a value is used, blind to what is not. contract/06 chapter 3 and 4. Pure.
+/* cocoon's JSON: strict where a value is used, blind to what is not. Pure.
  *
  * PROTOCOL says what is wrong; the caller adds program and verb. Bounds: VK_RECORD_BYTES_MAX for one record,
  * VK_LIST_BYTES_MAX for a list, VK_VMS_MAX and VK_SNAPSHOTS_MAX elements, VK_NICS_MAX NICs a VM, VK_ID_BYTES_MAX for an

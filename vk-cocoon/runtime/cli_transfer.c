@@ -1,5 +1,4 @@
-/* Export and imports: one pipe to the child and its exit status as the verdict. contract/06 chapter 1 "pipe", 05 8
- * and 9. */
+/* Export and imports: one pipe to the child and its exit status as the verdict. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

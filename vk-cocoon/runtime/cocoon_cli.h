@@ -1,4 +1,4 @@
-/* The runtime port over the `cocoon` CLI. contract/06 chapters 1-4. */
+/* The runtime port over the `cocoon` CLI. */
 #ifndef VK_RUNTIME_COCOON_CLI_H
 #define VK_RUNTIME_COCOON_CLI_H
 
@@ -18,7 +18,7 @@ struct vk_cocoon_cli_options {
     const char *default_network;
     int64_t ask_ms;     /* how long a question may take that cocoon answers from its records; 0 = 60 s */
     int64_t silence_ms; /* how long an export may send nothing before it is given up; 0 = 10 min */
-    /* VK_HOST_NAMESPACES (decision 77); NULL = children stay where we are. Borrowed until free. When the namespaces
+    /* VK_HOST_NAMESPACES; NULL = children stay where we are. Borrowed until free. When the namespaces
      * cannot be opened, every call fails with that error. */
     const struct vk_host_namespaces_options *host_namespaces;
 };
@@ -45,18 +45,18 @@ const char *vk_cli_describe_missing(const struct vk_cli_features *features, unsi
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret,
                                               struct cc_err *err);
 
-/* For the kubelet API: a guest command with its streams as pipes (06 6.1). The caller reads both outputs, waits and
+/* For the kubelet API: a guest command with its streams as pipes. The caller reads both outputs, waits and
  * frees; the exit is translated by vk_exec_code_of. INVALID, before anything is spawned, for an empty VM id or command.
  */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_exec_start(struct vk_cocoon_cli *cli, const struct vk_exec_options *options,
                                                    bool with_stdin, struct cc_process **ret, struct cc_err *err);
-/* Exit status, or 128 + signal (decision 45). */
+/* Exit status, or 128 + signal. */
 int vk_exec_code_of(const struct cc_exit *exit);
 /* Asks cocoon where the VM's console is now. *ret: a path for this process, the caller's to free; "" = cocoon names
  * none. */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_console(struct vk_cocoon_cli *cli, const char *id, char **ret,
                                                 struct cc_err *err);
-/* The VMM's log, not the guest's (06 6.5); lines <= 0: 200. Appends; more than the buffer takes is LIMIT. */
+/* The VMM's log, not the guest's; lines <= 0: 200. Appends; more than the buffer takes is LIMIT. */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines,
                                              struct cc_buf *into, struct cc_err *err);
 

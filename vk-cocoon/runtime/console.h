@@ -1,5 +1,5 @@
-/* The port to a guest's serial console: a byte stream. Real adapter: console_socket_port (Unix stream socket,
- * contract/06 chapter 7). Calls yield and end with the scope's deadline or cancellation. */
+/* The port to a guest's serial console: a byte stream. Real adapter: console_socket_port (Unix stream socket). Calls
+ * yield and end with the scope's deadline or cancellation. */
 #ifndef VK_RUNTIME_CONSOLE_H
 #define VK_RUNTIME_CONSOLE_H
 

@@ -195,7 +195,7 @@ struct vk_disk_space vk_host_disk_port(struct vk_host_disk *disk) {
     return (struct vk_disk_space){&ops, disk};
 }
 
-/* Allocated blocks: a sparse disk is as long as the guest's from its first day (decision 81). */
+/* Allocated blocks: a sparse disk is as long as the guest's from its first day. */
 int64_t vk_vm_disk_bytes(const char *root_directory, const char *vm_id) {
     static const char *const backends[] = {"cloudhypervisor", "firecracker", "qemu"};
     int64_t bytes = 0;

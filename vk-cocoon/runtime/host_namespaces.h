@@ -1,5 +1,5 @@
 /* Children of a vk-cocoon that runs in a container: they leave the container before exec, so that VMs do not die with
- * its pod. Decision 77. */
+ * its pod. */
 #ifndef VK_RUNTIME_HOST_NAMESPACES_H
 #define VK_RUNTIME_HOST_NAMESPACES_H
 

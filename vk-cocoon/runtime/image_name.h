@@ -14,7 +14,7 @@
 /* name may be NULL. */
 bool vk_image_is_plain(const char *name);
 
-/* In the snapshot registry (contract/13). It has one component, because Docker Hub allows no more. */
+/* In the snapshot registry. It has one component, because Docker Hub allows no more. */
 #define VK_PREPARED_REPOSITORY "prepared-images"
 
 struct vk_prepared {

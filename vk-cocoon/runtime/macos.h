@@ -1,4 +1,4 @@
-/* The port to macOS guests: contract/06 chapter 10, contract/07 chapter 17. Real adapter: runtime/macos_cli.h (the
+/* The port to macOS guests. Real adapter: runtime/macos_cli.h (the
  * `cocoon-macos` CLI). A guest is known by its name only, and its process is ours to look at.
  *
  * "Not there" is only what the CLI positively says: CC_NOT_FOUND. All calls yield and end with the scope's deadline or

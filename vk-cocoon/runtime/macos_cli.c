@@ -144,7 +144,7 @@ static const char *shown_words(const struct call *call) {
     return vk_arguments_text(&shown);
 }
 
-/* On failure the text is stdout followed by stderr (06 chapter 10). */
+/* On failure the text is stdout followed by stderr. */
 static const char *text_of(const struct call *call, struct cc_arena *arena) {
     return cc_arena_printf(arena, "%s%s", cc_text_or(call->out.data, ""), cc_text_or(call->error.data, ""));
 }
@@ -278,7 +278,7 @@ static int macos_image_present(void *ctx, const char *image, bool *ret, struct c
     put(&call.arguments, image);
     rc = call_run(ctx, &call, err);
     *ret = rc == 0;
-    /* Exit 0 is presence, any other exit is not (06 10.1); a pull of what is there changes nothing. */
+    /* Exit 0 is presence, any other exit is not; a pull of what is there changes nothing. */
     return rc == CC_IO && call.has_ended ? 0 : rc;
 }
 

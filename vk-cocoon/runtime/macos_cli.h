@@ -1,4 +1,4 @@
-/* The port to macOS guests over the `cocoon-macos` CLI. contract/06 chapter 10. */
+/* The port to macOS guests over the `cocoon-macos` CLI. */
 #ifndef VK_RUNTIME_MACOS_CLI_H
 #define VK_RUNTIME_MACOS_CLI_H
 

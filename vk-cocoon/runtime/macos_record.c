@@ -1,4 +1,4 @@
-/* What cocoon-macos prints about a guest: contract/06 10.2. */
+/* What cocoon-macos prints about a guest. */
 #include "runtime/macos.h"
 
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #define STORAGE_MIN_BYTES (INT64_C(10) << 30)
 #define CPU_PERIOD_US 100000
 #define CPU_QUOTA_MIN_US 1000
-/* Limits of the kernel's shares and of cgroup v2 weights (06 2.8). */
+/* Limits of the kernel's shares and of cgroup v2 weights. */
 #define SHARES_MIN 2
 #define SHARES_MAX 262144
 #define WEIGHT_MAX 10000
@@ -102,7 +102,7 @@ const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena) 
         return "";
     if (resources == &pod->resources)
         return cc_arena_printf(arena, "%lld", (long long)pod_level_memory(resources));
-    /* Decision 34: the request first. */
+    /* The request first. */
     if (read_quantity(&resources->requests, "memory", &quantity))
         return vk_size_flag(cc_resource_get(&resources->requests, "memory"), arena);
     if (read_quantity(&resources->limits, "memory", &quantity))

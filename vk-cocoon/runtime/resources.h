@@ -1,4 +1,4 @@
-/* Pod resources to CLI values: contract/06 2.8, contract/07 chapter 6, decisions 34, 43. CPU and memory each come
+/* Pod resources to CLI values (decision 43). CPU and memory each come
  * from the VM's container or, if that does not state them, from spec.resources. Pure. */
 #ifndef VK_RUNTIME_RESOURCES_H
 #define VK_RUNTIME_RESOURCES_H

@@ -1,7 +1,7 @@
-/* The runtime port: VMs, snapshots and images of this host. Real adapter: runtime/cocoon_cli.h (the `cocoon` CLI,
- * contract/06 chapters 1-6). A simulated host implements the same calls.
+/* The runtime port: VMs, snapshots and images of this host. Real adapter: runtime/cocoon_cli.h (the `cocoon` CLI). A
+ * simulated host implements the same calls.
  *
- * "Not found" is only what the host positively says (06 2.6): CC_NOT_FOUND. Every other failure of an inspect is
+ * "Not found" is only what the host positively says: CC_NOT_FOUND. Every other failure of an inspect is
  * inconclusive and means: the thing may be there. All calls yield and end with the scope's deadline or cancellation.
  * snapshot_save, hibernate, restore, start and remove begin with await_save. */
 #ifndef VK_RUNTIME_RUNTIME_H
@@ -95,12 +95,12 @@ struct vk_snapshot_list {
 };
 void vk_snapshot_list_done(struct vk_snapshot_list *list);
 
-struct vk_cpu_policy { /* 06 2.8; 0 = flag absent */
+struct vk_cpu_policy { /* 0 = flag absent */
     int64_t weight, quota_us, period_us;
 };
 struct vk_clone_options {
     const char *name, *network; /* network "" = inherit */
-    const char *backend, *os;   /* decide which flags are legal (06 2.2) */
+    const char *backend, *os;   /* decide which flags are legal */
     const char *snapshot;       /* local snapshot name; or */
     const char *from_dir;       /* absolute directory; "" = none */
     bool no_direct_io, pull;
@@ -167,7 +167,7 @@ struct vk_runtime_ops {
                            struct cc_err *err);
     CC_YIELDS int (*run)(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err);
     CC_YIELDS int (*start)(void *ctx, const char *id, struct cc_err *err);
-    /* vm rm --force. CC_NOT_FOUND when the host says that there is no such VM (callers: decision 28). */
+    /* vm rm --force. CC_NOT_FOUND when the host says that there is no such VM. */
     CC_YIELDS int (*remove)(void *ctx, const char *id, struct cc_err *err);
     CC_YIELDS int (*resize_nics)(void *ctx, const char *id, int nics, struct cc_err *err);
     /* Guest command; output (may be NULL) keeps the first bytes up to its limit. *ret_exit_code is set when
@@ -176,7 +176,7 @@ struct vk_runtime_ops {
                           struct cc_err *err);
     CC_YIELDS int (*reclaim_stale_create)(void *ctx, const char *id, enum vk_reclaim_outcome *ret, struct cc_err *err);
 
-    /* Whole save procedure of 06 2.4 (name taken: remove the holder, save once more). The guest keeps running.
+    /* Whole save procedure (name taken: remove the holder, save once more). The guest keeps running.
      * description ("" = none) is stored with the snapshot. A save that has begun is never killed: after CANCELED or
      * TIMEOUT it may still be running, see await_save. */
     CC_YIELDS int (*snapshot_save)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
@@ -207,7 +207,7 @@ struct vk_runtime_ops {
     /* Opens the archive as a pull source; read ends with 0 at end of output. */
     CC_YIELDS int (*snapshot_export)(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                      struct cc_reader *ret_reader, struct cc_err *err);
-    /* Removes the name first (06 2.4), then opens a sink. */
+    /* Removes the name first, then opens a sink. */
     CC_YIELDS int (*snapshot_import)(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                      struct cc_writer *ret_writer, struct cc_err *err);
     /* Whether the host has drafts, which are imports that only one later import can use. NULL = it does not. */

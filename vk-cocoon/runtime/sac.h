@@ -1,4 +1,4 @@
-/* The Special Administration Console of a Windows guest: how a static address is given to it. contract/06 chapter 7. */
+/* The Special Administration Console of a Windows guest: how a static address is given to it. */
 #ifndef VK_RUNTIME_SAC_H
 #define VK_RUNTIME_SAC_H
 

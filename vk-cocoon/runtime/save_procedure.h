@@ -1,4 +1,4 @@
-/* Saving a snapshot under a name that may be taken: contract/06 2.4. Apart from the CLI so that it can be tried on
+/* Saving a snapshot under a name that may be taken. Apart from the CLI so that it can be tried on
  * virtual time. */
 #ifndef VK_RUNTIME_SAVE_PROCEDURE_H
 #define VK_RUNTIME_SAVE_PROCEDURE_H

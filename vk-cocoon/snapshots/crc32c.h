@@ -1,4 +1,4 @@
-/* CRC-32C (Castagnoli), which guards the transport between peers: contract/05 13.2. Pure. */
+/* CRC-32C (Castagnoli), which guards the transport between peers. Pure. */
 #ifndef VK_SNAPSHOTS_CRC32C_H
 #define VK_SNAPSHOTS_CRC32C_H
 

@@ -1,4 +1,4 @@
-/* A snapshot resumes over exactly the read-only disks that it was taken with (contract/13). err must not be NULL. */
+/* A snapshot resumes over exactly the read-only disks that it was taken with. err must not be NULL. */
 #ifndef VK_SNAPSHOTS_DISKS_H
 #define VK_SNAPSHOTS_DISKS_H
 

@@ -1,4 +1,4 @@
-/* Images that bring-up needs: contract/06 2.5, contract/05 chapter 10, contract/07 5.5 E3 and F. */
+/* Images that bring-up needs. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -106,7 +106,7 @@ static int ensure_cloud_image(const struct ensure *ensure, const char *repositor
 }
 
 /* The manifest that the configured registry has under the ref; NULL when the ref is none of its, or the registry cannot
- * say: this path fails open to cocoon's own pull (contract/05 chapter 10 step 3). CANCELED alone is an error. */
+ * say: this path fails open to cocoon's own pull. CANCELED alone is an error. */
 static int peek(const struct ensure *ensure, const char *repository, const char *tag, struct cc_manifest **ret,
                 struct cc_err *err) {
     const struct cc_registry registry = cc_registry_for_images(&ensure->snapshots->registry);

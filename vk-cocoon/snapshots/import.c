@@ -33,7 +33,7 @@ static void remove_leftover(const struct vk_import *import) {
     struct cc_err err;
 
     /* Also for a cancelled caller: a cut import can look whole to an older cocoon, and the next bring-up would use it
-     * (contract/05 chapter 9, hazard). */
+     * (hazard). */
     CC_SHIELD_MS(VK_CLEANUP_MS);
     if (vk_failed_import_remove(import->runtime, import->name, &err) != 0)
         cc_log_warn("removal of a failed import failed", CC_KV("snapshot", import->name), CC_KV("error", err.msg));

@@ -1,4 +1,4 @@
-/* A snapshot resumes with exactly the data images that its guest has mounted (contract/13). `mounts` is the list of its
+/* A snapshot resumes with exactly the data images that its guest has mounted. `mounts` is the list of its
  * record (runtime/mounts.h). err must not be NULL. */
 #ifndef VK_SNAPSHOTS_MOUNTS_H
 #define VK_SNAPSHOTS_MOUNTS_H

@@ -1,5 +1,5 @@
 /* Fetches the raw files of a snapshot from the node that pushed it into a staging directory that a VM can be cloned
- * from: contract/05 13.3. The registry is the trust anchor, never the peer. */
+ * from. The registry is the trust anchor, never the peer. */
 #ifndef VK_SNAPSHOTS_PEER_CLIENT_H
 #define VK_SNAPSHOTS_PEER_CLIENT_H
 
@@ -14,7 +14,7 @@
 #include "snapshots/peer_fetch.h"
 #include "snapshots/prefetch_request.h"
 
-#define VK_PEER_STREAMS_AT_ONCE 16 /* of a restore, over all files; contract/05 13.3 allows 32 */
+#define VK_PEER_STREAMS_AT_ONCE 16 /* of a restore, over all files */
 #define VK_PEER_BUFFER_BYTES ((size_t)1024 * 1024)
 #define VK_PEER_HEAD_MS 13000 /* 3 s to connect, 10 s to the head of the answer */
 #define VK_PEER_STALL_MS 30000

@@ -1,4 +1,4 @@
-/* The other cocoon nodes, watched: who may fetch snapshots from us, and where to fetch from (decisions 26 and 68). */
+/* The other cocoon nodes, watched: who may fetch snapshots from us, and where to fetch from. */
 #ifndef VK_SNAPSHOTS_PEER_NODES_H
 #define VK_SNAPSHOTS_PEER_NODES_H
 

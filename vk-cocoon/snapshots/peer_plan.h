@@ -1,4 +1,4 @@
-/* What a peer has of a snapshot: its files and where their data is. contract/05 13.2 and 13.3. */
+/* What a peer has of a snapshot: its files and where their data is. */
 #ifndef VK_SNAPSHOTS_PEER_PLAN_H
 #define VK_SNAPSHOTS_PEER_PLAN_H
 

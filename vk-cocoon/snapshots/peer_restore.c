@@ -1,4 +1,4 @@
-/* A hibernated snapshot from the node that pushed it: contract/07 7.2, contract/05 13.3 preconditions. */
+/* A hibernated snapshot from the node that pushed it. */
 #include <stdlib.h>
 
 #include "base/alloc.h"

@@ -1,5 +1,5 @@
-/* Serves the raw files of local snapshots to other nodes, so that a wake elsewhere needs no blob of the registry:
- * contract/05 13.2, decision 26. It changes no snapshot. */
+/* Serves the raw files of local snapshots to other nodes, so that a wake elsewhere needs no blob of the registry. It
+ * changes no snapshot. */
 #ifndef VK_SNAPSHOTS_PEER_SERVER_H
 #define VK_SNAPSHOTS_PEER_SERVER_H
 

@@ -1,5 +1,5 @@
 /* This node among its peers: serves its snapshots and fetches theirs. Puts peer_server, peer_client and peer_nodes
- * together. contract/05 chapter 13, decision 26. */
+ * together. */
 #ifndef VK_SNAPSHOTS_PEERS_H
 #define VK_SNAPSHOTS_PEERS_H
 

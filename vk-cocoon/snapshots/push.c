@@ -78,7 +78,8 @@ int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_opt
     struct cc_err failure = {0};
     int rc = once(snapshots, options, ctx, &result, &failure);
 
-    /* F26 beyond what the push had kept to send again: asked once more, the registry would claim the same. */
+    /* The registry has lost a blob beyond what the push had kept to send again: asked once more, the registry would
+     * claim the same. */
     if (rc != 0 && strcmp(failure.reason, "MANIFEST_BLOB_UNKNOWN") == 0)
         return push_again(snapshots, options, once, ctx, before_repeat,
                           "the registry lacks blobs that it said it has, pushing all of them", failure.msg, ret, err);

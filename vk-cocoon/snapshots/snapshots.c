@@ -17,7 +17,7 @@
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
 
-#define PULL_BUDGET_MIB 2048 /* the library's own default is larger (contract/05 7) */
+#define PULL_BUDGET_MIB 2048 /* the library's own default is larger */
 
 int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *options, struct vk_snapshots **ret,
                      struct cc_err *err) {
@@ -25,7 +25,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
 
     if (rc != 0)
         return rc;
-    /* Before any pod is served: a restore of the last life must not be taken for one of this (contract/05 13.3). */
+    /* Before any pod is served: a restore of the last life must not be taken for one of this. */
     if (!cc_text_is_empty(options->staging_directory))
         vk_staging_sweep(options->staging_directory);
 
@@ -171,7 +171,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
         int rc = runtime->ops->snapshot_inspect(runtime->ctx, pull->local, &record, err);
 
-        /* contract/07 5.5 E2: found is used, everything else leads to the pull. */
+        /* Found is used, everything else leads to the pull. */
         if (rc == 0 || rc == CC_CANCELED || rc == CC_TIMEOUT)
             return rc;
     }

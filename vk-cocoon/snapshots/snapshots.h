@@ -1,5 +1,4 @@
-/* Moving snapshots between the local store and the registry: gates, single flights, read-back. contract/05 8-9, 12,
- * contract/07 5.5 E/F, decisions 42, 58, 70. */
+/* Moving snapshots between the local store and the registry: gates, single flights, read-back. Decision 42. */
 #ifndef VK_SNAPSHOTS_SNAPSHOTS_H
 #define VK_SNAPSHOTS_SNAPSHOTS_H
 
@@ -18,8 +17,8 @@ struct vk_snapshots_options {
     struct vk_runtime runtime;
     const struct cc_registry *registry; /* NULL = registry-less (OCI_REGISTRY=none) */
     const char *node_name;              /* from-node annotation */
-    const char *spool_directory;        /* created 0700 and swept here (decision 70) */
-    /* Of this node at once, the others wait (decision 58); 0 = the defaults below. */
+    const char *spool_directory;        /* created 0700 and swept here */
+    /* Of this node at once, the others wait; 0 = the defaults below. */
     size_t pushes_at_once, pulls_at_once, peer_restores_at_once;
     int64_t spare_push_bytes;      /* one more push may begin while the spool has so much space; 0 = never */
     int64_t chunk_mib;             /* the largest blob that a push uploads; 0 = no limit */
@@ -129,13 +128,13 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapsho
                                                     struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err);
 CC_YIELDS void vk_snapshots_drop_staged(struct vk_snapshots *snapshots, const char *directory);
 
-/* Makes the image of a `mode: run` pod available and gives the name to boot from (06 2.5, 07 5.5 F): one flight per
+/* Makes the image of a `mode: run` pod available and gives the name to boot from: one flight per
  * (image, flags of image_pull). Cloud-image artifacts are imported under repo:tag; snapshot artifacts are INVALID,
  * advising mode=clone. An anonymous pull does not read the snapshot registry. Text in arena. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_ensure_run_image(struct vk_snapshots *snapshots, const char *image,
                                                         unsigned flags, struct cc_arena *arena, const char **ret,
                                                         struct cc_err *err);
-/* Base image of a snapshot before a clone (06 2.5 end, 07 5.5 E3). */
+/* Base image of a snapshot before a clone. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots,
                                                          const struct vk_snapshot_record *record, struct cc_err *err);
 

@@ -9,10 +9,10 @@
 #include "snapshots/staging.h"
 #include "snapshots/gate.h"
 
-/* Bound of a shared pull, detached from its callers (06 2.7). Of a snapshot: without a byte imported, since a guest
+/* Bound of a shared pull, detached from its callers. Of a snapshot: without a byte imported, since a guest
  * that could be pushed must be able to wake however long it takes. */
 #define VK_FLIGHT_MS (INT64_C(30) * 60 * 1000)
-/* Clean-up of a local name after a failed stream (07 chapter 18). */
+/* Clean-up of a local name after a failed stream. */
 #define VK_CLEANUP_MS 10000
 
 struct vk_pull;

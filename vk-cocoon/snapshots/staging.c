@@ -87,7 +87,7 @@ struct sweep_job {
     struct cc_strlist entries;
 };
 
-/* contract/05 13.3 has the whole root emptied. But VK_STAGING_DIR may have been set to a directory that holds more than
+/* The root is not emptied, because VK_STAGING_DIR may have been set to a directory that holds more than
  * restores, cocoon's own with all guests perhaps: what we did not make stays. */
 static bool is_ours(const char *name) {
     size_t bytes = strlen(name);

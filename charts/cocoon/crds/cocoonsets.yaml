@@ -1,4 +1,4 @@
-# The schema, defaults and rules of contract/01 chapters 1 to 3. Nothing in here needs more than Kubernetes 1.29.
+# The schema, defaults and rules. Nothing in here needs more than Kubernetes 1.29.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -213,7 +213,7 @@ e.operator in ['In', 'Exists'] && !e.key.matches({{ $ours }})))))
 {{- end }} }
 {{- end }}
 
-{{/* CEL: violations V1 to V5 of t (contract/01 9.6); V2 apart, since static toolboxes know only that one. */}}
+{{/* CEL: violations V1 to V5 of t; V2 apart, since static toolboxes know only that one. */}}
 {{- define "cocoon.cel.V1" -}}
 (t.os in ['', 'linux', 'windows', 'android', 'macos'] ? [] : [t.p + '.os must be linux, windows, android, or macos, got "' + t.os + '"'])
 {{- end }}

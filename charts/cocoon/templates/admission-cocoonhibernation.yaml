@@ -1,4 +1,4 @@
-# One CocoonHibernation for a pod, named after it: contract/01 9.7.
+# One CocoonHibernation for a pod, named after it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

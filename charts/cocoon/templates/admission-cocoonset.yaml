@@ -1,7 +1,7 @@
 {{- range $kind, $spec := dict "CocoonSet" "?spec" "CocoonPool" "?spec.?template.?spec" }}
 {{- $isPool := eq $kind "CocoonPool" }}
 ---
-# What the schema of a CocoonSet cannot say: contract/01 9.6, as far as CEL can. All violations are told at once. Finalizer
+# What the schema of a CocoonSet cannot say, as far as CEL can. All violations are told at once. Finalizer
 # and annotation writes to a set that is invalid already pass. A pool's template is checked in the same way.
 {{ include "cocoon.policy" (list $ (printf "%ss.validate.cocoonstack.io" (lower $kind))) }}
 spec:

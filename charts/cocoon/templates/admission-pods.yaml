@@ -1,5 +1,5 @@
 {{- $creators := uniq (concat (list (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) .Values.admission.podCreators) -}}
-# Only the operator creates pods for cocoon nodes, and only for a CocoonSet (contract/01 9.4). admission-writers.yaml
+# Only the operator creates pods for cocoon nodes, and only for a CocoonSet. admission-writers.yaml
 # checks the updates of such a pod.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -1,4 +1,4 @@
-# Scaling down a workload on cocoon nodes would destroy guests that should sleep: contract/01 9.5. The old template decides,
+# Scaling down a workload on cocoon nodes would destroy guests that should sleep. The old template decides,
 # so that dropping the toleration in the same change does not help.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -47,7 +47,7 @@ spec:
       # hostNetwork: guests are pinged on the host's bridge; the kubelet API and the metrics listen on the host's address.
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
-      # hostPID: VMs belong to pid 1's namespaces and outlive this pod (decision 77); their stats are read from /proc.
+      # hostPID: VMs belong to pid 1's namespaces and outlive this pod; their stats are read from /proc.
       hostPID: true
       enableServiceLinks: false
       # The time for hibernating the VMs in a kubelet's graceful node shutdown. A restart takes about 30 s at most.
@@ -91,7 +91,7 @@ spec:
         env:
         - name: HOST_NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-        # A Node of its own beside that of the host's kubelet (decision 69).
+        # A Node of its own beside that of the host's kubelet.
         - {name: VK_NODE_NAME, value: "{{ $n.namePrefix }}$(HOST_NODE_NAME){{ $n.nameSuffix }}"}
         {{- if .Values.autoscaling.nodePools }}
         - {name: VK_AUTOSCALING, value: "true"}

@@ -34,8 +34,8 @@ metadata:
   labels: {{- include "cocoon.node.labels" . | nindent 4 }}
 rules:
 # admission-node-agent.yaml limits each right to write to what belongs to one host.
-# Creates, reads and patches its Node (decision 69). list, watch: to learn which addresses are
-# cocoon nodes and may fetch snapshots (decisions 26, 68).
+# Creates, reads and patches its Node. list, watch: to learn which addresses are
+# cocoon nodes and may fetch snapshots.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch, create, patch]
@@ -51,7 +51,7 @@ rules:
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [patch]
-# get: the last local snapshot of a hibernated pod is removed only if its set is being deleted (decision 52).
+# get: the last local snapshot of a hibernated pod is removed only if its set is being deleted.
 # list: a local snapshot whose tag is gone stays while a set records its VM as hibernated.
 # watch: the activator's port for each Service, which the rules of its clients must cover.
 - apiGroups: [cocoonset.cocoonstack.io]

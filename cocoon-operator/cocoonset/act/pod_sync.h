@@ -1,4 +1,4 @@
-/* What a pod takes from its set in place: the generation, the settings that do not concern its VM (decision 84), the
+/* What a pod takes from its set in place: the generation, the settings that do not concern its VM, the
  * owner of its snapshots (decision 85), and spec.podMetadata. */
 #ifndef OP_COCOONSET_ACT_POD_SYNC_H
 #define OP_COCOONSET_ACT_POD_SYNC_H

@@ -1,5 +1,4 @@
-/* Snapshots that the set is about to lose sight of, or that a CocoonHibernation leaves to it (contract/03 step 5,
- * decision 51). */
+/* Snapshots that the set is about to lose sight of, or that a CocoonHibernation leaves to it. */
 #ifndef OP_COCOONSET_MEMORY_LEAVING_H
 #define OP_COCOONSET_MEMORY_LEAVING_H
 

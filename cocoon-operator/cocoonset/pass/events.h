@@ -1,4 +1,4 @@
-/* Reasons and metric families of the loop: contract/03 part G. */
+/* Reasons and metric families of the loop. */
 #ifndef OP_COCOONSET_PASS_EVENTS_H
 #define OP_COCOONSET_PASS_EVENTS_H
 

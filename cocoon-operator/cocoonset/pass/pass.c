@@ -17,7 +17,7 @@
 
 #define WAIT_MESSAGE_BYTES_MAX 1024
 
-/* Records that were edited by hand count as empty (contract/02 chapter 5); whoever did it must be able to see that. */
+/* Records that were edited by hand count as empty; whoever did it must be able to see that. */
 static void report_malformed(struct op_pass *pass, const char *key, const char *wanted) {
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_MALFORMED_ANNOTATION, "annotation %s is not %s: it counts as empty",
                   key, wanted);

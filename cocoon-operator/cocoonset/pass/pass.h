@@ -30,7 +30,7 @@ struct op_cocoonset_options {
     int32_t discard_retention_s;                 /* for which a discarded snapshot is kept; 0 = it is not */
     int64_t endpoints_delay_s;                   /* from the change of an idle set's endpoints to its hibernate */
     int64_t late_write_ms;                       /* for which a request that has timed out may still take effect */
-    const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
+    const struct cc_registry *registry;          /* NULL = registry-less */
     struct op_gate *gate;                        /* NULL = new guests always start */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct op_retention_policy retention;
@@ -142,7 +142,7 @@ const struct cc_object_list *op_pass_hibernations(struct op_pass *pass);
 bool op_pass_is_overtaken(const struct op_pass *pass);
 
 /* The VM of a pod that is to be created. One that sleeps keeps the name that its snapshot has, also when that is the
- * name of an older operator (contract/02 10.4): the record knows it. */
+ * name of an older operator: the record knows it. */
 const char *op_pass_vm_name(struct op_pass *pass, const char *pod_name);
 
 /* Before long work at the registry: frees this reconcile's worker, then op_slot_acquire. */

@@ -16,7 +16,7 @@
 #define NAME_LISTS 4 /* a VM may be in three lists of the reclaim record, and in delete-vm-names */
 
 /* The server has an older set than this reconcile knew before it asked: etcd was restored, and every cache may hold a
- * history that no longer exists (decision 89). */
+ * history that no longer exists. */
 static void relist_caches(const struct op_pass *pass) {
     cc_log_warn("the API server has an older version of the set than the cache, listing again");
     cc_cache_relist(pass->controller->options.sets);

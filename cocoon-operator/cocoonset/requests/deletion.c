@@ -29,7 +29,7 @@
 #include "store/copies.h"
 #include "store/tags.h"
 
-#define OP_POD_GRACE_S 1  /* of the pods that we create (contract/02 16.1) */
+#define OP_POD_GRACE_S 1  /* of the pods that we create */
 #define DELETE_ATTEMPTS 5 /* on a pod that is written to meanwhile */
 #define REFUSALS_WITHOUT_PAUSE 8
 #define OP_FINALIZER_ORPHAN "orphan" /* of the API server, for --cascade=orphan */

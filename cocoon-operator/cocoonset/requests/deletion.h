@@ -1,4 +1,4 @@
-/* A set that is being deleted. contract/03, decisions 41, 81 and 87. */
+/* A set that is being deleted. Decisions 41 and 87. */
 #ifndef OP_COCOONSET_REQUESTS_DELETION_H
 #define OP_COCOONSET_REQUESTS_DELETION_H
 

@@ -56,7 +56,7 @@ static bool has_pod_at(const struct op_pass *pass, enum op_save_state step) {
 }
 
 /* *ret_open: every managed VM is asleep and its snapshot durable. A probe error leaves it shut. Without a registry the
- * report of the node is all there is (decision 52). */
+ * report of the node is all there is. */
 CC_YIELDS static int probe_gate(struct op_pass *pass, bool *ret_open, struct cc_err *err) {
     *ret_open = false;
     if (has_pod_at(pass, OP_SAVE_PENDING))
@@ -79,7 +79,7 @@ CC_YIELDS static int probe_gate(struct op_pass *pass, bool *ret_open, struct cc_
 }
 
 /* It was called Suspended, and no node has reported anything else since: a registry that cannot be asked is no news of
- * its snapshots (decision 18 says so of a single pod). */
+ * its snapshots. */
 static bool is_still_asleep(const struct op_pass *pass) {
     return !has_pod_at(pass, OP_SAVE_PENDING) && op_pass_phase_is(pass, OP_PHASE_SUSPENDED);
 }

@@ -1,5 +1,5 @@
 /* The documents of a snapshot at the registry: tag or index -> manifest -> config blob; identity and read-back.
- * contract/05 chapter 9, decisions 42, 63, 64. */
+ * Decisions 42, 63 and 64. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -19,7 +19,7 @@ static CC_YIELDS int get_manifest(const struct cc_registry *registry, const char
     return rc ? rc : cc_manifest_parse(bytes->body.data, bytes->body.len, ret, err);
 }
 
-/* contract/05 9.4: the child for this platform, in the same repository. */
+/* The child for this platform, in the same repository. */
 static CC_YIELDS int follow_index(const struct cc_registry *registry, const char *repository,
                                   const struct cc_manifest_bytes *index, struct cc_manifest **ret, struct cc_err *err) {
     struct cc_manifest_bytes bytes cc_cleanup(cc_manifest_bytes_done) = {0};

@@ -1,5 +1,5 @@
-/* contract/05 chapter 9 "Parallel prefetch". The piece whose turn it is streams; the next ones are fetched onto disk
- * meanwhile, not into memory (decision 71). Few of them, and only while the wire is what a piece waits for: a disk that
+/* The piece whose turn it is streams; the next ones are fetched onto disk
+ * meanwhile, not into memory. Few of them, and only while the wire is what a piece waits for: a disk that
  * is written twice would cost more than parallel connections gain. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Authentication of contract/05 11.6 and contract/04 B9: ping, challenges, sessions. Tokens are in registry_token.c. */
+/* Authentication: ping, challenges, sessions. Tokens are in registry_token.c. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
-/* Bearer tokens of contract/05 11.6 and contract/04 B9: the exchange, and what is remembered of it. Successes are
- * remembered until they expire, failures never (decision 5). */
+/* Bearer tokens: the exchange, and what is remembered of it. Successes are
+ * remembered until they expire, failures never. */
 #include <string.h>
 #include <uthash.h>
 
@@ -112,7 +112,7 @@ const char *cc_registry_basic(struct cc_registry_session *session, const struct 
     return authorization;
 }
 
-/* contract/05 11.6 5: the realm gets our credentials, so it must be worth them. */
+/* The realm gets our credentials, so it must be worth them. */
 static int find_realm(struct cc_registry_session *session, const char **ret, struct cc_err *err) {
     struct cc_http_registry *registry = session->registry;
     struct cc_arena *arena = &session->arena;

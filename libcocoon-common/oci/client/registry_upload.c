@@ -1,6 +1,6 @@
-/* Writing: blobs as POST, PATCH, PUT, and manifests (contract/05 11.2). A single request is repeated only if it was
+/* Writing: blobs as POST, PATCH, PUT, and manifests. A single request is repeated only if it was
  * throttled and carries none of the blob. Otherwise the whole operation begins again, with a new upload session and the
- * whole body (11.4, field case F24). */
+ * whole body. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -273,7 +273,7 @@ static CC_YIELDS int finish_session(struct upload *upload, const char *location,
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_buf url cc_cleanup(cc_buf_done);
     cc_buf_init(&url, CC_URL_BYTES_MAX);
-    /* F25: what the Location holds stays byte for byte. */
+    /* What the Location holds stays byte for byte. */
     bool first = strchr(location, '?') == NULL;
     cc_ignore(cc_buf_puts(&url, location), "checked below");
     cc_url_add_query(&url, &first, "digest", upload->digest);

@@ -1,4 +1,4 @@
-/* contract/00 'Deleting a tag': by digest, else by tag, else with a tombstone. No response to a DELETE is trusted, and
+/* By digest, else by tag, else with a tombstone. No response to a DELETE is trusted, and
  * no other tag is removed. */
 #include "oci/delete_tag.h"
 

@@ -136,7 +136,7 @@ enum cc_artifact_kind cc_manifest_kind(const struct cc_manifest *manifest) {
         const char *artifact, *config, *manifest;
         enum cc_artifact_kind kind;
     } rules[] = {
-        /* contract/05 2: the first that matches; the HTTP content type takes no part. */
+        /* The first that matches; the HTTP content type takes no part. */
         {CC_TYPE_CLOUD_IMAGE, NULL, NULL, CC_ARTIFACT_CLOUD_IMAGE},
         {CC_TYPE_CLOUD_IMAGE_LEGACY, NULL, NULL, CC_ARTIFACT_CLOUD_IMAGE},
         {CC_TYPE_SNAPSHOT_V1, NULL, NULL, CC_ARTIFACT_SNAPSHOT},

@@ -1,4 +1,3 @@
-/* contract/05 9.4 */
 #include <stdio.h>
 #include <string.h>
 

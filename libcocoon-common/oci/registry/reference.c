@@ -70,7 +70,7 @@ int cc_registry_base_parse(const char *text, struct cc_arena *arena, struct cc_r
         return refuse_base(err, text, "has another scheme, and HTTPS needs none");
     const char *host = cc_arena_strndup(arena, base, strcspn(base, "/"));
     const char *path = base[strlen(host)] == '/' ? base + strlen(host) + 1 : "";
-    /* contract/05 11.1: a first component of another form would mean a repository at Docker Hub. */
+    /* A first component of another form would mean a repository at Docker Hub. */
     if (!strpbrk(host, ".:") && strcmp(host, "localhost") != 0)
         return refuse_base(err, text, "the first component is no host");
     struct cc_url url;

@@ -53,7 +53,7 @@ void cc_zstd_encoder_free(struct cc_zstd_encoder *encoder) {
 int cc_zstd_encoder_begin(struct cc_zstd_encoder *encoder, int64_t bytes, struct cc_err *err) {
     cc_assert(bytes >= 0);
     ZSTD_CCtx_reset(encoder->context, ZSTD_reset_session_only);
-    /* Without the size a frame declares the window of its level, which readers of small pieces refuse (contract/05 7).
+    /* Without the size a frame declares the window of its level, which readers of small pieces refuse.
      */
     size_t code = ZSTD_CCtx_setPledgedSrcSize(encoder->context, (unsigned long long)bytes);
     return ZSTD_isError(code) ? zstd_failure(err, "begin a frame", code) : 0;

@@ -1,4 +1,3 @@
-/* contract/05 chapter 10 */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* contract/05 chapter 9: nothing is written before manifest, config and all layers were found valid. */
+/* Nothing is written before manifest, config and all layers were found valid. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -304,7 +304,7 @@ static CC_YIELDS int pull_gated(struct pull *pull, const struct cc_manifest *man
     int rc = open_and_admit(pull, manifest, &config, err);
     if (rc)
         return rc;
-    /* contract/05 9.2: plain v1 needs no gate. */
+    /* Plain v1 needs no gate. */
     if (!gate || (!is_index && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V1) == 0))
         return pull_files(pull, manifest, &config, err);
     struct cc_semaphore *share = pull->options->share;

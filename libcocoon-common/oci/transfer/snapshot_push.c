@@ -1,4 +1,4 @@
-/* contract/05 chapter 8: every layer, then the config, then the manifest; the tag is the commit point. */
+/* Every layer, then the config, then the manifest; the tag is the commit point. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -184,7 +184,7 @@ static CC_YIELDS int begin_file(struct push *push, struct cc_snapshot_file *file
     int rc = plan_file(push, size, &present->plan, err);
     if (rc)
         return rc;
-    /* The plain v1 writer never records it (contract/05 4). */
+    /* The plain v1 writer never records it. */
     file->size = cc_push_plan_is_v2(&push->plan) || present->plan.is_v2 ? size : 0;
     const char *media_type = cc_snapshot_media_type(present->name);
     present->media_type = present->plan.is_compressed
@@ -273,7 +273,7 @@ static CC_YIELDS int take_archive(struct push *push, const struct cc_reader *arc
 /* --- config and manifest
  * -------------------------------------------------------------------------------------------------- */
 
-/* F26: sends what the registry names, or all that it claimed to have when it names nothing that we kept, or more than
+/* Sends what the registry names, or all that it claimed to have when it names nothing that we kept, or more than
  * an error's text has room for. *ret_sent: something was sent, so that another attempt makes sense. */
 static CC_YIELDS int send_missing(struct push *push, const char *refusal, bool *ret_sent, struct cc_err *err) {
     bool is_cut = strlen(refusal) + 4 >= CC_ERR_MESSAGE_BYTES; /* at a character of up to 4 bytes */
@@ -331,7 +331,7 @@ int cc_snapshot_push(const struct cc_registry *registry, const struct cc_snapsho
     cc_outbox_init(&push.outbox, registry, options->repository, options->force_blobs,
                    plan.chunk_bytes > 0 ? plan.workers : 1);
     cc_draft_init(&push.draft, registry, options);
-    /* An error of the stream comes before the exporter's, and that before a missing envelope (contract/05 8.3). */
+    /* An error of the stream comes before the exporter's, and that before a missing envelope. */
     rc = take_archive(&push, archive, err);
     /* An archive that ends inside a file: what is sent of that one would wait for its rest for ever. The exporter tells
      * why, and if it does not, the archive is refused below. */

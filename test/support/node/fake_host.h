@@ -188,7 +188,7 @@ void fake_host_set_latency(struct fake_host *host, const char *verb, int64_t ms)
 
 /* --- events ------------------------------------------------------------------------------------------------------- */
 
-/* While somebody watches, changes queue events by themselves (06 chapter 4: a new stream announces every VM as ADDED).
+/* While somebody watches, changes queue events by themselves (a new stream announces every VM as ADDED).
  * Queues one event by hand, for a VM that exists, or a made-up record when record is given (borrowed). */
 void fake_host_emit(struct fake_host *host, enum vk_event_type type, const struct vk_vm *record);
 /* The running stream ends normally. */

@@ -169,10 +169,10 @@ void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc);
 /* The command only waits for the agent, or sets up what every guest needs. */
 bool fake_guest_is_agent_call(const char *const *argv, size_t argc);
 
-/* fake_host_archive.c: the tar form of contract/05 chapter 5. */
+/* fake_host_archive.c: the tar form. */
 void fake_archive_write(const struct fake_host *host, const struct fake_snapshot *snapshot, struct cc_buf *into);
 /* Fills what the archive says; false when it is malformed, cut inside an entry, or has no snapshot.json. An archive cut
- * at an entry boundary passes, as with an older cocoon (05 chapter 9, hazard): memory is then 0. */
+ * at an entry boundary passes, as with an older cocoon (hazard): memory is then 0. */
 bool fake_archive_read(const struct cc_buf *archive, struct fake_snapshot *ret, const char **ret_why);
 
 /* fake_host_saves.c */

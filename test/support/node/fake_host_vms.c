@@ -289,7 +289,7 @@ int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf
                            : fake_call_begin(host, &call, "vm exec", line.data, err);
     if (rc != 0)
         return rc;
-    /* cocoon's own failures are exit code 1 as well (06 6.1). */
+    /* cocoon's own failures are exit code 1 as well. */
     struct fake_vm *vm = fake_vm_find(host, options->vm_id);
     fake_exec_fn guest = is_agent_call ? host->agent : host->exec;
     int code = 1;
@@ -379,7 +379,7 @@ int fake_vm_watch(void *ctx, CC_YIELDS void (*handler)(void *handler_ctx, const 
 
     if (rc != 0)
         return rc;
-    /* What happened while nobody watched is never announced (06 chapter 4). */
+    /* What happened while nobody watched is never announced. */
     discard_events(host);
     host->end_stream = false;
     host->watchers++;

@@ -185,7 +185,7 @@ END_TEST
 START_TEST(quantity__scales_exactly_and_rounds_down) {
     struct cc_quantity quantity = parsed("3100m");
 
-    ck_assert_int_eq(cc_quantity_scaled_floor(&quantity, 80, 100), 2); /* contract/08 2.4.1 */
+    ck_assert_int_eq(cc_quantity_scaled_floor(&quantity, 80, 100), 2);
     quantity = parsed("16384256Ki");
     ck_assert_int_eq(cc_quantity_scaled_floor(&quantity, 80, 100), INT64_C(13421982515));
     quantity = parsed("9223372036854775807");

@@ -664,7 +664,7 @@ static void uses_proxy(void *arg) {
     CHECK_HEADER(fake_http_request_at(proxy, 0), "Host", "registry.invalid:81");
     request.url = "http://[fd00:10::1]:80/";
     cc_http_response_close(open_ok(scene, &request));
-    CHECK_HEADER(fake_http_request_at(proxy, 1), "Host", "[fd00:10::1]:80"); /* F12: a port that is written is sent */
+    CHECK_HEADER(fake_http_request_at(proxy, 1), "Host", "[fd00:10::1]:80"); /* A port that is written is sent */
     request.url = "http://a.invalid/";
     cc_http_response_close(open_ok(scene, &request));
     CHECK_HEADER(fake_http_request_at(proxy, 2), "Host", "a.invalid");

@@ -175,7 +175,7 @@ static int get_with(struct scene *scene, const struct cc_http_tls *tls, struct c
     END_TEST                                                                                                           \
     static void name##_body(struct scene *scene)
 
-/* F12: a certificate with an empty subject and only the address as alternative name. */
+/* A certificate with an empty subject and only the address as alternative name. */
 TLS_TEST(client_tls__authorities) {
     struct cc_err err = {0};
     make_certificate(scene, "authority", "/CN=authority", "DNS:authority");

@@ -3,7 +3,7 @@
 #include <check.h>
 #include <string.h>
 
-/* Field case F12 and the rules of Go's HTTP client. */
+/* The rules of Go's HTTP client. */
 START_TEST(no_proxy__matches) {
     static const struct {
         const char *list, *host;

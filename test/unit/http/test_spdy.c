@@ -1,4 +1,4 @@
-/* SPDY/3.1 frames. contract/08 4.5 and the byte vectors of chapter 10. */
+/* SPDY/3.1 frames. The bytes are the contract's vectors. */
 #include "http/spdy.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* TLS of the HTTP server: pairs, authorities, identities, limits. contract/08 4.2 and 4.3. */
+/* TLS of the HTTP server: pairs, authorities, identities, limits. */
 #include <check.h>
 #include <netinet/in.h>
 #include <openssl/evp.h>

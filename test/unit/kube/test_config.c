@@ -238,7 +238,7 @@ START_TEST(config__reads_credentials) {
     snprintf(flag, sizeof flag, "%s/a", w.folder);
     w.sources.flag = flag;
     config = load(&w);
-    /* Field case F12: brackets. */
+    /* Brackets. */
     ck_assert_str_eq(config->server, "https://[fd00:10::1]:443");
     ck_assert_str_eq(config->certificate_pem, "-----BEGIN X-----\n");
     ck_assert_ptr_null(config->certificate_file);

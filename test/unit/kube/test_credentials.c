@@ -65,7 +65,6 @@ static void wait_s(int64_t seconds) {
     ck_assert_int_eq(cc_sleep_ms(seconds * 1000, NULL), 0);
 }
 
-/* Field case F11. */
 FIBER_TEST(credentials__follow_a_rotated_token) {
     struct world w;
 

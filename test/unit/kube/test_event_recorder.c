@@ -127,7 +127,6 @@ FIBER_TEST(recorder__raises_the_count_of_a_repeated_event) {
     world_close(&w);
 }
 
-/* Field case F05. */
 FIBER_TEST(recorder__merges_similar_events_and_keeps_to_a_budget) {
     struct world w;
 
@@ -237,7 +236,6 @@ FIBER_TEST(recorder__makes_text_publishable_and_names_valid) {
     world_close(&w);
 }
 
-/* Decision 90. */
 FIBER_TEST(recorder__repeats_of_one_reason_do_not_suppress_another) {
     struct world w;
 

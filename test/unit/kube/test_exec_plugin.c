@@ -1,4 +1,4 @@
-/* Credential plugins: real programs (scripts), and what becomes of their answers over HTTPS. contract/04 C2.7. */
+/* Credential plugins: real programs (scripts), and what becomes of their answers over HTTPS. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

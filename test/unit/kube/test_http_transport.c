@@ -1,4 +1,4 @@
-/* Over clear text on loopback. Credentials need https (contract/04 C2.6): what becomes of them is in
+/* Over clear text on loopback. Credentials need https: what becomes of them is in
  * test_credentials.c. */
 #include <arpa/inet.h>
 #include <check.h>
@@ -255,7 +255,7 @@ static void reset_first(void *ctx, const struct fake_http_request *request, stru
     fake_http_set_text(reply, "%s", w->body);
 }
 
-/* contract/04 C5.5. And an errno is no HTTP status: who tells by it whether the API server has answered (the event
+/* And an errno is no HTTP status: who tells by it whether the API server has answered (the event
  * recorder does, B6) would take a refused connection for a refusal. */
 REAL_TEST(transport__an_errno_is_no_answer) {
     struct world w;
@@ -370,7 +370,7 @@ static void answer_on_new_connections(void *ctx, const struct fake_http_request 
     fake_http_set_text(reply, "{\"kind\":\"Lease\",\"metadata\":{\"name\":\"a\"}}");
 }
 
-/* Field case F10 after a busy moment: many connections are kept, and all are dead without a sign. One lost request has
+/* After a busy moment: many connections are kept, and all are dead without a sign. One lost request has
  * to be enough, since each costs a heartbeat 5 s. */
 REAL_TEST(transport__one_timeout_is_the_end_of_all_old_connections) {
     struct failover failover = {0};

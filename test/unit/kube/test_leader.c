@@ -198,7 +198,7 @@ FIBER_TEST(leader__reads_again_after_a_conflict) {
     fake_kube_free(fake);
 }
 
-/* Field case F04: the PUTs of the leader get no answer. */
+/* The PUTs of the leader get no answer. */
 FIBER_TEST(leader__is_lost_after_ten_seconds_without_a_renewal) {
     struct fake_kube *fake = fake_kube_new(cc_loop_current());
     struct candidate a, b;
@@ -241,7 +241,6 @@ FIBER_TEST(leader__is_lost_when_the_lease_names_another) {
     fake_kube_free(fake);
 }
 
-/* Decision 38. */
 FIBER_TEST(leader__releases_on_a_clean_stop) {
     struct fake_kube *fake = fake_kube_new(cc_loop_current());
     struct candidate a, b;

@@ -70,7 +70,7 @@ FIBER_TEST(list__reads_all_pages) {
     ck_assert_uint_eq(names.restarts, 0);
     ck_assert_str_eq(version, "1203");
     ck_assert_uint_eq(fake_kube_requests(fake, "LIST", NULL), 3);
-    /* Decision 61: never a resourceVersion. */
+    /* Never a resourceVersion. */
     ck_assert_uint_eq(fake_kube_requests(fake, "LIST", "resourceVersion"), 0);
     ck_assert_uint_eq(fake_kube_requests(fake, "LIST", "limit=500"), 3);
     free(version);

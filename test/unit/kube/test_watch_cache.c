@@ -320,7 +320,6 @@ FIBER_TEST(cache__waits_out_a_throttled_watch) {
     world_close(&w);
 }
 
-/* Field case F08. */
 FIBER_TEST(cache__one_malformed_object_fails_only_itself) {
     struct world w;
 
@@ -491,7 +490,7 @@ FIBER_TEST(cache__observes_own_writes_but_never_goes_back) {
     world_close(&w);
 }
 
-/* Field case F09 (a): the server throttles the first list for 34 s. */
+/* The server throttles the first list for 34 s. */
 FIBER_TEST(cache__waits_for_a_server_that_is_not_ready) {
     struct world w;
     struct cc_mono start = cc_now_mono();
@@ -507,7 +506,6 @@ FIBER_TEST(cache__waits_for_a_server_that_is_not_ready) {
     world_close(&w);
 }
 
-/* Field case F09 (b). */
 FIBER_TEST(cache__asks_without_a_version_when_it_is_too_large) {
     struct world w;
 
@@ -674,7 +672,7 @@ static int64_t cached_size(const struct world *w, const char *name) {
     return size;
 }
 
-/* Decision 89: etcd is restored from a backup. */
+/* Etcd is restored from a backup. */
 FIBER_TEST(cache__equals_the_list_when_versions_went_backwards) {
     struct world w;
 
@@ -740,7 +738,6 @@ static void cut_watch(struct world *w) {
     settle();
 }
 
-/* Decision 89. */
 FIBER_TEST(cache__reconnects_at_once_after_a_watch_that_delivered) {
     struct world w;
 

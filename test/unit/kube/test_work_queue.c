@@ -127,7 +127,7 @@ FIBER_TEST(queue__backs_off_each_key) {
     for (int failure = 1; failure <= 19; failure++) {
         cc_work_queue_add_rate_limited(queue, "a");
         ck_assert_uint_eq(cc_work_queue_failures(queue, "a"), (size_t)failure);
-        /* Decision 56 puts the cap at 5 min where the row has 1000 s. */
+        /* The cap is 5 min where the row has 1000 s. */
         ck_assert_int_eq(delay_of_next(queue), wanted < 300000 ? wanted : 300000);
         wanted *= 2;
     }

@@ -125,7 +125,7 @@ static json_t *container(json_t *pod) {
     return api_at(pod, "spec", "containers", "0", NULL);
 }
 
-/* What a pod looks like after an API server, and perhaps a LimitRange, have seen it: decisions 14 and 66. */
+/* What a pod looks like after an API server, and perhaps a LimitRange, have seen it. */
 START_TEST(drift__ignores_what_others_filled_in) {
     static const struct {
         const char *spec, *present;

@@ -40,7 +40,7 @@ START_TEST(predicates__should_snapshot) {
     ck_assert(cc_should_snapshot("main-only", CC_ROLE_IS_MAIN));
     ck_assert(!cc_should_snapshot("main-only", CC_ROLE_IS_SUB_AGENT));
     ck_assert(!cc_should_snapshot("main-only", CC_ROLE_IS_TOOLBOX));
-    /* There is no empty role here: a pod without a role is a toolbox (chapter 12), which is a "no" as well. */
+    /* There is no empty role here: a pod without a role is a toolbox, which is a "no" as well. */
     ck_assert(!cc_should_snapshot("main-only", cc_role_from_slot(-1)));
     CC_VECTOR("02-21.4.3");
     CC_VECTOR("01-10.2.b3"); /* its pairs are among those above */

@@ -141,7 +141,7 @@ START_TEST(rebuild__unparsable_history_is_empty_and_writable) {
 }
 END_TEST
 
-/* Members of decision 6. */
+/* Members. */
 START_TEST(rebuild__history_round_trip) {
     static const char *const TEXT =
         "{\"demo-1\":{\"count\":4,\"lastDeleted\":\"2026-05-14T01:00:00.5Z\",\"generation\":3,"

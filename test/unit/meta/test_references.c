@@ -1,4 +1,4 @@
-/* The reference rules that the annotation contract shares with the registry: contract/02 11.4 and 11.5. */
+/* The reference rules that the annotation contract shares with the registry. */
 #include <check.h>
 #include <stdio.h>
 #include <string.h>

@@ -145,7 +145,7 @@ static enum cc_role role(const char *owners, const char *vm_name) {
     return found;
 }
 
-/* contract/02 21.1, the lines after the tables. */
+/* Names that the tables above do not cover. */
 START_TEST(vmname__role_comes_from_owner_and_name) {
     static const char *const OWNED = "[{'kind':'Node','name':'n'},{'kind':'CocoonSet','name':'cs'},"
                                      "{'kind':'CocoonSet','name':'second'}]";
@@ -234,7 +234,6 @@ START_TEST(vmname__toleration_marks_a_cocoon_pod) {
 }
 END_TEST
 
-/* contract/02 10.4 */
 START_TEST(vmname__older_forms_are_read) {
     static const struct {
         const char *pod, *vm_name;

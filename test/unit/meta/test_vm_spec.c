@@ -231,7 +231,7 @@ START_TEST(flags__are_set_to_true_or_removed) {
 }
 END_TEST
 
-/* contract/02 14.2: in the wanted state there is nothing to send, so the caller sends nothing. */
+/* In the wanted state there is nothing to send, so the caller sends nothing. */
 START_TEST(flags__wrappers_in_the_wanted_state_make_no_patch) {
     struct cc_object_meta pod = {0};
     json_t *patch = json_object();

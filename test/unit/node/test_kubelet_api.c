@@ -1,5 +1,4 @@
-/* The kubelet API over a real socket, with a host that runs commands here: logs, exec over SPDY and WebSocket, pods.
- * contract/08 4.1, 4.4, 4.5, field case F22. */
+/* The kubelet API over a real socket, with a host that runs commands here: logs, exec over SPDY and WebSocket, pods. */
 #include "kubelet/kubelet.h"
 
 #include <check.h>

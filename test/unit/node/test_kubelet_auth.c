@@ -1,4 +1,4 @@
-/* Who may use the kubelet API. contract/08 4.3, decisions 25 and 67. */
+/* Who may use the kubelet API. */
 #include "kubelet/auth.h"
 
 #include <check.h>
@@ -34,7 +34,7 @@ static const struct {
     {"PATCH", "/x", "patch", "proxy", NULL},
     {"DELETE", "/x", "delete", "proxy", NULL},
     {"OPTIONS", "/x", "", "proxy", NULL},
-    /* decision 67: whatever the method */
+    /* Whatever the method */
     {"GET", "/exec/a/b/c", "create", "proxy", NULL},
     {"POST", "/exec/a/b/c", "create", "proxy", NULL},
     {"GET", "/attach/a/b/c", "create", "proxy", NULL},

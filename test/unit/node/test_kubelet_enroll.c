@@ -1,4 +1,4 @@
-/* The serving certificate by request. contract/08 4.2. */
+/* The serving certificate by request. */
 #include "kubelet/enroll.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* Figures for metrics-server, Prometheus and the scheduler. contract/08 4.8, 4.9, 5.2. */
+/* Figures for metrics-server, Prometheus and the scheduler. */
 #include "kubelet/figures.h"
 
 #include <check.h>
@@ -263,7 +263,7 @@ START_TEST(figures__top) {
 }
 END_TEST
 
-/* The figures of a macOS guest come from its process and its own disk (contract/06 11.1). */
+/* The figures of a macOS guest come from its process and its own disk. */
 static void macos(void *arg) {
     (void)arg;
     struct machine machine;

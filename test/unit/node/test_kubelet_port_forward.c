@@ -1,4 +1,4 @@
-/* kubectl port-forward over a real socket, with a guest at 127.0.0.1. contract/08 4.6. */
+/* kubectl port-forward over a real socket, with a guest at 127.0.0.1. */
 #include "kubelet/port_forward.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-/* The serving certificate and the authorities of clients. contract/08 4.2, 4.3.1. */
+/* The serving certificate and the authorities of clients. */
 #include "kubelet/serving.h"
 
 #include <check.h>

@@ -1,5 +1,4 @@
-/* Sessions over an upgraded connection in memory, on virtual time: silence, pings, floods and torn frames.
- * contract/08 4.5. */
+/* Sessions over an upgraded connection in memory, on virtual time: silence, pings, floods and torn frames. */
 #include "kubelet/session.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* The table of VMs as a scrape shows it. contract/08 5.2. */
+/* The table of VMs as a scrape shows it. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Goal: leases are released and guests probed exactly as contract/06 9.2, 9.3 and 13 say. Method: pure parts against
+/* Goal: leases are released and guests probed exactly as network.h says. Method: pure parts against
  * vectors; a small cocoon-net on a Unix socket and the loopback interface for the rest. */
 #include <arpa/inet.h>
 #include <check.h>
@@ -134,7 +134,7 @@ static void net_answer(int fd, int status, const char *headers, const char *body
     ck_assert_int_eq(cc_io_write_all(fd, text, (size_t)bytes, NULL), 0);
 }
 
-/* The server's side of contract/06 9.2. */
+/* The server's side. */
 static void net_serve(struct cocoon_net *net, int fd, const char *request) {
     static const char prefix[] = "/v1/leases/";
     char method[16] = "", path[128] = "", mac[VK_MAC_TEXT_BYTES];

@@ -1,4 +1,4 @@
-/* Goal: an address is believed only when a readable file says so now. contract/06 9.1, field case F16. Method: real
+/* Goal: an address is believed only when a readable file says so now. Method: real
  * files in a temporary directory, wall time handed in. */
 #include <check.h>
 #include <fcntl.h>
@@ -125,7 +125,7 @@ START_TEST(lease__same_size_other_time_is_read_again) {
 }
 END_TEST
 
-/* F16 (b): unreadable is not "no lease"; that the recorded address is kept then is the provider's part. */
+/* Unreadable is not "no lease"; that the recorded address is kept then is the provider's part. */
 START_TEST(lease__bad_file_is_an_error) {
     static const char *const bad[] = {"", " ", "[{\"mac\":\"" MAC "\",\"ip\":\"172.2", "{}", "[7]", "7", "[]x"};
 
@@ -147,7 +147,7 @@ START_TEST(lease__bad_file_is_an_error) {
 }
 END_TEST
 
-/* F16 (a): only the VM's own MAC counts. */
+/* Only the VM's own MAC counts. */
 START_TEST(lease__other_mac_does_not_count) {
     put("[{\"mac\":\"02:00:00:00:00:a1\",\"ip\":\"10.44.0.46\",\"expiry\":\"" FUTURE "\"}]");
     ck_assert_str_eq(lookup("02:00:00:00:00:b1"), "");

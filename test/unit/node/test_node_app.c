@@ -1,5 +1,4 @@
-/* vk-cocoon/app.c: what ends the daemon at start, and that it leaves nothing behind. contract/08 1.3 and 7.3,
- * decision 75. */
+/* vk-cocoon/app.c: what ends the daemon at start, and that it leaves nothing behind. */
 #include <arpa/inet.h>
 #include <check.h>
 #include <stdio.h>

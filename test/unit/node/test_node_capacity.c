@@ -1,4 +1,4 @@
-/* vk-cocoon/node/capacity.c: contract/08 2.4. */
+/* vk-cocoon/node/capacity.c. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -130,7 +130,7 @@ END_TEST
 START_TEST(capacity__storage_adds_back_what_our_vms_hold) {
     ck_assert_int_eq(vk_storage_allocatable(100, 20, 20, 1000), 96);
     ck_assert_int_eq(vk_storage_allocatable(100, 0, 0, 1000), 100);
-    ck_assert_int_eq(vk_storage_allocatable(900, 300, 0, 1000), 1000); /* decision 37 */
+    ck_assert_int_eq(vk_storage_allocatable(900, 300, 0, 1000), 1000);
     ck_assert_int_eq(vk_storage_allocatable(100, 0, 100, 1000), 0);
     ck_assert_int_eq(vk_storage_allocatable(INT64_MAX, INT64_MAX, 0, INT64_MAX), INT64_MAX);
     struct vk_host_facts facts = host();

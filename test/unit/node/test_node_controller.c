@@ -1,4 +1,4 @@
-/* vk-cocoon/node/node_controller.c and lease.c against an API server in memory: contract/08 2.2-2.6, decision 69, F15.
+/* vk-cocoon/node/node_controller.c and lease.c against an API server in memory.
  */
 #include <check.h>
 #include <stdlib.h>
@@ -217,7 +217,6 @@ IN_FIBER(node_controller__writes_status_every_minute_and_renews_the_lease_every_
     tear_down(&world);
 }
 
-/* F15 (a) */
 IN_FIBER(node_controller__puts_a_changed_condition_back_within_twelve_seconds) {
     struct world world;
     set_up(&world);
@@ -235,7 +234,6 @@ IN_FIBER(node_controller__puts_a_changed_condition_back_within_twelve_seconds) {
     tear_down(&world);
 }
 
-/* F15 (b) */
 IN_FIBER(node_controller__recreates_a_deleted_node_and_moves_the_lease) {
     struct world world;
     set_up(&world);
@@ -395,7 +393,7 @@ IN_FIBER(lease__conflict_reads_again_and_goes_on) {
     tear_down(&world);
 }
 
-/* F10: a request into a dead connection costs 5 s, not a lost node. */
+/* A request into a dead connection costs 5 s, not a lost node. */
 IN_FIBER(lease__hanging_request_is_given_up_within_one_interval) {
     struct world world;
     set_up(&world);

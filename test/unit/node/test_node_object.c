@@ -1,4 +1,4 @@
-/* vk-cocoon/node/node_object.c and the object of lease.c: contract/08 2.1-2.5. */
+/* vk-cocoon/node/node_object.c and the object of lease.c. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -221,7 +221,7 @@ START_TEST(node_object__a_new_unfit_host_is_ready_only_with_its_taint) {
 }
 END_TEST
 
-/* F15 (a): the node controller wrote Ready=Unknown. */
+/* The node controller wrote Ready=Unknown. */
 START_TEST(node_object__a_changed_condition_is_put_back) {
     struct vk_node_identity id = identity();
     struct vk_capacity amounts = capacity();

@@ -1,4 +1,4 @@
-/* vk-cocoon/options.c: contract/08 chapter 1. */
+/* vk-cocoon/options.c. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -83,7 +83,7 @@ START_TEST(options__rest_has_the_defaults_of_the_table) {
     ck_assert_str_eq(options.registry_base.path, "team");
     ck_assert_int_eq(options.chunk_size_mib, 0);
     ck_assert_int_eq(options.transfer_concurrency, 8);
-    ck_assert_int_eq(options.pushes_at_once, 1); /* decision 58 */
+    ck_assert_int_eq(options.pushes_at_once, 1);
     ck_assert(options.has_default_pushes);
     ck_assert_int_eq(options.pulls_at_once, 2);
     ck_assert_int_eq(options.peer_restores_at_once, 2);
@@ -293,7 +293,7 @@ START_TEST(options__booleans_and_the_control_socket) {
                                    &options, &err),
                          CC_OK);
         ck_assert(options.host_namespaces == rows[i].value);
-        ck_assert_ptr_null(options.control_socket); /* decision 73 */
+        ck_assert_ptr_null(options.control_socket);
         vk_options_done(&options);
     }
 }

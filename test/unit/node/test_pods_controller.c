@@ -1,5 +1,4 @@
-/* vk-cocoon/pods/pod_controller.c with a recording provider and an API server in memory: contract/08 3.1-3.8,
- * contract/07 chapter 3, decisions 41, 53-56, F13, F14. */
+/* vk-cocoon/pods/pod_controller.c with a recording provider and an API server in memory (decisions 41 and 53). */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -429,7 +428,7 @@ IN_FIBER(pods__a_failed_update_is_an_event) {
     tear_down(&world);
 }
 
-/* Decision 56: nothing is forgotten after 20 tries. */
+/* Nothing is forgotten after 20 tries. */
 IN_FIBER(pods__are_retried_for_ever_at_most_five_minutes_apart) {
     struct world world;
     set_up(&world);
@@ -541,7 +540,7 @@ IN_FIBER(pods__not_running_pod_is_torn_down_before_the_final_delete) {
     tear_down(&world);
 }
 
-/* F14 (b): terminating already when the agent starts, VM adopted. */
+/* Terminating already when the agent starts, VM adopted. */
 IN_FIBER(pods__terminating_at_start_are_torn_down) {
     struct world world;
     char uid[64];
@@ -670,7 +669,6 @@ IN_FIBER(pods__a_finalizer_of_others_does_not_make_a_loop) {
 
 /* --- vanished and replaced pods ----------------------------------------------------------------------------------- */
 
-/* F14 (a) */
 IN_FIBER(pods__replaced_pod_is_torn_down_before_its_successor_is_created) {
     struct world world;
     char old_uid[64], new_uid[64];
@@ -757,7 +755,7 @@ IN_FIBER(pods__successor_waits_while_the_predecessor_cannot_be_torn_down) {
     tear_down(&world);
 }
 
-/* Decision 27: a pod that the provider never tracked may still own a VM. */
+/* A pod that the provider never tracked may still own a VM. */
 IN_FIBER(pods__vanished_pod_that_was_never_tracked_goes_through_delete) {
     struct world world;
     char uid[64];
@@ -848,7 +846,7 @@ IN_FIBER(pods__dangling_pod_whose_delete_fails_at_start_is_retried) {
     tear_down(&world);
 }
 
-/* F13: while the status of A is on its way, A is replaced by B. */
+/* While the status of A is on its way, A is replaced by B. */
 static void replace_demo(void *ctx, const char *method, const char *path) {
     struct world *world = ctx;
     if (!cc_text_equal(method, "PATCH") || !cc_text_contains(path, "/status"))

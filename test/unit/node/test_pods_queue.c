@@ -1,4 +1,4 @@
-/* vk-cocoon/pods/rate_limit.c and pod_status.c: contract/08 3.2, 3.7. */
+/* vk-cocoon/pods/rate_limit.c and pod_status.c. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

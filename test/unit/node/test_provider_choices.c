@@ -1,5 +1,4 @@
-/* Goal: every choice that decides over a guest is a table, and the tables are the contract's. contract/07
- * 4, 5.3, 5.4, 8.2, 13.1, 14.3. */
+/* Goal: every choice that decides over a guest is a table, and the tables are the contract's. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Goal: CreatePod gives exactly one VM by the right path, or says clearly why not. contract/07 4 and 5. */
+/* Goal: CreatePod gives exactly one VM by the right path, or says clearly why not. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -211,7 +211,7 @@ static void other_image_refuses(struct provider_bench *bench) {
     put(bench, CLONE_POD ",vm.cocoonstack.io/restore-from-hibernate=true");
     refuse(bench, "came from image");
     ck_assert_uint_eq(provider_bench_count_events(bench, "Warning HibernateEvidenceFailed"), 2);
-    ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->wake, "failed", NULL, NULL), 1); /* decision 30 */
+    ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->wake, "failed", NULL, NULL), 1);
     CC_VECTOR("07-C8");
 }
 BENCH_TEST(create__other_image_refuses, other_image_refuses)
@@ -568,7 +568,7 @@ static void gone_pod_gets_no_vm(struct provider_bench *bench) {
 }
 BENCH_TEST(create__gone_pod_gets_no_vm, gone_pod_gets_no_vm)
 
-/* Decision 48: untracked, shall sleep, and its state is in the registry. A fork source is no conflict then. */
+/* Untracked, shall sleep, and its state is in the registry. A fork source is no conflict then. */
 static void asleep_is_not_booted(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "hibernate", 42, "r/y:1", NULL, false);
     provider_bench_make(bench, "demo-0", CLONE_POD ",vm.cocoonstack.io/fork-from=other," CC_KEY_HIBERNATE "=true");

@@ -1,5 +1,4 @@
-/* Goal: DeletePod gives success only when the VM is gone and its state kept as the policy says. contract/07 12,
- * decisions 27, 28, 52, 57, 79. */
+/* Goal: DeletePod gives success only when the VM is gone and its state kept as the policy says. Decision 57. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -299,7 +298,7 @@ static void other_incarnations(struct provider_bench *bench) {
 }
 BENCH_TEST(delete__other_incarnations, other_incarnations)
 
-/* Decision 27: a VM that is not tracked is found by name and treated as tracked. */
+/* A VM that is not tracked is found by name and treated as tracked. */
 static void untracked_vm(struct provider_bench *bench) {
     struct cc_err err = {0};
 
@@ -315,7 +314,6 @@ static void untracked_vm(struct provider_bench *bench) {
 }
 BENCH_TEST(delete__untracked_vm, untracked_vm)
 
-/* Decision 79 */
 static void creating_vm_is_waited_for(struct provider_bench *bench) {
     struct cc_err err = {0};
 
@@ -353,7 +351,6 @@ BENCH_TEST(delete__asleep_keeps_the_tag, asleep)
     "{'metadata':{'ownerReferences':[{'apiVersion':'cocoonset.cocoonstack.io/"                                         \
     "v1','kind':'CocoonSet','name':'demo','uid':'s','controller':true}]}}"
 
-/* Decision 52 */
 static void asleep_registry_less(struct provider_bench *bench) {
     make(bench, RUN_POD);
     ck_assert(fake_kube_touch(bench->server, "pods", "ns", "demo-0", OWNED));
@@ -571,7 +568,7 @@ static void half_removed_is_not_started(struct provider_bench *bench) {
 }
 BENCH_TEST(delete__half_removed_is_not_started, half_removed_is_not_started)
 
-/* F14 a: the successor does not inherit the predecessor's VM. */
+/* The successor does not inherit the predecessor's VM. */
 static void predecessor_goes_first(struct provider_bench *bench) {
     char id[64];
 
@@ -587,7 +584,7 @@ static void predecessor_goes_first(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
     ck_assert_str_ne(fake_host_vm_id(bench->host, N), id);
     provider_bench_sleep(2000);
-    ck_assert_str_eq(provider_bench_status(bench, "demo-0", "phase"), "Running"); /* not the Succeeded of A (F13) */
+    ck_assert_str_eq(provider_bench_status(bench, "demo-0", "phase"), "Running"); /* not the Succeeded of A */
     cc_pod_unref(a);
 }
 BENCH_TEST(delete__predecessor_goes_first, predecessor_goes_first)

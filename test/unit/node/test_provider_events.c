@@ -1,4 +1,4 @@
-/* Events of the provider that no other test brings about: whoever waits is told why it did not come (contract/07 19).
+/* Events of the provider that no other test brings about: whoever waits is told why it did not come.
  */
 #include <check.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Goal: a VM that ends is started, or given up only on a positive answer; local snapshots go only when nobody needs
- * them. contract/07 15 and 16, decisions 49 and 50. */
+ * them. Decisions 49 and 50. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

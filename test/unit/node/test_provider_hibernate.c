@@ -1,4 +1,4 @@
-/* Goal: hibernate keeps the guest at every step and wake gives it back. contract/07 13, decisions 42, 47, 48, 49.
+/* Goal: hibernate keeps the guest at every step and wake gives it back. Decisions 42 and 49.
  * Method: the guest memory number of the simulated host; whoever sees it go back has lost state. */
 #include <check.h>
 #include <stdio.h>
@@ -311,7 +311,7 @@ static void rollback_without_inspect_keeps_the_record(struct provider_bench *ben
     provider_bench_break_registry(bench, CC_REGISTRY_PUT_MANIFEST, 1);
     fake_host_fail_always(bench->host, "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
     ask_sleep(bench);
-    ck_assert_str_eq(entry_of(bench)->vm->mac, mac); /* decision 29 */
+    ck_assert_str_eq(entry_of(bench)->vm->mac, mac);
 }
 
 /* Its NIC cannot be given back at first, and the wish to sleep is withdrawn: it is not called ready without one. */
@@ -430,7 +430,7 @@ static void remove_lost_the_vm(struct provider_bench *bench) {
 }
 BENCH_TEST(hibernate__remove_that_did_work_is_success, remove_lost_the_vm)
 
-/* Decision 47: half removed. The snapshot is the guest; nothing but the remove is tried again. */
+/* Half removed. The snapshot is the guest; nothing but the remove is tried again. */
 static void half_removed(struct provider_bench *bench) {
     make(bench, RUN_POD);
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
@@ -767,7 +767,7 @@ static void forgotten_pod_is_owed_nothing(struct provider_bench *bench) {
 }
 BENCH_TEST(hibernate__forgotten_pod_is_owed_nothing, forgotten_pod_is_owed_nothing)
 
-/* F17 a: the NIC drop is refused twice; the id stays until it works. */
+/* The NIC drop is refused twice; the id stays until it works. */
 static void paused_vm(struct provider_bench *bench) {
     make(bench, WINDOWS_POD);
     provider_bench_annotate(bench, "demo-0", SLEEP);
@@ -791,7 +791,7 @@ static void paused_vm(struct provider_bench *bench) {
 }
 BENCH_TEST(hibernate__refused_nic_drop_is_owed, paused_vm)
 
-/* F19 b: the push fails in the middle. */
+/* The push fails in the middle. */
 static void push_fails(struct provider_bench *bench) {
     make(bench, RUN_POD);
     provider_bench_break_registry(bench, CC_REGISTRY_PUT_MANIFEST, 2);
@@ -1104,7 +1104,7 @@ static void registry_error_keeps_the_copy(struct provider_bench *bench) {
 }
 BENCH_TEST(wake__registry_error_keeps_the_copy, registry_error_keeps_the_copy)
 
-/* --- wake from the node that slept it: contract/07 7.2 --- */
+/* --- wake from the node that slept it -------------------- */
 
 struct peer {
     int located, fetched;
@@ -1214,7 +1214,6 @@ START_TEST(wake__without_a_usable_peer_pulls) {
 }
 END_TEST
 
-/* F17 b */
 static void refused_clone_is_owed(struct provider_bench *bench) {
     static const int64_t at_s[] = {0, 15, 45, 105};
 
@@ -1251,7 +1250,7 @@ static void wake_pods_phase(struct provider_bench *bench) {
 }
 BENCH_TEST(wake__shows_that_it_is_under_way, wake_pods_phase)
 
-/* --- decision 48: asleep, but never said so
+/* --- asleep, but never said so
  * --------------------------------------------------------------------------------------- */
 
 static void crashed_after_remove(struct provider_bench *bench) {

@@ -1,4 +1,4 @@
-/* Goal: a host that reboots, shuts down or was cut off costs no guest and no node. Decision 44. */
+/* Goal: a host that reboots, shuts down or was cut off costs no guest and no node. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Goal: what the API server shows of a pod is true, lands in the right order and only on the right incarnation.
- * contract/07 8.5, 9, 10, 11, contract/08 3.6, decision 19, F13, F15, F16. */
+ * Decision 19. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -93,7 +93,7 @@ static void restore_without_lease(struct provider_bench *bench, const char *os, 
 
     provider_bench_publish(bench, N, "hibernate", 9, NULL, NULL, false);
     fake_host_set_auto_lease(bench->host, false);
-    fake_host_set_lease(bench->host, "02:00:00:00:00:a1", "10.44.0.46"); /* of the last NIC (F16 a) */
+    fake_host_set_lease(bench->host, "02:00:00:00:00:a1", "10.44.0.46"); /* of the last NIC */
     snprintf(annotations, sizeof annotations,
              "vm.cocoonstack.io/name=" N
              ",cocoonset.cocoonstack.io/managed=true,vm.cocoonstack.io/backend=cloud-hypervisor,"
@@ -315,7 +315,7 @@ static void lease_expires_or_is_unreadable(struct provider_bench *bench) {
     fake_kube_forget_requests(bench->server);
     fake_host_set_leases_broken(bench->host, true);
     provider_bench_sleep(40000);
-    ck_assert_uint_eq(patches(bench), 0); /* F16 b */
+    ck_assert_uint_eq(patches(bench), 0);
     ck_assert_str_eq(vk_address_known(entry_of(bench)), ip);
     fake_host_set_leases_broken(bench->host, false);
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), NULL);
@@ -493,7 +493,7 @@ static void refused_message(struct provider_bench *bench) {
                                                             .status = 422,
                                                             .cause_field = "metadata.annotations"});
     publish(bench, VK_PHASE_FAILED_OPERATION, "bad \xff text");
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed"); /* decision 46 */
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), "");
 }
 BENCH_TEST(lifecycle__a_refused_message_does_not_hide_the_state, refused_message)
@@ -620,7 +620,7 @@ static void another_writer(struct provider_bench *bench) {
     vk_provider_recheck_status(bench->provider, pod);
     cc_pod_unref(pod);
     provider_bench_sleep(1000);
-    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True"); /* F15 */
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
     ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "PodScheduled"), "True");
     /* One who never gives way is answered by the drift pass only. */
     for (int i = 0; i < 4; i++) {
@@ -663,7 +663,7 @@ static void foreign_host_ip(struct provider_bench *bench) {
 }
 BENCH_TEST(status__replaces_a_foreign_host_ip, foreign_host_ip)
 
-/* F13: the write for A is held back until B is there; it must not land, nor be repeated. */
+/* The write for A is held back until B is there; it must not land, nor be repeated. */
 static void hold_status(void *ctx, const char *method, const char *path) {
     bool *hold = ctx;
 
@@ -810,7 +810,7 @@ static void probe_intervals(struct provider_bench *bench) {
 }
 BENCH_TEST(probe__intervals_grow_to_one_second, probe_intervals)
 
-/* Decision 89: after a restore of etcd the set counts on from a lower generation. */
+/* After a restore of etcd the set counts on from a lower generation. */
 static void generation_goes_back(struct provider_bench *bench) {
     make(bench, RUN_POD);
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_GENERATION "=5", NULL), 0);

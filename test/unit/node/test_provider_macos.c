@@ -1,5 +1,5 @@
 /* Goal: a macOS guest is launched once, kept up by its probe, never doubled, never saved, and its delete is believed
- * only when the CLI says so. contract/07 chapter 17, contract/06 chapter 10. */
+ * only when the CLI says so. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -331,7 +331,7 @@ static void probes_the_banner(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
     fake_host_set_banner(bench->host, "");
 
-    /* A declared port wins (decision 31). */
+    /* A declared port wins. */
     fake_host_close_port(bench->host, 22);
     provider_bench_make(bench, "other",
                         "vm.cocoonstack.io/name=vk-o,cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/"

@@ -1,5 +1,5 @@
 /* Goal: a guest that runs gets its network setup and is reported ready, whatever went wrong before, and is never ready
- * without that setup. Decisions 92 and 93. */
+ * without that setup. Decision 93. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Goal: mode run boots from the right image with the pod's resources. contract/07 5.5 F and 6, decisions 34 and 43. */
+/* Goal: mode run boots from the right image with the pod's resources. Decision 43. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,4 @@
-/* Goal: a restart of the daemon or the host keeps every guest and resumes what was cut off. contract/07 14, decisions
- * 41, 44, 48, F14 b, F20. */
+/* Goal: a restart of the daemon or the host keeps every guest and resumes what was cut off. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -443,7 +442,7 @@ static void resumed_and_withdrawn(struct provider_bench *bench) {
 }
 BENCH_TEST(resume__failed_and_withdrawn, resumed_and_withdrawn)
 
-/* --- the host was rebooted (F20, decision 44)
+/* --- the host was rebooted
  * --------------------------------------------------------------------------------------------- */
 
 static void rebooted(struct provider_bench *bench) {
@@ -488,7 +487,7 @@ static void rebooted_and_broken(struct provider_bench *bench) {
 }
 BENCH_TEST(startup__failed_start_keeps_the_vm, rebooted_and_broken)
 
-/* F14 b: found terminating at start. */
+/* Found terminating at start. */
 static void terminating(struct provider_bench *bench) {
     add_vm(bench, NULL, NULL);
     put(bench, RUN_POD ",cocoonset.cocoonstack.io/snapshot-policy=never");

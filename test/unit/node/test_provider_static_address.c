@@ -1,5 +1,5 @@
 /* Goal: a Windows guest with a static address is ready only when the address took effect, and a console that does not
- * play along is a failure that ready does not hide. contract/07 8.4, contract/06 chapter 7. */
+ * play along is a failure that ready does not hide. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>

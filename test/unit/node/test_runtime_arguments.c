@@ -1,4 +1,4 @@
-/* Goal: every cocoon call has exactly the words of contract/06. Method: the pure builders against the contract's
+/* Goal: every cocoon call has exactly the words. Method: the pure builders against the contract's
  * vectors. */
 #include <check.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Goal: the CLI adapter calls exactly what contract/06 says, and takes nothing for granted that cocoon did not
+/* Goal: the CLI adapter calls exactly what cli_arguments.h says, and takes nothing for granted that cocoon did not
  * positively say. Method: a shell script written by each test plays cocoon; it logs its arguments. Rows of the contract
  * that need waiting are in test_runtime_save_procedure. */
 #include <check.h>
@@ -356,7 +356,7 @@ START_TEST(cli__questions_end) {
 }
 END_TEST
 
-/* A listing that fails inside cocoon's stream announces every VM of the node as deleted at once (06 chapter 4), and
+/* A listing that fails inside cocoon's stream announces every VM of the node as deleted at once, and
  * each is looked at: that must not be what brings the host down. */
 static int ask(void *arg, struct cc_err *err) {
     const struct vk_vm *vm = NULL;
@@ -407,7 +407,7 @@ static void executes(void *arg) {
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &code, &err), 0);
     ck_assert_int_eq(code, 7);
 
-    /* Decision 45: 128 + signal, not the -1 of the contract. */
+    /* 128 + signal, not the -1 of the contract. */
     write_script("kill -15 $$");
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &code, &err), 0);
     ck_assert_int_eq(code, 143);
@@ -692,7 +692,7 @@ START_TEST(cli__import) {
 }
 END_TEST
 
-/* contract/05 chapter 9, hazard: an importer that saw the end of a cut stream would take it for a whole one. It writes
+/* An importer that saw the end of a cut stream would take it for a whole one. It writes
  * its mark only after the end of its input. */
 static void abandons_import(void *arg) {
     struct vk_transfer *transfer = NULL;
@@ -939,7 +939,7 @@ static bool mount_credentials(const char *path) {
            cc_file_replace(file, "credentials\n", 12, 0600, NULL) == 0 && setenv("DOCKER_CONFIG", path, 1) == 0;
 }
 
-/* Decision 77. Method: this process leaves its host name behind in a UTS namespace of its own; its children find that
+/* Method: this process leaves its host name behind in a UTS namespace of its own; its children find that
  * of the parent process, which plays pid 1. The cgroup is a plain directory. What the daemon's variables name they can
  * read all the same: cocoon pulls images with the same credentials. */
 static void leaves_the_container(void *arg) {

@@ -1,4 +1,4 @@
-/* Goal: cocoon-macos is called exactly as contract/06 chapter 10 says, takes nothing for absent that it did not say,
+/* Goal: cocoon-macos is called exactly as its adapter's header says, takes nothing for absent that it did not say,
  * and is asked to end before it is killed. Method: a shell script plays the CLI and logs its arguments. */
 #include <check.h>
 #include <signal.h>

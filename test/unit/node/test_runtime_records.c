@@ -1,5 +1,4 @@
-/* Goal: cocoon's output is read strictly and within bounds, and means only what it positively says. contract/06 2.6
- * and 3. */
+/* Goal: cocoon's output is read strictly and within bounds, and means only what it positively says. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

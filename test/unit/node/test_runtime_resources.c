@@ -1,4 +1,4 @@
-/* Goal: pod resources become the CLI values of contract/06 2.8. Method: small pods, tables of the contract's vectors.
+/* Goal: pod resources become the CLI values. Method: small pods, tables of the contract's vectors.
  */
 #include <check.h>
 #include <inttypes.h>

@@ -1,5 +1,4 @@
-/* Goal: a Windows guest's network list is read right and a conversation survives noise, silence and a broken line.
- * contract/06 chapter 7. */
+/* Goal: a Windows guest's network list is read right and a conversation survives noise, silence and a broken line. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

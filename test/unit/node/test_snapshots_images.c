@@ -1,4 +1,4 @@
-/* Goal: bring-up gets the image that contract/06 2.5, contract/05 10 and contract/07 5.5 say, once, however many ask.
+/* Goal: bring-up gets the image that the pod names, once, however many ask.
  * Method: the simulated host and a registry in memory on virtual time. */
 #include <check.h>
 #include <stdio.h>

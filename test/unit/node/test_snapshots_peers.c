@@ -1,4 +1,4 @@
-/* Snapshots between nodes: contract/05 chapter 13. Real loop, loopback, files on disk. */
+/* Snapshots between nodes. Real loop, loopback, files on disk. */
 #include <check.h>
 #include <dirent.h>
 #include <fcntl.h>
@@ -312,7 +312,6 @@ static int ask(struct scene *scene, const char *method, const char *target, char
     return status;
 }
 
-/* contract/05 15.4 */
 SCENE_TEST(peers__worked_exchange) {
     char *text;
 
@@ -372,7 +371,6 @@ SCENE_TEST(peers__server_refusals) {
     char *link cc_cleanup(cc_free_p) = cc_xasprintf("%s/" ID "/passwd", scene->store);
     ck_assert_int_eq(symlink("/etc/passwd", link), 0);
     ck_assert_int_eq(ask(scene, "GET", "/v1/snapshot-slice?id=" ID "&file=passwd&offset=0&length=1", NULL), 404);
-    /* Decision 26. */
     scene->refuses = true;
     ck_assert_int_eq(ask(scene, "GET", "/v1/snapshot-plan?name=" VM, NULL), 403);
     ck_assert_int_eq(ask(scene, "GET", "/v1/snapshot-slice?id=" ID "&file=a&offset=0&length=1", NULL), 403);

@@ -1,6 +1,6 @@
-/* Goal: a push counts only when the registry proves to hold it, and a pull leaves a whole snapshot or none. contract/05
- * 8, 9, 12, decisions 42, 58, 70. Method: simulated hosts whose snapshots carry a number, a registry in memory, virtual
- * time; spools are real directories. */
+/* Goal: a push counts only when the registry proves to hold it, and a pull leaves a whole snapshot or none.
+ * Decision 42. Method: simulated hosts whose snapshots carry a number, a registry in memory, virtual time; spools are
+ * real directories. */
 #include <check.h>
 #include <dirent.h>
 #include <stdio.h>

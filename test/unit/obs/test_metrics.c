@@ -15,7 +15,7 @@ static char *written(struct cc_metrics *metrics) {
     return cc_buf_steal(&text);
 }
 
-/* Field case F18: a label value must not break the scrape. */
+/* A label value must not break the scrape. */
 START_TEST(metrics__label_values_are_escaped) {
     static const char *const labels[] = {"backend", NULL};
     struct cc_metrics *metrics = cc_metrics_new();

@@ -96,7 +96,7 @@ START_TEST(docker_config__order_of_sources) {
     static const char *const only_config[] = {"DOCKER_CONFIG", "%s/other", NULL};
     ck_assert_int_eq(find(only_config), 0);
     ck_assert_str_eq(found.username, "other");
-    /* Decision 81: DOCKER_AUTH_CONFIG first, always; what it lacks comes from the file. */
+    /* DOCKER_AUTH_CONFIG first, always; what it lacks comes from the file. */
     static const char *const overlay[] = {"DOCKER_AUTH_CONFIG", AUTH("env"), "HOME", "%s/home", NULL};
     ck_assert_int_eq(find(overlay), 0);
     ck_assert_str_eq(found.username, "env");

@@ -1,4 +1,4 @@
-/* Google's identity: files, metadata server, gcloud, and what the registry client makes of them. contract/05 11.6. */
+/* Google's identity: files, metadata server, gcloud, and what the registry client makes of them. */
 #include <check.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
@@ -192,7 +192,7 @@ WORLD_TEST(google__metadata_server_is_asked_again_when_it_is_ill) {
     w->failures = 100;
     check_found(w, "", "");
     check_requests(w, 5);
-    /* Nothing is remembered of that (decision 5). */
+    /* Nothing is remembered of that. */
     w->failures = 0;
     check_found(w, "_token", "ya29.T");
 }
@@ -217,7 +217,7 @@ WORLD_TEST(google__falls_through_to_dockers_configuration) {
     remove(folder);
 }
 
-/* Decision 81: who sets the variable means it. */
+/* Who sets the variable means it. */
 WORLD_TEST(google__comes_after_the_environments_own) {
     w->metadata = w->metadata_host;
     w->docker = "{\"auths\":{\"europe-docker.pkg.dev\":{\"username\":\"u\",\"password\":\"p\"}}}";

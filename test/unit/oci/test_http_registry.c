@@ -759,7 +759,7 @@ SCENE_TEST(http_registry__uploads_as_post_patch_put) {
              "GET /v2/\nHEAD /v2/" R "/blobs/%s\nPOST /v2/" R "/blobs/uploads/\nPATCH /v2/" R STATE "\nPUT /v2/" R STATE
              "&digest=sha256%%3A%s\n",
              digest, digest + 7);
-    check_trace(scene, expected); /* F25 (1) */
+    check_trace(scene, expected);
     CHECK_HEADER(2, "Content-Type", "application/json");
     CHECK_HEADER(2, "Content-Length", "0");
     CHECK_HEADER(3, "Content-Type", "application/octet-stream");
@@ -804,7 +804,7 @@ SCENE_TEST(http_registry__uploads_as_post_patch_put) {
     free(memory.bytes);
 }
 
-/* F25 (2)-(5) over clear text; the downgrade of (4) needs TLS and is tested on the resolver in test_registry_fetch. */
+/* Redirects over clear text; a downgrade needs TLS and is tested on the resolver in test_registry_fetch. */
 SCENE_TEST(http_registry__upload_locations) {
     struct memory memory;
     char digest[CC_DIGEST_BYTES], config[200];
@@ -847,7 +847,7 @@ SCENE_TEST(http_registry__upload_locations) {
     free(memory.bytes);
 }
 
-/* F23: the token expires during the PATCH. */
+/* The token expires during the PATCH. */
 SCENE_TEST(http_registry__f23_token_expires_during_a_long_upload) {
     struct memory memory;
     char digest[CC_DIGEST_BYTES];
@@ -884,7 +884,7 @@ SCENE_TEST(http_registry__f23_token_expires_during_a_long_upload) {
     free(memory.bytes);
 }
 
-/* F24: a broken PATCH begins again with a new session and the whole body. */
+/* A broken PATCH begins again with a new session and the whole body. */
 SCENE_TEST(http_registry__f24_broken_patch_starts_a_new_session) {
     struct memory memory;
     char digest[CC_DIGEST_BYTES];
@@ -1064,7 +1064,7 @@ SCENE_TEST(http_registry__puts_manifests) {
                      CC_INVALID);
     ck_assert_str_eq(err.reason, "MANIFEST_BLOB_UNKNOWN");
     ck_assert_ptr_nonnull(strstr(err.msg, "sha256:12"));
-    scene->rules[0] = (struct rule){"PUT", "/manifests/", .status = 412}; /* F27 */
+    scene->rules[0] = (struct rule){"PUT", "/manifests/", .status = 412};
     fake_http_forget(scene->server);
     ck_assert_int_eq(scene->port.ops->put_manifest(scene->port.ctx, N, "h", "application/x", "{}", 2, &err),
                      CC_INVALID);
@@ -1154,7 +1154,7 @@ SCENE_TEST(http_registry__redirects_lose_the_authorization) {
     fake_http_stop(storage);
 }
 
-/* F07: a registry that never answers is given up when the scope says so, and at the latest after CC_REGISTRY_CALL_MS.
+/* A registry that never answers is given up when the scope says so, and at the latest after CC_REGISTRY_CALL_MS.
  */
 SCENE_TEST(http_registry__a_silent_registry_is_given_up) {
     bool present;

@@ -42,7 +42,6 @@ START_TEST(registry_fetch__same_origin) {
 }
 END_TEST
 
-/* F25 and contract/05 11.2, 11.6 5. */
 START_TEST(registry_fetch__locations) {
     static const struct {
         const char *host, *from, *location, *expected; /* NULL = refused */

@@ -117,7 +117,7 @@ static int pull(struct cc_buf *into, struct cc_err *err) {
 /* --- push
  * ------------------------------------------------------------------------------------------------------------------ */
 
-/* contract/05 15.1: manifest and config byte for byte, and the order of the requests. */
+/* Manifest and config byte for byte, and the order of the requests. */
 FIBER_TEST(snapshot__push_worked_example) {
     struct exporter exporter = exporter_of();
     struct cc_snapshot_push_result result;
@@ -264,7 +264,7 @@ FIBER_TEST(snapshot__push_again_sends_no_data) {
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_BLOB), 5);
 }
 
-/* --- F26: the registry forgot a blob that it said it has
+/* --- the registry forgot a blob that it said it has
  * ----------------------------------------------------------------------- */
 
 static const char layer_2[] = "sha256:72297d3b5a9b315bf987f1109c13ce75e6291c0ab1c41a8874ed26a52be4280b";
@@ -406,7 +406,7 @@ FIBER_TEST(snapshot__pull_gives_the_archive_back) {
     int rc = pull(&out, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
     ck_assert_uint_eq(out.len, 7680);
-    /* contract/05 15.1. In the second of the export all is equal to it but the envelope's mode and file list. */
+    /* In the second of the export all is equal to it but the envelope's mode and file list. */
     fixture_expect_pulled_envelope(&archive);
     ck_assert(memcmp(out.data, archive.data, out.len) == 0);
     /* One writer made both, so the places are held to the example itself. */

@@ -26,7 +26,7 @@ static const char fixture_config[] =
     "\"sparseMap\":\"[{\\\"o\\\":0,\\\"l\\\":8},{\\\"o\\\":4096,\\\"l\\\":8}]\",\"sparseSize\":8192},"
     "\"overlay.qcow2\":{\"mode\":416},\"state.json\":{\"mode\":416}},\"createdAt\":\"2026-09-01T08:30:00.123456789Z\"}";
 
-/* contract/05 15.1, byte for byte. */
+/* The config blob of a v1 snapshot, byte for byte. */
 START_TEST(snapshot_config__worked_example) {
     struct cc_snapshot_config config;
     struct cc_err err = {0};

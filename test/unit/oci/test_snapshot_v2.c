@@ -32,7 +32,7 @@ static struct cc_registry port;
 static struct cc_buf archive;
 static char spool[64];
 
-/* contract/05 15.2: as 15.1 with a larger memory. */
+/* As 15.1 with a larger memory. */
 static void example_archive(void) {
     char *guest cc_cleanup(cc_free_p) = cc_xmalloc(PACKED_BYTES);
     memset(guest, 'A', MIB);
@@ -181,7 +181,7 @@ static void check_whole_pulls(void) {
     }
 }
 
-/* contract/05 15.2: byte for byte. */
+/* Byte for byte. */
 FIBER_TEST(snapshot_v2__worked_example) {
     const struct cc_mono at = {CC_TEST_MONO_START_NS + FIXTURE_CREATED_NS - CC_TEST_WALL_START_NS};
     size_t bytes = 0;
@@ -500,7 +500,7 @@ FIBER_TEST(snapshot_v2__an_unanswered_question_does_not_end_the_sending) {
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_BLOB), 1); /* the config */
 }
 
-/* F26 after a broken connection: what was found at the registry then was not sent, however much was before. */
+/* After a broken connection: what was found at the registry then was not sent, however much was before. */
 static int forget_blobs(void *ctx, enum cc_registry_op op, const char *repository, const char *reference CC_UNUSED,
                         struct cc_err *err CC_UNUSED) {
     char *digest = ctx;
@@ -876,7 +876,7 @@ static int pull_image(const char *text, struct cc_buf *into, struct cc_err *err)
     return cc_cloud_image_pull(&port, "images/debian", manifest, &sink, err);
 }
 
-/* contract/05 15.3: two parts out of order and a file of sums. */
+/* Two parts out of order and a file of sums. */
 FIBER_TEST(snapshot_v2__cloud_image) {
     static const char layer[] = "{\"mediaType\":\"%s\",\"digest\":\"%s\",\"size\":%d,\"annotations\":{"
                                 "\"org.opencontainers.image.title\":\"%s\"}}";

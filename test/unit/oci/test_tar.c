@@ -67,7 +67,7 @@ START_TEST(tar__reads_what_it_writes) {
     cc_buf_init(&archive, 1000000);
     fixture_archive(&archive);
     ck_assert_uint_eq(archive.len, 7680);
-    /* Positions of contract/05 15.1. */
+    /* Positions. */
     static const struct {
         size_t at;
         const char *name;

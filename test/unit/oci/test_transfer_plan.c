@@ -75,7 +75,7 @@ START_TEST(transfer_plan__memory_rule) {
 }
 END_TEST
 
-/* contract/05 chapter 16 "Prefetch window": in and out as a plan computes them. */
+/* In and out as a plan computes them. */
 START_TEST(transfer_plan__prefetch_window) {
     ck_assert_uint_eq(cc_prefetch_window(0, 100, 8, 300), 2);
     ck_assert_uint_eq(cc_prefetch_window(0, 100, 8, 299), 0);

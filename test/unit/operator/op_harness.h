@@ -1,5 +1,5 @@
-/* A CocoonSet controller between an API server and a registry in memory, on virtual time. Set `demo` in namespace `ns`,
- * as in the fixture of contract/03 part I. Included by the reconcile tests only, each of which is a program of its own.
+/* A CocoonSet controller between an API server and a registry in memory, on virtual time. Set `demo` in namespace `ns`.
+ * Included by the reconcile tests only, each of which is a program of its own.
  *
  *     static void does_it(void *arg) {
  *         struct op_test t;
@@ -139,7 +139,7 @@ CC_UNUSED static void op_stop_operator(struct op_test *t) {
     cc_metrics_free(t->metrics);
 }
 
-/* with_registry false: registry-less (decision 52). */
+/* with_registry false: registry-less. */
 CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
     *t = (struct op_test){.has_registry = with_registry};
     cc_log_set_level(CC_LOG_ERROR);

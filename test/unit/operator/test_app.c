@@ -1,4 +1,4 @@
-/* The operator as a process: exit codes, readiness, clean stop. contract/04 B2, B5, B12, decisions 20, 38, 39, 75. */
+/* The operator as a process: exit codes, readiness, clean stop. */
 #include "app.h"
 
 #include <arpa/inet.h>
@@ -423,7 +423,7 @@ START_TEST(app__ready_once_synced_and_stops_cleanly) {
                                         .service_account_directory = folder};
     cc_fiber_detach(cc_fiber_start(scene.loop, "watch-process", watch_process, &scene));
     ck_assert_int_eq(op_app_run(scene.loop, &scene.options), 0);
-    /* Decision 39: not ready without caches, ready with them, also without the lease. */
+    /* Not ready without caches, ready with them, also without the lease. */
     ck_assert_int_eq(scene.ready_before, 500);
     ck_assert_int_eq(scene.ready_after, 200);
     ck_assert_int_gt(scene.leases, 0);
@@ -597,7 +597,7 @@ static void watch_leader(void *arg) {
     cc_http_server_free(scene->api);
 }
 
-/* contract/04 B4, B7: both events name the Lease as the server has it. */
+/* Both events name the Lease as the server has it. */
 START_TEST(app__leads_and_says_so) {
     struct scene scene = {.grants_lease = true};
     char *namespace_file = cc_xasprintf("%s/namespace", folder);

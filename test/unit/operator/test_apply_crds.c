@@ -1,4 +1,4 @@
-/* The CRDs of an installation are brought up to date, or checked, through the kube port: decision 78. */
+/* The CRDs of an installation are brought up to date, or checked, through the kube port. */
 #include "apply_crds.h"
 
 #include <check.h>

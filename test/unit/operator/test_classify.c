@@ -1,4 +1,4 @@
-/* Who is who among the pods: contract/03 step 4, contract/02 chapter 17. */
+/* Who is who among the pods. */
 #include "guest/classify.h"
 
 #include <check.h>

@@ -1,5 +1,5 @@
 /* The status is true also while reconciles wait or fail, deadlines hold, and a pod that was never scheduled follows
- * every edit (decision 95). Both controllers run with their workers, so that backoff and timers are the real ones. */
+ * every edit. Both controllers run with their workers, so that backoff and timers are the real ones. */
 #include "op_harness.h"
 
 #define AGENT "'agent':{'image':'" IMG "'}"

@@ -1,4 +1,4 @@
-/* The pass skeleton and the watches: contract/03 B, steps 1 to 5 and 14, part E; F01, F03, F07. */
+/* The pass skeleton and the watches. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
@@ -156,7 +156,7 @@ START_TEST(controller__pods_ahead_of_the_cache) {
 }
 END_TEST
 
-/* A flag is cleared by removing its key (contract/02 7). */
+/* A flag is cleared by removing its key. */
 static void flags_are_removed(void *arg) {
     struct op_test t;
 
@@ -208,7 +208,7 @@ START_TEST(controller__a_settled_pass_calls_nobody) {
 }
 END_TEST
 
-/* F01: equal conditions are equal whatever the clock says. */
+/* Equal conditions are equal whatever the clock says. */
 static void the_clock_writes_no_status(void *arg) {
     struct op_test t;
 
@@ -444,7 +444,7 @@ START_TEST(controller__a_settled_wake_lets_the_migration_begin) {
 }
 END_TEST
 
-/* F03: the namespace goes; nothing can be created in it, and a fresh event beats the back-off of the failed creates. */
+/* The namespace goes; nothing can be created in it, and a fresh event beats the back-off of the failed creates. */
 static void a_terminating_namespace(void *arg) {
     struct op_test t;
 
@@ -479,7 +479,7 @@ START_TEST(controller__a_terminating_namespace) {
 }
 END_TEST
 
-/* F07: each call to a silent registry ends, as the real adapter's do; four sets that wait for it do not starve a fifth.
+/* Each call to a silent registry ends, as the real adapter's do; four sets that wait for it do not starve a fifth.
  */
 static int hang_for_all_but_e(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
                               struct cc_err *err) {

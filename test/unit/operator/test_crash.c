@@ -1,6 +1,6 @@
 /* No VM state is ever lost: each scenario runs once for every API and registry call that it makes, with that call
  * failing before or after its effect, next to a small stand-in for the nodes. After every call the invariants must
- * hold, and the scenario must reach its goal all the same. contract/03 6.3, 10.1, step 2. */
+ * hold, and the scenario must reach its goal all the same. */
 #include "op_harness.h"
 
 #include "meta/records.h"
@@ -114,7 +114,7 @@ static void hibernate(struct world *w, struct vm *vm, const char *pod, const cha
     op_set_state(&w->t, pod, P_STATE_HIBERNATED, stamp);
 }
 
-/* Wake, restore or fresh boot as contract/07 5.3 has it. */
+/* Wake, restore or fresh boot as a node decides it. */
 static void bring_up(struct world *w, struct vm *vm, const char *pod, const json_t *annotations, int64_t stamp) {
     bool tagged = op_has_tag(&w->t, vm->name, "hibernate");
     bool asleep = cc_text_equal(cc_json_text(annotations, CC_KEY_LIFECYCLE_STATE), "hibernated");

@@ -1,7 +1,6 @@
 /* No VM state is ever lost, part two: seat release, wakes, migrations and CocoonHibernations, next to two nodes that
  * take two turns for a hibernation (push, then remove) and never stop half-way. Each scenario runs once for every call
- * that it makes, with that call failing before or after its effect, and with caches that lag. contract/03 6.2, steps 8
- * to 10, contract/04 A6, A10, decisions 17, 51. */
+ * that it makes, with that call failing before or after its effect, and with caches that lag. */
 #include "op_harness.h"
 
 #include "meta/records.h"

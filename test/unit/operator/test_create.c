@@ -1,4 +1,4 @@
-/* The snapshot image rule and restore marking of a created pod: contract/03 C and D. */
+/* The snapshot image rule and restore marking of a created pod. */
 #include "op_harness.h"
 
 #include "cocoonset/act/create.h"
@@ -173,7 +173,7 @@ START_TEST(create__a_malformed_spec_touches_nothing) {
 }
 END_TEST
 
-/* Decision 51: a CocoonHibernation that goes while the pod is away, or while it comes back, leaves its tag to the set.
+/* A CocoonHibernation that goes while the pod is away, or while it comes back, leaves its tag to the set.
  * The record owes the tag its reclaim before the pod is there; a sub-agent also its restore. */
 static void a_restored_pod_is_recorded(void *arg) {
     struct op_test t;

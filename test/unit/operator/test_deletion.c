@@ -1,4 +1,4 @@
-/* Step 2, a set that is being deleted: contract/03, decisions 41 and 81, F03. */
+/* Step 2, a set that is being deleted (decision 41). */
 #include "op_harness.h"
 
 #include "cocoonset/requests/deletion.h"

@@ -1,4 +1,4 @@
-/* Evictions and edits keep the guest: decisions 83 and 84. */
+/* Evictions and edits keep the guest (decision 83). */
 #include "cocoonset/pass/late_creates.h"
 #include "op_restart.h"
 

@@ -1,4 +1,4 @@
-/* The CocoonHibernation controller: contract/04 part A, decisions 16-18, 51, 52, 72, 80. CR ns/demo-0 for the pod of
+/* The CocoonHibernation controller. CR ns/demo-0 for the pod of
  * that name, whose VM is VM_M. */
 #include "op_harness.h"
 
@@ -282,7 +282,7 @@ static void hibernating_until_it_is_confirmed(void *arg) {
     ck_assert(op_has_event(&t, "Normal Hibernated snapshot " VM " pushed to the registry\n"));
     ck_assert_double_eq(observations(&t, "hibernate", "ok"), 1);
     CC_VECTOR("04-12");
-    /* Decision 16: once a round. */
+    /* Once a round. */
     ck_assert_int_eq(pass(&t), 0);
     ck_assert_uint_eq(count_text(t.event_log.data, "Normal Hibernated"), 1);
     op_test_end(&t);
@@ -814,7 +814,6 @@ static void deletion_drops_the_tag_of_a_running_vm(void *arg) {
     op_test_end(&t);
 }
 
-/* Decision 51. */
 static void deletion_keeps_the_tag_of_a_sleeping_vm(void *arg) {
     static const int states[] = {ASKED | CONFIRMED, ASKED | LIVE, 0};
     struct op_test t;
@@ -1020,7 +1019,7 @@ static void pod_events_reach_their_crs(void *arg) {
     CC_VECTOR("04-49");
 }
 
-/* Decision 80: the pod came before its CR, unlabelled and without a VM name. The cache dropped it. */
+/* The pod came before its CR, unlabelled and without a VM name. The cache dropped it. */
 static void a_pod_that_the_cache_lacks(void *arg) {
     struct op_test t;
 
@@ -1039,7 +1038,6 @@ static void a_pod_that_the_cache_lacks(void *arg) {
 
 /* --- decisions ---------------------------------------------------------------------------------------------------- */
 
-/* Decisions 17 and 72. */
 static void a_suspended_set_wins(void *arg) {
     struct op_test t;
 
@@ -1093,7 +1091,6 @@ static void the_pod_of_a_lost_set_is_not_woken(void *arg CC_UNUSED) {
     }
 }
 
-/* Decision 52. */
 static void without_a_registry(void *arg) {
     struct op_test t;
 
@@ -1143,7 +1140,7 @@ static void without_a_registry(void *arg) {
     op_test_end(&t);
 }
 
-/* Decision 51: the set takes the pod back once the CR is gone. */
+/* The set takes the pod back once the CR is gone. */
 static void the_set_takes_over_from_a_deleted_cr(void *arg) {
     struct op_test t;
 

@@ -1,4 +1,4 @@
-/* Steps 7 and 11, the main agent: contract/03, decisions 7 to 9. */
+/* Steps 7 and 11, the main agent. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/events.h"
@@ -170,7 +170,7 @@ START_TEST(main_agent__a_failed_quiesce_stays_parked) {
 }
 END_TEST
 
-/* Decision 8: a failed main reclaims nothing. */
+/* A failed main reclaims nothing. */
 static void a_failed_main_keeps_the_tags(void *arg) {
     struct op_test t;
 
@@ -216,7 +216,7 @@ START_TEST(main_agent__waits_until_ready) {
 }
 END_TEST
 
-/* Decision 7: phase unchanged while in backoff, Failed when parked or blocked. */
+/* Phase unchanged while in backoff, Failed when parked or blocked. */
 static void backoff_and_parking(void *arg) {
     struct op_test t;
 
@@ -255,7 +255,7 @@ START_TEST(main_agent__backoff_and_parking) {
 }
 END_TEST
 
-/* Decision 9: the parked name is blocked for the main of a suspended set too. */
+/* The parked name is blocked for the main of a suspended set too. */
 static void a_parked_main_is_not_created_while_suspended(void *arg) {
     struct op_test t;
 

@@ -1,4 +1,4 @@
-/* Step 8, migration: contract/03 step 8, 8.1, 8.2, decisions 12, 52, 65. */
+/* Step 8, migration. */
 #include "op_harness.h"
 
 #include "cocoonset/act/converge.h"
@@ -348,7 +348,7 @@ static void hibernations_come_first(void *arg) {
         {"03-58", "Wake", "Active", 1, 1, P_RUNS, true, false},
         {"03-59", "Wake", "Failed", 1, 1, 0, false, true},
         {"03-60", "Wake", "Active", 2, 1, P_RUNS, false, true},
-        /* Decision 12: >=, and a desire=Hibernate CR counts in any phase. */
+        /* >=, and a desire=Hibernate CR counts in any phase. */
         {NULL, "Wake", "Active", 1, 2, P_RUNS, true, false},
         {NULL, "Hibernate", "Active", 1, 1, P_RUNS, false, true},
     };
@@ -382,7 +382,7 @@ static void hibernations_come_first(void *arg) {
     }
     CC_VECTOR("03-62");
 
-    /* Decision 65: without a tag too, so that rule 7 does not quiesce under a wake. */
+    /* Without a tag too, so that rule 7 does not quiesce under a wake. */
     begin(&t, PINNED, "Running");
     put_main(&t, "node-a", P_RUNS);
     put_cr(&t, "Wake", "Waking", 1, 1);
@@ -550,7 +550,6 @@ static void unsuspended_onto_another_node(void *arg) {
     op_test_end(&t);
 }
 
-/* Decision 52. */
 static void without_a_registry(void *arg) {
     struct op_test t;
 

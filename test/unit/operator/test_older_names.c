@@ -1,4 +1,4 @@
-/* Goal: the VMs of an older operator, whose names have another form (contract/02 10.4), keep their memory through all
+/* Goal: the VMs of an older operator, whose names have another form, keep their memory through all
  * that makes their pods anew. Method: whole passes over pods with such names. */
 #include "op_harness.h"
 

@@ -1,4 +1,4 @@
-/* Flags, variables, defaults: contract/04 B1. */
+/* Flags, variables, defaults. */
 #include "options.h"
 
 #include <check.h>
@@ -67,7 +67,7 @@ START_TEST(options__concurrency_comes_from_the_variable) {
 
     parse(&set);
     ck_assert_int_eq(set.options.cocoonset_concurrency, 8);
-    /* Decisions 24 and 62: fatal, naming the variable and what is accepted. */
+    /* Fatal, naming the variable and what is accepted. */
     parse(&malformed);
     ck_assert_int_eq(malformed.outcome, OP_OPTIONS_FATAL);
     ck_assert_ptr_nonnull(strstr(malformed.err.msg, "COCOONSET_CONCURRENCY"));

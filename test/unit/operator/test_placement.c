@@ -1,5 +1,5 @@
-/* What makes a pod drift from its set, and where it may go: contract/03 11.2 and part F, as the steps use it; and the
- * shape of the operator's log lines (contract/04 B3). */
+/* What makes a pod drift from its set, and where it may go, as the steps use it; and the
+ * shape of the operator's log lines. */
 #include "op_harness.h"
 
 #include <fcntl.h>

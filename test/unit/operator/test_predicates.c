@@ -1,4 +1,4 @@
-/* Which watch events cause a pass: contract/03 part E. */
+/* Which watch events cause a pass. */
 #include "plan/predicates.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* Rebuild budget and dead letters: contract/03 11.3, decision 6. */
+/* Rebuild budget and dead letters. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
@@ -58,7 +58,7 @@ START_TEST(rebuild__decide) {
         {POD(LETTER("2")), false, NULL, OP_REBUILD_UNPARK, 0, 0},
         {POD(BAD), true, &old, OP_REBUILD_DELETE, 0, 1},      /* parked at an older generation */
         {POD(BAD), true, &crashed, OP_REBUILD_PARK, 0, 0},    /* history written, letter not yet */
-        {POD(BAD), true, &older, OP_REBUILD_DELETE, 0, 1},    /* decision 6: counts belong to a generation */
+        {POD(BAD), true, &older, OP_REBUILD_DELETE, 0, 1},    /* Counts belong to a generation */
         {POD(BAD), true, &future, OP_REBUILD_WAIT, 30000, 0}, /* another clock: never more than the backoff */
     };
 

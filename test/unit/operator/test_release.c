@@ -1,4 +1,4 @@
-/* hibernatePolicy release: contract/03 6.2. */
+/* hibernatePolicy release. */
 #include "op_harness.h"
 
 #include "cocoonset/act/actions.h"
@@ -158,7 +158,7 @@ static void a_failing_main_is_waited_for(void *arg) {
     op_test_end(&t);
 }
 
-/* Decision 52: the snapshot is on the node only, so the pod keeps its seat, and the status says why. */
+/* The snapshot is on the node only, so the pod keeps its seat, and the status says why. */
 static void without_a_registry_seats_stay(void *arg) {
     struct op_test t;
 
@@ -174,7 +174,7 @@ static void without_a_registry_seats_stay(void *arg) {
     op_test_end(&t);
 }
 
-/* contract/02 14.2: what reads as wanted costs no request. */
+/* What reads as wanted costs no request. */
 static void wrappers_skip(void *arg) {
     struct op_test t;
     struct op_pass pass;

@@ -1,4 +1,4 @@
-/* The status of a set: contract/03 step 14, contract/01 10.5. */
+/* The status of a set. */
 #include "plan/status.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* Step 12, sub-agents: contract/03, decision 11, F02. */
+/* Step 12, sub-agents. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
@@ -397,7 +397,7 @@ START_TEST(sub_agents__the_shortest_wait_is_reported) {
 }
 END_TEST
 
-/* F02: one create is stored but answered 504, and the watch lags behind both. */
+/* One create is stored but answered 504, and the watch lags behind both. */
 static void a_create_that_seems_to_fail(void *arg) {
     struct op_test t;
 
@@ -530,7 +530,7 @@ START_TEST(sub_agents__forgets_are_written_once) {
 }
 END_TEST
 
-/* Image conflicts inside the fan-out: concurrent forgets do not undo one another (decision 11). */
+/* Image conflicts inside the fan-out: concurrent forgets do not undo one another. */
 static void concurrent_forgets(void *arg) {
     struct op_test t;
     struct cc_arena arena = {0};
@@ -659,7 +659,7 @@ START_TEST(sub_agents__a_tag_that_a_hibernation_made_is_not_stale) {
 }
 END_TEST
 
-/* Decision 89: etcd is restored to a time before the scale-down, and the watches are not told. */
+/* Etcd is restored to a time before the scale-down, and the watches are not told. */
 static void restored_before_a_scale_down(void *arg) {
     struct op_test t;
 

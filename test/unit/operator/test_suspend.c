@@ -1,4 +1,4 @@
-/* Step 6, suspend: contract/03 6.1 and 6.3. */
+/* Step 6, suspend. */
 #include "op_harness.h"
 
 #include "cocoonset/requests/suspend.h"
@@ -98,7 +98,7 @@ static void static_toolboxes_and_failed_pods_do_not_count(void *arg) {
     op_put_tag(&t, VM_M, "hibernate", IMG);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_str_eq(op_phase(&t), "Suspended");
-    /* It is asked all the same (contract/03 6.1 row 3). */
+    /* It is asked all the same. */
     ck_assert(op_is_flagged(&t, "demo-tb", CC_KEY_HIBERNATE));
     CC_VECTOR("03-24");
     op_test_end(&t);
@@ -391,7 +391,7 @@ START_TEST(suspend__a_cache_that_is_behind_suspends_nothing) {
 }
 END_TEST
 
-/* F06: the record cannot be written, so no VM is put to sleep. */
+/* The record cannot be written, so no VM is put to sleep. */
 static void full_annotations_keep_the_vms_running(void *arg) {
     struct op_test t;
 
@@ -421,7 +421,7 @@ START_TEST(suspend__full_annotations_keep_the_vms_running) {
 }
 END_TEST
 
-/* Decision 52: the report of the node is the whole gate, and a recreated main goes back to its node. */
+/* The report of the node is the whole gate, and a recreated main goes back to its node. */
 static void without_a_registry(void *arg) {
     struct op_test t;
 
@@ -438,7 +438,7 @@ static void without_a_registry(void *arg) {
                                     "spec/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/"
                                     "nodeSelectorTerms/0/matchExpressions/0/values/0"),
                      "node-a");
-    /* The node finds its local snapshot by itself (contract/07 5.3). */
+    /* The node finds its local snapshot by itself. */
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
     /* Nobody knows yet where it would fall asleep, and could not send its successor there (seed 2026122529026). */
     ck_assert_int_eq(op_pass(&t), 0);

@@ -1,4 +1,4 @@
-/* Step 13, toolboxes: contract/03. */
+/* Step 13, toolboxes. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"

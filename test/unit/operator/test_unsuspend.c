@@ -1,4 +1,4 @@
-/* Step 10, unsuspend and reclaim: contract/03 10.1 and 10.2. */
+/* Step 10, unsuspend and reclaim. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"

@@ -1,4 +1,4 @@
-/* The conditions of a set say what it waits for (contract/01 3.2), and a VM that was never created does not hold up a
+/* The conditions of a set say what it waits for, and a VM that was never created does not hold up a
  * suspend. The controller runs with its workers, so that timers and the number of status writes are the real ones. */
 #include "op_harness.h"
 

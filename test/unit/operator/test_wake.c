@@ -1,4 +1,4 @@
-/* Step 9, wake: contract/03, decision 10. */
+/* Step 9, wake. */
 #include "op_harness.h"
 
 #include "plan/transit.h"

@@ -1,5 +1,5 @@
 /* Which kind of guest a pod has, and whether its VM needs the post-clone setup. Every clone, fork and wake gets the
- * setup; a VM that `vm run` booted does not (decision 92). No function yields. */
+ * setup; a VM that `vm run` booted does not. No function yields. */
 #ifndef VK_PROVIDER_GUEST_GUEST_H
 #define VK_PROVIDER_GUEST_GUEST_H
 

@@ -1,4 +1,4 @@
-/* Linux guests, and every other that is neither Windows nor macOS (contract/06 6.4). */
+/* Linux guests, and every other that is neither Windows nor macOS. */
 #ifndef VK_PROVIDER_GUEST_LINUX_H
 #define VK_PROVIDER_GUEST_LINUX_H
 

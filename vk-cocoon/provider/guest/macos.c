@@ -310,7 +310,7 @@ static int remove_guest(struct vk_entry *entry, const struct cc_pod *pod, struct
     return is_gone ? 0 : cc_err_wrap(err, "remove vm qemu-%s", name);
 }
 
-/* macOS answers no ping; the banner shows that more than the port is up (contract/06 10.3). */
+/* macOS answers no ping; the banner shows that more than the port is up. */
 static int probe(const struct vk_network *network, const char *ip, struct cc_err *err) {
     return network->ops->tcp_banner(network->ctx, ip, SSH_PORT, "SSH-", err);
 }

@@ -1,4 +1,4 @@
-/* The static addresses of a Windows guest, set over its serial console (contract/07 8.4, contract/06 chapter 7). These
+/* The static addresses of a Windows guest, set over its serial console. These
  * are needs_addresses and set_addresses of guest/type.h. */
 #ifndef VK_PROVIDER_GUEST_STATIC_ADDRESS_H
 #define VK_PROVIDER_GUEST_STATIC_ADDRESS_H

@@ -1,4 +1,4 @@
-/* VNC ports of macOS guests (contract/07 17.3). A claim is entry->vnc_port. */
+/* VNC ports of macOS guests. A claim is entry->vnc_port. */
 #ifndef VK_PROVIDER_GUEST_VNC_H
 #define VK_PROVIDER_GUEST_VNC_H
 

@@ -99,7 +99,7 @@ static void restore_nic(struct vk_entry *entry) {
         cc_log_error("nic could not be given back", CC_KV("vm", entry->vm->id), CC_KV("error", err.msg));
         return;
     }
-    /* The new NIC has a new MAC. If that cannot be read, the old record is better than none (decision 29). */
+    /* The new NIC has a new MAC. If that cannot be read, the old record is better than none. */
     if (runtime->ops->inspect(runtime->ctx, entry->vm->id, &now, &err) == 0)
         vk_entry_update_vm(entry, now);
     else

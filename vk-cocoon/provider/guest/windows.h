@@ -1,4 +1,4 @@
-/* Windows guests (contract/06 5.4 and 6.4). */
+/* Windows guests. */
 #ifndef VK_PROVIDER_GUEST_WINDOWS_H
 #define VK_PROVIDER_GUEST_WINDOWS_H
 

@@ -1,4 +1,4 @@
-/* The address of a pod's VM (contract/07 9.1). The strings are borrowed until the next yield; "" = none. */
+/* The address of a pod's VM. The strings are borrowed until the next yield; "" = none. */
 #ifndef VK_PROVIDER_HOST_ADDRESS_H
 #define VK_PROVIDER_HOST_ADDRESS_H
 

@@ -1,4 +1,4 @@
-/* Whether a hibernated guest exists under a VM name, and what that means for a new pod (contract/07 5.3). */
+/* Whether a hibernated guest exists under a VM name, and what that means for a new pod. */
 #ifndef VK_PROVIDER_HOST_EVIDENCE_H
 #define VK_PROVIDER_HOST_EVIDENCE_H
 

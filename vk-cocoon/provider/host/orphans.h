@@ -1,4 +1,4 @@
-/* VMs without a pod (contract/07 14.4). */
+/* VMs without a pod. */
 #ifndef VK_PROVIDER_HOST_ORPHANS_H
 #define VK_PROVIDER_HOST_ORPHANS_H
 

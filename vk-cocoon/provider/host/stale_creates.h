@@ -1,4 +1,4 @@
-/* VMs in state `creating`: contract/07 14.2. The daemon never runs `vm rm` on one: it would queue behind a live clone
+/* VMs in state `creating`. The daemon never runs `vm rm` on one: it would queue behind a live clone
  * and then take the finished VM. */
 #ifndef VK_PROVIDER_HOST_STALE_CREATES_H
 #define VK_PROVIDER_HOST_STALE_CREATES_H

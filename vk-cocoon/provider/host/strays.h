@@ -1,7 +1,7 @@
-/* Strays: VMs that an earlier pod of their name left here, when it was deleted by force or with its Node. contract/07
- * 5.2 adopts them. But the guest may have gone on elsewhere and be hibernated by now: the adopted VM would be called
- * ready, and the operator would drop the guest's tag for it. So the VM is set aside (host/set_aside.h) or, if its
- * owner is unknown, both are kept until an administrator decides.
+/* Strays: VMs that an earlier pod of their name left here, when it was deleted by force or with its Node. A create
+ * adopts them. But the guest may have gone on elsewhere and be hibernated by now: the adopted VM would be called ready,
+ * and the operator would drop the guest's tag for it. So the VM is set aside (host/set_aside.h) or, if its owner is
+ * unknown, both are kept until an administrator decides.
  *
  * No clock can tell a stray from the pod's own VM; the order of two steps does. No VM is started for a pod before
  * it has a lifecycle state at the API server, and it gets none while a stray is in its way. */

@@ -1,5 +1,4 @@
-/* Where a hibernated guest is cloned from: the local copy, the snapshot cache, a peer or the registry (contract/07
- * chapter 7). */
+/* Where a hibernated guest is cloned from: the local copy, the snapshot cache, a peer or the registry. */
 #ifndef VK_PROVIDER_HOST_WAKE_SOURCE_H
 #define VK_PROVIDER_HOST_WAKE_SOURCE_H
 

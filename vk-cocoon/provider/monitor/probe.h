@@ -1,4 +1,4 @@
-/* Readiness probes (contract/07 11.3, contract/08 6). The result is entry->probe; a guest that is silent is reported to
+/* Readiness probes. The result is entry->probe; a guest that is silent is reported to
  * the worker. */
 #ifndef VK_PROVIDER_MONITOR_PROBE_H
 #define VK_PROVIDER_MONITOR_PROBE_H

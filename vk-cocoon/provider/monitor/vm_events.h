@@ -1,4 +1,4 @@
-/* The host's stream of VM events (contract/06 chapter 4). A VM that may have stopped is reported to its pod's worker,
+/* The host's stream of VM events. A VM that may have stopped is reported to its pod's worker,
  * which inspects it. */
 #ifndef VK_PROVIDER_MONITOR_VM_EVENTS_H
 #define VK_PROVIDER_MONITOR_VM_EVENTS_H

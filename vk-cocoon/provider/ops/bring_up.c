@@ -379,7 +379,7 @@ static int save_if_admitted(const struct fork_flight *flight, const struct vk_vm
     return rc != 0 ? rc : runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, description, err);
 }
 
-/* contract/07 5.5 C: one baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
+/* One baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
  * no baseline of it. */
 static int save_baseline(void *argument, struct cc_err *err) {
     struct fork_flight *flight = argument;

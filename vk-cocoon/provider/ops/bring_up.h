@@ -1,4 +1,4 @@
-/* The ways to a new VM: restore, clone, fork and boot (contract/07 5.5). */
+/* The ways to a new VM: restore, clone, fork and boot. */
 #ifndef VK_PROVIDER_OPS_BRING_UP_H
 #define VK_PROVIDER_OPS_BRING_UP_H
 

@@ -1,4 +1,4 @@
-/* Which way a pod gets its VM (contract/07 5.4, 5.5 D). Pure. */
+/* Which way a pod gets its VM. Pure. */
 #ifndef VK_PROVIDER_OPS_BRING_UP_PATH_H
 #define VK_PROVIDER_OPS_BRING_UP_PATH_H
 

@@ -1,4 +1,4 @@
-/* A VM that may have stopped by itself (contract/07 chapter 15, decisions 44, 50 and 97). One that is down is started,
+/* A VM that may have stopped by itself (decisions 50 and 97). One that is down is started,
  * one that is gone has its pod evicted, and while its state is unknown it is kept. Both functions always return 0: what
  * cannot be resolved now is checked again with backoff. */
 #ifndef VK_PROVIDER_OPS_CHECK_VM_H

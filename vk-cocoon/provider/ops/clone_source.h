@@ -1,4 +1,4 @@
-/* The local snapshot that a pod of mode `clone` is cloned from, and whether it may be (contract/07 5.5 E, decision 85).
+/* The local snapshot that a pod of mode `clone` is cloned from, and whether it may be (decision 85).
  */
 #ifndef VK_PROVIDER_OPS_CLONE_SOURCE_H
 #define VK_PROVIDER_OPS_CLONE_SOURCE_H

@@ -91,7 +91,7 @@ static const char *verdict_name(enum vk_verdict verdict) {
 }
 
 /* Hibernation is requested, the pod has no VM, and its snapshot is there. Nothing has to boot for that, and a sub-agent
- * could not: its snapshot and its fork source would contradict each other (decision 48). */
+ * could not: its snapshot and its fork source would contradict each other. */
 static bool is_hibernated(struct vk_op *op, const struct vk_evidence *evidence) {
     return evidence->kind == VK_EVIDENCE_FOUND && vk_entry_wants_hibernate(op->entry) && !vk_pod_has_id(op->pod) &&
            (cc_text_is_empty(evidence->image) || cc_image_matches(evidence->image, op->spec.image));
@@ -125,7 +125,7 @@ static void report_missing_snapshot(struct vk_op *op) {
                        "node %s found no snapshot of vm %s; the new pod boots fresh", node, op->spec.vm_name);
 }
 
-/* May this pod boot, and from what? When that is unknown, it may not (contract/07 5.3). */
+/* May this pod boot, and from what? When that is unknown, it may not. */
 static int decide_restore(struct vk_op *op, struct vk_bring_up *work, bool *ret_is_hibernated, struct cc_err *err) {
     struct vk_provider *provider = op->provider;
     const struct cc_vm_spec *spec = &op->spec;
@@ -260,7 +260,7 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {0};
     bool is_hibernated = false;
 
-    /* A marked restore that is refused is a failed wake (decision 30). */
+    /* A marked restore that is refused is a failed wake. */
     if (account_for_vanished(op, err) != 0 || decide_restore(op, &work, &is_hibernated, err) != 0)
         return fail(op, "HibernateEvidenceFailed", cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_RESTORE),
                     err);
@@ -274,7 +274,7 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
                                             : fail(op, "CreateBringUpFailed", work.is_restore, err);
 }
 
-/* --- a VM that is there (contract/07 5.2) ------------------------------------------------------------------------- */
+/* --- a VM that is there ------------------------------------------------------------------------------------------- */
 
 /* Reported by the error alone, which becomes the pod's status and an event: host/strays.h says why. */
 static int check_stray(struct vk_op *op, struct cc_err *err) {

@@ -1,4 +1,4 @@
-/* CreatePod (contract/07 chapter 5). */
+/* CreatePod. */
 #ifndef VK_PROVIDER_OPS_CREATE_H
 #define VK_PROVIDER_OPS_CREATE_H
 

@@ -42,7 +42,7 @@ static bool keeps_snapshot(const struct vk_op *op) {
            (op->entry->observed && cc_flag_is_set(&op->entry->observed->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT));
 }
 
-/* Without a bound VM the host is asked by name, so that nothing leaks (decision 27). *ret: a reference, or NULL. */
+/* Without a bound VM the host is asked by name, so that nothing leaks. *ret: a reference, or NULL. */
 static int find_vm(struct vk_op *op, const struct vk_vm **ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *name = op->spec.vm_name;
@@ -61,7 +61,7 @@ static int find_vm(struct vk_op *op, const struct vk_vm **ret, struct cc_err *er
         cc_log_warn("vm of a deleted pod belongs to another pod and is left alone", CC_KV("vm", name),
                     CC_KV("pod", op->entry->key), CC_KV("owner", owner->key));
     } else if (cc_text_equal(vm->state, "creating")) {
-        /* Removing it would queue behind a live clone and then take the finished VM (decision 79). */
+        /* Removing it would queue behind a live clone and then take the finished VM. */
         vk_stale_create_watch(op->provider, vm);
         rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created, waiting for the stale-create sweep", name);
     } else if (vk_stray_check(op->provider, op->pod, err) == 0) {
@@ -242,7 +242,7 @@ static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
 
 /* --- local snapshots ---------------------------------------------------------------------------------------------- */
 
-/* Is the local snapshot the only place where the guest may live? Such a copy goes only with its set (decision 52). */
+/* Is the local snapshot the only place where the guest may live? Such a copy goes only with its set. */
 static bool is_only_copy(struct vk_op *op, bool has_vm) {
     enum vk_phase phase = op->entry->pod ? op->entry->state.phase : vk_pod_phase(op->pod);
     bool is_hibernated = cc_pod_is_hibernating(op->pod) || phase == VK_PHASE_HIBERNATED;

@@ -1,4 +1,4 @@
-/* DeletePod (contract/07 chapter 12, decisions 27, 28, 52, 55, 57, 79 and 83). */
+/* DeletePod (decisions 55, 57 and 83). */
 #ifndef VK_PROVIDER_OPS_DELETE_H
 #define VK_PROVIDER_OPS_DELETE_H
 

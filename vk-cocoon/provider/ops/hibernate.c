@@ -144,7 +144,7 @@ static int cancel_hibernate(struct vk_op *op, struct cc_err *err) {
 
 /* --- the steps, last first ---------------------------------------------------------------------------------------- */
 
-/* What is true after a `vm rm` that failed decides (decision 47). 0 = the VM is gone after all. */
+/* What is true after a `vm rm` that failed decides. 0 = the VM is gone after all. */
 static int judge_failed_remove(struct vk_op *op, struct cc_err *err) {
     bool is_running;
     CC_SHIELD_MS(VK_NIC_ROLLBACK_MS);
@@ -251,8 +251,8 @@ static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
     return vk_op_fail(op, "HibernateSnapshotFailed", cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name));
 }
 
-/* A push that is bound to fail is no reason to stop the guest. The biggest entry that is spooled is the guest's memory
- * (decision 70). */
+/* A push that is bound to fail is no reason to stop the guest. The biggest entry that is spooled is the guest's memory.
+ */
 static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
     if (!vk_registry(op->provider))
         return 0;

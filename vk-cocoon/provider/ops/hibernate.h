@@ -1,4 +1,4 @@
-/* Hibernate (contract/07 13.2, decisions 42, 47, 70 and 82).
+/* Hibernate (decisions 42 and 82).
  *
  * The order is what keeps the guest: get a push slot, reach the API server and the registry, stop the VM at its
  * snapshot, push and read the tag back, clear the id, remove the VM, release its leases, report. The guest runs until

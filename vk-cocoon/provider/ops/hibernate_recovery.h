@@ -1,4 +1,4 @@
-/* What is left of a hibernate after a crash, a reboot or a failed attempt (decisions 47, 48, 86 and 94).
+/* What is left of a hibernate after a crash, a reboot or a failed attempt (decisions 86 and 94).
  *
  * A complete local save is the guest until the VM has run after it: it is pushed or restored, and the VM is never
  * cold-booted over it. Where only something older is left, that is reported as a loss. */

@@ -74,7 +74,7 @@ static int64_t ensure_nic(struct vk_op *op) {
                                                                     : next_delay_ms(&op->entry->readiness);
 }
 
-/* --- a VM of unknown origin (contract/07 14.3) -------------------------------------------------------------------- */
+/* --- a VM of unknown origin --------------------------------------------------------------------------------------- */
 
 /* Booted or woken. A booted guest answers by itself, and may have no agent to run the script. A silent one has nothing
  * to lose by the script. */
@@ -115,7 +115,7 @@ static int64_t classify(struct vk_op *op) {
     return op->type->drop_nic ? classify_by_snapshot(op) : classify_by_guest(op);
 }
 
-/* --- the script (contract/07 8.1 to 8.3) -------------------------------------------------------------------------- */
+/* --- the script --------------------------------------------------------------------------------------------------- */
 
 static int64_t script_left_ms(const struct vk_op *op) {
     int64_t agent_ms = vk_agent_timeout_s(op) * 1000;
@@ -199,7 +199,7 @@ static int64_t await_agent(struct vk_op *op) {
     return fail(op, op->reason, err.msg, err.msg);
 }
 
-/* --- addresses (contract/07 8.4 and 8.5) -------------------------------------------------------------------------- */
+/* --- addresses ---------------------------------------------------------------------------------------------------- */
 
 static int64_t set_static_addresses(struct vk_op *op) {
     struct cc_err err = {0};
@@ -261,7 +261,7 @@ static int64_t await_lease(struct vk_op *op) {
     return fail(op, is_wake ? "WakeIPWaitTimeout" : "PostCloneIPWaitTimeout", message, message);
 }
 
-/* Nothing else shows that a guest with its own CLI has booted (contract/07 17.1). */
+/* Nothing else shows that a guest with its own CLI has booted. */
 static int64_t await_probe(struct vk_op *op) {
     if (op->type->control != VK_CONTROL_RUN_ONLY)
         return VK_STEP_DONE;

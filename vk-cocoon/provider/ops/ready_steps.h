@@ -1,4 +1,4 @@
-/* The steps between a running VM and `ready` (contract/07 chapter 8). One call is one attempt, so that the worker is
+/* The steps between a running VM and `ready`. One call is one attempt, so that the worker is
  * free between attempts; what a step must remember is in entry->readiness. */
 #ifndef VK_PROVIDER_OPS_READY_STEPS_H
 #define VK_PROVIDER_OPS_READY_STEPS_H

@@ -1,4 +1,4 @@
-/* Picking a pod up where a cancelled hibernate or an earlier process has left it (contract/07 13.1, 14.1 and 14.3). */
+/* Picking a pod up where a cancelled hibernate or an earlier process has left it. */
 #ifndef VK_PROVIDER_OPS_RECOVER_H
 #define VK_PROVIDER_OPS_RECOVER_H
 

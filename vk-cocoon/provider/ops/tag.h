@@ -1,4 +1,4 @@
-/* The only two ways in which a node changes a :hibernate tag (contract/07 13.2, decision 41).
+/* The only two ways in which a node changes a :hibernate tag (decision 41).
  *
  * A tag belongs to the pod that has the name now. While a node is partitioned its pods can be deleted by force, and the
  * guest may run elsewhere and be hibernated there. A registry has no conditional write, so the API server is asked at

@@ -1,4 +1,4 @@
-/* Resuming a hibernated pod (contract/07 13.3). The registry tag is never deleted here. */
+/* Resuming a hibernated pod. The registry tag is never deleted here. */
 #ifndef VK_PROVIDER_OPS_WAKE_H
 #define VK_PROVIDER_OPS_WAKE_H
 

@@ -1,4 +1,4 @@
-/* The annotations that describe the pod's VM: id, address, post-clone mark and VNC port (contract/07 9.2, 8.3). The
+/* The annotations that describe the pod's VM: id, address, post-clone mark and VNC port. The
  * worker decides by annotating the tracked copy; while that has no id, nothing about the VM is published. Failed writes
  * are logged, and repeated by publish/refresh.h. */
 #ifndef VK_PROVIDER_PUBLISH_ENDPOINT_H

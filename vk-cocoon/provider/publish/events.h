@@ -1,4 +1,4 @@
-/* Events on pods (contract/07 chapter 19). They are queued, so nothing yields. A message is cut to 512 bytes. */
+/* Events on pods. They are queued, so nothing yields. A message is cut to 512 bytes. */
 #ifndef VK_PROVIDER_PUBLISH_EVENTS_H
 #define VK_PROVIDER_PUBLISH_EVENTS_H
 

@@ -84,7 +84,7 @@ static int write_intent(struct vk_entry *entry, const void *unused, struct cc_er
 
     if (rc != CC_INVALID || err->uid_mismatch || entry->intent.serial != serial || !has_message)
         return rc;
-    /* A message that the API server refuses must not hold the state back (decision 46). */
+    /* A message that the API server refuses must not hold the state back. */
     cc_log_warn("lifecycle message refused, publishing the state without it", CC_KV("pod", entry->key),
                 CC_KV("error", err->msg));
     return patch_intent(entry, "", err);

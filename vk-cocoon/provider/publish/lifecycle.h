@@ -1,5 +1,4 @@
-/* Writing the lifecycle annotations: state, observed generation, reason and message, always in one patch (contract/07
- * chapter 10). */
+/* Writing the lifecycle annotations: state, observed generation, reason and message, always in one patch. */
 #ifndef VK_PROVIDER_PUBLISH_LIFECYCLE_H
 #define VK_PROVIDER_PUBLISH_LIFECYCLE_H
 

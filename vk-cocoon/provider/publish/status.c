@@ -226,8 +226,7 @@ static json_t *container_json(const struct vk_status *status) {
     return container;
 }
 
-/* podIPs and hostIPs are sets keyed by the address: a second one would be added to the first and refused (08 3.6 C3,
- * C5). */
+/* podIPs and hostIPs are sets keyed by the address: a second one would be added to the first and refused. */
 static void set_addresses(json_t *object, const struct vk_status *status, const struct cc_pod *server,
                           const char *node_ip) {
     if (cc_text_is_empty(status->pod_ip)) {
@@ -264,7 +263,7 @@ json_t *vk_status_patch(const struct vk_status *status, const char *uid, const s
     cc_json_set_text(metadata, "uid", uid);
     cc_json_set_new(body, "metadata", metadata);
     cc_json_set_text(object, "phase", status->phase);
-    /* What a failed create left behind (08 3.7). */
+    /* What a failed create left behind. */
     cc_json_set_text(object, "reason", cc_text_equal(status->phase, "Failed") ? status->state_reason : NULL);
     cc_json_set_text(object, "message", cc_text_equal(status->phase, "Failed") ? status->state_message : NULL);
     set_addresses(object, status, server, node_ip);

@@ -1,4 +1,4 @@
-/* The pod status as values, its comparison and its patch (contract/07 11.1 and 11.2, contract/08 3.6). Pure; strings
+/* The pod status as values, its comparison and its patch. Pure; strings
  * are borrowed from the input. */
 #ifndef VK_PROVIDER_PUBLISH_STATUS_H
 #define VK_PROVIDER_PUBLISH_STATUS_H

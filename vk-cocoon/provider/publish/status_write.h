@@ -1,4 +1,4 @@
-/* Writing the pod status (contract/07 11.2). The status of a pod that is Succeeded or Failed is left alone. */
+/* Writing the pod status. The status of a pod that is Succeeded or Failed is left alone. */
 #ifndef VK_PROVIDER_PUBLISH_STATUS_WRITE_H
 #define VK_PROVIDER_PUBLISH_STATUS_WRITE_H
 

@@ -1,4 +1,4 @@
-/* Removing local snapshots that nobody needs (contract/07 chapter 16, decision 49). Failures are logged. */
+/* Removing local snapshots that nobody needs (decision 49). Failures are logged. */
 #ifndef VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
 #define VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
 

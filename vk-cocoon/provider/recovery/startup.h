@@ -1,4 +1,4 @@
-/* Matching the node's pods with the host's VMs when the daemon starts (contract/07 14.1, decisions 44 and 48). */
+/* Matching the node's pods with the host's VMs when the daemon starts. */
 #ifndef VK_PROVIDER_RECOVERY_STARTUP_H
 #define VK_PROVIDER_RECOVERY_STARTUP_H
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#define VK_RETRY_FIRST_MS 15000 /* of a failed operation (decision 33) */
+#define VK_RETRY_FIRST_MS 15000 /* of a failed operation */
 #define VK_RETRY_LONGEST_MS 300000
 #define VK_POLL_FIRST_MS 1000 /* of a question that got no answer */
 #define VK_POLL_LONGEST_MS 30000

@@ -53,7 +53,7 @@ struct vk_inbox {
 };
 
 enum vk_ready_condition { VK_READY_ABSENT, VK_READY_FALSE, VK_READY_TRUE };
-/* Times in the status that must not move while nothing changes (contract/08 3.6 C7). */
+/* Times in the status that must not move while nothing changes. */
 struct vk_status_memory {
     struct cc_wall start_time, container_started, ready_since, initialized_since;
     enum vk_ready_condition ready; /* the value that ready_since belongs to */

@@ -1,4 +1,4 @@
-/* The cocoon_vk_* families that the provider counts (contract/07 chapter 20). No function yields. */
+/* The cocoon_vk_* families that the provider counts. No function yields. */
 #ifndef VK_PROVIDER_STATE_METRICS_H
 #define VK_PROVIDER_STATE_METRICS_H
 

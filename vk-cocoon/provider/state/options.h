@@ -64,7 +64,7 @@ struct vk_provider_options {
     const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */
     struct vk_snapshots *snapshots;
     struct cc_event_recorder *events;
-    struct cc_metrics *metrics; /* cocoon_vk_* families of 07 chapter 20 are declared here */
+    struct cc_metrics *metrics; /* cocoon_vk_* families are declared here */
     const char *node_name, *node_ip;
     const char *snapshot_cpu_class; /* "" = unclassified */
     const char *root_directory;     /* COCOON_ROOT_DIR */

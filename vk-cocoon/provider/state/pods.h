@@ -27,7 +27,7 @@ bool vk_pod_is_over(const struct cc_pod *pod);
 bool vk_pod_is_evicted(const struct cc_pod *pod);
 /* It names a VM to fork or a directory to clone. */
 bool vk_pod_has_source(const struct cc_pod *pod);
-/* INVALID when the pod needs another snapshot CPU class than the node has (contract/07 chapter 4). */
+/* INVALID when the pod needs another snapshot CPU class than the node has. */
 CC_MUST_USE int vk_cpu_class_check(const struct cc_pod *pod, const char *own_class, const char *node_name,
                                    struct cc_err *err);
 

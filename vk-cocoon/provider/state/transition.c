@@ -91,7 +91,7 @@ void vk_entry_track(struct vk_entry *entry, const struct cc_pod *pod) {
 
         for (size_t i = 0; i < CC_ARRAY_LENGTH(own_keys); i++)
             set_annotation(copy, own_keys[i], cc_strmap_get(known, own_keys[i]));
-        /* A create that found a snapshot marks the pod in memory only (contract/07 5.3). */
+        /* A create that found a snapshot marks the pod in memory only. */
         if (cc_flag_is_set(known, CC_KEY_RESTORE))
             set_annotation(copy, CC_KEY_RESTORE, "true");
     }

@@ -40,7 +40,7 @@ int ch_cli_remove_snapshots(const struct ch_host *host, struct cc_err *err) {
     return rc;
 }
 
-/* The CLI has one exit status for all errors, so only its words tell that an image is absent (contract/06). */
+/* The CLI has one exit status for all errors, so only its words tell that an image is absent. */
 int ch_cli_find_image(const struct ch_host *host, const char *name, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 

@@ -216,7 +216,7 @@ int ch_check_no_only_copies(const struct ch_host *host, struct cc_err *err) {
 }
 
 /* part (may be NULL): the image `name` itself, or the disk that was built from it. The names of those that belong in
- * the registry end with their digest (contract/13). */
+ * the registry end with their digest. */
 CC_YIELDS static int check_image(const struct ch_host *host, struct cc_registry registry, const char *name,
                                  const char *part, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};

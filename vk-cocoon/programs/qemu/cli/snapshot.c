@@ -247,7 +247,7 @@ int snapshot_import(struct arguments *arguments) {
     if (draft ? import_onto(draft, path, &config, &err) : archive_import(dup(STDIN_FILENO), path, &config, &err))
         die("import: %s", err.msg);
     sync_path(path);
-    /* The id is new and the name the caller's, whatever the envelope says (contract/05 chapter 5). */
+    /* The id is new and the name the caller's, whatever the envelope says. */
     json_object_del(config, SEAL);
     json_object_update_missing(snapshot, config);
     if (is_draft)

@@ -132,7 +132,7 @@ static const json_t *find_id(const json_t *all, const char *id) {
     return NULL;
 }
 
-/* A change of pid or MAC alone is no event (contract/06 chapter 4). */
+/* A change of pid or MAC alone is no event. */
 static bool differs(const json_t *a, const json_t *b) {
     const json_t *first = json_object_get(a, "config"), *second = json_object_get(b, "config");
     return !cc_text_equal(cc_json_text(a, "state"), cc_json_text(b, "state")) ||

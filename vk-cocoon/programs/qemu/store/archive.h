@@ -1,4 +1,4 @@
-/* The archives of `snapshot export` and `snapshot import` (contract/05 chapter 5). */
+/* The archives of `snapshot export` and `snapshot import`. */
 #ifndef CQ_STORE_ARCHIVE_H
 #define CQ_STORE_ARCHIVE_H
 

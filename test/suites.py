@@ -115,9 +115,8 @@ SUITES = [
     Suite("mutants-apply", 'test/mutants/run --check "$@"', STATIC, 2, DAEMONS),
     Suite("site", "hack/build-site", STATIC, Timed(10), "*.md hack/site/", ("hack/deps node",)),
     Suite("tree", "hack/check-tree", QUICK, 30, "*"),
-    Suite("docs", "hack/check-docs", QUICK, Timed(3), f"*.md test/ hack/reference/ hack/generate-docs hack/docs_words.py examples/ {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
+    Suite("docs", "hack/check-docs", QUICK, Timed(3), f"*.md test/ hack/reference/ hack/generate-docs hack/docs_words.py examples/ {DAEMONS} {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
     Suite("observability-rules", "hack/check-observability --self-test", QUICK, Timed(1), "hack/check-observability"),
-    Suite("observability-source", "hack/check-observability", QUICK, Timed(1), f"{DAEMONS} docs/reference/observability.md"),
 
     # --- the rest of make check
     sim("sim", QUICK, 20, "test/sim/check build/$VARIANT/sim first-seeds"),

@@ -113,6 +113,7 @@ static void fail(struct app *app, const char *what, const struct cc_err *err) {
 /* --- configuration ------------------------------------------------------------------------------------------------ */
 
 static int set_up_log(const struct vk_environment *environment, struct cc_err *err) {
+    /* Variable VK_LOG_LEVEL (`info`): `debug`, `info`, `warn` or `error`. */
     return cc_log_setup("VK_LOG_LEVEL", vk_environment_text(environment, "VK_LOG_LEVEL"),
                         vk_environment_text(environment, "LOG_FORMAT"), err);
 }
@@ -726,7 +727,7 @@ CC_YIELDS static void hibernate_if_host_shuts_down(struct app *app) {
     app->ignores_signals = false;
 }
 
-/* The Lease is renewed while operations end; Node and Lease stay at the server (7.3). */
+/* The Lease is renewed while operations end; Node and Lease stay at the server. */
 static void stop_parts(struct app *app) {
     app->is_stopping = true;
     cc_fiber_join_p(&app->host_checker);

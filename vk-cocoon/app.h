@@ -6,7 +6,7 @@
 #include "options.h"
 
 /* How long a stop waits for hibernations and other operations before it cancels them; what is cancelled is owed work of
- * the next start (7.3). A second signal ends the wait. */
+ * the next start. A second signal ends the wait. */
 #define VK_STOP_GRACE_MS 25000
 
 struct vk_app_arguments {

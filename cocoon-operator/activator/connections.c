@@ -101,7 +101,9 @@ struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_
     all->held = cc_metrics_gauge(metrics, "cocoon_operator_activator_held_connections",
                                  "Connections that wait for a guest.", no_labels);
     all->results = cc_metrics_counter(metrics, "cocoon_operator_activator_connections_total",
-                                      "Accepted connections, by how their wait ended.", by_result);
+                                      "Connections, by how their wait ended: relayed, refused (the set takes none), "
+                                      "denied (by the network rules), over_limit, timeout or shutdown.",
+                                      by_result);
     all->first_byte = cc_metrics_histogram(metrics, "cocoon_operator_activator_first_byte_seconds",
                                            "Time from accepting a connection to sending it the guest's first byte.",
                                            no_labels, bounds, CC_ARRAY_LENGTH(bounds));
@@ -226,6 +228,8 @@ static void report_denial(const struct op_connections *all, struct op_target *ta
         return;
     *paid_until = cc_mono_add_ms(cc_mono_is_before(*paid_until, now) ? now : *paid_until, WARNING_INTERVAL_MS);
     inet_ntop(AF_INET, &(struct in_addr){htonl(client.source)}, address, sizeof address);
+    /* Event InboundDenied (Warning, CocoonSet): The activator has denied a connection; at most 10 at once, and then one
+     * a minute. */
     cc_event_record(all->events, &object, CC_EVENT_WARNING, "InboundDenied",
                     "the activator denied TCP from %s to port %d: %s", address, (int)port, cause);
 }

@@ -121,7 +121,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
 
 /* Once a CocoonHibernation is gone its pod is the set's again: the set wakes it and reclaims its snapshot; one that is
  * going may wait for the set to record that snapshot. One that has settled Active lets a migration begin that waited
- * for it (8.1): nothing else would cause that pass. */
+ * for it: nothing else would cause that pass. */
 CC_NO_YIELD static void on_hibernation(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                        bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;

@@ -4,7 +4,7 @@
 
 #include "cocoonset/pass/pass.h"
 
-/* Adds watch handlers with the predicates of 03 E. */
+/* Adds watch handlers with the predicates of plan/predicates.h. */
 struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_cocoonset_options *options);
 /* Runs the workers until the fiber is cancelled. Caches must be synced. */
 CC_YIELDS int op_cocoonset_run(struct op_cocoonset *controller, struct cc_err *err);

@@ -7,8 +7,13 @@
 #include "kube/event_recorder.h"
 #include "kube/watch_cache.h"
 
+/* Event HostLost (Warning, virtual Node): A failover of the host's guests has started. */
 #define OP_EVENT_HOST_LOST "HostLost"
+/* Event HostNodeMissing (Warning, virtual Node): The host's Node is gone, but this Node stays because it may still lead
+ * to a guest. */
 #define OP_EVENT_HOST_NODE_MISSING "HostNodeMissing"
+/* Event StaleOutOfServiceTaint (Warning, virtual Node): The host has responded since it was tainted. Remove the
+ * taint. */
 #define OP_EVENT_STALE_TAINT "StaleOutOfServiceTaint"
 
 /* Both are on the operator's monotonic clock, and start again with a new leader. */

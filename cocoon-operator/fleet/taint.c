@@ -52,6 +52,7 @@ CC_YIELDS static int update(const struct cc_kube *kube, struct cc_event_recorder
     struct cc_event_object object = {
         .resource = &cc_node_resource, .namespace = "", .name = meta->name, .uid = meta->uid};
 
+    /* Event UnsupportedAgent (Warning, virtual Node): Its agent is too old, so it has been tainted. */
     if (rc == 0 && is_newly_unsupported)
         cc_event_record(events, &object, CC_EVENT_WARNING, "UnsupportedAgent", "%s",
                         op_describe_unsupported(node, &arena));

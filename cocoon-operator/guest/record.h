@@ -1,4 +1,4 @@
-/* The annotation in which a set records the snapshot of each guest (docs/contract/11-snapshot-record.md). Users restore
+/* The annotation in which a set records the snapshot of each guest (docs/internals/snapshot-record.md). Users restore
  * it from backups, so it names no repository, and each digest is only a claim. Pure. */
 #ifndef OP_GUEST_RECORD_H
 #define OP_GUEST_RECORD_H

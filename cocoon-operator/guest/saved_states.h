@@ -1,4 +1,4 @@
-/* Which saved states a failover may resume, and in which order (docs/contract/11-snapshot-record.md). Pure; strings are
+/* Which saved states a failover may resume, and in which order (docs/internals/snapshot-record.md). Pure; strings are
  * borrowed. */
 #ifndef OP_GUEST_SAVED_STATES_H
 #define OP_GUEST_SAVED_STATES_H

@@ -1,4 +1,4 @@
-/* The one place that chooses the memory of a guest that has no VM (docs/contract/11-snapshot-record.md). Pure. */
+/* The one place that chooses the memory of a guest that has no VM (docs/internals/snapshot-record.md). Pure. */
 #ifndef OP_GUEST_SOURCE_H
 #define OP_GUEST_SOURCE_H
 

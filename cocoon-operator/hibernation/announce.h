@@ -4,9 +4,13 @@
 
 #include "hibernation/pass.h"
 
+/* Event Hibernated (Normal, CocoonHibernation): The snapshot is confirmed; once for each hibernate. */
 #define OP_EVENT_HIBERNATED "Hibernated"
+/* Event WokenActive (Normal, CocoonHibernation): The VM runs again. */
 #define OP_EVENT_WOKEN_ACTIVE "WokenActive"
+/* Event HibernateTimedOut (Warning, CocoonHibernation): Not confirmed, and no progress reported, for 3 minutes. */
 #define OP_EVENT_HIBERNATE_TIMED_OUT "HibernateTimedOut"
+/* Event WakeTimedOut (Warning, CocoonHibernation): Not running within 5 minutes. */
 #define OP_EVENT_WAKE_TIMED_OUT "WakeTimedOut"
 
 void op_hibernation_declare_metrics(struct op_hibernation *controller, struct cc_metrics *metrics);

@@ -239,7 +239,7 @@ CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconc
         pass, OP_REASON_FAILED, cc_arena_printf(&pass->arena, "unknown desire \"%s\"", pass->hibernation->desire), err);
 }
 
-/* A pass that fails is run again with growing delays; the end of the deadline must not be missed for that (A9). */
+/* A pass that fails is run again with growing delays; the end of the deadline must not be missed for that. */
 static void watch_deadline(struct op_hibernation_pass *pass, const char *key) {
     const struct cc_condition *ready = op_ready_condition(pass->hibernation);
     bool is_waking = cc_text_equal(pass->hibernation->phase, OP_CR_WAKING);

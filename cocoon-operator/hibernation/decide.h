@@ -15,17 +15,21 @@
 #define OP_DESIRE_HIBERNATE "Hibernate"
 #define OP_DESIRE_WAKE "Wake"
 
+/* Reason Pending (CocoonHibernation): The pod has not yet reached the desired state. */
 #define OP_CR_PENDING "Pending"
 #define OP_CR_HIBERNATING "Hibernating"
 #define OP_CR_HIBERNATED "Hibernated"
 #define OP_CR_WAKING "Waking"
 #define OP_CR_ACTIVE "Active"
+/* Reason Failed (CocoonHibernation): The attempt has failed, and the message has the cause. */
 #define OP_CR_FAILED "Failed"
 
 #define OP_WAITING_PREFIX "waiting: CocoonSet "
 #define OP_REASON_PENDING "Pending"
+/* Reason Done (CocoonHibernation): The pod has the desired state. */
 #define OP_REASON_DONE "Done"
 #define OP_REASON_FAILED "Failed"
+/* Reason RegistryRequired (CocoonHibernation): There is no registry. */
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired"
 
 enum op_hibernation_path { OP_PATH_HIBERNATE, OP_PATH_WAKE, OP_PATH_UNKNOWN };

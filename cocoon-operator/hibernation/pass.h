@@ -8,6 +8,7 @@
 #include "pods/progress.h"
 
 #define OP_HIBERNATION_POLL_MS 5000
+/* Event RetryRequested (Normal, CocoonHibernation): A new attempt begins after `Failed`. */
 #define OP_EVENT_RETRY_REQUESTED "RetryRequested"
 
 struct op_hibernation {

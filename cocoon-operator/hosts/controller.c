@@ -221,10 +221,13 @@ static struct cc_cache *new_cache(struct op_hosts *hosts, const struct cc_kube_r
 
 static void declare_metrics(struct op_hosts *hosts, struct cc_metrics *metrics) {
     static const char *const by_host[] = {"host", NULL}, *const by_node[] = {"node", NULL};
-    hosts->unprotected = cc_metrics_gauge(metrics, "cocoon_operator_host_unprotected",
-                                          "1 for a host that lacks a protection of its guests.", by_host);
-    hosts->silent_guests = cc_metrics_gauge(metrics, "cocoon_operator_silent_host_guests",
-                                            "Guests on a virtual Node that does not respond.", by_node);
+    hosts->unprotected =
+        cc_metrics_gauge(metrics, "cocoon_operator_host_unprotected",
+                         "1 for a host that lacks a protection of its guests; otherwise no series.", by_host);
+    hosts->silent_guests = cc_metrics_gauge(
+        metrics, "cocoon_operator_silent_host_guests",
+        "Guests that are not hibernated, on a virtual Node whose Ready condition is Unknown; no series at zero.",
+        by_node);
 }
 
 struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_options *options) {

@@ -14,7 +14,11 @@
 /* A label of the host's Node. The operator watches only Nodes that have it, and virtual ones. */
 #define OP_KEY_WATCHED_HOST "cocoonstack.io/has-virtual-node"
 
+/* Event DrainBlocked (Warning, host's Node): A pod cannot be evicted for the drain of its host, or its agent has
+ * snapshots to read back or the only copy of a VM's files. It is retried. */
 #define OP_EVENT_DRAIN_BLOCKED "DrainBlocked"
+/* Event HostGuardNotRunning (Warning, host's Node): A drain would not wait for the VMs: the guard is refused, has
+ * ended, or has been Pending for 2 minutes. */
 #define OP_EVENT_GUARD_NOT_RUNNING "HostGuardNotRunning"
 
 /* All pointers are borrowed. */

@@ -95,6 +95,8 @@ CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_r
     if (rc != 0 && rc != CC_CANCELED && rc != CC_NOT_FOUND) {
         struct cc_event_object object = {
             .resource = &cc_pod_resource, .namespace = namespace, .name = name, .uid = pod->base.meta.uid};
+        /* Event EvictionBlocked (Warning, Pod): Its host is short of memory, and its eviction was refused or has
+         * failed. It is retried. */
         cc_event_record(options->events, &object, CC_EVENT_WARNING, "EvictionBlocked",
                         "its host is short of memory, and the pod cannot be evicted yet: %s", err->msg);
     }

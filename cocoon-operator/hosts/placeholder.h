@@ -13,6 +13,8 @@
  * Users choose the pools of their guests, so one without a template gets no placeholder. */
 #define OP_KEY_PLACEHOLDER "cocoonstack.io/placeholder-for"
 
+/* Event ScaleUpStalled (Warning, placeholder pod): The placeholder has had a host for 5 minutes, and the guests that
+ * still wait would not fit on another such host. */
 #define OP_EVENT_SCALE_UP_STALLED "ScaleUpStalled"
 
 #define OP_PLACEHOLDER_BATCH_MS 3000   /* from a change to the reconcile */

@@ -5,6 +5,8 @@
 #include "guest/classify.h"
 
 #define OP_CONDITION_ENVIRONMENT "EnvironmentDelivered"
+/* Event EnvironmentNotDelivered (Warning, CocoonSet): The condition `EnvironmentDelivered` becomes False, or its cause
+ * changes. */
 #define OP_EVENT_ENVIRONMENT_NOT_DELIVERED "EnvironmentNotDelivered"
 
 /* Sets the condition in *status, or removes it from a set without env and envFrom. It is False when one running agent

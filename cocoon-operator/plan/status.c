@@ -175,6 +175,8 @@ static void put_reconciling(const struct writer *to, struct op_wait wait) {
     /* Its time is when the work on this generation began: nodes are overdue by it. */
     if (present && present->observed_generation != to->set->base.meta.generation)
         drop(to, OP_CONDITION_RECONCILING);
+    /* Reason Restoring (Waiting): A rollback is in progress. A set that waits for `fromSnapshot` has the reason of
+     * `Restored` instead. */
     if (wait.kind != OP_WAIT_NONE)
         put(to, OP_CONDITION_RECONCILING, true, op_wait_reason(wait.kind), wait.message);
     else if (cc_cocoonset_is_restoring(to->set))

@@ -18,6 +18,16 @@
     "the host is powered off, and then taint its own Node with "                                                       \
     "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 
+/* Reason NodeNotResponding (Waiting): The node in the message is not Ready, or has not acknowledged a change of the pod
+ * for 30 seconds. */
+/* Reason PodFailed (Waiting): The pod's node reports a failure, which the message quotes. */
+/* Reason PodUnschedulable (Waiting): No node has capacity. The message quotes the scheduler, and says so if the guest
+ * waits in the registry. */
+/* Reason PodHibernating (Waiting): A VM is being hibernated. */
+/* Reason PodHibernated (Waiting): A CocoonHibernation or a migration has hibernated a VM. */
+/* Reason PodNotReady (Waiting): A pod is starting. */
+/* Reason PodMissing (Waiting): A pod has yet to be created. */
+/* Reason ScalingDown (Waiting): A pod has yet to be removed. */
 static const char *const REASONS[OP_WAIT_KIND_COUNT] = {
     [OP_WAIT_NONE] = "",
     [OP_WAIT_SURPLUS] = "ScalingDown",

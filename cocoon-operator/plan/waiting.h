@@ -9,6 +9,7 @@
 
 #define OP_CONDITION_RECONCILING "Reconciling"
 #define OP_CONDITION_STALLED "Stalled"
+/* Reason Evicting (Waiting): An evicted pod is still terminating. */
 #define OP_REASON_EVICTING "Evicting"
 #define OP_NODE_RESPONSE_MS 30000    /* a node that has not acknowledged a pod for so long is named */
 #define OP_WAIT_QUOTE_BYTES_MAX 1024 /* of a node's or the scheduler's message */

@@ -8,7 +8,14 @@
 #include "base/error.h"
 #include "kube/event_recorder.h"
 
+/* Event ReconcileFailed (Warning, any reconciled object): A reconcile failed, for example on an invalid spec, a name
+ * collision, a refused write or a registry error. It is retried at least every 5 minutes. A transient error is reported
+ * after 5 s, and the same message once a minute. */
+/* Reason ReconcileFailed (Waiting): A request of the operator keeps failing. */
+/* Reason ReconcileFailed (CocoonSnapshot, Pending): A request of the operator keeps failing. */
 #define OP_EVENT_RECONCILE_FAILED "ReconcileFailed"
+/* Event SnapshotNotEncrypted (Warning, CocoonSet, CocoonSnapshot): Encryption is on, and a pod is on a node that does
+ * not encrypt (at most every 10 minutes), or a snapshot has plain memory. */
 #define OP_EVENT_SNAPSHOT_NOT_ENCRYPTED "SnapshotNotEncrypted"
 #define OP_FAILURE_PATIENCE_MS 5000 /* what may pass by itself is told after so long */
 #define OP_FAILURE_REPEAT_MS 60000  /* the same message is told again after so long: events of one object are scarce */

@@ -16,9 +16,16 @@
 #define OP_POOL_RELAPSE_MS 30000
 #define OP_POOL_FIRST_PROBE_MS 3600000
 
+/* Event ClaimExpired (Normal, CocoonClaim): Its `shutdownTime` or its deadline has passed. */
 #define OP_EVENT_CLAIM_EXPIRED "ClaimExpired"
+/* Event ExpiryIgnored (Warning, CocoonPool, CocoonClaim): `maxClaimDuration` or `shutdownTime` cannot be read, so it
+ * deletes nothing. */
 #define OP_EVENT_EXPIRY_IGNORED "ExpiryIgnored"
+/* Event TemplateHadVariables (Warning, CocoonPool): The guest of the template's snapshot had `env` or `envFrom`, so
+ * every claim gets them in its memory. */
 #define OP_EVENT_TEMPLATE_HAD_VARIABLES "TemplateHadVariables"
+/* Event WarmSetFailed (Warning, CocoonPool): An unclaimed set failed, was not ready for too long, lost its memory or
+ * was edited, and was deleted. */
 #define OP_EVENT_WARM_SET_FAILED "WarmSetFailed"
 
 /* Kept between the reconciles of a pool, which alone free it. Losing it costs only time, or a surplus set. */

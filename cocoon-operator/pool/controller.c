@@ -254,7 +254,8 @@ static void declare_metrics(struct op_pool *controller, struct cc_metrics *metri
     controller->waiting =
         cc_metrics_gauge(metrics, "cocoon_operator_pool_waiting_claims", "Claims that wait for a set.", of_pool);
     controller->claimed =
-        cc_metrics_counter(metrics, "cocoon_operator_claim_total", "Claims that got a set.", of_claim);
+        cc_metrics_counter(metrics, "cocoon_operator_claim_total",
+                           "Claims that got a set: warm from the pool, or cold if it was created for them.", of_claim);
 }
 
 struct op_pool *op_pool_new(struct cc_loop *loop, const struct op_pool_options *options) {

@@ -9,6 +9,7 @@
 
 #include "pool/context.h"
 
+/* Event GaveWay (Normal, CocoonPool): An unclaimed set was deleted for a set that waits for quota or a host. */
 #define OP_EVENT_GAVE_WAY "GaveWay"
 #define OP_GIVE_WAY_SETS_MAX 8
 #define OP_GIVE_WAY_SETTLE_MS 15000 /* after a set has gone; longer than the scheduler's backoff */

@@ -6,6 +6,8 @@
 #include "kube/work_queue.h"
 #include "service/holding_ports.h"
 
+/* Event ServiceFailed (Warning, CocoonSet): The Service, its EndpointSlice or a port of the activator cannot be
+ * provided: the name is taken, a right is missing, or the ports are used up. It is retried every minute. */
 #define OP_EVENT_SERVICE_FAILED "ServiceFailed"
 /* No watch reports that a right was granted, or that somebody else's Service is gone. */
 #define OP_SERVICE_RETRY_MS 60000

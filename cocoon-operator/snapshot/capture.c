@@ -20,8 +20,13 @@
 #include "store/newest_pin.h"
 #include "store/tags.h"
 
+/* Reason Capturing (CocoonSnapshot, Pending): The pod in the message is being saved. */
 #define REASON_CAPTURING "Capturing"
+/* Reason CaptureFailed (CocoonSnapshot, Pending or Failed): The node retries, and the message has its error. It fails
+ * if a hibernated guest's snapshot is damaged or another owner's, or the registry refuses the copy. */
 #define REASON_CAPTURE_FAILED "CaptureFailed"
+/* Reason SourceGone (CocoonSnapshot, Failed): A guest was deleted or replaced first, or the manifest of a snapshot from
+ * a backup is gone. */
 #define REASON_SOURCE_GONE "SourceGone"
 
 #define PATIENCE_S 60 /* with a cache that lags, and a node that says nothing */
@@ -393,6 +398,7 @@ CC_YIELDS static int follow_local_capture(struct step *step, struct cc_err *err)
     int rc = op_local_capture_follow(step->reconcile, &state, &why, err);
     if (rc == 0 && state != OP_LOCAL_KEPT && local->is_upload_requested)
         rc = look_at_tag(step, err);
+    /* Reason CaptureLost (CocoonSnapshot, Failed): Its local capture was lost before it was uploaded. */
     if (rc == 0 && state == OP_LOCAL_LOST && !is_settled(step))
         op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_FAILED, "CaptureLost",
                              "the capture on node %s was lost before it was uploaded: %s; fork the source again",
@@ -420,6 +426,7 @@ int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *e
         return op_snapshot_withdraw(reconcile, err);
     /* Before it is ready, so that every backup of a ready snapshot can be restored. */
     int rc = is_complete ? op_members_record(reconcile, err) : 0;
+    /* Reason Captured (CocoonSnapshot, Ready): Every VM is in the registry. */
     if (rc == 0 && is_complete)
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_READY, "Captured", "every VM is in the registry");
     return rc;

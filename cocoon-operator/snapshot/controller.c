@@ -162,6 +162,7 @@ static void announce(const struct op_snapshot *controller, struct op_snapshot_re
     bool is_ready = cc_cocoonsnapshot_is_ready(snapshot);
     cc_metric_add(controller->finished, 1,
                   (const char *[]){is_checkpoint ? "checkpoint" : "snapshot", is_ready ? "ready" : "failed"});
+    /* Event SnapshotFailed (Warning, CocoonSnapshot): It became `Failed`, which is final. Not for checkpoints. */
     /* A checkpoint that a hibernate has overtaken is routine. */
     if (!is_ready && !is_checkpoint)
         op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotFailed", cc_cocoonsnapshot_message(snapshot));
@@ -173,6 +174,7 @@ CC_YIELDS static int take(const struct op_snapshot *controller, struct op_snapsh
                                   op_snapshot_namespace(reconcile), reconcile->status.member_count == 0, err);
     if (rc != 0)
         return rc;
+    /* Reason RegistryRequired (CocoonSnapshot, Pending): There is no registry. */
     if (!controller->options.registry)
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "RegistryRequired",
                              "a snapshot needs a registry, and OCI_REGISTRY is \"none\"");
@@ -278,8 +280,9 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
     cc_work_queue_prune_by(controller->queue, options->snapshots);
     if (options->metrics)
-        controller->finished = cc_metrics_counter(options->metrics, "cocoon_operator_snapshot_total",
-                                                  "CocoonSnapshots that became ready or failed.", labels);
+        controller->finished = cc_metrics_counter(
+            options->metrics, "cocoon_operator_snapshot_total",
+            "Finished CocoonSnapshots, by kind (checkpoint, snapshot) and result (ready, failed).", labels);
     controller->by_awaited_pod = cc_cache_add_index(options->snapshots, index_by_awaited_pod);
     controller->checkpoints_by_vm = cc_cache_add_index(options->snapshots, index_checkpoints_by_vm);
     controller->sets_by_snapshot = cc_cache_add_index(options->sets, op_index_by_awaited_snapshot);

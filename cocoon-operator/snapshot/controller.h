@@ -1,4 +1,4 @@
-/* The CocoonSnapshot controller: docs/contract/10-named-snapshots.md. It alone writes their status, and it alone writes
+/* The CocoonSnapshot controller: docs/internals/snapshot-record.md. It alone writes their status, and it alone writes
  * or deletes their tags at the operator. */
 #ifndef OP_SNAPSHOT_CONTROLLER_H
 #define OP_SNAPSHOT_CONTROLLER_H

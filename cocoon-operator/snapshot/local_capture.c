@@ -43,6 +43,7 @@ static bool may_be_local(const struct op_snapshot_reconcile *reconcile) {
 }
 
 static void conclude_kept(struct op_snapshot_reconcile *reconcile) {
+    /* Reason CapturedLocally (CocoonSnapshot, Pending): Forks can start from its local capture. */
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "CapturedLocally",
                          "node %s has the capture; it is uploaded if a fork cannot run there",
                          reconcile->status.local.node_name);
@@ -126,6 +127,8 @@ int op_local_capture_follow(struct op_snapshot_reconcile *reconcile, enum op_loc
     *ret_why = find_loss(reconcile, node, &report);
     *ret = *ret_why ? OP_LOCAL_LOST : report.is_uploaded ? OP_LOCAL_UPLOADED : OP_LOCAL_KEPT;
     local->is_upload_requested |= !*ret_why && is_upload_due(reconcile, node);
+    /* Reason Uploading (CocoonSnapshot, Pending): The node uploads its local capture, from which forks can start
+     * meanwhile. */
     if (!local->is_upload_requested)
         conclude_kept(reconcile);
     else if (*report.error)

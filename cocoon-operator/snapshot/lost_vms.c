@@ -18,6 +18,8 @@
 #include "store/namespaces.h"
 #include "store/vm_names.h"
 
+/* Event LostVMKept (Normal, CocoonSet): A host has returned, and a CocoonSnapshot has the guest's earlier VM. It is on
+ * the virtual Node if the set is gone. */
 #define EVENT_LOST_VM_KEPT "LostVMKept"
 #define POLL_MS 3000
 #define RETRY_MS 60000

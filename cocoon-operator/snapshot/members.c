@@ -18,6 +18,8 @@
 #include "snapshot/latest.h"
 #include "store/copies.h"
 
+/* Reason Unsupported (CocoonSnapshot, Failed): It has a macOS guest, a pod without a managed VM or more than 256 VMs,
+ * or is a backup from another namespace. */
 #define REASON_UNSUPPORTED "Unsupported"
 /* A larger one is left out, since the status also has the spec and must fit into the API server's store. */
 #define FORK_TEMPLATE_BYTES_MAX ((size_t)384 * 1024)

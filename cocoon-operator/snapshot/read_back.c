@@ -14,6 +14,8 @@ CC_NO_YIELD static bool may_wait_for_repair(void *reconcile) {
 }
 
 CC_NO_YIELD static void warn_of_damage(void *reconcile, const char *message) {
+    /* Event SnapshotDamaged (Warning, CocoonSnapshot): The guest that a rollback or discard keeps has a damaged blob,
+     * and no node repairs it. Restore the blob from a backup. */
     op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotDamaged", message);
 }
 

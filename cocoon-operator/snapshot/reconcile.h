@@ -7,7 +7,10 @@
 #include "api/pod.h"
 #include "oci/late_write.h"
 
+/* Reason SourceNotFound (CocoonSnapshot, Pending or Failed): The source is missing. It fails if the source is `Latest`,
+ * and that set has left no such tag in this namespace. */
 #define OP_REASON_SOURCE_NOT_FOUND "SourceNotFound"
+/* Reason SourceNotReady (CocoonSnapshot, Pending): A guest is neither ready nor hibernated. */
 #define OP_REASON_SOURCE_NOT_READY "SourceNotReady"
 
 /* A pod that changes causes a reconcile sooner. */

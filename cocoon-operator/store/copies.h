@@ -38,9 +38,10 @@ struct cc_snapshot_member op_member_of_slot(const struct cc_cocoonset *set, cons
 /* The same by the pod itself, bound to that pod. */
 struct cc_snapshot_member op_member_of_pod(const struct cc_pod *pod);
 
-/* Reasons of status.fromSnapshot while it is Replacing from a local capture: the set's pod clones it, or the set waits
- * for its upload. */
+/* Reasons of status.fromSnapshot while it is Replacing from a local capture. */
+/* Reason Cloning (Restored): The fork is cloned from a local capture. */
 #define OP_REASON_CLONING "Cloning"
+/* Reason Uploading (Restored): The fork waits for the upload of a local capture. */
 #define OP_REASON_UPLOADING "Uploading"
 
 /* The CocoonSnapshot that the set is to start from or roll back to, and has not yet; "" = none. */

@@ -6,6 +6,7 @@ import re
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 REFERENCE = ROOT / "docs/reference"
 GENERATED = "<!-- Written by hack/generate-docs. Do not edit. -->"
+TABLE = r"(?s)<!-- generated: (\w+) ([\w-]+) -->.*?<!-- end -->"  # in a page that is otherwise handwritten
 PAGE = r"docs/[a-z0-9/.-]+\.md(?:#[a-z0-9_-]+)?"
 # Code that may contain spaces: a string, a list, a mapping, a reference to a variable, or a call with a keyword.
 LITERAL = r'"[^"]*"|\[["{][^]]*\]|\{\w+: [^}]*\}+|\$\(\w+\)|\w+\(\w+=[^)]*\)'

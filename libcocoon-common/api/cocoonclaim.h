@@ -17,23 +17,42 @@
 #define CC_CLAIM_TERMS_BYTES_MAX 1024
 #define CC_CLAIM_CREDENTIALS_MAX 16
 
+/* Reason Claimed (CocoonClaim, use it): The guest runs with the claim's variables, labels and restrictions. */
 #define CC_CLAIM_READY "Claimed"
-/* Reasons of Ready=False that mean "wait". So do the node's SourceUnavailable, GuestCommandFailed,
- * NetworkRulesFailed and CredentialsNotReady, and any reason that a client does not know. */
+/* Reasons of Ready=False that mean "wait". So does any reason that a client does not know. */
+/* Reason Pending (CocoonClaim, wait): The guest is starting, or the node has not applied the claim yet. */
 #define CC_CLAIM_PENDING "Pending"
+/* Reason PoolEmpty (CocoonClaim, wait): The pool has no ready set. */
 #define CC_CLAIM_POOL_EMPTY "PoolEmpty"
-#define CC_CLAIM_BLOCKED "Blocked" /* by a quota, a policy or the scheduler */
+/* Reason Blocked (CocoonPool): A quota, a policy, the scheduler, a failing request or an unfinished snapshot holds the
+ * pool up, or it leaves its capacity to other sets. */
+/* Reason Blocked (CocoonClaim, wait): The pool is blocked, or the claim's own set waits, as for a host or the
+ * registry. */
+#define CC_CLAIM_BLOCKED "Blocked"
+/* Reason ProbeFailed (CocoonPool): The `readinessProbe` of a set has not passed. */
+/* Reason ProbeFailed (CocoonClaim, wait): The guest's `readinessProbe` has not passed. */
 #define CC_CLAIM_PROBE_FAILED "ProbeFailed"
+/* Reason Suspended (CocoonClaim, wait): The set is suspended, and keeps its claim. */
 #define CC_CLAIM_SUSPENDED "Suspended"
+/* Reason SetNotRestored (CocoonClaim, wait): The claim comes from a backup, and its set is missing. */
 #define CC_CLAIM_SET_NOT_RESTORED "SetNotRestored"
-/* Reasons that are errors. So are the node's UnsupportedGuest, UnsupportedNode, IdentityNotConfirmed,
- * InvalidClaimRecord, Forbidden, SourceNotFound, TooLarge and CommandFailed. Only SetDeleted is final. */
+/* Reasons that are errors; cc_claim_reason_is_error also has those of the node. */
+/* Reason PoolNotFound (CocoonClaim, fail): The pool does not exist. */
 #define CC_CLAIM_POOL_NOT_FOUND "PoolNotFound"
+/* Reason InvalidClaim (CocoonClaim, fail): The pool does not allow a label or credential of the claim. */
 #define CC_CLAIM_INVALID "InvalidClaim"
+/* Reason TemplateFailed (CocoonPool): A replacement has failed too, or the snapshot is missing or has failed. Sets that
+ * are ready are still handed out. */
+/* Reason TemplateFailed (CocoonClaim, fail): The pool cannot make a set. */
 #define CC_CLAIM_TEMPLATE_FAILED "TemplateFailed"
+/* Reason GuestFailed (CocoonClaim, fail): The guest has failed. The message has the node's error. */
 #define CC_CLAIM_GUEST_FAILED "GuestFailed"
+/* Reason SetDeleted (CocoonClaim, fail): The claim's set was deleted. This is final, because a claim never gets a
+ * second set. */
 #define CC_CLAIM_SET_DELETED "SetDeleted"
-#define CC_REASON_REGISTRY_OPEN "RegistryOpen" /* also of sets and pools */
+/* Reason RegistryOpen (Waiting): The registry serves snapshots without a login. Pools have this reason too. */
+/* Reason RegistryOpen (CocoonClaim, fail): The registry serves snapshots without a login, so no guest starts. */
+#define CC_REASON_REGISTRY_OPEN "RegistryOpen"
 bool cc_claim_reason_is_error(const char *reason);
 
 extern const struct cc_kube_resource cc_cocoonclaim_resource;

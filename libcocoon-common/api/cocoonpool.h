@@ -17,8 +17,12 @@
 #define CC_BOOT_SNAPSHOT_BYTES_MAX 65536 /* a longer or malformed value is ignored */
 
 /* Reasons of the condition Ready, besides some of a claim's (api/cocoonclaim.h). */
+/* Reason Full (CocoonPool): `spec.replicas` sets are ready. With every other reason the condition is False. */
 #define CC_POOL_FULL "Full"
+/* Reason Filling (CocoonPool): Sets are starting. */
 #define CC_POOL_FILLING "Filling"
+/* Reason Replacing (CocoonPool): A set has failed, lost its memory or its node, or was edited. It is replaced after 2
+ * s, doubling to 5 minutes until one becomes ready. */
 #define CC_POOL_REPLACING "Replacing"
 
 extern const struct cc_kube_resource cc_cocoonpool_resource;

@@ -106,7 +106,9 @@ struct cc_cocoonset_status {
 #define CC_RESTORE_COMPLETED "Completed"
 #define CC_RESTORE_SKIPPED "Skipped"
 #define CC_RESTORE_FAILED "Failed"
-#define CC_RESTORE_REASON_STATE_LOST "StateLost" /* of Completed: a guest has booted fresh since */
+/* Reason StateLost (Restored): It was completed, but a guest has booted fresh since. `status.stateLosses` has the
+ * cause. */
+#define CC_RESTORE_REASON_STATE_LOST "StateLost"
 #define CC_RESTORE_HISTORY_MAX 32
 struct cc_restore_request {
     const char *snapshot_name, *request_id; /* no name = no request */
@@ -118,6 +120,7 @@ struct cc_restore_status {
     const char *replaced;   /* the CocoonSnapshot with the state from before */
     struct cc_strlist done; /* "<snapshot>/<request id>" of the latest requests that are never repeated */
 };
+/* Reason Rebooting (Waiting): The reboot that `status.reboot` describes is in progress. */
 #define CC_REBOOT_REBOOTING "Rebooting"
 #define CC_REBOOT_COMPLETED "Completed"
 #define CC_REBOOT_REFUSED "Refused"

@@ -1,4 +1,4 @@
-/* CocoonSnapshot: docs/contract/10-named-snapshots.md. Strings are "" when absent. Nothing here yields. */
+/* CocoonSnapshot: docs/internals/snapshot-record.md. Strings are "" when absent. Nothing here yields. */
 #ifndef CC_API_COCOONSNAPSHOT_H
 #define CC_API_COCOONSNAPSHOT_H
 

@@ -266,7 +266,7 @@ int cc_kube_get(const struct cc_kube *kube, const struct cc_kube_ref *ref, json_
         struct cc_kube_call call = {.verb = "get", .exchange = {.method = "GET"}};
 
         rc = call_object(kube, &call, ref, NULL, &object, &failure);
-        /* A body that broke off is asked for once more (C5.5). */
+        /* A body that broke off is asked for once more. */
         if (rc != CC_PROTOCOL || failure.status != 0 || attempt > 0 || !wait_fits(LOST_CONNECTION_WAIT_MS))
             break;
         rc = cc_sleep_ms(LOST_CONNECTION_WAIT_MS, err);

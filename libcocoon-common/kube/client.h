@@ -22,8 +22,8 @@
 #define CC_KUBE_LIST_PAGE 500
 #define CC_KUBE_LIST_PAGES_MAX 10000         /* of one list; more is LIMIT */
 #define CC_KUBE_STATUS_BYTES_MAX (64 * 1024) /* body of a refusal; what is beyond is not read */
-#define CC_KUBE_RETRIES_MAX 10               /* after 429 or 5xx with Retry-After, any verb (C5.3) */
-#define CC_KUBE_WATCH_SLACK_MS 30000         /* a watch that outlives its timeoutSeconds by this is dead (C4.9) */
+#define CC_KUBE_RETRIES_MAX 10               /* after 429 or 5xx with Retry-After, any verb */
+#define CC_KUBE_WATCH_SLACK_MS 30000         /* a watch that outlives its timeoutSeconds by this is dead */
 
 struct cc_kube {
     struct cc_kube_transport transport;

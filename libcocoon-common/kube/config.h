@@ -18,7 +18,7 @@
 /* When a credential plugin gets our standard input. */
 enum cc_kube_interactive { CC_KUBE_INTERACTIVE_IF_AVAILABLE, CC_KUBE_INTERACTIVE_NEVER, CC_KUBE_INTERACTIVE_ALWAYS };
 
-/* A credential plugin (C2.7). */
+/* A credential plugin. */
 struct cc_kube_exec {
     const char *api_version; /* client.authentication.k8s.io/v1 or v1beta1 */
     const char *command;     /* a bare name is looked up in PATH */

@@ -35,26 +35,29 @@ static void declare_metrics(struct controller *controller) {
     static const char *const results[] = {"success", "error", "requeue", "requeue_after"};
     struct cc_metrics *registry = controller->options->metrics;
     const char *name = controller->options->name;
-    /* Go only, but dashboards read them: they stay 0 here. */
-    static const char *const unused[] = {"controller_runtime_terminal_reconcile_errors_total",
-                                         "controller_runtime_reconcile_panics_total",
-                                         "controller_runtime_reconcile_timeouts_total"};
+    /* Dashboards for controller-runtime read these. */
+    struct cc_metric *unused[] = {
+        cc_queue_counter(registry, "controller_runtime_terminal_reconcile_errors_total", "Always 0.", by_controller),
+        cc_queue_counter(registry, "controller_runtime_reconcile_panics_total", "Always 0.", by_controller),
+        cc_queue_counter(registry, "controller_runtime_reconcile_timeouts_total", "Always 0.", by_controller)};
 
     controller->reconcile_total =
-        cc_queue_counter(registry, "controller_runtime_reconcile_total", "Passes by result.", by_result);
-    controller->errors_total =
-        cc_queue_counter(registry, "controller_runtime_reconcile_errors_total", "Failed passes.", by_controller);
+        cc_queue_counter(registry, "controller_runtime_reconcile_total",
+                         "Reconciles, by result: success, error, requeue or requeue_after.", by_result);
+    controller->errors_total = cc_queue_counter(registry, "controller_runtime_reconcile_errors_total",
+                                                "Reconciles that failed.", by_controller);
     controller->seconds =
         cc_queue_histogram(registry, "controller_runtime_reconcile_time_seconds", "Duration of a reconcile.",
                            by_controller, reconcile_bounds, CC_ARRAY_LENGTH(reconcile_bounds));
     controller->active_workers =
         cc_queue_gauge(registry, "controller_runtime_active_workers", "Workers that run a reconcile.", by_controller);
-    cc_metric_set(cc_queue_gauge(registry, "controller_runtime_max_concurrent_reconciles", "Workers.", by_controller),
+    cc_metric_set(cc_queue_gauge(registry, "controller_runtime_max_concurrent_reconciles",
+                                 "The limit of concurrent reconciles.", by_controller),
                   (double)controller->options->workers, (const char *[]){name});
     for (size_t i = 0; i < CC_ARRAY_LENGTH(results); i++)
         cc_metric_add(controller->reconcile_total, 0, (const char *[]){name, results[i]});
     for (size_t i = 0; i < CC_ARRAY_LENGTH(unused); i++)
-        cc_metric_add(cc_queue_counter(registry, unused[i], "Always 0.", by_controller), 0, (const char *[]){name});
+        cc_metric_add(unused[i], 0, (const char *[]){name});
     cc_metric_add(controller->errors_total, 0, (const char *[]){name});
     cc_metric_set(controller->active_workers, 0, (const char *[]){name});
 }

@@ -17,7 +17,7 @@
 struct cc_kube_credentials {
     struct cc_loop *loop;
     const struct cc_kube_config *config;
-    bool secure;         /* credentials go over https only (C2.6) */
+    bool secure;         /* credentials go over https only */
     char *authorization; /* the last good one */
     struct cc_mono token_read_at;
     bool token_stale;  /* read again before the next use */
@@ -87,7 +87,7 @@ const char *cc_kube_credentials_authorization(struct cc_kube_credentials *creden
     if (credentials->config->token_file && is_token_old(credentials)) {
         bool failed = read_token(credentials, &err) != 0;
 
-        /* The file may be in the middle of its replacement: what we have is used until it can be read (C2.2). */
+        /* The file may be in the middle of its replacement: what we have is used until it can be read. */
         if (failed && !credentials->token_failed)
             cc_log_warn("token file not read again, keeping the last token", CC_KV("error", err.msg));
         credentials->token_failed = failed;

@@ -205,7 +205,7 @@ static int64_t retry_after_ms(const struct cc_http_response *response) {
     const char *text = cc_http_header(response, "Retry-After");
     int64_t seconds;
 
-    /* Seconds only: a date is not understood by the Go clients either (C5.3). */
+    /* Seconds only: a date is not understood by the Go clients either. */
     if (!text || !cc_parse_int64(text, 0, RETRY_AFTER_MAX_S, &seconds))
         return 0;
     return seconds * 1000;

@@ -129,7 +129,7 @@ static int read_server(const struct cc_kubeconfig_entry *entry, struct cc_kube_c
         return cc_kubeconfig_refuse(entry, "server", why.msg, err);
     if (url.query)
         return cc_kubeconfig_refuse(entry, "server", "has a query", err);
-    /* A path prefix stays in front of every request path (C1.8); those begin with a slash. */
+    /* A path prefix stays in front of every request path; those begin with a slash. */
     size_t length = strlen(url.path);
     while (length > 0 && url.path[length - 1] == '/')
         length--;

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "kube/kubeconfig_entry.h"
 
-/* A certificate or key: inline data beats the file (C2.4). */
+/* A certificate or key: inline data beats the file. */
 static int read_pair_member(const struct cc_kubeconfig_entry *entry, const char *data_field, const char *file_field,
                             const char **ret_pem, const char **ret_file, struct cc_err *err) {
     int rc = cc_kubeconfig_data(entry, data_field, ret_pem, err);
@@ -46,7 +46,7 @@ static int check_credentials(const struct cc_kubeconfig_entry *entry, const stru
                                     "a client certificate and its key are needed, both", err);
     if (token && config->username)
         return cc_kubeconfig_refuse(entry, "username", "cannot be used together with a token", err);
-    /* Anonymous requests instead of the wanted identity would fail far from here (C2.9). */
+    /* Anonymous requests instead of the wanted identity would fail far from here. */
     if (cc_json_member(entry->json, "auth-provider"))
         return cc_kubeconfig_refuse(entry, "auth-provider",
                                     "is not supported; use exec, a token, tokenFile or client certificate", err);

@@ -177,6 +177,7 @@ static void announce(struct election *election, const char *what) {
         .resource_version = cc_text_or(cc_json_text(metadata, "resourceVersion"), ""),
     };
 
+    /* Event LeaderElection (Normal, Lease): A replica became the leader or stopped being it. */
     cc_event_record(election->options->recorder, &lease, CC_EVENT_NORMAL, "LeaderElection", "%s %s",
                     election->options->identity, what);
 }

@@ -52,7 +52,7 @@ int cc_kube_watch_open(const struct cc_kube *kube, const struct cc_kube_selectio
     if (rc)
         return cc_kube_call_wrap(&call, rc, err);
     call.exchange.path = path.data;
-    /* Not repeated here: the watcher backs off and asks again from the same version (C4.11). */
+    /* Not repeated here: the watcher backs off and asks again from the same version. */
     rc = cc_kube_send_once(kube, &call, &answer, err);
     if (rc == CC_OUTCOME_UNKNOWN)
         rc = cc_kube_recode(err, CC_UNAVAILABLE);

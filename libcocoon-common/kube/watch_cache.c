@@ -124,6 +124,8 @@ static bool admit(struct cc_cache *cache, const struct cc_cache_store *store, co
     cc_log_warn("object ignored: its namespace is beyond the cache's limit", CC_KV("kind", resource->kind),
                 CC_KV("object", key));
     struct cc_event_object about = {resource, meta->namespace, meta->name, meta->uid, meta->resource_version};
+    /* Event ObjectTooLarge (Warning, any watched object): This version is ignored, because its namespace is beyond
+     * `operator.namespaceCacheMiB`. */
     cc_event_record(limit->events, &about, CC_EVENT_WARNING, "ObjectTooLarge",
                     "this version is ignored, because the large %s of the namespace exceed %zu MiB; make them smaller, "
                     "or ask an administrator to raise --namespace-cache-mib",
@@ -269,7 +271,7 @@ static void put_listed(void *ctx, const char *key, const struct cc_object *objec
         put_object(cache, key, object);
 }
 
-/* The list replaces the store; what it lacks is deleted (C4.14). No yield: readers see the old or the new state. */
+/* The list replaces the store; what it lacks is deleted. No yield: readers see the old or the new state. */
 static void replace(struct cc_cache *cache, const struct listing *listing) {
     struct cc_key_list gone = {0};
     struct replacing replacing = {listing, &gone};
@@ -398,7 +400,7 @@ static int watch(struct cc_cache *cache, struct cc_err *err) {
         cache->failing = false;
     if (rc == 0 || events > 0)
         cache->expired = false;
-    /* What the stream itself reports (C4.10) it would report again from the same version. */
+    /* What the stream itself reports it would report again from the same version. */
     if (rc && rc != CC_GONE && rc != CC_THROTTLED && err->status != 0)
         return cc_kube_recode(err, CC_PROTOCOL);
     if (rc == 0 && !has_worked)

@@ -25,11 +25,17 @@
 #define CC_CLAIM_LABELS_MAX 64
 
 /* Reasons of a verdict, besides CC_ENV_*. */
+/* Reason UnsupportedGuest, UnsupportedNode, IdentityNotConfirmed (CocoonClaim, fail): The guest could not be given its
+ * own identity. */
 #define CC_CLAIM_UNSUPPORTED_GUEST "UnsupportedGuest"
 #define CC_CLAIM_UNSUPPORTED_NODE "UnsupportedNode"
 #define CC_CLAIM_IDENTITY_FAILED "IdentityNotConfirmed"
+/* Reason NetworkRulesFailed (CocoonClaim, wait): The claim's network rules could not be installed, and the node
+ * retries. */
 #define CC_CLAIM_RULES_FAILED "NetworkRulesFailed"
+/* Reason CommandFailed (CocoonClaim, fail): The guest's command has failed. The message has the node's error. */
 #define CC_CLAIM_COMMAND_FAILED "CommandFailed"
+/* Reason InvalidClaimRecord (CocoonClaim, fail): The node cannot read the claim's variables or labels. */
 #define CC_CLAIM_INVALID_RECORD "InvalidClaimRecord"
 
 struct cc_claim_record {

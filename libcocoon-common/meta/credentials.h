@@ -26,6 +26,7 @@
 #define CC_CREDENTIALS_NOT_TRUSTED "CANotInstalled"   /* in the guest */
 
 /* The reason in the environment report of a claimed pod, and so of its claim, while any of the above holds. */
+/* Reason CredentialsNotReady (CocoonClaim, wait): A credential is not in force. */
 #define CC_CLAIM_CREDENTIALS_NOT_READY "CredentialsNotReady"
 
 /* The error for a reason that lasts until a user or an administrator acts. CC_OK for any other reason, and for NULL. */

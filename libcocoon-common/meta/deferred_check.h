@@ -1,4 +1,4 @@
-/* The annotations of the deferred read-back (docs/contract/09-snapshot-v3.md, chapter 8). */
+/* The annotations of the deferred read-back (docs/internals/snapshots.md). */
 #ifndef CC_META_DEFERRED_CHECK_H
 #define CC_META_DEFERRED_CHECK_H
 

@@ -1,4 +1,4 @@
-/* SNAPSHOT_ENCRYPTION, and the objects that hold the keys (docs/contract/12-encryption.md). Pure. */
+/* SNAPSHOT_ENCRYPTION, and the objects that hold the keys (docs/internals/snapshots.md). Pure. */
 #ifndef CC_META_ENCRYPTION_MODE_H
 #define CC_META_ENCRYPTION_MODE_H
 

@@ -14,10 +14,16 @@
 /* Reasons. They become those of the set's condition. */
 #define CC_ENV_DELIVERED "Delivered"
 #define CC_ENV_PENDING "Pending"
+/* Reason Forbidden (CocoonClaim, fail): The node may not read a Secret or ConfigMap. */
 #define CC_ENV_FORBIDDEN "Forbidden"
+/* Reason SourceNotFound (CocoonClaim, fail): A Secret, ConfigMap or key is missing. */
 #define CC_ENV_SOURCE_NOT_FOUND "SourceNotFound"
+/* Reason SourceUnavailable (CocoonClaim, wait): A Secret or ConfigMap could not be read, and the node retries. */
 #define CC_ENV_SOURCE_UNAVAILABLE "SourceUnavailable"
+/* Reason TooLarge (CocoonClaim, fail): The variables are too large. */
 #define CC_ENV_TOO_LARGE "TooLarge"
+/* Reason GuestCommandFailed (CocoonClaim, wait): The variables could not be written in the guest, and the node
+ * retries. */
 #define CC_ENV_GUEST_FAILED "GuestCommandFailed"
 
 /* Whose values the guest's file may hold. */

@@ -1,5 +1,5 @@
 /* The identity of a guest's saved memory, and the rule by which both daemons order two snapshots of one guest
- * (docs/contract/11-snapshot-record.md). Pure. */
+ * (docs/internals/snapshot-record.md). Pure. */
 #ifndef CC_META_EPOCH_H
 #define CC_META_EPOCH_H
 

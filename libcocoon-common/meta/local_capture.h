@@ -1,4 +1,4 @@
-/* A capture that forks clone on its host, before or without an upload (docs/contract/10-named-snapshots.md). Pure.
+/* A capture that forks clone on its host, before or without an upload (docs/internals/snapshot-record.md). Pure.
  * Results are in the arena. */
 #ifndef CC_META_LOCAL_CAPTURE_H
 #define CC_META_LOCAL_CAPTURE_H

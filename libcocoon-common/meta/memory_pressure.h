@@ -5,6 +5,7 @@
 #include "api/node.h"
 #include "api/pod.h"
 
+/* Reason MemoryPressure (Waiting): The host lacks memory, so it has paused the guest or cannot start it. */
 #define CC_NODE_CONDITION_MEMORY_PRESSURE "MemoryPressure"
 /* A NoSchedule taint that the operator keeps on a virtual Node with that condition. Kubernetes derives a taint from it
  * too, but the admission plugin PodTolerationRestriction makes nearly every pod tolerate that one. */

@@ -1,5 +1,5 @@
 /* Whether the node of a pod that is gone may still be writing :latest. A forced deletion does not wait for that write,
- * and a registry has no conditional one (docs/contract/11-snapshot-record.md). Pure. */
+ * and a registry has no conditional one (docs/internals/snapshot-record.md). Pure. */
 #ifndef CC_META_PENDING_SAVE_H
 #define CC_META_PENDING_SAVE_H
 

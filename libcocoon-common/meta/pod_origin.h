@@ -1,5 +1,5 @@
 /* When the operator decided to create a pod, in the terms of its set. A create that has timed out can take effect after
- * another pod of that name has come and gone, so creation times do not tell (docs/contract/11-snapshot-record.md).
+ * another pod of that name has come and gone, so creation times do not tell (docs/internals/snapshot-record.md).
  * Pure. */
 #ifndef CC_META_POD_ORIGIN_H
 #define CC_META_POD_ORIGIN_H

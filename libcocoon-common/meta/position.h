@@ -1,5 +1,5 @@
 /* Where in its guest's life a snapshot was saved, so that any two snapshots of one VM name can be ordered without the
- * clocks of their nodes (docs/contract/11-snapshot-record.md). Pure. */
+ * clocks of their nodes (docs/internals/snapshot-record.md). Pure. */
 #ifndef CC_META_POSITION_H
 #define CC_META_POSITION_H
 

@@ -19,12 +19,12 @@ struct cc_vm_spec { /* "" = absent */
         *probe_port;
     bool managed, force_pull, no_direct_io;
 };
-/* 5.2 */
+/* No defaults apply. */
 void cc_vm_spec_parse(const struct cc_strmap *annotations, struct cc_vm_spec *ret);
-/* 5.1: never clears anything. */
+/* Never clears anything. */
 void cc_vm_spec_apply(const struct cc_vm_spec *spec, struct cc_strmap *annotations, struct cc_arena *arena);
 bool cc_vm_spec_equal(const struct cc_vm_spec *a, const struct cc_vm_spec *b);
-/* 5.3; INVALID when the storage quantity cannot be canonicalised. New texts live in the arena. */
+/* INVALID when the storage quantity cannot be canonicalised. New texts live in the arena. */
 CC_MUST_USE int cc_vm_spec_of_agent(const struct cc_cocoonset *set, const char *vm_name, const char *fork_from,
                                     struct cc_arena *arena, struct cc_vm_spec *ret, struct cc_err *err);
 CC_MUST_USE int cc_vm_spec_of_toolbox(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
@@ -41,7 +41,7 @@ void cc_vm_runtime_apply(const struct cc_vm_runtime *runtime, struct cc_strmap *
 
 /* Flags: exactly "true". */
 bool cc_flag_is_set(const struct cc_strmap *annotations, const char *key);
-/* true sets "true", false removes the key: nobody writes "false" (section 7). */
+/* true sets "true", false removes the key: nobody writes "false". */
 void cc_flag_apply(struct cc_strmap *annotations, const char *key, bool wanted, struct cc_arena *arena);
 /* Generation annotation `key`; absent or malformed = 0. */
 int64_t cc_generation_of(const struct cc_strmap *annotations, const char *key);
@@ -55,7 +55,7 @@ void cc_lifecycle_parse(const struct cc_strmap *annotations, struct cc_lifecycle
 void cc_lifecycle_apply(const struct cc_lifecycle *lifecycle, struct cc_strmap *annotations, struct cc_arena *arena);
 /* Adds the three keys to a patch of kube/patch.h; an empty message is null. */
 void cc_lifecycle_patch(const struct cc_lifecycle *lifecycle, json_t *patch);
-/* `state NUL generation NUL message`, for change detection (section 8); bytes without the final NUL in *ret_bytes. */
+/* `state NUL generation NUL message`, for change detection; bytes without the final NUL in *ret_bytes. */
 const char *cc_lifecycle_key(const struct cc_lifecycle *lifecycle, struct cc_arena *arena, size_t *ret_bytes);
 bool cc_lifecycle_equal(const struct cc_lifecycle *a, const struct cc_lifecycle *b);
 bool cc_lifecycle_is_terminal(const char *state);
@@ -66,7 +66,7 @@ bool cc_lifecycle_is_terminal(const char *state);
 /* What the pods of a set with that spec.snapshotPolicy carry. until-deleted becomes never, because the annotation only
  * decides about :latest. The pods that 0.8.0 has created carry that too. */
 const char *cc_pod_snapshot_policy(const char *set_policy);
-/* Whether a deleted guest is saved as :latest (11.2), and whether that outlives its set (11.3). */
+/* Whether a deleted guest is saved as :latest, and whether that outlives its set. */
 bool cc_should_snapshot(const char *policy, enum cc_role role);
 bool cc_should_keep_latest(const struct cc_cocoonset *set, const char *vm_name);
 /* Whether the guest is saved before it is removed from a set that stays and has that spec.snapshotPolicy. */

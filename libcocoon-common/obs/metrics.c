@@ -351,7 +351,8 @@ void cc_metrics_add_process(struct cc_metrics *metrics) {
         declare(metrics, METRIC_GAUGE, "process_open_fds", "Number of open file descriptors.", NULL);
     metrics->process_descriptors_max =
         declare(metrics, METRIC_GAUGE, "process_max_fds", "Maximum number of open file descriptors.", NULL);
-    metrics->process_fibers = declare(metrics, METRIC_GAUGE, "process_fibers", "Number of fibers.", NULL);
+    metrics->process_fibers = declare(metrics, METRIC_GAUGE, "process_fibers",
+                                      "Fibers, which grow with the number of pods and open sessions.", NULL);
     metrics->process_virtual =
         declare(metrics, METRIC_GAUGE, "process_virtual_memory_bytes", "Virtual memory size in bytes.", NULL);
     metrics->process_start = declare(metrics, METRIC_GAUGE, "process_start_time_seconds",

@@ -1,4 +1,4 @@
-/* AES-256-GCM and HKDF as encrypted snapshots use them (docs/contract/12-encryption.md), on libcrypto. */
+/* AES-256-GCM and HKDF as encrypted snapshots use them (docs/internals/snapshots.md), on libcrypto. */
 #ifndef CC_OCI_CIPHER_H
 #define CC_OCI_CIPHER_H
 

@@ -1,4 +1,4 @@
-/* Encrypted snapshots (docs/contract/12-encryption.md): the keys of namespaces, and what a manifest shows without one.
+/* Encrypted snapshots (docs/internals/snapshots.md): the keys of namespaces, and what a manifest shows without one.
  */
 #ifndef CC_OCI_ENCRYPTION_H
 #define CC_OCI_ENCRYPTION_H

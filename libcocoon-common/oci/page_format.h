@@ -1,4 +1,4 @@
-/* The binary parts of snapshot format v3: packs, their indexes and the page map (docs/contract/09-snapshot-v3.md).
+/* The binary parts of snapshot format v3: packs, their indexes and the page map (docs/internals/snapshots.md).
  * Pure. Numbers are little-endian. */
 #ifndef CC_OCI_PAGE_FORMAT_H
 #define CC_OCI_PAGE_FORMAT_H

@@ -1,4 +1,4 @@
-/* Incremental snapshots, format v3 (docs/contract/09-snapshot-v3.md): a push uploads only the pages that differ from a
+/* Incremental snapshots, format v3 (docs/internals/snapshots.md): a push uploads only the pages that differ from a
  * base. cc_snapshot_pull_with reads the result. Memory does not depend on the size of a guest. */
 #ifndef CC_OCI_PAGES_H
 #define CC_OCI_PAGES_H

@@ -1,4 +1,4 @@
-"""The frames of a session with cocoon-guest, and the state of one channel: docs/contract/14-guest-sessions.md.
+"""The frames of a session with cocoon-guest, and the state of one channel: docs/internals/guest-program.md.
 The guest may be hostile. A frame that breaks the rules raises ValueError."""
 import dataclasses
 import struct

@@ -46,7 +46,7 @@ def read_variables(tree: Path) -> Variables:
 
 
 def read_observability(tree: Path) -> set[str]:
-    """From the reference, which hack/check-observability compares with the source."""
+    """From the reference, which is generated from the source."""
     found, section = set[str](), ""
     for line in (tree / "docs/reference/observability.md").read_text().splitlines():
         if line.startswith("## "):

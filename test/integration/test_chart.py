@@ -385,9 +385,9 @@ class Suite:
         expect("rows that nothing uses", {key for key in keys if f'"{key}"' not in source + plugin and key not in selectors}, KEYS_OF_0_8)
         decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
         expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
-        offered = (REPO / "docs/reference/annotations.md").read_text().split("## Set by you")[1]
-        expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
-               sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
+        offered = (REPO / "docs/reference/annotations.md").read_text().split("## Set by ")[1]
+        expect("annotations that the reference offers to users", sorted(re.findall(r"^\| `(\S+)` \| (\w+) annotation", offered, re.M)),
+               sorted((row.key, row.kind) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
 
     def test_agents_are_bound_to_the_name_that_they_use(self):
         def bound_to(setting):

@@ -60,6 +60,8 @@ static void reset(const struct vk_dns_clients *clients, struct vk_dns_client *cl
     if (!annotation)
         return;
     struct cc_egress *list = CC_ARENA_NEW(&client->arena, struct cc_egress);
+    /* Event EgressInvalid (Warning, Pod): The domain list of a pod, or an entry of it, cannot be parsed and so allows
+     * nothing. */
     if (cc_egress_parse(annotation, &client->arena, list, &err) != 0)
         vk_dns_client_warn(clients, client, "EgressInvalid", "annotation %s: %s; the invalid part allows nothing",
                            CC_KEY_EGRESS, err.msg);

@@ -215,6 +215,8 @@ void vk_dns_refresh(struct vk_dns *dns, uint32_t source) {
 void vk_dns_report_denial(struct vk_dns *dns, uint32_t source, const char *message) {
     struct vk_dns_client *client = dns ? vk_dns_clients_find(&dns->resolver.clients, source) : NULL;
 
+    /* Event EgressDenied (Warning, Pod): A guest asked for a name that its domain list or its policies deny, or sent
+     * such a name in TLS or HTTP. */
     if (client)
         vk_dns_client_warn(&dns->resolver.clients, client, "EgressDenied", "%s", message);
 }

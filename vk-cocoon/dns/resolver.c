@@ -167,6 +167,8 @@ static void report(const struct lookup *lookup, int rc, const struct cc_err *err
 
     if (!client || rc == CC_CANCELED)
         return;
+    /* Event DNSLookupFailed (Warning, Pod): The node cannot resolve a name for a guest, or cannot open its
+     * addresses. */
     if (rc == CC_DENIED)
         vk_dns_client_warn(clients, client, "EgressDenied", "denied the name \"%.253s\": %s", name, err->msg);
     else

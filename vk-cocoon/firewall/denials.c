@@ -66,6 +66,8 @@ static void report(const struct reading *reading, struct vk_firewall_guest *gues
     struct cc_event_object object = {&cc_pod_resource, pod->namespace, pod->name, pod->uid, pod->resource_version};
 
     note_reported(history, flow, now);
+    /* Event OutboundDenied, InboundDenied (Warning, Pod): The network rules denied a packet from or to the guest. Each
+     * direction has at most 10 events at once, and then one a minute. */
     cc_event_record(reading->firewall->options.events, &object, CC_EVENT_WARNING,
                     flow.direction == CC_EGRESS ? "OutboundDenied" : "InboundDenied", "%s %s: %s",
                     reading->counter >= VK_AUDITED_INGRESS ? "Enforce would deny" : "denied", describe(flow, &arena),

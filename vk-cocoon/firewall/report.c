@@ -86,6 +86,8 @@ static void warn(const struct vk_firewall *firewall, const struct cc_pod *pod, c
 }
 
 void vk_report_invalid_policy(const struct vk_firewall *firewall, const struct cc_pod *pod, const char *problem) {
+    /* Event NetworkPolicyInvalid (Warning, Pod): A NetworkPolicy that selects the pod is invalid or exceeds a limit,
+     * and so allows nothing. */
     warn(firewall, pod, "NetworkPolicyInvalid", problem);
 }
 
@@ -181,6 +183,8 @@ void vk_report_changes(struct vk_firewall *firewall) {
         if (now.state == guest->reported)
             continue;
         guest->reported = now.state;
+        /* Event NetworkPolicyNotEnforced (Warning, Pod): The node cannot install rules that a guest needs. A running
+         * guest keeps its last rules; any other does not start, and keeps its snapshot. */
         if (now.state == VK_ENFORCEMENT_FAILED || now.state == VK_ENFORCEMENT_CUT_OFF)
             warn(firewall, guest->pod, "NetworkPolicyNotEnforced", now.message);
         if (guest->attached_vm && firewall->on_change)
@@ -193,9 +197,11 @@ void vk_report_declare_metrics(struct vk_firewall *firewall) {
     static const char *const updates[] = {"result", NULL};
 
     firewall->denied = cc_metrics_counter(firewall->options.metrics, "cocoon_vk_guest_denied_packets_total",
-                                          "Packets of a guest that were dropped, or that Enforce would drop.", denied);
+                                          "Packets of a running guest (ingress, egress) that were dropped (drop), or "
+                                          "that the mode Enforce would drop (audit).",
+                                          denied);
     firewall->updates = cc_metrics_counter(firewall->options.metrics, "cocoon_vk_firewall_updates_total",
-                                           "Transactions of nft by result.", updates);
+                                           "Transactions of nftables.", updates);
 }
 
 static const char *const counter_labels[VK_COUNTERS][2] = {{"ingress", "drop"},  {"egress", "drop"},

@@ -225,9 +225,9 @@ void vk_figures_export(struct vk_figures *figures, struct cc_metrics *metrics) {
             cc_metrics_gauge(metrics, "cocoon_vk_vm_memory_rss_bytes", "Resident memory of the hypervisor.", labels),
         .disk = cc_metrics_gauge(metrics, "cocoon_vk_vm_disk_cow_bytes", "Bytes allocated by the VM's disk overlay.",
                                  labels),
-        .rx = cc_metrics_counter(metrics, "cocoon_vk_vm_network_rx_bytes_total", "Bytes received on the VM's TAP.",
+        .rx = cc_metrics_counter(metrics, "cocoon_vk_vm_network_rx_bytes_total", "Bytes that the guest received.",
                                  labels),
-        .tx = cc_metrics_counter(metrics, "cocoon_vk_vm_network_tx_bytes_total", "Bytes sent on the VM's TAP.", labels),
+        .tx = cc_metrics_counter(metrics, "cocoon_vk_vm_network_tx_bytes_total", "Bytes that the guest sent.", labels),
     };
     figures->node_cpu =
         cc_metrics_counter(metrics, "cocoon_vk_node_cpu_seconds_total", "CPU time used on the node.", none);

@@ -82,11 +82,18 @@ static int read_lists(const struct reader *reader, struct vk_guest_network_optio
         const struct list_form *form;
         struct vk_destinations *ret;
     } lists[] = {
+        /* Variable VK_GUEST_CIDRS (none): `node.guestNetwork.cidrs`, which the mode `Enforce` requires. */
         {"VK_GUEST_CIDRS", &RANGES, &options->guest_ranges},
+        /* Variable VK_GUEST_NODE_CIDRS (none): `hosts.nodeCIDRs`. */
         {"VK_GUEST_NODE_CIDRS", &RANGES, &options->node_ranges},
+        /* Variable VK_GUEST_POD_CIDRS (none): `hosts.podCIDRs`. */
         {"VK_GUEST_POD_CIDRS", &RANGES, &options->pod_ranges},
+        /* Variable VK_GUEST_METADATA_CIDRS (as in the chart): `node.guestNetwork.metadataCIDRs`. */
         {"VK_GUEST_METADATA_CIDRS", &RANGES, &options->metadata},
+        /* Variable VK_GUEST_DNS_UPSTREAMS (as in the chart): `node.guestNetwork.dnsUpstreams`. */
         {"VK_GUEST_DNS_UPSTREAMS", &SERVERS, &options->dns_upstreams},
+        /* Variable VK_GUEST_CLUSTER_DNS (as in the chart): `node.guestNetwork.clusterDNS`, as `ADDRESS[:PORT]`. An
+         * agent under systemd needs it for guests to resolve Services. */
         {"VK_GUEST_CLUSTER_DNS", &SERVERS, &options->cluster_dns},
     };
     int rc = CC_OK;
@@ -116,6 +123,7 @@ static void allow_name_server(struct cc_arena *arena, uint32_t address, struct c
 static int read_allowed(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
     char *servers = text_of(reader, "COCOON_DNS", "");
 
+    /* Variable VK_GUEST_ALLOW (none): `node.guestNetwork.allow`, which makes no exception to a NetworkPolicy. */
     if (cc_allowances_parse(text_of(reader, "VK_GUEST_ALLOW", ""), reader->arena, &options->allowed, err) != 0)
         return cc_err_wrap(err, "VK_GUEST_ALLOW");
     for (size_t i = 0; servers && i < VK_GUEST_DESTINATIONS_MAX; i++)
@@ -129,6 +137,7 @@ static int read_allowed(const struct reader *reader, struct vk_guest_network_opt
 }
 
 static int read_mode(const struct reader *reader, enum vk_guest_network_mode *ret, struct cc_err *err) {
+    /* Variable VK_GUEST_NETWORK (`Enforce`): `node.guestNetwork.mode`. */
     const char *value = text_of(reader, "VK_GUEST_NETWORK", CC_GUEST_NETWORK_ENFORCE);
 
     if (cc_text_equal_fold(value, CC_GUEST_NETWORK_AUDIT))
@@ -151,6 +160,7 @@ static int read_name(const struct reader *reader, const char *name, const char *
 }
 
 static int read_dns_port(const struct reader *reader, uint16_t *ret, struct cc_err *err) {
+    /* Variable VK_GUEST_DNS_PORT (as in the chart): `node.guestNetwork.dnsPort`. */
     const char *value = text_of(reader, "VK_GUEST_DNS_PORT", "12553");
     int64_t port = 0;
 
@@ -161,6 +171,8 @@ static int read_dns_port(const struct reader *reader, uint16_t *ret, struct cc_e
 }
 
 static int read_ca_secret(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
+    /* Variable VK_EGRESS_CA_SECRET (none): `NAMESPACE/NAME` of the CA for credentials. The chart sets it with
+     * `node.environmentNamespaces`. */
     char *rest = text_of(reader, "VK_EGRESS_CA_SECRET", "");
 
     if (!*rest)
@@ -186,6 +198,7 @@ static bool can_carry_credential(const char *header) {
 }
 
 static int read_headers(const struct reader *reader, struct cc_strlist *ret, struct cc_err *err) {
+    /* Variable VK_CREDENTIAL_HEADERS (as in the chart): `node.guestNetwork.credentialHeaders`, at most 16. */
     char *rest = text_of(reader, "VK_CREDENTIAL_HEADERS", CC_CREDENTIAL_DEFAULT_HEADERS);
 
     for (char *at = rest; *at; at++)
@@ -213,8 +226,11 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
     *ret = (struct vk_guest_network_options){0};
     int rc = read_mode(&reader, &ret->mode, err);
 
+    /* Variable VK_GUEST_CLUSTER_DOMAIN (as in the chart): `node.guestNetwork.clusterDomain`. */
     if (!rc)
         rc = read_name(&reader, "VK_GUEST_CLUSTER_DOMAIN", "", &ret->cluster_domain, err);
+    /* Variable VK_ACTIVATOR_NAMESPACE (none): The namespace of the activator's pods, which isolated guests admit. The
+     * chart sets it with `activator.enabled`. */
     if (!rc)
         rc = read_name(&reader, "VK_ACTIVATOR_NAMESPACE", "", &ret->activator_namespace, err);
     if (!rc)

@@ -54,7 +54,7 @@ struct vk_capacity {
     int reserve_percent;
     struct vk_host_facts host; /* whatever the overrides say */
 };
-/* held_bytes: allocated by the disks of tracked VMs (2.4.3). Texts live in the arena. INVALID names the variable that
+/* held_bytes: allocated by the disks of tracked VMs. Texts live in the arena. INVALID names the variable that
  * would help when a fact is missing. */
 CC_MUST_USE int vk_capacity_compute(const struct vk_host_facts *facts, const struct vk_capacity_overrides *overrides,
                                     int64_t held_bytes, struct cc_arena *arena, struct vk_capacity *ret,

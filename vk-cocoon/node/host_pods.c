@@ -124,6 +124,7 @@ void vk_host_pods_report(struct vk_host_pods *pods, struct cc_event_recorder *ev
         return;
     }
     pods->is_report_due = false;
+    /* Event HostOvercommitted (Warning, virtual Node): The host's other pods leave less than its guests request. */
     for (size_t i = 0; i < RESOURCE_COUNT; i++)
         if (guests.of[i] > pods->left.of[i])
             cc_event_record(events, node, CC_EVENT_WARNING, "HostOvercommitted",

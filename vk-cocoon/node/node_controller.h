@@ -60,7 +60,7 @@ bool vk_node_controller_is_registered(const struct vk_node_controller *controlle
  * the Node at once. */
 CC_NO_YIELD int64_t vk_node_controller_guest_memory(void *ctx);
 CC_NO_YIELD void vk_node_controller_report_memory(void *ctx, bool has_pressure);
-/* Ends both fibers. Node and Lease stay at the server (7.3). NULL is fine. */
+/* Ends both fibers. Node and Lease stay at the server. NULL is fine. */
 CC_YIELDS void vk_node_controller_free(struct vk_node_controller *controller);
 
 #endif

@@ -57,6 +57,7 @@ static const struct condition uncopied_conditions[] = {
 };
 static const struct condition usual_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
+    /* Event MemoryPressure (Warning, Pod): The guest is paused because its host is short of memory. */
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
     {"PIDPressure", "False", "KubeletHasSufficientPID", "vk-cocoon has sufficient PID available"},
     {"NetworkUnavailable", "False", "RouteCreated", "NodeController create implicit route"},

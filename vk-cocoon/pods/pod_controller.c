@@ -318,7 +318,7 @@ static int final_delete(struct vk_pod_controller *controller, struct pod_state *
 }
 
 /* Decision 55: the API object goes only after the VM is gone or known absent, whatever the container statuses say. They
- * only decide whether the pod's grace period is waited for (3.3.2). */
+ * only decide whether the pod's grace period is waited for. */
 static int sync_deleting(struct vk_pod_controller *controller, struct pod_state *state, const struct cc_pod *pod,
                          struct cc_reconcile_result *ret, struct cc_err *err) {
     if (!cc_text_equal(state->gone_uid, pod->base.meta.uid)) {
@@ -371,6 +371,9 @@ static int apply(struct vk_pod_controller *controller, struct pod_state *state, 
     if (!rc) {
         set_text(&state->synced_uid, pod->base.meta.uid);
         state->synced_digest = pod->relevant_digest;
+        /* Event ProviderCreateSuccess, ProviderUpdateSuccess, ProviderDeleteSuccess (Normal, Pod): An operation on the
+         * pod has ended. After a create, the VM may still be starting. An update of only the node's own annotations has
+         * no event. */
         if (is_announced)
             record(controller, pod, CC_EVENT_NORMAL, is_create ? "ProviderCreateSuccess" : "ProviderUpdateSuccess",
                    is_create ? "Create pod in provider successfully" : "Update pod in provider successfully");
@@ -381,6 +384,8 @@ static int apply(struct vk_pod_controller *controller, struct pod_state *state, 
     }
     state->has_news = true;
     if (is_failure(err)) {
+        /* Event ProviderCreateFailed, ProviderUpdateFailed, ProviderDeleteFailed (Warning, Pod): An operation failed
+         * and is retried. */
         record(controller, pod, CC_EVENT_WARNING, is_create ? "ProviderCreateFailed" : "ProviderUpdateFailed",
                err->msg);
         const struct cc_pod *now cc_cleanup(unref_p) = cached(controller, state->key);
@@ -394,6 +399,8 @@ static int apply(struct vk_pod_controller *controller, struct pod_state *state, 
 static bool refuse_ephemeral_containers(const struct vk_pod_controller *controller, const struct cc_pod *pod) {
     if (pod->ephemeral_images.count <= pod->ephemeral_status_count)
         return true;
+    /* Event EphemeralContainersUnsupported (Warning, Pod): `kubectl debug` added an ephemeral container, which is shown
+     * as terminated. */
     record(controller, pod, CC_EVENT_WARNING, "EphemeralContainersUnsupported", VK_MESSAGE_NO_EPHEMERAL_CONTAINERS);
     return write_status(controller, pod, vk_pod_ephemeral_patch(pod, cc_now_wall()));
 }

@@ -5,7 +5,7 @@
  * down under its old uid before the new one is created. The API object of a deleting pod goes only after the provider's
  * delete succeeded. Everything is retried for ever, at most 5 min apart.
  *
- * Environment references are not resolved and need no access to ConfigMaps or Secrets (3.4): a pod that names a missing
+ * Environment references are not resolved and need no access to ConfigMaps or Secrets: a pod that names a missing
  * one starts. */
 #ifndef VK_PODS_POD_CONTROLLER_H
 #define VK_PODS_POD_CONTROLLER_H

@@ -345,6 +345,8 @@ int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod, s
     const struct cc_pod *accepted cc_cleanup(unref_p) = NULL;
     int rc = vk_tenant_accept(provider, pod, &accepted, err);
 
+    /* Event AnnotationIgnored (Warning, Pod): A started pod's annotation `name` or `managed` was edited; it keeps its
+     * VM. */
     if (rc == 0 && accepted != pod)
         vk_event_warn(provider, pod, "AnnotationIgnored", "%s",
                       "a change of " CC_KEY_VM_NAME " or " CC_KEY_MANAGED

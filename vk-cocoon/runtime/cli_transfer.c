@@ -233,7 +233,7 @@ int vk_cli_transfer_finish(void *ctx, struct vk_transfer *transfer, struct cc_er
     bool is_export = cc_process_out(transfer->process) >= 0;
 
     (void)ctx;
-    /* The pipe closes before the wait, so that a child that still writes or reads ends (05 8 step 3). */
+    /* The pipe closes before the wait, so that a child that still writes or reads ends. */
     cc_process_close_in(transfer->process);
     cc_process_close_out(transfer->process);
     return is_export ? end_of_export(transfer, err) : end_of(transfer, err);

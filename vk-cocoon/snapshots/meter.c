@@ -41,14 +41,20 @@ void vk_snapshots_on_transfer(struct vk_snapshots *snapshots, vk_transfer_report
 void vk_meter_declare_metrics(struct vk_snapshots *snapshots, struct cc_metrics *metrics) {
     static const char *const by_kind[] = {"kind", NULL}, *const by_result[] = {"result", NULL}, *const none[] = {NULL};
 
-    snapshots->moved_bytes = cc_metrics_counter(metrics, "cocoon_vk_incremental_bytes_total",
-                                                "Stored bytes of v3 snapshots that were moved or spared.", by_kind);
+    snapshots->moved_bytes =
+        cc_metrics_counter(metrics, "cocoon_vk_incremental_bytes_total",
+                           "Bytes of snapshots: uploaded or reused by pushes, downloaded or cached at pulls, checked "
+                           "by a read-back, or prefetched for a move or drain.",
+                           by_kind);
     snapshots->base_uses = cc_metrics_counter(metrics, "cocoon_vk_incremental_base_total",
-                                              "Bases that were checked for a push.", by_result);
-    snapshots->draft_uses = cc_metrics_counter(metrics, "cocoon_vk_incremental_draft_total",
-                                               "Resumes that tried to patch a draft.", by_result);
+                                              "Bases checked before a push: intact, or partial or unusable if the "
+                                              "registry has lost, damaged or not served their blobs.",
+                                              by_result);
+    snapshots->draft_uses = cc_metrics_counter(
+        metrics, "cocoon_vk_incremental_draft_total",
+        "Resumes that found a pre-copy: ok, or failed if the whole snapshot was pulled instead.", by_result);
     snapshots->repacks = cc_metrics_counter(metrics, "cocoon_vk_incremental_repacked_total",
-                                            "Packs that were replaced to limit fragmentation.", none);
+                                            "Packs whose live pages were uploaded again to free dead ones.", none);
 }
 
 void vk_meter_count(struct cc_metric *metric, const char *label, int64_t amount) {

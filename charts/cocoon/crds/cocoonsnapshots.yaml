@@ -1,4 +1,4 @@
-# docs/contract/10-named-snapshots.md has the rules. Nothing in here needs more than Kubernetes 1.29.
+# docs/internals/snapshot-record.md has the rules. Nothing in here needs more than Kubernetes 1.29.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -300,6 +300,7 @@ void op_announce(struct op_pass *pass, const struct op_view *view, const struct 
         break;
     case OP_NOTICE_REPLACING_POD:
         op_drift_of(pass->set, guest->owned, &field);
+        /* Reason ReplacingPod (Waiting): A guest moves into a new pod after an edit. */
         op_pass_wait_for(pass, "ReplacingPod",
                          "%s was edited: the guest of pod %s is hibernated, and resumes in a new pod%s", field, name,
                          cc_pod_is_lifecycle_failed(pod)

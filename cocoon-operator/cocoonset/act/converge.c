@@ -352,6 +352,7 @@ void op_explain_edits(struct op_pass *pass) {
         struct op_guest guest = i < pass->pods.count ? machine_of(&pass->pods.items[i]).guest : absent;
         struct op_edit edit = op_edit_decide(&view, &guest);
 
+        /* Reason EditNotApplied (Waiting): A size or another edit cannot be applied to a guest, which is kept. */
         if (edit.obstacle)
             op_pass_wait_for(pass, "EditNotApplied", "pod %s keeps its old %s and its guest: %s; %s", guest.pod_name,
                              edit.kept_field, edit.obstacle, edit.remedy);

@@ -5,6 +5,8 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event PodMetadataRefused (Warning, CocoonSet): The API server refused `spec.podMetadata` on a pod. Everything else
+ * continues. */
 #define OP_EVENT_POD_METADATA_REFUSED "PodMetadataRefused"
 
 /* Patches the pods that differ. It precedes every other patch that the spec causes, so that the generation which a node

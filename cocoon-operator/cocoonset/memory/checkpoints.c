@@ -19,6 +19,8 @@
 #include "store/tags.h"
 #include "meta/reboot.h"
 
+/* Event CheckpointFailed (Warning, CocoonSet): The CocoonSnapshot of a checkpoint could not be created or deleted. It
+ * is retried. */
 #define EVENT_FAILED "CheckpointFailed"
 #define FIRST_RETRY_S 60    /* for a VM that has no checkpoint yet */
 #define OVERDUE_MARGIN_S 60 /* beyond two intervals, for the push */

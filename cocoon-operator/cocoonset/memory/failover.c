@@ -140,6 +140,7 @@ static bool ends_reconcile(struct op_pass *pass, int rc, const struct cc_err *er
     if (rc == CC_CANCELED || rc == CC_CONFLICT || !pass->guests.items)
         return true;
     if (rc != 0) {
+        /* Reason FailingOver (Waiting): A request of a failover fails, and is retried. */
         op_pass_wait_for(pass, "FailingOver", "%s", err->msg);
         op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     }

@@ -4,6 +4,7 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event SavedStateDamaged (Warning, CocoonSet): A failover skips a state that has a damaged or missing blob. */
 #define OP_EVENT_STATE_DAMAGED "SavedStateDamaged"
 
 /* Stores the loss too. Writes nothing if :hibernate is intact and at least as new, or if the guest is discarded. A

@@ -21,6 +21,8 @@
 #include "store/pins.h"
 #include "store/tags.h"
 
+/* Event CheckpointKept (Warning, CocoonSet): A guest that `snapshotPolicy` keeps was deleted without being saved, so
+ * its newest checkpoint stays until you delete it. */
 #define EVENT_CHECKPOINT_KEPT "CheckpointKept"
 
 struct tagged {

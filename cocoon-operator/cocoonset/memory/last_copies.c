@@ -8,6 +8,8 @@
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
 
+/* Event CopyKept (Warning, CocoonSet): A guest that `snapshotPolicy` keeps was not saved at its set's deletion, so its
+ * last copy has got a kept tag. */
 #define EVENT_COPY_KEPT "CopyKept"
 #define KEPT_TAG_DIGITS 16 /* as in cc_is_kept_tag */
 

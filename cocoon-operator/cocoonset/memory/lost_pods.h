@@ -5,6 +5,7 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event NodeOutOfService (Warning, CocoonSet): A pod was deleted by force, because its host is lost. */
 #define OP_EVENT_OUT_OF_SERVICE "NodeOutOfService"
 
 /* Reconciles the sets of a host when the host stops responding, responds again or is marked as lost. Call it before

@@ -1,4 +1,4 @@
-/* The operator's part of the commit protocol (docs/contract/11-snapshot-record.md): it numbers the pods, records what
+/* The operator's part of the commit protocol (docs/internals/snapshot-record.md): it numbers the pods, records what
  * their nodes commit, and keeps :hibernate on the recorded snapshot. */
 #ifndef OP_COCOONSET_MEMORY_MEMORY_H
 #define OP_COCOONSET_MEMORY_MEMORY_H

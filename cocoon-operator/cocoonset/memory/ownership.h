@@ -6,7 +6,12 @@
 #include "cocoonset/pass/pass.h"
 #include "guest/source.h"
 
-#define OP_EVENT_SNAPSHOT_CONFLICT "SnapshotOwnerConflict" /* also a reason of condition Progressing */
+/* Event SnapshotOwnerConflict (Warning, CocoonSet): A pod is not created, because its snapshot's tag belongs to another
+ * set or cluster, or to a deleted namespace. */
+/* Reason SnapshotOwnerConflict (Waiting): A snapshot of the same name belongs to another set or cluster, or to a
+ * deleted namespace. */
+#define OP_EVENT_SNAPSHOT_CONFLICT "SnapshotOwnerConflict"
+/* Event PodAdopted (Normal, CocoonSet): A pod that an earlier set of this name left without an owner was taken over. */
 #define OP_EVENT_POD_ADOPTED "PodAdopted"
 
 /* Before the caches start. */

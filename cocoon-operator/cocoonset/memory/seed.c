@@ -30,6 +30,8 @@ const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_memb
         {"OSMismatch", "os", member->os, wanted.os},
         {"BackendMismatch", "backend", member->backend, wanted.backend},
         {"CPUClassMismatch", "snapshotCompatibilityClass", member->snapshot_class, wanted.snapshot_class},
+        /* Reason ImageMismatch, OSMismatch, BackendMismatch, CPUClassMismatch (Restored): That part of the spec differs
+         * from the snapshot. */
         {"ImageMismatch", "image", cc_image_matches(member->image, wanted.image) ? "" : member->image, wanted.image},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fields); i++) {
@@ -77,6 +79,7 @@ static const char *match(struct op_pass *pass, struct op_seeds *seeds) {
     }
     if (seeds->count > 0)
         return NULL;
+    /* Reason NoMatchingVM (Restored): The spec has none of the snapshot's pods. */
     seeds->reason = "NoMatchingVM";
     return "the spec has none of its pods; add that sub-agent or toolbox again";
 }
@@ -88,14 +91,17 @@ static const char *find_obstacle(struct op_pass *pass, bool has_begun, bool may_
         return "it needs a registry, and OCI_REGISTRY is \"none\"";
     }
     if (!snapshot || (!has_begun && cc_object_is_deleting(&snapshot->base.meta))) {
+        /* Reason SnapshotNotFound (Restored): The snapshot is not in the set's namespace. */
         seeds->reason = "SnapshotNotFound";
         return "it does not exist in the set's namespace; those of others cannot be used";
     }
     if (may_be_local && cc_snapshot_has_local_capture(&snapshot->status) && !cc_cocoonsnapshot_is_ready(snapshot)) {
+        /* Reason SnapshotFailed (Restored): The snapshot has failed. */
         seeds->reason = "SnapshotFailed";
         return cc_cocoonsnapshot_is_finished(snapshot) ? cc_cocoonsnapshot_message(snapshot) : match(pass, seeds);
     }
     if (!cc_cocoonsnapshot_is_ready(snapshot)) {
+        /* Reason SnapshotNotReady (Restored): The snapshot is pending. */
         seeds->reason = cc_cocoonsnapshot_is_finished(snapshot) ? "SnapshotFailed" : "SnapshotNotReady";
         return cc_cocoonsnapshot_is_finished(snapshot) ? "it has failed; name another" : "it is not ready to use yet";
     }

@@ -109,6 +109,7 @@ CC_YIELDS static int keep(struct op_pass *pass, const char *pod_name, const char
             rc = keep_under_tag(pass, &plan, may_wait, ret_note, err);
         if (rc != 0 || *ret_note)
             return rc;
+        /* Reason KeepingSnapshot (Waiting): A snapshot is being copied before it is discarded. */
         op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until CocoonSnapshot %s has its discarded guest",
                          pod_name, plan.name);
     } else if (op_snapshot_has_copy(kept, stored->id.digest)) {

@@ -6,7 +6,12 @@
 #include "cocoonset/pass/pass.h"
 #include "guest/source.h"
 
+/* Event SnapshotKept (Normal, CocoonSet): A guest that is discarded, for example by an image edit, was kept as a
+ * CocoonSnapshot; or a replaced `:latest` has got a kept tag. */
 #define OP_EVENT_SNAPSHOT_KEPT "SnapshotKept"
+/* Event SnapshotNotKept (Warning, CocoonSet): A discarded guest, an old VM or a resumed snapshot could not be kept
+ * intact. A guest is discarded all the same, although a kept tag may have it. An old VM keeps its tag, and the operator
+ * retries unless its namespace was deleted. */
 #define OP_EVENT_SNAPSHOT_NOT_KEPT "SnapshotNotKept"
 
 /* Has a CocoonSnapshot copy that manifest, or a tag if the object is refused. *ret_note: NULL while that is pending,

@@ -4,6 +4,7 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event SnapshotNotShared (Warning, CocoonSet): Encryption is on, and the set asks to share its snapshots. */
 #define OP_EVENT_SNAPSHOT_NOT_SHARED "SnapshotNotShared"
 
 /* Names a pod whose node saves in plain text, at most once in ten minutes. */

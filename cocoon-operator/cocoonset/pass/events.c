@@ -28,35 +28,39 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
     *families = (struct op_cocoonset_metrics){0};
     if (!metrics)
         return;
-    families->rebuilds =
-        cc_metrics_counter(metrics, "cocoon_operator_subagent_rebuild_total",
-                           "Owned pods deleted for re-creation within their rebuild budget.", set_labels);
+    families->rebuilds = cc_metrics_counter(metrics, "cocoon_operator_subagent_rebuild_total",
+                                            "Owned pods of any role that were deleted to be recreated.", set_labels);
     families->dead_letters = cc_metrics_counter(metrics, "cocoon_operator_subagent_dead_letter_total",
-                                                "Owned pods parked after their rebuild budget was spent.", set_labels);
-    families->failed_lifecycle = cc_metrics_counter(
-        metrics, "cocoon_operator_lifecycle_state_failed_observed_total",
-        "Passes that found the main pod with lifecycle-state failed, by the phase of its set.", phase_labels);
+                                                "Owned pods that are left alone after four rebuilds.", set_labels);
+    families->failed_lifecycle =
+        cc_metrics_counter(metrics, "cocoon_operator_lifecycle_state_failed_observed_total",
+                           "Reconciles that found the main agent failed, by the phase of its set.", phase_labels);
     families->released_pods =
         cc_metrics_counter(metrics, "cocoon_operator_slot_release_pods_deleted_total",
                            "Pods of suspended sets deleted by hibernatePolicy release.", set_labels);
-    families->wakes =
-        cc_metrics_counter(metrics, "cocoon_operator_slot_release_wake_total",
-                           "Wakes of released mains, by where they went (hint-node, pool).", placement_labels);
+    families->wakes = cc_metrics_counter(
+        metrics, "cocoon_operator_slot_release_wake_total",
+        "Wakes of released main agents. The placement is hint-node, where the local copy is, or pool.",
+        placement_labels);
     families->wakes_unschedulable =
         cc_metrics_counter(metrics, "cocoon_operator_slot_release_wake_unschedulable_total",
-                           "Passes that found a waking main without a node to run on.", set_labels);
+                           "Reconciles that found a waking main agent without a node.", set_labels);
     families->moves_unschedulable =
         cc_metrics_counter(metrics, "cocoon_operator_migrate_unschedulable_total",
-                           "Passes that found a migrating main without a node to run on.", set_labels);
+                           "Reconciles that found a moving main agent without a node.", set_labels);
     families->checkpoint_deadline =
         cc_metrics_gauge(metrics, "cocoon_operator_checkpoint_deadline_timestamp_seconds",
-                         "When a checkpoint of a running guest of the set is overdue.", set_labels);
+                         "When the set's next checkpoint is overdue: two intervals and 60 s after the last. No series "
+                         "while checkpoints are off or no guest runs.",
+                         set_labels);
     families->idle_suspends = cc_metrics_counter(metrics, "cocoon_operator_idle_suspend_total",
                                                  "Sets that were suspended because they were idle.", no_labels);
-    families->idle_wakes = cc_metrics_counter(metrics, "cocoon_operator_idle_wake_total",
-                                              "Idle sets that were resumed, by cause.", cause_labels);
-    families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
-                                          "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
+    families->idle_wakes =
+        cc_metrics_counter(metrics, "cocoon_operator_idle_wake_total",
+                           "Resumes of idle sets, by cause: connection, activity, request or edit.", cause_labels);
+    families->losses = cc_metrics_counter(
+        metrics, "cocoon_operator_guest_state_lost_total",
+        "Guests whose memory was lost in whole or in part, by cause. An unknown cause counts as Other.", cause_labels);
 }
 
 void op_cocoonset_metrics_forget(const struct op_cocoonset_metrics *families, const struct cc_object_meta *set) {

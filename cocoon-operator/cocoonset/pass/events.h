@@ -5,29 +5,69 @@
 #include "api/pod.h"
 #include "obs/metrics.h"
 
+/* Event SuspendTimedOut (Warning, CocoonSet): The suspend made no progress for 3 minutes and the set became `Failed`.
+ * It is retried. */
 #define OP_EVENT_SUSPEND_TIMED_OUT "SuspendTimedOut"
+/* Event PodLifecycleFailed (Warning, CocoonSet): The main agent's node reported `failed`, and the set became
+ * `Failed`. */
 #define OP_EVENT_POD_LIFECYCLE_FAILED "PodLifecycleFailed"
+/* Event MainAgentFailed (Warning, CocoonSet): The main agent's pod is `Failed`, and so is the set. */
 #define OP_EVENT_MAIN_AGENT_FAILED "MainAgentFailed"
+/* Event RecoveredFromFailure (Normal, CocoonSet): A main agent that had failed is Ready again. */
 #define OP_EVENT_RECOVERED "RecoveredFromFailure"
+/* Event MainAgentRebuilding, SubAgentRebuilding, ToolboxRebuilding (Normal, CocoonSet): The pod is deleted to be
+ * recreated. */
 #define OP_EVENT_MAIN_REBUILDING "MainAgentRebuilding"
 #define OP_EVENT_SUB_AGENT_REBUILDING "SubAgentRebuilding"
 #define OP_EVENT_TOOLBOX_REBUILDING "ToolboxRebuilding"
+/* Event SubAgentDeadLetter (Warning, CocoonSet): An owned pod has used up its four rebuilds and is left alone. */
 #define OP_EVENT_DEAD_LETTER "SubAgentDeadLetter"
-#define OP_EVENT_POD_NAME_TAKEN "PodNameTaken"              /* by a pod that is not the set's */
-#define OP_EVENT_MALFORMED_ANNOTATION "MalformedAnnotation" /* a record that was edited by hand; it counts as empty */
+/* Event PodNameTaken (Warning, CocoonSet): A pod that is not the set's has a name that the set needs. Nothing happens
+ * to that pod. */
+#define OP_EVENT_POD_NAME_TAKEN "PodNameTaken"
+/* Event MalformedAnnotation (Warning, CocoonSet): `keep-awake-until` is not a time, or an annotation with the
+ * operator's records cannot be read. Such a record counts as empty, so a snapshot that only it listed stays until the
+ * set is deleted. */
+#define OP_EVENT_MALFORMED_ANNOTATION "MalformedAnnotation"
+/* Event UnreadableValue (Warning, CocoonSet): A time, duration or quantity passed the schema and cannot be read; the
+ * first four are reported. */
 #define OP_EVENT_UNREADABLE_VALUE "UnreadableValue"
+/* Event WakeNoCapacity (Warning, CocoonSet): The main agent of a released set finds no node. */
 #define OP_EVENT_WAKE_NO_CAPACITY "WakeNoCapacity"
+/* Event MigrateNoCapacity (Warning, CocoonSet): A moving main agent finds no capacity on its new node. */
 #define OP_EVENT_MIGRATE_NO_CAPACITY "MigrateNoCapacity"
+/* Event SnapshotStorageNotFreed (Warning, CocoonSet, CocoonSnapshot): A tag was dropped, but the registry keeps its
+ * manifest. */
 #define OP_EVENT_STORAGE_NOT_FREED "SnapshotStorageNotFreed"
+/* Event ForkCopyMissing (Warning, CocoonSet): The copy of `fromSnapshot` for a pod is gone before that pod has run, so
+ * it starts as a new guest. */
 #define OP_EVENT_FORK_COPY_MISSING "ForkCopyMissing"
+/* Event SnapshotTagOutdated (Warning, CocoonSet): `:hibernate` named an older snapshot than the set records, or one
+ * that may be older. */
 #define OP_EVENT_TAG_OUTDATED "SnapshotTagOutdated"
+/* Event ResumingElsewhere (Warning, CocoonSet): A hibernated pod was deleted by force, because its Node is not Ready;
+ * or a pod was replaced, because its host cannot resume it or lacks the memory. */
 #define OP_EVENT_RESUMING_ELSEWHERE "ResumingElsewhere"
+/* Event ResumeRepeated (Warning, CocoonSet): A resume had begun, and its pod is missing without the operator having
+ * seen how it ended. If the guest ran in between, that work is lost. */
 #define OP_EVENT_RESUME_REPEATED "ResumeRepeated"
+/* Event StartRepeated (Warning, CocoonSet): Without a registry, a new guest's pod is missing without the operator
+ * having seen how it ended, and no Node lists it as saved. The guest starts again. */
 #define OP_EVENT_START_REPEATED "StartRepeated"
+/* Event StartNotRecorded (Warning, CocoonSet): Without a registry, the API server refuses the annotation
+ * `starting-pods`, usually because the set's annotations are full. */
 #define OP_EVENT_START_NOT_RECORDED "StartNotRecorded"
+/* Event RestoreFailed (Warning, CocoonSet): A pod's node could not restore its snapshot. The snapshot is kept and the
+ * node retries. */
 #define OP_EVENT_RESTORE_FAILED "RestoreFailed"
+/* Event DiscardIgnored (Warning, CocoonSet): A pod that has a VM was annotated to discard its snapshot. The annotation
+ * is removed. */
 #define OP_EVENT_DISCARD_IGNORED "DiscardIgnored"
+/* Event ContainersNotRun (Warning, CocoonSet): Admission has added containers to a new pod, as a service mesh does.
+ * They never run. */
 #define OP_EVENT_CONTAINERS_NOT_RUN "ContainersNotRun"
+/* Event GuestStateLost (Warning, CocoonSet): A guest booted fresh, or resumed from an older snapshot, where its memory
+ * was expected. The set's `status.stateLosses` has the cause. */
 #define OP_EVENT_STATE_LOST "GuestStateLost"
 
 /* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */

@@ -38,6 +38,8 @@ bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const
     }
     if (!json_object_get(creates, vm_name))
         return false;
+    /* Reason CreateTimedOut (Waiting): A pod's create that timed out, or that the previous operator sent, can take
+     * effect for another 60 seconds. */
     op_pass_wait_for(
         pass, "CreateTimedOut",
         "the request to create pod %s has timed out and may still take effect; it is repeated after %d seconds",

@@ -4,6 +4,8 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event NetworkPolicyNotEnforced (Warning, CocoonSet): The condition `NetworkPolicyEnforced` becomes False or its cause
+ * changes, or a node ignores `spec.egress`. */
 #define OP_EVENT_NETWORK_POLICY_NOT_ENFORCED "NetworkPolicyNotEnforced"
 
 /* condition: the set's NetworkPolicyEnforced, which has just been stored with a change. Best effort. */

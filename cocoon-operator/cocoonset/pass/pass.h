@@ -19,7 +19,8 @@
 #include "store/gate.h"
 #include "store/slots.h"
 
-#define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
+/* Reason RegistryRequired (Restored): There is no registry. `Progressing` can have this reason too. */
+#define OP_REASON_REGISTRY_REQUIRED "RegistryRequired"
 
 struct op_cocoonset_options {
     const struct cc_kube *kube;

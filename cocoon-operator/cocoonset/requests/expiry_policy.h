@@ -5,6 +5,7 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event DeletionWithheld (Warning, CocoonSet): An expiry only suspends the set, although its policy is `Delete`. */
 #define OP_EVENT_DELETION_WITHHELD "DeletionWithheld"
 
 /* Call it before the reconcile writes observedGeneration. Warns while Suspend replaces Delete. Errors are those of the

@@ -4,6 +4,8 @@
 
 #include "cocoonset/memory/seed.h"
 
+/* Event NetworkPolicyNotInherited (Warning, CocoonSet): A NetworkPolicy selects the snapshot's source and not the new
+ * set. */
 #define OP_EVENT_POLICY_NOT_INHERITED "NetworkPolicyNotInherited"
 #define OP_FORK_POLICIES_NAMED_MAX 3
 

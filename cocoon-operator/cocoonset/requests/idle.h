@@ -5,8 +5,11 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event SuspendedWhenIdle (Normal, CocoonSet): The set is being suspended because it is idle. */
 #define OP_EVENT_IDLE_SUSPEND "SuspendedWhenIdle"
+/* Event ResumedFromIdle (Normal, CocoonSet): A set that was suspended for idleness begins to resume. */
 #define OP_EVENT_IDLE_WAKE "ResumedFromIdle"
+/* Event Expired (Normal, CocoonSet): The set has reached the end of its `spec.lifecycle`. */
 #define OP_EVENT_EXPIRED "Expired"
 
 /* *ret_ends: the set has expired with shutdownPolicy Delete. Comes before the steps that wait for a snapshot, which may

@@ -4,9 +4,13 @@
 
 #include "cocoonset/requests/reboot_checks.h"
 
+/* Event Rebooting (Normal, CocoonSet): A reboot was accepted. */
 #define OP_EVENT_REBOOTING "Rebooting"
+/* Event Rebooted (Normal, CocoonSet): The rebooted guest runs. */
 #define OP_EVENT_REBOOTED "Rebooted"
+/* Event RebootRefused (Warning, CocoonSet): A reboot was refused, and nothing was changed. */
 #define OP_EVENT_REBOOT_REFUSED "RebootRefused"
+/* Event RebootFailed (Warning, CocoonSet): A reboot that had begun could not be completed. */
 #define OP_EVENT_REBOOT_FAILED "RebootFailed"
 
 struct op_reboot_step {

@@ -27,6 +27,7 @@
 
 #define MESSAGE_BYTES_MAX 1024
 #define DAMAGE_RECHECK_MS 30000 /* the bytes may have been damaged on their way */
+/* Reason Cancelled (Restored): `spec.restore` was removed or changed before a guest was replaced. */
 #define REASON_CANCELLED "Cancelled"
 #define REPLACED_TTL_MIN_S 86400 /* also where the undo for discards is shorter or off */
 #define REPLACED_TTL_SLACK_S 60  /* so that a new snapshot needs no renewal */
@@ -128,6 +129,7 @@ CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *se
 }
 
 CC_YIELDS static int complete_start(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    /* Reason Restored (Restored): The rollback or fork is complete. */
     return advance(
         pass, progress, CC_RESTORE_COMPLETED, "Restored",
         cc_arena_printf(&pass->arena, "the set starts from CocoonSnapshot %s", progress->status.request.snapshot_name),
@@ -190,6 +192,7 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     int rc = has_begun ? 0 : has_guests(pass, &is_old, err);
     if (rc != 0)
         return rc;
+    /* Reason GuestsExist (Restored): `fromSnapshot` was skipped, because the set has guests. */
     if (is_old)
         return advance(pass, progress, CC_RESTORE_SKIPPED, "GuestsExist",
                        "spec.fromSnapshot applies to a new set, and this one has guests; use spec.restore", err);
@@ -215,9 +218,11 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
         return rc;
     if (is_local && !cc_cocoonsnapshot_is_ready(seeds.snapshot))
         return start_locally(pass, progress, &seeds, err);
+    /* Reason Copying, Hibernating, Replacing (Restored): It is in progress. */
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Copying", "the snapshot is being copied", err);
     for (size_t i = 0; i < seeds.count && rc == 0; i++) {
         rc = seed_if_new(pass, &seeds, &seeds.items[i], err);
+        /* Reason SnapshotDamaged (Restored): The registry lacks the snapshot's tag or a blob. */
         if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged", err->msg, err);
     }
@@ -367,6 +372,7 @@ CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *prog
     /* A full quota also refuses a second create of the snapshot that has filled it. */
     bool exists = false;
     rc = plan->is_dry_run ? 0 : op_snapshots_exists(pass, plan->name, &exists, err);
+    /* Reason StateNotKept (Restored): The present state could not be kept, so no further guest was replaced. */
     return rc != 0 || exists ? rc : advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
 }
 
@@ -491,6 +497,7 @@ static void check_size(struct op_pass *pass, const char *pod_name, struct cc_gue
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     if (!owned || !cc_pod_is_too_small(owned->pod, size.memory_bytes))
         return;
+    /* Reason SizeMismatch (Restored): A rollback's snapshot has more memory than the pod. */
     seeds->reason = "SizeMismatch";
     seeds->message = cc_arena_printf(&pass->arena,
                                      "CocoonSnapshot %s cannot be used: its guest has %s of memory, and pod %s has "
@@ -506,6 +513,7 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
         const struct cc_pod *pod = pass->pods.items[i].pod;
         if (!cc_pod_is_managed(pod) || cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)))
             continue;
+        /* Reason Unsupported (Restored): The set has a macOS guest. */
         seeds->reason = "Unsupported";
         seeds->message = cc_arena_printf(&pass->arena, "a rollback hibernates the set, and pod %s is a macOS guest",
                                          pod->base.meta.name);
@@ -588,6 +596,7 @@ int op_step_restore(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
         return 0;
     } else if (skipped) {
         remember(pass, &progress.status);
+        /* Reason NothingToDo (Restored): The request was carried out before, or the set was created with it. */
         rc = advance(pass, &progress, CC_RESTORE_SKIPPED, "NothingToDo", skipped, err);
     } else if (!is_over(&progress)) {
         rc = roll_back(pass, &progress, err);

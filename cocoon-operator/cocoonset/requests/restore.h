@@ -7,8 +7,14 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* Event SnapshotRestored (Normal, CocoonSet): The snapshot of `spec.restore` or `spec.fromSnapshot` is in place, and
+ * the guests resume from it. */
 #define OP_EVENT_RESTORED "SnapshotRestored"
+/* Event SnapshotRestoreSkipped (Normal, CocoonSet): A rollback was cancelled, or a request does not apply to this
+ * set. */
 #define OP_EVENT_RESTORE_SKIPPED "SnapshotRestoreSkipped"
+/* Event SnapshotRestoreRefused (Warning, CocoonSet): A rollback or fork cannot be carried out, for the reason in the
+ * condition `Restored`; or a set from a backup names its former claim. */
 #define OP_EVENT_RESTORE_REFUSED "SnapshotRestoreRefused"
 
 /* Before any pod is created. *ret_ends while a new set waits for its snapshot. Guests that exist are never replaced. */

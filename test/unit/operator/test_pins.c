@@ -1,4 +1,4 @@
-/* A snapshot from its pin to its collection: docs/contract/11-snapshot-record.md. */
+/* A snapshot from its pin to its collection: docs/internals/snapshot-record.md. */
 #include "cocoonset/pass/pass.h"
 #include "hibernation/pass.h"
 #include "meta/snapshot_owner.h"

@@ -1,4 +1,4 @@
-/* Which snapshot a guest resumes from, by the set's record and the registry: docs/contract/11-snapshot-record.md. */
+/* Which snapshot a guest resumes from, by the set's record and the registry: docs/internals/snapshot-record.md. */
 #include "guest/source.h"
 #include "meta/snapshot_owner.h"
 #include "oci/snapshot.h"

@@ -1,4 +1,4 @@
-/* The table of sources in docs/contract/11-snapshot-record.md, row by row. */
+/* The table of sources in docs/internals/snapshot-record.md, row by row. */
 #include "guest/source.h"
 #include "op_harness.h"
 

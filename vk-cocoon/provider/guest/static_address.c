@@ -54,6 +54,7 @@ static int enumerate(struct pass *pass) {
         if (found >= pass->vm->nic_count)
             return 0;
     }
+    /* Event PostCloneSACEnumFailed (Warning, Pod): A Windows guest's serial console lists too few networks. */
     return fail(
         pass, "PostCloneSACEnumFailed",
         cc_err_set(pass->err, CC_TIMEOUT, "sac enum exhausted: found %zu need %zu", found, pass->vm->nic_count));
@@ -68,11 +69,13 @@ static int set_one(struct pass *pass, const struct vk_nic *nic, unsigned number)
     for (int attempt = 0; attempt < SET_ATTEMPTS; attempt++) {
         if (attempt > 0 && cc_sleep_ms(PAUSE_MS, pass->err) != 0)
             return CC_CANCELED;
+        /* Event PostCloneSACSetFailed (Warning, Pod): A Windows guest's serial console refused an address. */
         if (vk_sac_command(pass->sac, command, &pass->reply, pass->err) != 0)
             return fail(pass, "PostCloneSACSetFailed", cc_err_wrap(pass->err, "net %u", number));
         if (list_nets(pass) == 0 && vk_sac_nets_have(pass->nets, number, nic->ip))
             return 0;
     }
+    /* Event PostCloneSACVerifyFailed (Warning, Pod): A Windows guest did not apply its address. */
     return fail(
         pass, "PostCloneSACVerifyFailed",
         cc_err_set(pass->err, CC_TIMEOUT, "sac verify exhausted: net %u ip %s did not take effect", number, nic->ip));
@@ -100,6 +103,7 @@ int vk_static_address_set(struct vk_entry *entry, bool is_recheck, struct cc_err
         cc_xasprintf("%s/run/cloudhypervisor/%s/console.sock", options->root_directory, entry->vm->id);
     int rc = vk_sac_open(&options->console, path, &pass.sac, err);
 
+    /* Event PostCloneSACDialFailed (Warning, Pod): A Windows guest's serial console did not respond. */
     if (rc != 0)
         return fail(&pass, "PostCloneSACDialFailed", rc);
     pass.nets = CC_NEW(struct vk_sac_nets);

@@ -10,7 +10,10 @@
 #include "provider/state/names.h"
 #include "provider/state/pods.h"
 
+/* Event VMSetAside (Normal, virtual Node): A VM without a pod is being saved, and is then removed. */
 #define EVENT_SET_ASIDE "VMSetAside"
+/* Event VMOrphaned (Warning, virtual Node): A VM has no pod and no known set. It stays until the Node's annotation
+ * `save-vms` or `discard-vms` names it. */
 #define EVENT_ORPHANED "VMOrphaned"
 #define READ_MS 10000
 

@@ -16,6 +16,7 @@ int vk_superseded_keep(struct vk_provider *provider, const struct cc_object_meta
     if (!tag)
         return cc_err_set(err, CC_NOT_FOUND, "snapshot %s of %s is gone or incomplete", reference, vm_name);
     cc_log_warn("a superseded snapshot is kept", CC_KV("vm", vm_name), CC_KV("tag", tag));
+    /* Event SnapshotSuperseded (Warning, Pod): A snapshot that cannot be or stay `:latest` has got a kept tag. */
     cc_event_record(provider->options.events, &object, CC_EVENT_WARNING, "SnapshotSuperseded",
                     "%s is kept as %s:%s; " CC_KEPT_TAG_ADVICE, what, vm_name, tag);
     return 0;

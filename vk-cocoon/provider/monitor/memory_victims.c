@@ -65,6 +65,8 @@ static void request(struct vk_entry *entry, const char *reason) {
 
     if (reason == entry->victim.request)
         return;
+    /* Event VMEvictionRequested (Warning, Pod): The node has chosen this guest to leave a host that is short of
+     * memory. */
     if (is_new)
         vk_event_warn(entry->provider, entry->pod, CC_CONDITION_EVICTION_REQUESTED,
                       "the host is short of memory; the guest uses %lld MiB, and its pod requests %lld MiB",

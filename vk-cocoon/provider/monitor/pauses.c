@@ -54,6 +54,11 @@ static void report(struct vk_entry *entry, enum vk_stop stop) {
         return;
     entry->space.stop = stop;
     entry->space.needs_clock = stop == VK_STOP_NONE;
+    /* Event DiskFull (Warning, Pod): The guest is paused because its host's disk is nearly full. */
+    /* Event DiskError (Warning, Pod): The guest is paused because its host cannot write or read its disk; the pod is
+     * not Ready. */
+    /* Event VMFrozen (Warning, Pod): The guest's QEMU holds far more in files than the guest's size, and is frozen; the
+     * pod is not Ready. */
     if (stop == VK_STOP_FROZEN)
         vk_event_warn(entry->provider, entry->pod, "VMFrozen", "%s", vk_stop_text(stop).message);
     else if (stop == VK_STOP_DISK_ERROR)

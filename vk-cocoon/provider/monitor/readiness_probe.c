@@ -71,6 +71,7 @@ static void report_failure(struct vk_entry *entry, const char *cause) {
     if (cc_text_equal(message, entry->readiness_probe.message))
         return;
     vk_text_replace(&entry->readiness_probe.message, message);
+    /* Event Unhealthy (Warning, Pod): The `readinessProbe` begins to fail, or fails for another cause. */
     vk_event_warn(entry->provider, entry->pod, "Unhealthy", "%s", message);
     vk_refresh(entry);
 }

@@ -591,6 +591,7 @@ static void warn_of_other_size(struct vk_op *op, const struct vk_vm *vm) {
     if (cpus > 0 && vm->cpus > 0 && cpus != vm->cpus)
         sizes = cc_arena_printf(&op->arena, "%sit has %" PRId64 " vCPUs and the pod asks for %" PRId64 "; ", sizes,
                                 vm->cpus, cpus);
+    /* Event GuestSizeDiffers (Warning, Pod): A resumed guest has other memory or vCPUs than its pod asks for. */
     if (*sizes)
         vk_event_warn(op->provider, op->pod, "GuestSizeDiffers",
                       "a resumed guest keeps its size: %sthe pod's size applies only to a reboot or a fresh boot",
@@ -602,6 +603,8 @@ static void warn_of_unenforced_limit(struct vk_op *op) {
     struct cc_err why = {0};
 
     vk_cpu_policy_of(op->pod, &cpu);
+    /* Event CPULimitNotEnforced (Warning, Pod): A pod with a CPU limit gets its VM on a host whose cocoon has no CPU
+     * flags, or whose cocoon-qemu finds no CPU controller of cgroup v2. */
     if (cpu.quota_us > 0 && vk_runtime_require(&op->provider->options.runtime, VK_FEATURE_CPU_LIMITS, &why) != 0)
         vk_event_warn(op->provider, op->pod, "CPULimitNotEnforced", "only its number of vCPUs limits the guest: %s",
                       why.msg);

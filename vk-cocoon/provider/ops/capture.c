@@ -488,6 +488,8 @@ static int64_t conclude(struct vk_op *op, const char *tag, const struct cc_err *
         return DONE_RECHECK_MS;
     }
     cc_log_warn("capture failed", CC_KV("pod", op->entry->key), CC_KV("tag", tag), CC_KV("error", failure->msg));
+    /* Event CaptureFailed (Warning, Pod): A running guest could not be saved or pushed for a CocoonSnapshot or a
+     * periodic copy. It keeps running, and the capture is retried. */
     vk_event_warn(op->provider, op->pod, "CaptureFailed", "%s: %s", tag, failure->msg);
     publish(op->entry, cc_arena_printf(&op->arena, "%s %s%s", tag,
                                        vk_space_is_refusal(failure) ? CC_CAPTURE_LACKS_SPACE : "", failure->msg));

@@ -42,6 +42,8 @@ static void keep_unknown(struct vk_op *op) {
     struct vk_entry *entry = op->entry;
 
     if (note_trouble(entry, VK_TROUBLE_UNKNOWN) >= VK_POLL_BUDGET_MS && entry->state.phase != VK_PHASE_FAILED_VM) {
+        /* Event VMInspectTimeout (Warning, Pod): A VM may be gone, and the runtime cannot inspect it. Nothing is
+         * removed, and it is inspected every 30 s. */
         vk_event_warn(op->provider, op->pod, "VMInspectTimeout", "%s", CC_MESSAGE_VM_UNKNOWN);
         vk_phase_publish_for(entry, VK_PHASE_FAILED_VM, CC_POD_REASON_VM_UNKNOWN, CC_MESSAGE_VM_UNKNOWN);
     }
@@ -162,6 +164,7 @@ static void note_failed_start(struct vk_op *op, const struct cc_err *err) {
     struct vk_entry *entry = op->entry;
 
     if (note_trouble(entry, VK_TROUBLE_START) < START_BUDGET_MS) {
+        /* Event VMStartFailed (Warning, Pod): A VM stopped and does not start; the start is retried. */
         vk_event_warn(op->provider, op->pod, "VMStartFailed", "vm stopped and does not start, trying again: %s",
                       err->msg);
     } else {
@@ -171,6 +174,8 @@ static void note_failed_start(struct vk_op *op, const struct cc_err *err) {
                                               err->msg);
 
         entry->check.since = cc_now_mono();
+        /* Event RestartFailed (Warning, Pod): A stopped VM has not started for 5 minutes. The Pod shows `failed`, the
+         * VM and its disk are kept, and retries continue. */
         vk_event_warn(op->provider, op->pod, "RestartFailed", "%s", message);
         vk_phase_publish(entry, VK_PHASE_FAILED_VM, message);
     }
@@ -214,6 +219,7 @@ static void restart(struct vk_op *op, const struct vk_vm *stopped) {
         return;
     }
     if (entry->check.trouble == VK_TROUBLE_NONE) {
+        /* Event RestartCooldown (Warning, Pod): A VM stopped again soon after a restart; the next start is delayed. */
         vk_event_warn(op->provider, op->pod, "RestartCooldown", "vm stopped again within %d s, its start is delayed",
                       RESTART_COOLDOWN_MS / 1000);
         note_trouble(entry, VK_TROUBLE_COOLDOWN);

@@ -161,6 +161,8 @@ static void conclude(struct vk_op *op, struct result result) {
 
     if (!is_first && result.exit_code != VK_COMMAND_STARTED && cc_text_equal(message, state->message))
         return;
+    /* Event CommandFailed (Warning, Pod): `spec.agent.command` cannot start, has exited or cannot be checked; the pod
+     * is not Ready. */
     if (cc_text_equal(result.problem, CC_READY_COMMAND_FAILED))
         vk_event_warn(op->provider, op->pod, "CommandFailed", "%s", message);
     state->starts = (is_first ? 0 : state->starts) + (result.exit_code != VK_COMMAND_RUNNING);

@@ -1,4 +1,4 @@
-/* The node's part of the commit protocol (docs/contract/11-snapshot-record.md). For a pod that the operator has not
+/* The node's part of the commit protocol (docs/internals/snapshot-record.md). For a pod that the operator has not
  * numbered, nothing is written and the tag alone counts. */
 #ifndef VK_PROVIDER_OPS_COMMIT_H
 #define VK_PROVIDER_OPS_COMMIT_H

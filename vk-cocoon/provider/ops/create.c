@@ -167,6 +167,8 @@ static int decide_restore(struct vk_op *op, struct vk_bring_up *work, bool *ret_
     case VK_VERDICT_FRESH:
         report_missing_snapshot(op);
         return 0;
+    /* Event HibernateSnapshotExists (Warning, Pod): The pod did not ask for a restore, but its VM has a snapshot: it is
+     * restored rather than booted fresh. */
     case VK_VERDICT_RESTORE_FOUND:
         vk_event_warn(provider, op->pod, "HibernateSnapshotExists",
                       "restoring vm %s from its hibernate snapshot instead of fresh-booting", spec->vm_name);
@@ -177,6 +179,8 @@ static int decide_restore(struct vk_op *op, struct vk_bring_up *work, bool *ret_
     case VK_VERDICT_RESTORE_MARKED:
         work->is_restore = true;
         return 0;
+    /* Event HibernateEvidenceUnavailable (Warning, Pod): The registry did not say whether the VM has a snapshot.
+     * Nothing is booted until it does. */
     case VK_VERDICT_UNAVAILABLE:
         vk_event_warn(provider, op->pod, "HibernateEvidenceUnavailable", "%s", evidence.error.msg);
         *err = evidence.error;
@@ -260,6 +264,8 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {0};
     bool is_hibernated = false;
 
+    /* Event HibernateEvidenceFailed (Warning, Pod): A create failed because the registry did not respond, the snapshot
+     * is of another image, or the pod names another source. */
     /* A marked restore that is refused is a failed wake. */
     if (account_for_vanished(op, err) != 0 || decide_restore(op, &work, &is_hibernated, err) != 0)
         return fail(op, "HibernateEvidenceFailed", cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_RESTORE),
@@ -270,6 +276,7 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
         return err->code;
     if (work.is_restore && record_restore(op, err) != 0)
         return err->code;
+    /* Event CreateBringUpFailed (Warning, Pod): The VM could not be started, because of its image, snapshot or host. */
     return vk_bring_up(op, &work, err) == 0 ? succeed(op, false)
                                             : fail(op, "CreateBringUpFailed", work.is_restore, err);
 }

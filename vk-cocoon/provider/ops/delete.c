@@ -122,6 +122,8 @@ static int find_targets(struct vk_op *op, struct targets *targets, bool *ret_any
         return cc_err_wrap(err, "reach the registry before vm %s is stopped", op->spec.vm_name);
     if (latest.refusal && !latest.is_of_namesake) {
         targets->latest = false;
+        /* Event SnapshotSkipped (Warning, Pod): A deleted pod's guest is not saved, because `:latest` belongs to
+         * another set or cluster, or because a user has discarded a guest whose save kept failing. */
         vk_event_warn(op->provider, op->pod, "SnapshotSkipped", "the guest is not saved as :latest: %s",
                       latest.refusal);
     }

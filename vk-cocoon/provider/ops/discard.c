@@ -152,6 +152,8 @@ int vk_discard_push(struct vk_op *op, struct cc_err *err) {
         return cc_err_wrap(err, "push snapshot of vm %s before delete", name);
     if (uploads)
         vk_observe_since(op->provider->metrics.push_seconds, start, op->entry->namespace);
+    /* Event SnapshotKept (Normal, Pod): A deleted pod's guest is saved under the tag that the message names, or the
+     * `:latest` of an earlier set has got a kept tag. */
     vk_event_normal(op->provider, op->pod, "SnapshotKept", "the guest is saved as %s:%s before its VM is removed", name,
                     tag);
     return 0;

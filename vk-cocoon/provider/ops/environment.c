@@ -328,10 +328,16 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
     if (is_new && !attempt->is_complete) {
         cc_log_warn("environment not delivered, trying again later", CC_KV("pod", entry->key),
                     CC_KV("error", report->message));
+        /* Event EnvironmentDeliveryFailed (Warning, Pod): The guest did not get its variables, or an outdated file of
+         * them was not removed. It keeps running, and the node tries again. */
         vk_event_warn(op->provider, op->pod, "EnvironmentDeliveryFailed", "%s", report->message);
     }
+    /* Event EnvironmentVariablesSkipped (Warning, Pod): The guest got its variables, except for those that the message
+     * names. */
     if (is_new && !cc_text_is_empty(attempt->skipped))
         vk_event_warn(op->provider, op->pod, "EnvironmentVariablesSkipped", "%s", attempt->skipped);
+    /* Event EnvironmentNotExpanded (Warning, Pod): A value has `$(NAME)` of a defined variable, and the set lacks
+     * `expandEnv`. */
     if (is_new && !cc_text_is_empty(attempt->unexpanded))
         vk_event_warn(op->provider, op->pod, "EnvironmentNotExpanded", "%s", attempt->unexpanded);
     vk_command_check_if_changed(op);

@@ -74,6 +74,8 @@ static bool has_guest(struct vk_op *op) {
 static int keep_running(struct vk_op *op, struct cc_err *err) {
     if (!cc_mono_is_before(cc_now_mono(), op->entry->next_eviction_warning)) {
         op->entry->next_eviction_warning = cc_mono_add_ms(cc_now_mono(), WARNING_PAUSE_MS);
+        /* Event HibernateUnsupported (Warning, Pod): A macOS guest is asked to hibernate or is evicted, or a guest has
+         * too many layers. */
         vk_event_warn(op->provider, op->pod, "HibernateUnsupported",
                       "eviction: macOS guest %s cannot be hibernated, so it keeps running and the pod stays "
                       "Terminating; to delete the guest, set spec.disruptionPolicy: discard on the CocoonSet",

@@ -40,6 +40,8 @@ int vk_hibernate_push(struct vk_op *op, struct cc_err *err) {
         vk_count1(metrics->snapshot_push, rc == 0 ? "ok" : "failed");
         count(op, "push", rc == 0);
     }
+    /* Event HibernatePushFailed (Warning, Pod): The registry is unavailable, there is no space to stage the snapshot,
+     * or the push failed; the VM keeps running or is restored. */
     if (rc != 0)
         return vk_op_fail(op, "HibernatePushFailed", cc_err_wrap(err, "push snapshot of vm %s", op->spec.vm_name));
     if (vk_registry(op->provider))
@@ -62,6 +64,7 @@ void vk_hibernate_report(struct vk_op *op, bool was_cleared) {
         vk_pause_note(op->provider, op->spec.vm_name, memory_bytes);
     vk_entry_set_phase(entry, VK_PHASE_HIBERNATING, ""); /* an earlier attempt may have left another phase */
     vk_phase_publish(entry, VK_PHASE_HIBERNATED, "");
+    /* Event Hibernated (Normal, Pod): The VM is hibernated and its snapshot is durable. */
     vk_event_normal(op->provider, op->pod, "Hibernated", "%s",
                     vk_registry(op->provider) ? "snapshot pushed to registry"
                                               : "snapshot saved locally (no registry pusher configured)");
@@ -135,6 +138,8 @@ static int cancel_hibernate(struct vk_op *op, struct cc_err *err) {
         rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is not known to run", op->vm_id);
     if (rc == 0)
         rc = vk_tag_drop(op, err);
+    /* Event HibernateRemoveFailed (Warning, Pod): The snapshot is durable, but the VM could not be removed; this is
+     * rolled back or retried. */
     if (rc != 0)
         return vk_op_fail(op, "HibernateRemoveFailed", cc_err_wrap(err, "delete snapshot after cancelled hibernation"));
     cc_log_info("hibernate cancelled, the vm keeps running", CC_KV("vm", op->spec.vm_name));
@@ -237,8 +242,11 @@ static int check_runtime_can_stop(const struct vk_op *op, struct cc_err *err) {
 }
 
 static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
+    /* Event HibernateSnapshotFailed (Warning, Pod): No snapshot could be made; the VM keeps running. */
     if (check_runtime_can_stop(op, err) != 0)
         return vk_op_fail(op, "HibernateSnapshotFailed", err->code);
+    /* Event HibernateNetResizeFailed (Warning, Pod): The VM's NICs could not be removed before its snapshot; the
+     * hibernate is rolled back. */
     if (op->type->drop_nic && op->type->drop_nic(op->entry, err) != 0)
         return vk_op_fail(op, "HibernateNetResizeFailed", err->code);
     op->is_nic_dropped = op->type->drop_nic != NULL;
@@ -308,6 +316,8 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
  * failure is retried like any other, since the retry is what starts a VM that goes down meanwhile. */
 static int refuse_unresumable(struct vk_op *op, struct cc_err *err) {
     if (op->entry->state.vm == VK_VM_SAVED) {
+        /* Event HibernateRollbackFailed (Warning, Pod): `vm restore` failed after a failed push. The local snapshot is
+         * kept and the restore is retried. */
         if (roll_back(op, err) != 0)
             return vk_op_fail(op, "HibernateRollbackFailed", err->code);
         compensate(op);

@@ -278,6 +278,7 @@ int vk_op_retry_hibernate(struct vk_op *op, struct cc_err *err) {
         vk_entry_set_vm_state(op->entry, VK_VM_SAVED);
         op->origin = "reconcile";
     }
+    /* Event ResumeStartFailed (Warning, Pod): An operation could not be continued after a restart, and is retried. */
     if (rc != 0 || !op->entry->vm)
         return vk_op_fail(op, is_inherited ? "ResumeStartFailed" : "HibernateSnapshotFailed", rc);
     if (from == FROM_REMOVE)

@@ -108,6 +108,8 @@ static void warn_of_parts(struct vk_op *op, unsigned failed) {
     struct vk_agent_progress *progress = &op->entry->readiness.agent;
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(warnings); i++) {
+        /* Event GuestSetupIncomplete (Warning, Pod): The clock, random state or identity of a Linux guest could not be
+         * set. */
         if (failed & ~progress->warned_parts & warnings[i].part)
             vk_event_warn(op->provider, op->pod, "GuestSetupIncomplete", "set up vm %s: %s", op->spec.vm_name,
                           warnings[i].text);
@@ -229,6 +231,9 @@ static int fail_identity(struct vk_op *op, unsigned failed, const struct cc_err 
 static int stop_waiting(struct vk_op *op, unsigned failed, const struct cc_err *cause, struct cc_err *err) {
     const char *name = op->spec.vm_name;
 
+    /* Event IdentityNotConfirmed (Warning, Pod): The guest of a pool did not get its own random state, machine id or
+     * host name; the pod is not Ready. */
+    /* Event RootPasswordLockFailed (Warning, Pod): `lockRootPassword` did not succeed in time; the pod is not Ready. */
     op->reason = confirms_identity(op) ? "IdentityNotConfirmed" : "RootPasswordLockFailed";
     if (confirms_identity(op))
         return fail_identity(op, failed, cause, err);
@@ -247,6 +252,8 @@ static int stop_waiting(struct vk_op *op, unsigned failed, const struct cc_err *
         vk_guest_end_new(op->entry, false);
         return 0;
     }
+    /* Event GuestAgentUnavailable (Warning, Pod): The guest's agent did not respond in time; the pod becomes Ready
+     * without it. */
     vk_event_warn(op->provider, op->pod, "GuestAgentUnavailable",
                   "the agent of vm %s did not respond within %" PRId64 "s (%s), so exec may fail, and the guest's "
                   "clock and identity are not set%s; run cocoon-agent in the image, or change guestAgentTimeoutSeconds",

@@ -105,6 +105,8 @@ static int64_t classify_by_snapshot(struct vk_op *op) {
         return VK_STEP_FAILED;
     if (left_ms(op, VK_POLL_BUDGET_MS) > 0)
         return next_delay_ms(run);
+    /* Event ResumeClassifyFailed (Warning, Pod): After a restart, vk-cocoon could not determine how far an operation
+     * had come, and retries. */
     return fail(op, "ResumeClassifyFailed", cc_arena_printf(&op->arena, "%s: %s", run->origin, evidence.error.msg),
                 evidence.error.msg);
 }
@@ -143,6 +145,8 @@ static int64_t give_up_script(struct vk_op *op, const char *hint) {
     count_script(op, "failed");
     count_failed_wake(op);
     vk_setup_publish(op->entry, VK_SETUP_FAILED, encoded, run->errors);
+    /* Event PostCloneExecExhausted (Warning, Pod): All attempts to set up a cloned guest failed. The annotation
+     * `post-clone-hint` has the commands. */
     return fail(op, "PostCloneExecExhausted", message, message);
 }
 
@@ -154,6 +158,7 @@ static int64_t note_failed_attempt(struct vk_op *op, const struct cc_err *err) {
 
     free(run->errors);
     run->errors = cc_utf8_publishable(all, VK_LIFECYCLE_MESSAGE_BYTES);
+    /* Event PostCloneExecAttemptFailed (Warning, Pod): One attempt to set up a cloned guest failed. */
     vk_event_warn(op->provider, op->pod, "PostCloneExecAttemptFailed", "attempt %u: %s", run->attempts, err->msg);
     return wait_ms > SCRIPT_PAUSE_MS ? SCRIPT_PAUSE_MS : wait_ms > 0 ? wait_ms : AT_ONCE_MS;
 }
@@ -181,6 +186,7 @@ static int64_t run_script(struct vk_op *op) {
         return is_recheck(op) ? VK_STEP_FAILED : note_failed_attempt(op, &err);
     count_script(op, "ok");
     vk_setup_publish(entry, VK_SETUP_DONE, NULL, NULL);
+    /* Event PostCloneSucceeded (Normal, Pod): A cloned guest has its own identity and address. */
     vk_event_normal(op->provider, op->pod, "PostCloneSucceeded", "kind=%s attempts=%u", vk_post_clone_kind(&op->spec),
                     entry->readiness.attempts);
     return VK_STEP_DONE;
@@ -219,6 +225,8 @@ static int64_t set_static_addresses(struct vk_op *op) {
     const char *message = cc_arena_printf(&op->arena, "%s: %s", op->entry->readiness.origin, err.msg);
 
     vk_setup_publish(op->entry, VK_SETUP_FAILED, NULL, NULL);
+    /* Event WindowsStaticIPFailed (Warning, Pod): A Windows guest did not get its static address, and the node
+     * retries. */
     return fail(op, "WindowsStaticIPFailed", message, message);
 }
 
@@ -258,6 +266,8 @@ static int64_t await_lease(struct vk_op *op) {
                                           is_wake ? "wake" : "clone", entry->vm->name, VK_IP_WAIT_MS / 1000);
 
     count_failed_wake(op);
+    /* Event WakeIPWaitTimeout, PostCloneIPWaitTimeout (Warning, Pod): The guest has no address 45 s after a wake or a
+     * clone. */
     return fail(op, is_wake ? "WakeIPWaitTimeout" : "PostCloneIPWaitTimeout", message, message);
 }
 

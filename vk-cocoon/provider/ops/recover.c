@@ -68,6 +68,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
 static void announce(struct vk_op *op, const char *name) {
     cc_log_info("resuming after restart", CC_KV("pod", op->entry->key), CC_KV("op", name));
     vk_count1(op->provider->metrics.startup_resume, name);
+    /* Event ResumedAfterRestart (Normal, Pod): vk-cocoon was restarted during an operation, and continues it. */
     vk_event_normal(op->provider, op->pod, "ResumedAfterRestart", "op=%s", name);
 }
 

@@ -42,6 +42,8 @@ static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err)
     if (op->event == VK_ON_SHUTDOWN)
         return rc;
     rc = runtime->ops->snapshot_save(runtime->ctx, op->spec.vm_name, vm->id, live, err);
+    /* Event SavedWhileRunning (Normal, Pod): The VM was saved without `vm hibernate`, so it runs until it is
+     * removed. */
     if (rc == 0)
         vk_event_normal(op->provider, op->pod, "SavedWhileRunning",
                         "vm hibernate is not available for this VM: what the guest does from now on is not saved");

@@ -26,6 +26,8 @@ static int check_network(struct vk_op *op, enum vk_path path, struct cc_err *err
                           "network %.63s is not allowed for namespace %s; an administrator can list it in "
                           "node.allowed.networks (VK_ALLOWED_NETWORKS)",
                           op->spec.network, op->entry->namespace);
+    /* Event NetworkNotAllowed (Warning, Pod): A guest resumes on its snapshot's network, because
+     * `node.allowed.networks` lacks its own. */
     vk_event_warn(op->provider, op->pod, "NetworkNotAllowed",
                   "network %.63s is not allowed for namespace %s, so the guest keeps that of its snapshot; an "
                   "administrator can list it in node.allowed.networks",

@@ -23,6 +23,7 @@ static int wake(struct vk_op *op, struct cc_err *err) {
     vk_refresh_defer_status(entry);
     enum vk_write written = vk_phase_publish(entry, VK_PHASE_CREATING, "");
 
+    /* Event WakeCloneFailed (Warning, Pod): No VM could be started from the snapshot, which is kept. */
     /* The guest belongs to the next pod of that name then, and must not run beside it. */
     if (written == VK_WRITE_POD_GONE)
         return vk_op_fail(op, "WakeCloneFailed", cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key));
@@ -33,10 +34,12 @@ static int wake(struct vk_op *op, struct cc_err *err) {
         cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));
     int rc = vk_bring_up(op, &work, err);
 
+    /* Event Woken (Normal, Pod): The VM was restored, and waits for its address. */
     if (rc == 0)
         vk_event_normal(op->provider, op->pod, "Woken", "cloned from %s", work.label);
     else if (rc != CC_CANCELED)
         vk_count1(op->provider->metrics.wake, "failed");
+    /* Event WakePullFailed (Warning, Pod): The snapshot could not be fetched, and is kept. */
     return vk_op_fail(op, work.pull_failed ? "WakePullFailed" : "WakeCloneFailed", rc);
 }
 

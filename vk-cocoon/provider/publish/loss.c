@@ -44,6 +44,8 @@ void vk_loss_report(struct vk_entry *entry, const char *cause, const char *vm_id
         cc_text_equal(known.message, message))
         return;
     cc_log_warn("guest memory lost", CC_KV("pod", entry->key), CC_KV("cause", cause), CC_KV("message", message));
+    /* Event GuestMemoryLost (Warning, Pod): A guest lost its memory, or resumed from an older snapshot. The operator
+     * copies this to `status.stateLosses` of the set. */
     vk_event_warn(entry->provider, entry->pod, "GuestMemoryLost", "%s", message);
     vk_entry_annotate(entry, CC_KEY_STATE_LOSS,
                       cc_state_loss_encode(&(struct cc_state_loss){cc_now_wall(), cause, message, vm_id}, &arena));

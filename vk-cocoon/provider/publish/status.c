@@ -112,7 +112,7 @@ void vk_status_terminal(const struct cc_pod *pod, const char *phase, const char 
     vk_status_remember_restarts(&ret->times, pod);
 }
 
-/* --- comparison (11.2): times do not count
+/* --- comparison: times do not count
  * ----------------------------------------------------------------------------- */
 
 static const struct cc_container_status *container_status(const struct cc_pod *pod, const char *name) {

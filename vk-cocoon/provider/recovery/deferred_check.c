@@ -66,6 +66,8 @@ CC_YIELDS static int repair(struct vk_provider *provider, struct vk_check *check
     int rc = vk_repair_has_copy(provider, check, &has_copy, err);
 
     if (rc == 0 && !has_copy) {
+        /* Event SnapshotDamaged (Warning, Pod): A deferred read-back has found a damaged or missing blob, or its repair
+         * has failed. Keep the host until `SnapshotRepaired`, and check the registry's storage. */
         record(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "cannot be repaired from",
                "that copy is gone; restore the blob from a backup of the registry");
         vk_count1(provider->metrics.snapshot_check, "unrepairable");
@@ -76,6 +78,7 @@ CC_YIELDS static int repair(struct vk_provider *provider, struct vk_check *check
         rc = vk_repair(provider, check, damaged, err);
     if (rc == 0) {
         vk_count1(provider->metrics.snapshot_check, "repaired");
+        /* Event SnapshotRepaired (Normal, Pod): A damaged snapshot was pushed again from the host's copy. */
         record(provider, check, CC_EVENT_NORMAL, "SnapshotRepaired", "was repaired from", "");
     } else if (rc != CC_CANCELED) {
         record(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "is not yet repaired from", err->msg);

@@ -11,7 +11,11 @@
 #include "provider/state/backoff.h"
 #include "provider/state/names.h"
 
+/* Event LostVMDiscarded (Normal, virtual Node): A VM without a pod was removed unsaved, at an administrator's
+ * request. */
 #define EVENT_DISCARDED "LostVMDiscarded"
+/* Event LostVMNotSaved (Warning, virtual Node): The save or removal of a VM without a pod has failed, and is
+ * retried. */
 #define EVENT_NOT_SAVED "LostVMNotSaved"
 #define ERROR_BYTES 400
 

@@ -2,7 +2,7 @@
  *
  * A registry has no conditional write. So the manifest is written only while the guest has no VM and the tag still
  * names the damaged manifest, and it gets the very next epoch. No later save or rollback has a lower one, so the
- * operator undoes a repair that arrives late, like any late write (docs/contract/11-snapshot-record.md). */
+ * operator undoes a repair that arrives late, like any late write (docs/internals/snapshot-record.md). */
 #ifndef VK_PROVIDER_RECOVERY_SNAPSHOT_REPAIR_H
 #define VK_PROVIDER_RECOVERY_SNAPSHOT_REPAIR_H
 

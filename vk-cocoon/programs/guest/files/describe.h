@@ -1,5 +1,5 @@
 /* Describes files and the caller's account with names in place of numbers, on standard output.
- * docs/contract/14-guest-sessions.md has the formats. A failure is printed, and sets errno. */
+ * docs/internals/guest-program.md has the formats. A failure is printed, and sets errno. */
 #ifndef CG_FILES_DESCRIBE_H
 #define CG_FILES_DESCRIBE_H
 

@@ -4,7 +4,7 @@
 
 #include "process/spawn.h"
 
-/* The client's operations; see docs/contract/14-guest-sessions.md. The exit code is 0 or an errno. */
+/* The client's operations; see docs/internals/guest-program.md. The exit code is 0 or an errno. */
 cg_tool cg_file_tool;
 
 #endif

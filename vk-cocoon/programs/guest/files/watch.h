@@ -1,4 +1,4 @@
-/* Reports the changes in a directory, with the caller's rights. docs/contract/14-guest-sessions.md has the format. */
+/* Reports the changes in a directory, with the caller's rights. docs/internals/guest-program.md has the format. */
 #ifndef CG_FILES_WATCH_H
 #define CG_FILES_WATCH_H
 

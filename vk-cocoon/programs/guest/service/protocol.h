@@ -1,4 +1,4 @@
-/* The frames between a client and the command service. docs/contract/14-guest-sessions.md defines them. Pure. */
+/* The frames between a client and the command service. docs/internals/guest-program.md defines them. Pure. */
 #ifndef CG_SERVICE_PROTOCOL_H
 #define CG_SERVICE_PROTOCOL_H
 

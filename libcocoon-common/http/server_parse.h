@@ -1,6 +1,6 @@
 /* The server's parser: bytes in, a request out, no I/O. llhttp reads the head; what it lets pass and we do not
  * (RFC 9112: a bare LF, a blank before ':', folded lines, more than one blank in the request line, both lengths) is
- * refused before. For server_*.c, the node's check of guests' requests, and tests. */
+ * refused before. For server_*.c and tests. */
 #ifndef CC_HTTP_SERVER_PARSE_H
 #define CC_HTTP_SERVER_PARSE_H
 

@@ -81,7 +81,7 @@ static void receive(struct world *world, const struct vk_packet *packet, bool ov
         fuzz_require(!reading.problem && (!reading.name || fuzz_same_text(reading.name, listed.name)));
     }
     if ((packet->flags & TH_FIN) && packet->sequence + packet->count - START == world->read)
-        fuzz_require(world->requests.head.len == 0);
+        fuzz_require(!vk_requests_is_in_head(&world->requests));
     fuzz_require(!(packet->flags & TH_URG) || is_encrypted(world));
 }
 
@@ -122,6 +122,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         fuzz_require(world->flows.bytes <= VK_FLOWS_BYTES_MAX);
     }
     vk_flows_done(&world->flows);
-    vk_requests_done(&world->requests);
     return 0;
 }

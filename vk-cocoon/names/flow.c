@@ -50,8 +50,6 @@ void vk_flow_resume(struct vk_flow *flow, uint16_t port, struct vk_label label) 
 void vk_flow_done(struct vk_flow *flow) {
     cc_buf_done(&flow->kept);
     cc_buf_done(&flow->spans);
-    if (is_http(flow))
-        vk_requests_done(&flow->requests);
 }
 
 /* --- the bytes that the server has not acknowledged --------------------------------------------------------------- */
@@ -188,7 +186,7 @@ static struct vk_judgement judge_syn(struct vk_flow *flow, const struct vk_packe
 
 /* Some servers take the end of the stream for the end of a head, in which a FIN could then cut a name short. */
 static struct vk_judgement judge_fin(struct vk_flow *flow, uint32_t sequence) {
-    if (is_http(flow) ? flow->requests.head.len > 0 : vk_hello_is_partial(&flow->hello))
+    if (is_http(flow) ? vk_requests_is_in_head(&flow->requests) : vk_hello_is_partial(&flow->hello))
         return refuse(flow, NULL, NULL);
     return (struct vk_judgement){.verdict = sequence == flow->next || flow->kept.len == 0 ? VK_PASS : VK_DROP};
 }
@@ -291,5 +289,5 @@ bool vk_flow_is_needed(const struct vk_flow *flow) {
 }
 
 size_t vk_flow_bytes(const struct vk_flow *flow) {
-    return flow->kept.capacity + flow->spans.capacity + (is_http(flow) ? flow->requests.head.capacity : 0);
+    return flow->kept.capacity + flow->spans.capacity;
 }

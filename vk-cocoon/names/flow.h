@@ -6,6 +6,7 @@
 #ifndef VK_NAMES_FLOW_H
 #define VK_NAMES_FLOW_H
 
+#include "base/buf.h"
 #include "names/hello.h"
 #include "names/label.h"
 #include "names/packet.h"

@@ -10,6 +10,8 @@
 #define LISTED "a.example"
 #define GET(host) "GET / HTTP/1.1\r\nHost: " host "\r\n\r\n"
 #define POST "POST / HTTP/1.1\r\nHost: " LISTED "\r\n"
+#define CHUNKED POST "Transfer-Encoding: chunked\r\n\r\n"
+#define LINE(line) line "\r\nHost: " LISTED "\r\n\r\n"
 #define SERVER_HELLO "\x16\x03\x03\x00\x26\x02\x00\x00\x46\x03\x03"
 #define ORDINARY "................................"
 #define RETRY                                                                                                          \
@@ -267,13 +269,124 @@ static const struct {
     {"GET / HTTP/1.0\r\n\r\n", "no Host"},
     {POST "Host: " LISTED "\r\n\r\n", "exactly one Host"},
     {POST "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n", "more than one"},
-    {POST "Transfer-Encoding: chunked\r\n\r\n1\n", "chunk"},
+    {POST "Content-Length: 1\r\nContent-Length: 1\r\n\r\n", "more than one"},
+    {POST "Content-Length: +1\r\n\r\n", "Content-Length"},
+    {POST "Content-Length: 1, 1\r\n\r\n", "Content-Length"},
+    {POST "Content-Length:\r\n\r\n", "Content-Length"},
+    {POST "Content-Length: 18446744073709551617\r\n\r\n", "Content-Length"},
+    {POST "Transfer-Encoding: gzip, chunked\r\n\r\n", "Transfer-Encoding"},
+    {POST "Transfer-Encoding: \vchunked\r\n\r\n", "Transfer-Encoding"},
+    {LINE("POST / HTTP/1.0\r\nTransfer-Encoding: chunked"), "Transfer-Encoding"},
+    {CHUNKED "1\n", "chunk"},
+    {CHUNKED "\r\n", "chunk"},
+    {CHUNKED ";a\r\n", "chunk"},
+    {CHUNKED "1 1\r\n", "chunk"},
+    {CHUNKED "0x1\r\n", "chunk"},
+    {CHUNKED "10000000000000001\r\n", "chunk"},
+    {CHUNKED "ffffffffffffffff\r\n", "chunk"},
+    {CHUNKED "1;a\nb\r\n", "chunk"},
+    {CHUNKED "1;a=\"\\\"\r\n", "chunk"},
+    {CHUNKED "1\r\n..\r\n", "chunk"},
+    {CHUNKED "0\r\nGET / HTTP/1.1\r\n", "well-formed"},
+    {CHUNKED "0\r\nHost: b.example\r\n", "trailer"},
+    {"\r\n" GET("b.example"), "\"b.example\""},
+    {"\r" GET(LISTED), "well-formed"},
+    {" " GET(LISTED), "well-formed"},
+    {"LIST http://b.example HTTP/1.1\r\n", "\"b.example\""},
+    {"LIST / HTTP/1.1\r\nHost: b.example\r\n", "\"b.example\""},
+    {LINE("GET http://" LISTED "#@b.example/ HTTP/1.1"), "not a valid name"},
+    {LINE("GET /\thttp://b.example/ HTTP/1.1"), "well-formed"},
+    {LINE("GET @b.example/ HTTP/1.1"), "well-formed"},
+    {LINE("GET  / HTTP/1.1"), "well-formed"},
+    {LINE("GET / HTTP/1.11"), "well-formed"},
+    {LINE("connect / HTTP/1.1"), "CONNECT"},
+    {LINE("PRI * HTTP/1.1"), "well-formed"},
 };
 
 START_TEST(names__requests) {
     connect_to(80);
     ck_assert_int_eq(send_at(0, text(requests[_i].stream)), requests[_i].cause ? VK_REFUSE : VK_PASS);
     ck_assert_msg(requests[_i].cause ? cc_text_contains(denial, requests[_i].cause) : !*denial, "%s", denial);
+}
+END_TEST
+
+/* In each, "@" stands for a word that is longer than any server's limit. */
+static const char *const unusual_requests[] = {
+    LINE("LIST /v1/keys HTTP/1.1"),
+    LINE("version-control.2~ / HTTP/1.1"),
+    LINE("DESCRIBE / HTTP/1.1"),
+    LINE("@ / HTTP/1.1"),
+    "\r\n\r\n" GET(LISTED),
+    POST "Content-Length: 2\r\n\r\n{}\r\n",
+    POST "Content-Length: 2\r\n\r\n{}\n",
+    LINE("GET /100%?%zz HTTP/1.1"),
+    LINE("GET /a%00b HTTP/1.1"),
+    LINE("GET /a#b HTTP/1.1"),
+    LINE("GET /\xC3\xA0\xFF\x7F\x1B{|}\\\"<^> HTTP/1.1"),
+    LINE("GET /@?@ HTTP/1.1"),
+    LINE("GET http://" LISTED ":80/%@ HTTP/1.1"),
+    LINE("OPTIONS * HTTP/1.1"),
+    LINE("OPTIONS http://" LISTED " HTTP/1.1"),
+    LINE("GET / HTTP/1.2"),
+    LINE("GET / HTTP/1.0\r\nConnection: keep-alive") LINE("GET / HTTP/1.0"),
+    POST "Cookie: @\r\n@: 1\r\nEmpty:\r\n\r\n",
+    POST "Name: \x1B\x7F\xFF\r\n\r\n",
+    POST "Upgrade: @\r\n\r\n",
+    POST "Expect: 102-processing\r\n\r\n",
+    POST "Expect: 100-continue\r\nContent-Length:\t2 \r\n\r\n{}",
+    CHUNKED "0000000000000002\r\n{}\r\n0\r\n\r\n",
+    CHUNKED "A \t\r\n0123456789\r\n2 ; a=\"\\\";\"\r\n{}\r\n0\r\n\r\n",
+    CHUNKED "2;signature=@\r\n{}\r\n0;a\r\n\r\n",
+    CHUNKED "0\r\nChecksum: @\r\nOther:\r\n\r\n",
+};
+
+/* In segments that the server acknowledges. The host of the next request must still be found. */
+static void expect_passed(struct bytes stream) {
+    enum { SEGMENT_BYTES = 1400 };
+
+    connect_to(80);
+    for (size_t at = 0, end; at < stream.count; at = end) {
+        end = at + SEGMENT_BYTES < stream.count ? at + SEGMENT_BYTES : stream.count;
+        ck_assert_msg(send_at(at, part(stream, at, end)) == VK_PASS, "%s", denial);
+        reply(end, BYTES(""));
+    }
+    ck_assert(has(VK_LABEL_SETTLED));
+    ck_assert_int_eq(send_at(stream.count, BYTES(GET(LISTED) GET("b.example"))), VK_REFUSE);
+    ck_assert_msg(cc_text_contains(denial, "\"b.example\""), "%s", denial);
+}
+
+START_TEST(names__the_server_judges_an_unusual_request) {
+    struct bytes stream = BYTES(""), word = text(cc_arena_printf(&arena, "%0100000d", 0));
+
+    for (const char *at = unusual_requests[_i]; *at; at++)
+        stream = join(stream, *at == '@' ? word : (struct bytes){at, 1});
+    expect_passed(stream);
+}
+END_TEST
+
+START_TEST(names__a_request_has_any_number_of_headers) {
+    struct bytes stream = BYTES(POST);
+
+    for (size_t i = 0; i < 1000; i++)
+        stream = join(stream, BYTES("A: 1\r\n"));
+    expect_passed(join(stream, BYTES("\r\n")));
+}
+END_TEST
+
+START_TEST(names__nothing_hides_behind_blanks_or_a_nul) {
+    const struct bytes streams[] = {
+        text(cc_arena_printf(&arena, "GET / HTTP/1.1\r\nHost: " LISTED "%1000s\r\n", "b.example")),
+        text(cc_arena_printf(&arena, "GET http://" LISTED ":%01000d@b.example/ ", 80)),
+        text(cc_arena_printf(&arena, POST "Content-Length: 1%1000s\r\n", "0")),
+        text(cc_arena_printf(&arena, POST "Transfer-Encoding: chunked%1000s\r\n", ", gzip")),
+        BYTES("GET /\0"),
+        BYTES(POST "A: \0"),
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(streams); i++) {
+        connect_to(80);
+        ck_assert_msg(send_at(0, streams[i]) == VK_REFUSE, "stream %zu passed", i);
+    }
 }
 END_TEST
 
@@ -388,8 +501,8 @@ START_TEST(names__memory_is_bounded) {
         ck_assert_uint_le(flows.bytes, VK_FLOWS_BYTES_MAX);
     }
     ends.source_port--;
-    ck_assert_int_eq(send_at(line.count, line), VK_REFUSE);
-    ck_assert(cc_text_contains(denial, "more than 64 KiB"));
+    ck_assert_int_eq(send_at(line.count, part(line, 5, line.count)), VK_PASS);
+    ck_assert_int_eq(send_at(2 * line.count - 5, BYTES("0")), VK_DROP);
     ends.source_port = 1;
     label = (struct vk_label){.flags = VK_LABEL_FLAG(VK_LABEL_WATCHED)};
     ck_assert_int_eq(send_at(line.count, BYTES("0")), VK_REFUSE);
@@ -408,6 +521,9 @@ int main(void) {
     tcase_add_loop_test(tcase, names__the_hello_after_a_retry_is_checked, 0, 2);
     tcase_add_test(tcase, names__the_stream_begins_where_the_server_says);
     tcase_add_loop_test(tcase, names__requests, 0, CC_ARRAY_LENGTH(requests));
+    tcase_add_loop_test(tcase, names__the_server_judges_an_unusual_request, 0, CC_ARRAY_LENGTH(unusual_requests));
+    tcase_add_test(tcase, names__a_request_has_any_number_of_headers);
+    tcase_add_test(tcase, names__nothing_hides_behind_blanks_or_a_nul);
     tcase_add_test(tcase, names__the_label_carries_a_connection_between_requests);
     tcase_add_test(tcase, names__each_of_thousands_of_spans_is_compared);
     tcase_add_test(tcase, names__a_head_cannot_end_with_the_stream);

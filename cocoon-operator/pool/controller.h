@@ -1,4 +1,4 @@
-/* The controllers of CocoonPools and CocoonClaims: docs/internals/architecture.md. Each has a queue of its own. */
+/* The controllers of CocoonPools and CocoonClaims. Each has a queue of its own. */
 #ifndef OP_POOL_CONTROLLER_H
 #define OP_POOL_CONTROLLER_H
 

@@ -1,3 +1,17 @@
+/* Only the UID in a set's controller reference makes it a pool's or a claim's. The operator serves a claim with
+ * these requests:
+ * 1. It patches a ready set, with its `resourceVersion`, so that the claim becomes its owner. So a set has at most
+ *    one claim. The pool likewise deletes only the version that it has read.
+ * 2. If the claim brings variables or labels, it patches the pod, and the node reports back. So they are in force
+ *    before the claim is Ready.
+ * 3. It gets the pool, to confirm that the garbage collector has not read the set as that of a deleted pool. If the
+ *    pool is gone, the claim waits two minutes and reads the set.
+ * 4. It patches the claim's status, whose set is immutable. So a claim has at most one set. Another, from a late
+ *    write or a second leader, is deleted after a live read.
+ *
+ * Neither pools nor claims have a finalizer: the garbage collector deletes their sets, also one that is created
+ * late. Claims have their own queue, and do not wait for a free connection. A refill waits up to 2 s for a burst of
+ * claims to end, and the claimed set's own reconcile waits 1 s. */
 #include "pool/hand_over.h"
 
 #include "base/alloc.h"

@@ -1,3 +1,17 @@
+/* A write that has timed out can arrive for another 60 s, with other memory than the next attempt has. So a member
+ * becomes `Ready` only when nothing else can still reach its tag:
+ * - a node's write times out, or the node starts and finds a request: that pod's captures, for 60 s.
+ * - a `Requested` member loses its VM without a tag, or a copy has an unknown outcome: the operator *abandons* the
+ *   write. It asks no node and completes no member for 60 s, or for 105 s if the write may only just have begun.
+ * - a new leader finds `status.withdrawalTime`: the same, for 105 s by its own clock.
+ * - a node's upload completes a tag that lacked a blob: nothing: the node keeps that manifest and does not write its
+ *   own.
+ *
+ * To abandon a write, the operator removes the request, stores the member as `Pending` and sets
+ * `status.withdrawalTime`. It still makes its own copies at once. After the wait, it accepts the snapshot that the
+ * tag has.
+ *
+ * A member with a `sourceDigest` does not wait, since all of its writes are equal. */
 #include "snapshot/capture.h"
 
 #include <string.h>

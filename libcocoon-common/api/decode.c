@@ -1,3 +1,5 @@
+/* The daemons cache decoded fields, not whole objects. Of an object's annotations outside `cocoonstack.io` they keep
+ * at most 1 KiB, and for a pod also those that `spec.podMetadata` or a `fieldRef` names. */
 #include "api/decode_internal.h"
 
 #include <math.h>

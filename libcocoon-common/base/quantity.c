@@ -1,3 +1,5 @@
+/* Quantities are printed as the Go daemons print them, because those compare the strings to detect an edit. The one
+ * deliberate difference is that they print `5000E` as `5`. */
 #include "base/quantity.h"
 
 #include <stdio.h>

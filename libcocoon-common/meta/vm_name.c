@@ -1,3 +1,8 @@
+/* The slot of a VM name is the number after `vk-<ns>-<set>-`, if the agent of that slot has exactly this name.
+ * Otherwise it is -1, as for toolboxes, other sets, leading zeros and the older forms.
+ *
+ * A pod's slot follows from its VM name and its first owner reference of the kind CocoonSet. Slot 0 is the main
+ * agent, and a higher one is a sub-agent. A pod with a slot below 0, or without such an owner, is a toolbox. */
 #include "meta/vm_name.h"
 
 #include <string.h>

@@ -1,4 +1,9 @@
-/* VMSpec and VMRuntime on a pod. */
+/* VMSpec and VMRuntime on a pod.
+ *
+ * The operator applies the CRD's defaults for the mode, the OS, the policy and the backend. It copies `connType` as
+ * it is, writes `probePort` only if it is positive, and makes the storage canonical. An agent is always managed, and
+ * so is a toolbox unless its mode is `static`. Only sub-agents get `fork-from`. A quantity that cannot be read is an
+ * error that names the field, and no pod is built. */
 #include "meta/vm_spec.h"
 
 #include <stddef.h>

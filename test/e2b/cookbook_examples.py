@@ -1,5 +1,9 @@
 """Examples of E2B's cookbook, unchanged, with a scripted model. cells.py runs them.
-COOKBOOK is the path of a checkout, in which each example has its node_modules or .venv."""
+COOKBOOK is the path of a checkout, in which each example has its node_modules or .venv.
+
+The examples are those of e2b-dev/e2b-cookbook at commit a6f5512, with the versions of their lock files. Each must write its
+chart. On a busy machine without KVM, the SDKs' default limits can be too short, so a TypeScript cell gets 4 minutes instead
+of 1."""
 import collections
 import csv
 import json

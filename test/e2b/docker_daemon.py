@@ -1,4 +1,7 @@
-"""Docker, with its BuildKit, from a root file system that has docker.io, docker-cli, docker-buildx, mount and xz-utils."""
+"""Docker, with its BuildKit, from a root file system that has docker.io, docker-cli, docker-buildx, mount and xz-utils.
+
+  mmdebstrap --variant=apt --include=docker.io,docker-cli,docker-buildx,mount,xz-utils trixie /tmp/trixie
+  DOCKER_ROOT=/tmp/trixie test/run e2b-real builds_equal_dockers"""
 import contextlib
 import io
 import json

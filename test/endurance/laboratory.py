@@ -1,4 +1,16 @@
-"""The guests of one run, the space that their host has for them, and the checks of both."""
+"""The guests of one run, the space that their host has for them, and the checks of both.
+
+Each step ends with these checks, of the guests that it has used:
+- Every page of every file is right, read past the guest's page cache. So are the guest's memory and boot id, unless it was
+  rebooted, and a counter that only a rollback may set back.
+- Each reboot is `synced`, and the set reports no loss but the one that the step has caused.
+- No guest's kernel has logged an I/O error.
+- Within 30 seconds, the host's free space covers the whole memory of all running guests.
+
+Every `make down` must succeed. A pause, fork or checkpoint may be refused, unless the host could spare two copies of its
+largest guest and 512 MiB. A guest must resume with the space that its pause left, and no file may outlast the guests. If the
+host stops a guest or refuses a download, the test frees some space. A failure prints the seed, the steps and the consoles,
+and copies the servers' logs to `build/release/endurance-logs/`."""
 import concurrent.futures
 import functools
 import itertools

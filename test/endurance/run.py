@@ -3,7 +3,13 @@
 paused, forked, checkpointed, rolled back, pulled, rebooted, edited, removed and brought back, also by several callers at once, and
 the installation goes down and up. It needs root.
 
-The seed fixes each choice, but not the timing. Each run has its own namespaces, so several can run side by side."""
+The seed fixes each choice, but not the timing. Each run has its own namespaces, so several can run side by side.
+
+  ENDURANCE_SEEDS="7 8" MINUTES=30 test/run endurance # side by side; by default one new seed for ten minutes
+  ENDURANCE_FILE_SYSTEM=btrfs test/run endurance      # or xfs; by default the host's data is on ext4
+
+The host's free space varies from 4 GiB above its reserve to 48 MiB above it, and another program sometimes takes the
+reserve. With an even seed, saves do not track writes. The short form does not fill its guests."""
 import argparse
 import os
 import pathlib

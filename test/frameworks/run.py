@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 """Runs this folder's tests against real guests, as a user with the role `edit`, in a network namespace without a way out.
-FRAMEWORKS_BIN is what hack/python-frameworks prints. ONLY has parts of the names of test files."""
+FRAMEWORKS_BIN is what hack/python-frameworks prints. ONLY has parts of the names of test files.
+
+It needs root. Three of Inspect's checks expect file modes to stop root, and are marked as expected failures. Without KVM it
+needs a quiet machine: Inspect gives `adduser` 10 s."""
 import os
 import pathlib
 import subprocess

@@ -1,4 +1,9 @@
-"""A host with KVM: an emulated machine without a network, which runs the commands that arrive on a serial port."""
+"""A host with KVM: an emulated machine without a network, which runs the commands that arrive on a serial port.
+
+The suite `kvm` can hang through a fault of the emulator. When QEMU 7.2 emulates AMD's virtualization, its `helper_vmrun`
+leaves an injected interrupt pending after it has delivered it. The nested guest may then get it again while its interrupts
+are disabled, and spins or ends with a dump of its registers. With two vCPUs, most boots do. The case fails after ten
+minutes, or after `KVM_COMMAND_SECONDS`. To avoid that, put a `qemu-system-x86_64` without this fault first on the `PATH`."""
 import base64
 import contextlib
 import os

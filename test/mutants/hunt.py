@@ -1,4 +1,9 @@
-"""Searches for a run of the simulator that fails with a mutant and passes without it."""
+"""Searches for a run of the simulator that fails with a mutant and passes without it.
+
+`make sim-mutants` compiles only the files that a mutant changes, and links them with the build of `VARIANT`. The first
+violation that the unchanged tree does not have catches the mutant. One that survives its scenario meets all scenarios, their
+crash points and 2,000 seeds. If these catch it, it is printed as `searched`, and its entry should be corrected.
+`MUTANT_LIMIT_S` fails a mutant that survives so many seconds."""
 import dataclasses
 import math
 import pathlib

@@ -1,11 +1,30 @@
 #!/usr/bin/env python3
-"""The main job on the real cocoon CLI and Cloud Hypervisor; see docs/internals/real-host.md.
+"""The main job on the real cocoon CLI and Cloud Hypervisor.
 
   real_host.py                  starts a cluster and a host, and runs the stages; KEEP=1 then waits for Ctrl-C
   real_host.py again STAGE...   installs the current vk-cocoon on the kept host, and runs these stages
   real_host.py host COMMAND     runs a shell command on the kept host
   real_host.py kubectl WORD...  runs kubectl against the kept cluster
-"""
+
+Further words choose stages, such as `boot shrink`. It runs a set of four
+guests on Cloud Hypervisor microVMs of 1 vCPU and 512 MiB. It needs root on x86-64, and is not part of CI. The guests boot a
+plain image: the Debian with Python of `make up`, plus a layer that deletes files, and a small server as `CMD`.
+- `COCOON`, `CLOUD_HYPERVISOR`: the programs, from their releases.
+- `GUEST_IMAGE`: an OCI archive to use in place of the plain image.
+- `KEEP=1`: keeps host and cluster until Ctrl-C.
+- `EMULATE=1`: does not use this machine's KVM.
+
+`GUEST_IMAGE` must be an image with a kernel and systemd that also has sshd and a root password. `skopeo copy
+docker://ghcr.io/cocoonstack/cocoon/ubuntu:24.04 oci-archive:guest.tar` writes one.
+
+vk-cocoon runs under its systemd unit in a QEMU machine with Debian 13 and 6 GiB of memory, so this machine's own VMs and
+network are not touched. QEMU uses KVM if that has nested virtualization on. Otherwise it emulates a processor with AMD's
+virtualization extensions, and times say nothing about performance. On an overloaded machine, a guest's clock can then be
+more than the allowed 5 s behind. On Debian 12, take QEMU 10 from the backports.
+
+The test reads the commands that prepare the host from the reference, and caches the disk in `~/.cache/cocoon-dev`. The host's
+only link leads to a network namespace with Kubernetes, the registry, the operator and an activator. There is no route out,
+and the guests' name server is their gateway. The daemons have the chart's roles and admission policies."""
 import contextlib
 import fcntl
 import json
@@ -49,7 +68,7 @@ def check_inputs() -> None:
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         missing.append("  it needs root on an x86-64 machine")
     if missing:
-        sys.exit("\n".join(["the suite real-host cannot run (docs/internals/real-host.md):", *missing]))
+        sys.exit("\n".join(["the suite real-host cannot run (see test/real-host/real_host.py):", *missing]))
 
 
 def prepare(host: Host, cluster: ControlPlane) -> None:

@@ -1,4 +1,29 @@
-/* The faults of a run: which are on, how often, and those that do not belong to one call. */
+/* The faults of a run: which are on, how often, and those that do not belong to one call.
+ *
+ * - any call: refused; lost before or after its effect; 409, 422, 429, 5xx; hanging; a truncated response; a broken
+ *   or late watch.
+ * - a write of an object or manifest: times out, and takes effect up to 55 s later, also after its retry or its
+ *   daemon's death.
+ * - the registry: unreachable; denies; aborts a push; accepts a tag and forgets it; collects new blobs and still
+ *   accepts their manifest.
+ * - an image's source: slow; unreachable; a tag moves; hosts merge it into different bytes.
+ * - the CLI: reports no platform; saves slowly; fails; reports the wrong result; hangs; returns stale output; stops
+ *   half-way through an export, import, remove or create.
+ * - a daemon: killed at any call or yield; SIGTERM; lease lost; partitioned.
+ * - the world: watch history expired; disk full; guests outgrow a host's memory; a VM stops or vanishes; a host
+ *   reboots, or shuts down in order; the wall clock jumps; each node's clock is off by up to 10 minutes.
+ *
+ * A write of `:hibernate` can also be held for any longer time. It then arrives while the guest is hibernated on a
+ * recorded snapshot and, where garbage is collected, has its pin. Other moments are not simulated. Nor are late
+ * writes that replace no memory and only leave a tag behind: a pin, a tombstone, or `:hibernate` after a cancelled
+ * hibernate.
+ *
+ * A killed daemon's calls have no effect from that moment on, and it restarts with only what the cluster and the
+ * host hold. A VM that a forced deletion leaves behind is a *stray*. It is not the guest unless a new pod adopts it,
+ * and must not harm the guest elsewhere.
+ *
+ * A long run prints how often each fault and user action occurred. Each must occur at least once in 100 seeds on
+ * average, or the run fails. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

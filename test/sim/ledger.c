@@ -3,7 +3,12 @@
  * The memory of a guest is one number. All numbers of a world come from one counter, and ancestry.c knows which
  * came from which, and what the disk held in each. A guest is safe as long as its number is where a resume can find it:
  * in a VM, behind the :hibernate tag or a pin, in a local snapshot. After every call of a daemon the ledger looks for
- * it there. */
+ * it there.
+ *
+ * Guests work whenever their VM runs, also during a push. They are idle only in the `old-cli-*` scenarios, since a
+ * CLI without `vm hibernate` cannot keep the promise. Each number also has the last write that the guest has
+ * confirmed, and the last one on its disk. Only a sync advances the disk. The sync of `cocoon-guest` also holds
+ * further writes, for 30 s as in a real guest. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

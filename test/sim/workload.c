@@ -1,4 +1,14 @@
-/* Random users: what they do, and when. */
+/* Random users: what they do, and when.
+ *
+ * For six virtual minutes, users create, edit, scale, suspend, resume, pin and delete five sets and their pods, on
+ * three nodes with capacity for six pods each. One user pauses, rolls back, drains and edits a guest amid its
+ * reboots, and a second namespace is deleted and created again. Administrators evict pods, drain and uncordon nodes,
+ * and turn a mutating webhook on and off. Then users and faults stop, and the system must converge: each set matches
+ * its spec, and nothing but leases, events and heartbeats is written for 45 s and until the run is ten minutes old.
+ *
+ * Each run draws its features, such as a registry or none, encryption, the deferred read-back, backups, quotas,
+ * checkpoints, periodic copies, reboots, tenants, idleness, pools, plain images and edits of domain lists. It also
+ * draws how frequent each kind of fault is. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

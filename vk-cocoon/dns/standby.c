@@ -1,3 +1,10 @@
+/* The standby shares the forwarder's sockets, and sleeps until a pipe from the agent closes. Before each change of
+ * the rules, the agent writes every guest's rights to a memory file. The standby serves from that file, and adds
+ * resolved addresses to the guests' sets.
+ *
+ * The next agent gets the sockets over the abstract Unix socket `cocoon-dns-PORT`, whose ends accept only their own
+ * user. It dismisses the standby once it knows all guests, and then starts its own. A standby also exits when its
+ * guests' ports or that chain are gone. */
 #include "dns/standby.h"
 
 #include <fcntl.h>

@@ -1,3 +1,12 @@
+/* To release a lease, vk-cocoon sends `DELETE /v1/leases/<mac>` with `Host: cocoon-net` over HTTP/1.1 to
+ * `VK_COCOON_NET_CONTROL_SOCKET`. The MAC is canonical and in lower case, and the whole call may take 5 s. 204 means
+ * success, with or without a lease, so repeating the call is safe. Any other response is an error, which has its
+ * status and text.
+ *
+ * Leases are released only after their VM was removed, by a deletion, a hibernate, an eviction or the removal of an
+ * orphan. vk-cocoon releases the MAC of each NIC without a static address once, or the recorded MAC if the record
+ * lists no NICs. It does so one after another, in the background, and only logs errors, since the leases also
+ * expire. */
 #include "network/host_network.h"
 
 #include <errno.h>

@@ -1,3 +1,10 @@
+/* The Lease is in `kube-node-lease`, and has the Node's name, also as its holder. It lasts 40 s, has times in
+ * microseconds, and has one owner reference, to the Node's UID. Once the Node is registered, the agent renews it
+ * every 10 s, and no stuck call delays that. A renewal is a PUT with the last version, followed by a GET after 409
+ * or a POST after 404. Failures are retried for ever, after 200 ms, doubling to 7 s.
+ *
+ * The agent creates a deleted Node again within 10 s, well before the pod garbage collector's 40 s. The Lease then
+ * names the new UID. The agent cannot change an existing Node's provider id or pod CIDRs. */
 #include "node/lease.h"
 
 #include "aio/fiber.h"

@@ -1,3 +1,19 @@
+/* Beside the conditions of a kubelet, a virtual Node has these, with the reasons for True, False and Unknown:
+ * - `VMHostReady` and `VMShutdownProtected`: those of meta/host_fitness.h and meta/host_protection.h.
+ * - `VMDiskPressure`: `BelowReserve`; `AboveReserve`.
+ * - `VMGuestsUncopied`: `RuntimeStopsGuests` or `MacOSGuests`; `NoneSkipped` or `DisabledBySetting`.
+ * - `VMHibernateAvailable`: `CocoonHasHibernate`; `CocoonLacksHibernate` or `DisabledBySetting`;
+ *   `CocoonCheckFailed`.
+ * - `CLIFeaturesAvailable`: `CocoonHasFeatures`; `CocoonLacksFeatures`, `RuntimeIsQEMU` or `NoCPUController`;
+ *   `CocoonCheckFailed`.
+ * - `GuestFirewallReady`: `Audit` or `Enforce`; `Off`, or what is missing. While it is True, the Node has the label
+ *   `cocoonstack.io/guest-firewall=true`.
+ *
+ * `Ready`, `VMHibernateAvailable` and `CLIFeaturesAvailable` are False with `CocoonTooOld` while cocoon lacks a
+ * required verb or flag. If that is so at the agent's start, it registers the Node first, and postpones its first
+ * reconcile. `Ready` is then False with `KubeletNotReady` until that reconcile has ended.
+ *
+ * `lastTransitionTime` is that of the last real change. */
 #include "node/node_object.h"
 
 #include <string.h>

@@ -1,3 +1,19 @@
+/* vk-cocoon runs the runtime as root, with an exact argument vector, and without sudo, a shell or global flags. To
+ * cancel a call, it sends SIGKILL to the direct child, and waits for it and its pipes. A restart of vk-cocoon does
+ * not kill its children (`KillMode=process`), so a clone or a save may outlive it.
+ *
+ * vk-cocoon reads a child in one of three ways:
+ * - With json, stdout and stderr are separate. An exit code other than 0 is an error that carries stderr, which is
+ *   otherwise ignored.
+ * - With combined, both go into one buffer, which is the text of a failure.
+ * - With pipe, the caller has one end of a pipe, which is enlarged to 1 MiB if the kernel allows it. The caller
+ *   closes the pipe first and then waits, and only the exit code decides the result.
+ *
+ * Every exit code other than 0 is a failure, except for `vm exec`. cocoon prints both `Error: <message>` and its log
+ * on stderr, so output alone proves nothing.
+ *
+ * A word that would be taken for an option, or is empty, is refused before anything is started. Outputs are bounded.
+ * In the text of a failure a NUL counts as a space. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

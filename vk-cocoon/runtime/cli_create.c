@@ -1,4 +1,14 @@
-/* `vm run` and `vm clone`. Both return the record that `vm inspect` would print. */
+/* `vm run` and `vm clone`. Both return the record that `vm inspect` would print.
+ *
+ * A clone's size, image and hypervisor come from the snapshot. A record without `id` is an error. A refused restore
+ * mode is retried once with `copy`, also for a restore. If the record of a run is not `running` or has pid 0, the
+ * result of one inspect replaces it.
+ *
+ * Memory below 512 MiB and storage below 10 GiB are refused without a call. A pod without a network gets
+ * `VK_DEFAULT_NETWORK`; `auto` passes `cocoon-dhcp` and, if that network is absent, runs again without the flag.
+ *
+ * A guest with exactly the backend `cloud-hypervisor` and the OS `windows` is hibernated without its NIC, so its
+ * restore adds one. */
 #include <inttypes.h>
 
 #include "base/alloc.h"

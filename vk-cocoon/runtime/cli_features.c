@@ -1,5 +1,21 @@
 /* Finds out what the installed runtime can do. cocoon-qemu describes itself. Of the cocoon CLI, the help texts are
- * read, because a build from source has no version. */
+ * read, because a build from source has no version.
+ *
+ * cocoon must have `--network`, `snapshot save`, `snapshot export -o` and `snapshot import`. Any other missing
+ * command or flag turns off one feature. What an older command leaves out comes from another source:
+ * - `vm clone` prints pid 0: `vm inspect`.
+ * - an older `vm list` prints `running` for a dead hypervisor: whether its pid exists.
+ * - no `console_path`: `console.sock` beside `socket_path`, else `config.console.file` of `GET /api/v1/vm.info` on
+ *   that socket.
+ * - no cgroup for a VM: the CPU time in `/proc/PID/stat`.
+ *
+ * v0.4.1 refuses `:` and `/` in snapshot names. With a cocoon that lacks the CPU flags, a clone source of such a
+ * name is pulled by its digest, so each clone reads the manifest.
+ *
+ * The check reads the word after `Version:` of `cocoon version`, and the help of each verb that differs between
+ * releases. A verb exists if a line under `Usage:` names it (for an unknown verb cocoon prints its parent's help and
+ * exits with 0), and a flag if it has an entry under `Flags:`. A call that fails or prints no usage leaves the last
+ * result in place. */
 #include "base/text.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"

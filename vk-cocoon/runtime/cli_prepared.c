@@ -1,4 +1,9 @@
-/* What the CLI needs to take a prepared image. */
+/* What the CLI needs to take a prepared image.
+ *
+ * cocoon 0.4.2 and earlier crash in the import of a kernel. A CLI without `vm hibernate` therefore gets `image pull
+ * NAME`, with `HTTPS_PROXY` set to a port of vk-cocoon on 127.0.0.1 that serves the uncompressed tar as the only
+ * layer. The port exists for that call, forwards nothing, and needs a random password that only the call's
+ * environment has. The layer has the same digest as after an import. */
 #include <string.h>
 
 #include "oci/docker_hub.h"

@@ -1,3 +1,9 @@
+/* The runtime's flags, from a pod's requests and limits:
+ * - For a run, `--cpu` is the limit, or else the request, rounded up to cores. `--memory` is the request, or else
+ *   the limit.
+ * - For a run or clone with a CPU limit of m millicores, the period is 100000, and the quota is max(100 m, 1000).
+ * - For the weight, m is the request, or else the limit, or else 0. Then shares = min(max(m*1024/1000, 2), 262144),
+ *   and weight = 1 + (shares-2)*9999/262142 in integers, so the weight is at least 1. */
 #include "runtime/resources.h"
 
 #include <stdlib.h>

@@ -1,3 +1,20 @@
+/* A draft is a local snapshot from which no guest can start. Only cocoon-qemu has drafts. The agent remembers the
+ * hash of each of its pages, compares them with those of the snapshot that it resumes, and pulls only the pages that
+ * differ. `snapshot import --onto` then moves the draft's memory and disk into a pending snapshot, patches and syncs
+ * them, and writes the record. A file of which more than half has changed is pulled whole.
+ *
+ * A stale draft is therefore as safe as a recent one, and only makes the resume slower. The runtime refuses a file
+ * whose inode, size, link count, or time of last write or change differs from those after the import. That finds
+ * every change made through the file system. It does not read the file again, so damage below the file system goes
+ * unnoticed, as it does in the files of any pull. After any error, the agent removes the draft and pulls the whole
+ * snapshot.
+ *
+ * A draft holds a guest's memory unencrypted, so the target imports one, or caches packs, only if the pod could be
+ * scheduled there: it checks its readiness, labels, platform, taints and capacity. The draft serves only a snapshot
+ * with the same owner and key. The agent checks every ten seconds whether the move has ended or was cancelled, the
+ * set is suspended or gone, the key is gone, or the host is short of space, and then removes the draft. It also does
+ * so when another operation needs the space, after its own restart, and ten minutes after it last saw the old pod
+ * moving to it. */
 #include "snapshots/drafts.h"
 
 #include <string.h>

@@ -1,4 +1,16 @@
-/* Images that bring-up needs. */
+/* Images that bring-up needs.
+ *
+ * For mode `run`, and for the base image of a snapshot, the node takes these steps:
+ * 1. An empty reference needs nothing.
+ * 2. A URL, or any reference on a node without a registry, goes to `cocoon image pull [--force] <ref>`.
+ * 3. Otherwise it splits the reference at the first colon, and GETs the manifest. After any failure it continues as
+ *    in 2, which is deliberately the only lenient step.
+ * 4. A cloud image gets the local name `<repo>:<tag>`. It is imported, unless the host has it and the pull is not
+ *    forced. A failed inspect is an error.
+ * 5. A snapshot is an error: `use mode=clone instead of mode=run`.
+ * 6. Anything else is pulled as in 2.
+ *
+ * A snapshot's base image is skipped if it is a URL, or if its digest is in the local store. */
 #include <stdlib.h>
 #include <string.h>
 

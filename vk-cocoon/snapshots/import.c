@@ -1,3 +1,10 @@
+/* If the stream of a pull fails, the node kills the importer before it closes the pipe, and removes the local name. An
+ * import that is interrupted between two entries could otherwise look complete.
+ *
+ * The tar that a node makes for an import has `snapshot.json` first, then an entry for each file in the order of the
+ * layers, and two blocks of zeros. Entries have the mode from `files` or else 0640, the uid and gid 0, the same
+ * mtime, and their sparse records. They are USTAR, with PAX headers only where needed. The zero pages of a v3 file
+ * become the holes of a sparse entry, unless they are too scattered for its map. */
 #include "obs/log.h"
 #include "snapshots/snapshots_internal.h"
 

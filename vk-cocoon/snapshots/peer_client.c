@@ -1,3 +1,19 @@
+/* The steps of a fetch from a peer:
+ * 1. Get the plan. Its id must be the registry's (`peer has snapshot A, registry says B`), because the node trusts
+ *    the registry and never the peer.
+ * 2. Create a private directory `<vm>-<random>` (0750) in the staging directory. Characters other than `A-Za-z0-9-.`
+ *    become `_`.
+ * 3. Check that names are plain and slices lie within their file. Create each file exclusively (0640), with its
+ *    size. For v3, leave out the files that the config does not list.
+ * 4. Fetch consecutive slices in at most 8 streams for a file, and 32 in all. A connection may take 3 s, the
+ *    response's head 10 s, and a stall 30 s. The first failure ends all streams.
+ * 5. Leave blocks of zeros as holes. The length and the CRC must agree (`checksum mismatch`).
+ * 6. For v3, compare each file's size with the config, and its file digest with the map.
+ * 7. Write `snapshot.json` last, from the registry's config, with the VM's name and the list of the fetched files.
+ *
+ * The node then calls `vm clone --from-dir`, and removes the directory whatever the result. After any failure it
+ * removes the directory, counts `failed`, and pulls from the registry. At its start, before it serves pods, it
+ * removes what earlier restores have left in the staging directory. */
 #include "snapshots/peer_client.h"
 
 #include <errno.h>

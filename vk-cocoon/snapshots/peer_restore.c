@@ -1,4 +1,13 @@
-/* A hibernated snapshot from the node that pushed it. */
+/* A hibernated snapshot from the node that pushed it.
+ *
+ * A peer sends whole files. So the node pulls first, and asks the peer only if that fails, when it has a draft or at
+ * least half of the packs by size, or when the manifest is a copy, as that of a fork or rollback.
+ *
+ * Before the VM starts, the node hashes every page that has arrived, and compares each file with its digest in the
+ * registry's page map. That leaves page tags, and needs no pack. It does need the config and the map, so a snapshot
+ * that has lost one of them resumes only on the node that has its copy. An encrypted snapshot also needs its key,
+ * which must belong to the pod's namespace. Files of v1 and v2 are checked only by the snapshot's id, their sizes
+ * and a CRC. */
 #include <stdlib.h>
 
 #include "base/alloc.h"

@@ -1,4 +1,20 @@
-/* The push of a local snapshot, read back until it is durable, and the slots that pushes wait for. */
+/* The push of a local snapshot, read back until it is durable, and the slots that pushes wait for.
+ *
+ * The files are read, compressed, hashed, spooled and sent concurrently. A failed upload starts again from the spool
+ * (`VK_STAGING_DIR/spool`), because registries differ in what they keep of it. Spooled packs become the cache, and
+ * large ones leave the page cache once they are sent. A hibernate caches only as many packs as fill 1/32 of the
+ * cache, since its local snapshot has the same pages.
+ *
+ * A blob that the registry already reports, or mounts from another repository, is skipped only if its first byte can
+ * be read: the registry's cache may still list blobs that a garbage collection has removed. The check of a snapshot
+ * reads that byte with one ranged GET for each blob, whose `Content-Range` gives the size. HEAD follows only if that
+ * header is missing or the read fails. Packs move four at a time, and checks and indexes eight.
+ *
+ * The tag is read back for up to 15 s before the VM is removed, since replicas of a registry may lag. If it is
+ * absent, everything is sent once more; if it is still absent, the hibernate fails and the VM stays.
+ *
+ * A hibernate begins only if the spool's disk has space for the guest's memory. If the disk fills up during the
+ * push, blobs that were kept only for a retry are dropped first, and then the push waits for an upload to end. */
 #include <string.h>
 
 #include "obs/log.h"

@@ -1,3 +1,8 @@
+/* An entry of the set's annotation `starting-pods` ends when the guest is listed, or when its pod is gone and no Node
+ * lists it as saved. Until then the operator creates no other pod of that name. If the node is unknown, it lists the
+ * virtual Nodes, so any node agent can claim that pod's guest; the next pod keeps its node selector. If the entry ends
+ * and the operator has not seen the pod go, it reports `StartRepeated`. A user may restore the annotation, so only a
+ * Node's entries of the set's own namespace count. */
 #include "cocoonset/pass/starting_pods.h"
 
 #include <string.h>

@@ -1,6 +1,10 @@
 /* The piece whose turn it is streams; the next ones are fetched onto disk
  * meanwhile, not into memory. Few of them, and only while the wire is what a piece waits for: a disk that
- * is written twice would cost more than parallel connections gain. */
+ * is written twice would cost more than parallel connections gain.
+ *
+ * While the network is the bottleneck, the chunks of v2 are prefetched into the spool: at most
+ * `SNAPSHOT_TRANSFER_CONCURRENCY` at once, and 256 MiB or one larger chunk ahead. They are fetched in sequence when
+ * the importer or the disk is slower, when one connection delivers 500 MB/s, or when the disk is full. */
 #include <stdlib.h>
 #include <string.h>
 

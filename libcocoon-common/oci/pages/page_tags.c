@@ -1,3 +1,7 @@
+/* A guest cannot craft a page with another page's tag, because each pack's tags have a random key, and neither key
+ * nor tags leave the node. A guess succeeds with a probability below 2^-119, and tags are compared in constant time.
+ * Tags outlast their packs in the cache, however full the disk is. Page tags take 0.4 % of the size of the data.
+ * They may fill a quarter of `SNAPSHOT_CACHE_MIB`, and expire after 24 hours without use. */
 #include "oci/page_tags.h"
 
 #include <openssl/crypto.h>

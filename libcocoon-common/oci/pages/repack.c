@@ -1,3 +1,17 @@
+/* Pages are compressed with zstd 1. Packs have about 16 MiB, and twice as much after every 256 packs, or every 16
+ * where a manifest may have only 500 layers. Once a snapshot has 64 MiB, its further packs have at least that much,
+ * unless uploads are limited.
+ *
+ * A page that changes stays in its old pack as dead data. When a base stores more than 130 % of its live bytes, the
+ * push leaves out the packs with the smallest live share until 115 % remain, and so uploads their live pages again.
+ * It also leaves out the smallest generations, so that at most 16 remain. If the result would still exceed 140 %, a
+ * second pass over the export repacks at once. The hibernate of a move or an eviction leaves both repacks for dead
+ * data to the next push.
+ *
+ * If the packs exceed the registry's layer limit, a further pass merges the smallest into full ones, until three
+ * quarters of the limit remain. A snapshot whose pages do not fit into full packs is pushed as v2, and gets no base.
+ *
+ * Live bytes are an estimate: a page counts as an equal share of its frame. */
 #include "oci/repack.h"
 
 #include "base/alloc.h"

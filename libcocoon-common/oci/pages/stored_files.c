@@ -1,3 +1,8 @@
+/* A push reads the local snapshot's files in the runtime's store (`VK_COCOON_SNAPSHOT_DIR`), on all processors. It
+ * reads the export instead if that has no list of files, as with older cocoon CLIs, if the store does not have
+ * exactly the listed files, or if a file of the cocoon CLI has more than 16,384 runs of data.
+ *
+ * If a layer is missing or truncated, or the extents are damaged, the push, the export and a peer's request fail. */
 #include "oci/stored_files.h"
 
 #include <dirent.h>

@@ -1,3 +1,5 @@
+/* If a checkpoint has the space that a shutdown's saves need, they are repeated after it. vk-cocoon records the
+ * space that each suspend left in `<COCOON_ROOT_DIR>/vk-cocoon.pauses`. */
 #include "provider/host/space_pauses.h"
 
 #include "base/json.h"

@@ -1,3 +1,7 @@
+/* A node resumes from a local copy that the manifest does not name in two cases: the pod committed a higher epoch
+ * whose manifest is gone, or the node itself pushed the manifest before it saved the copy. A copy that an earlier
+ * release imported from `:latest` is no save. It is recognised by its description, which equals that of `:latest` or
+ * names an earlier start of the VM than the manifest's. */
 #include "provider/host/wake_source.h"
 
 #include "base/alloc.h"

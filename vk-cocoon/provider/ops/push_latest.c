@@ -1,3 +1,8 @@
+/* The guest of a force-deleted pod goes to `:previous` if `:latest` or `:hibernate` is of a later pod. Where the
+ * order is unknown, the pods' creation times decide; for a manifest without a position, the time of its push does.
+ * When a set is deleted, `:hibernate` replaces a later `:latest` of another pod unless it is outdated, and that
+ * `:latest` is kept as `:previous`. Whatever is written to `:previous`, or found there, also gets a kept tag before
+ * its VM or its other tag goes. */
 #include "provider/ops/push_latest.h"
 
 #include "base/text.h"

@@ -1,3 +1,13 @@
+/* Each sync freezes the guest's file system for 30 seconds. The node syncs again once the save is admitted, also in
+ * an eviction or a shutdown, and then every 5 seconds until the save ends. If that second sync fails or takes 20
+ * seconds, the pod's result becomes `false`.
+ *
+ * ext4 clears its superblock's flag `needs_recovery` only while it is frozen, so `vm hibernate` reads from the saved
+ * disk whether the freeze held. If it did not, the node restores the guest and saves it again, up to three times in
+ * all, unless the guest has to leave its host. Only the manifest of a frozen disk gets
+ * `cocoonstack.snapshot.synced-for`, with the reboot's id. No clock takes part, and a node that restarts before the
+ * push reaches the same result. Guests of 0.6.0 and images with cocoon-agent do not freeze, so their reboots are
+ * never `synced`. */
 #include "provider/ops/reboot_freeze.h"
 
 #include "provider/host/vms.h"

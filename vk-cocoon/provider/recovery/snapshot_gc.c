@@ -1,3 +1,15 @@
+/* A host that is short of space removes the snapshot from which a guest has resumed, once that guest runs and its
+ * pod has the VM's id. Without a registry, the guest then has no earlier state to return to.
+ *
+ * Every ten minutes vk-cocoon checks the snapshots named `vk-...` that none of its pods uses. It removes:
+ * - imports, pulls by digest (`vk-pulled-...`: forced pulls, and clone sources that are a guest's snapshot), and
+ *   captures that a crash left;
+ * - a local copy whose tag names another snapshot, unless that is an earlier one from this node;
+ * - a local copy that has had no tag for 24 hours, or has none and whose set is gone and kept nothing, unless a pod
+ *   or a CocoonSet may still resume from it.
+ *
+ * It spares the entries of the snapshot cache. A snapshot whose deferred read-back is pending stays too, and its
+ * check begins at once. */
 #include "provider/recovery/snapshot_gc.h"
 
 #include "base/alloc.h"

@@ -1,3 +1,7 @@
+/* When `setup` finds itself in a new VM, it configures the NICs and then aborts the connections that have ended with
+ * `SOCK_DESTROY`. In that order, no reset leaves with the address of a fork's source. If connections within the
+ * guest use the old address, it stays on `lo` without its local route. Rules with priority 1 and table 199 deliver
+ * only those connections' packets to it, so the guest still reaches the address's new owner. */
 #include "network/sockets.h"
 
 #include <errno.h>

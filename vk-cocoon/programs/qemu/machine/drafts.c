@@ -1,3 +1,34 @@
+/* A save that leaves its guest running takes these steps:
+ * 1. It copies the disk, and syncs the copy.
+ * 2. The library in QEMU registers the RAM with a userfaultfd in the mode `WP_ASYNC`, in which the kernel notes the
+ *    first write to each protected page and needs no handler.
+ * 3. The save protects the guest's own pages with `PAGEMAP_SCAN`, copies the memory, and syncs the copy. Up to three
+ *    more rounds copy what was written meanwhile. They end when a round reads less than 8 MiB, or more than half as
+ *    much as the one before.
+ * 4. It stops the guest, compares each page that is not certain to be unchanged, and writes those that differ. The
+ *    sync, the record and the rebase follow as for any save.
+ * 5. QEMU frees the file that held the guest's memory after the save has ended.
+ *
+ * Step 4 skips a page in two cases: it was copied from a base and still comes from there, or it is present and still
+ * protected. One request finds and protects the written pages, and they are copied only after it, so no write is
+ * missed.
+ *
+ * - If the save is killed before step 4, the guest keeps running, and the next save removes the pending snapshot.
+ *   The userfaultfd closes with the save, which clears all protection. Linux 6.7 and 6.8 may leave that in place, so
+ *   nothing is tracked there.
+ * - If the kernel or an older library cannot track writes, or a request fails, all of the guest's own pages are
+ *   compared.
+ * - A draft that cannot be written or synced, or that would take the host's last 128 MiB, is removed. The save then
+ *   decides again during the stop what to write.
+ * - A page of the memory file that is freed and then read is zero, but stays protected. So the library notes each
+ *   range that QEMU frees, and step 4 compares those.
+ * - The kernel does not note a device's write to a pinned page, so QEMU uses neither direct I/O nor vhost.
+ * - A compromised QEMU never gets a draft's descriptor, and the save leaves the userfaultfd unread in its socket.
+ *   False reports spoil only that guest's snapshot.
+ * - A guest that keeps rewriting everything causes at most four rounds, each of which overwrites the same file.
+ *
+ * A mapped guest's old pages are freed during the stop. Moving them aside first would show QEMU wrong content for a
+ * moment, and QEMU reads the queues of its devices even while the guest is stopped. */
 #include "machine/drafts.h"
 
 #include <signal.h>

@@ -1,3 +1,6 @@
+/* If a killed save, hibernate or import leaves a partial snapshot, the next of those removes it. So does `gc`, which
+ * the agent runs a minute after its start. If a hibernate was killed before it ended its guest, `vm start` removes
+ * its snapshot. */
 #include "machine/removal.h"
 
 #include <sys/file.h>

@@ -27,6 +27,7 @@ def user_docs(tree: Path) -> list[str]:
 
 def changelog_code(tree: Path, since: str) -> str:
     """What the sections after that release have in code spans and blocks. A name that is also a word of prose does not count."""
-    later, heading, _ = (tree / "CHANGELOG.md").read_text().partition(f"\n## {since}\n")
-    assert heading, f"CHANGELOG.md has no section {since}"
+    earlier = sorted(tree.glob("changelogs/*.md"), key=lambda page: list(map(int, page.stem.split("."))), reverse=True)
+    later, *rest = re.split(rf"\n##? {re.escape(since)}\n", "\n".join(page.read_text() for page in [tree / "CHANGELOG.md", *earlier]))
+    assert rest, f"the changelog has no release {since}"
     return "\n".join(re.findall(r"```.*?```|`[^`]+`", later, re.S))

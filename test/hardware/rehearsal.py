@@ -59,7 +59,7 @@ def without_kvm(folder):
 def first_job(folder):
     report = run_suite(folder, "readme large fork restart save times")[1]
     readme = (documented.REPO / "README.md").read_text().partition("| [measured]")[2].partition("\n\n")[0]
-    expect("the rows of the README's table", re.findall(r"^\| (.*?) \|", readme, re.M), list(TIMES))
+    expect("the rows of the README's table", re.findall(r"^\| (.*?) \|", readme, re.M), list(TIMES)[:4])
     expect("rows without figures", [row for row in TIMES if not re.search(rf"{re.escape(row)} \| \d[^n]*\|\n", report)], [])
 
 

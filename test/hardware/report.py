@@ -9,10 +9,10 @@ import traceback
 
 from installation import on_machine
 
-# The rows of the README's table, with the keys of their figures.
+# The rows of the README's table come first. Each row has the keys of its figures.
 TIMES = {"from `claim()` on a warm pool to the first output": ["claim"], "a further command": ["command"],
-         "a guest that holds 2,000 MiB: first pause; again, unchanged": ["first_pause", "later_pause"],
-         "its resume on the same host; from the registry": ["resume", "download"],
+         "the first pause of a guest that holds 2,000 MiB": ["first_pause"], "its resume from the registry": ["download"],
+         "its next pause, without changes; its resume on the same host": ["later_pause", "resume"],
          "its first local fork; a later one": ["first_fork", "later_fork"], "the node agent's peak memory for it": ["peak"]}
 
 

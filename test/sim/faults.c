@@ -1,5 +1,4 @@
-/* The faults of a run: which are on, how often, and those that do not belong to one call.
- *
+/* The faults of a run: which are on, how often, and those that do not belong to one call. These can fail:
  * - any call: refused; lost before or after its effect; 409, 422, 429, 5xx; hanging; a truncated response; a broken
  *   or late watch.
  * - a write of an object or manifest: times out, and takes effect up to 55 s later, also after its retry or its

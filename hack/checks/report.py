@@ -1,9 +1,4 @@
-"""The end of a check's output: what failed, what did not run, and the totals.
-
-- `skipped`: this machine or user cannot run it. If the variable `CI` is set, that is a failure.
-- `skipped (optional)`: it needs an outside program, or another kind of machine. That is no failure.
-- `left out`: it is a campaign, or its code is the same as at the commit `TIDY_SINCE` in `.ci/run`.
-- `not run`: the check was interrupted, or its build failed. That is a failure."""
+"""The end of a check's output: what failed, what did not run, and the totals."""
 import collections
 from collections.abc import Sequence
 

@@ -36,8 +36,8 @@ class Paused(Error):
 class Unsupported(Error):
     """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator or node.
 
-    rename() and watch() raise it if a node before 0.5.0 booted the guest. It is also raised if a cluster before
-    0.8.0 ignores `credentials`, `domains` or `mounts`."""
+    rename() and watch() raise it in an old guest. It is also raised if an outdated cluster
+    ignores `credentials`, `domains` or `mounts`."""
 
 
 class CommandLost(Error):

@@ -21,8 +21,8 @@ def unfinished_character(data: bytes) -> bytes:
 class Result:
     """The exit code is 128 + N after signal N. If the program could not start, it is 126 or 127, and `errno` says why.
 
-    `out_of_memory`: the guest's kernel killed one of its processes for lack of memory. Only sessions with guests
-    that a node of 0.5.0 or later has started report that."""
+    `out_of_memory`: the guest's kernel killed one of its processes for lack of memory. Only sessions report that, and
+    not those with old guests."""
     exit_code: int
     stdout: bytes
     stderr: bytes

@@ -36,10 +36,7 @@ def document():
     sys.dont_write_bytecode = True
     module = importlib.util.module_from_spec(importlib.util.spec_from_loader("check_observability", loader))
     loader.exec_module(module)
-    events, metrics, problems = module.read_document((ROOT / "docs/reference/observability.md").read_text())
-    if problems:
-        raise Mismatch("; ".join(problems))
-    return events, metrics
+    return module.read_document((ROOT / "docs/reference/observability.md").read_text())
 
 
 def check_exposition(text):

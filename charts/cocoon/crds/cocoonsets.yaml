@@ -1697,7 +1697,7 @@ spec:
                       format: date-time
               expiry:
                 description: >-
-                  What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored. See
+                  What the operator does at a shutdownTime with policy Delete that an earlier operator ignored. See
                   docs/reference/upgrade.md#expiry.
                 type: object
                 properties:

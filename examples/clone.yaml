@@ -1,5 +1,5 @@
 # Starts from a snapshot in the registry instead of booting: `repo[:tag]` below OCI_REGISTRY.
-# It needs that golden snapshot (docs/reference/images.md), and a node of the given pool and class.
+# It needs that golden snapshot (docs/reference/snapshots.md#a-golden-snapshot), and a node of the given pool and class.
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: clone}

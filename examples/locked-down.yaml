@@ -1,5 +1,5 @@
 # A sandbox for untrusted code. It reaches two names over HTTPS and nothing else, and only pods with the label
-# role=client reach its port 8080. The policy needs node.guestNetwork.mode=Enforce: see docs/reference/guest-network.md.
+# role=client reach its port 8080. The policy needs node.guestNetwork.mode=Enforce: see docs/reference/network.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: locked-down}

@@ -228,7 +228,7 @@ SUITES = [
     integration("kubelet", RELEASE, Timed(100), KUBELET, "$*", prepare=(*CLUSTER, CLIENTS),
                 samples=ci(60, "test_access test_port test_status_patch")),
     integration("local-registry", RELEASE, Timed(5), MAKE_UP),
-    integration("manual", RELEASE, Timed(140), f"docs/*.md {CHART}"),
+    integration("manual", RELEASE, Timed(140), f"docs/*.md examples/scripts/ {CHART}"),
     integration("names", RELEASE, Timed(25), FIREWALL, needs="firewall", samples=ci(50, "hellos requests")),
     integration("network", RELEASE, Timed(90), FIREWALL, needs="firewall", samples=ci(70, "policies forgery audit_and_fixed_rules")),
     integration("baseline", RELEASE, Timed(35), FIREWALL, needs="firewall", samples=ci(60, "egress ingress pools")),
@@ -242,7 +242,7 @@ SUITES = [
     Suite("jail", 'test/integration/test_qemu_jail.py "$@"', CI, Timed(5), f"{QEMU}machine/ test/witness/", (PACKAGES, PROGRAMS), "namespaces"),
     integration("qemu-records", CI, Timed(2), f"{QEMU}store/", prepare=(PACKAGES, PROGRAMS), needs=""),
     # This suite and those with kubelets build into build/images, so they take turns.
-    integration("readme", RELEASE, Timed(140), "README.md docs/reference/demo.md docs/quick-start.md packaging/man/ hack/image Makefile", "$*",
+    integration("readme", RELEASE, Timed(140), "README.md examples/demo.md docs/quick-start.md packaging/man/ hack/image Makefile", "$*",
                 prepare=("hack/deps image", *VMS), after=("e2e-prepared", "e2e")),
     integration("runner", CI, Timed(20), "hack/check hack/checks/ test/run", prepare=(), needs=""),
     integration("sandbox-terms", RELEASE, Timed(260), f"{POOLS} {FIREWALL} {CLIENT}", prepare=(*VMS, CLIENTS), needs="firewall"),
@@ -410,7 +410,7 @@ SUITES = [
     e2e("e2e-upgrade-by-hand", CAMPAIGN, 900, f"{CHART} CHANGELOG.md"),
     e2e("e2e-fleet", CAMPAIGN, 2400, f"{CHART} {HOSTS} {HOST_SETUP} test/e2e/rig/"),
     e2e("e2e-rig-cleanup", CAMPAIGN, 180, "test/e2e/rig/"),
-    e2e("e2e-published", CAMPAIGN, 400, "hack/release hack/publish hack/push-images docs/install.md"),
+    e2e("e2e-published", CAMPAIGN, 400, "hack/release hack/publish hack/push-images charts/cocoon/README.md"),
     Suite("hardware", 'test/hardware/run.py "$@"', Check.ALONE, 900, "", needs="vms"),
     Suite("hardware-rehearsal", 'test/hardware/rehearsal.py "$@"', CAMPAIGN, 1200, "test/hardware/", ("hack/deps up-test",), "vms"),
 

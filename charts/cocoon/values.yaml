@@ -21,7 +21,7 @@ registry:
 # If it is empty, the UID of the namespace kube-system is used. Do not change it while guests are hibernated.
 clusterId: ""
 
-# Encrypts snapshots; see docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
+# Encrypts snapshots; see docs/reference/snapshots.md#encryption. Back the keys up: without them, snapshots and their backups cannot be read.
 encryption:
   # Encrypt: with a key for each namespace. DecryptOnly: new snapshots are plain. "Off": no access to keys.
   # Empty means Off, but an upgrade of a fleet that has keys is then refused.
@@ -197,11 +197,11 @@ node:
   # When an incremental snapshot reads back the packs that it reuses. deferred: after a pause or fork. content: before each push.
   snapshotBaseCheck: deferred
   # How often each running guest is copied to the registry, from which it resumes if its host is lost. 0 turns the copies off
-  # (docs/reference/lost-hosts.md).
+  # (docs/reference/failures.md#dead-hosts).
   copyIntervalSeconds: 3600
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
-  # What pods may name on a host (docs/reference/isolation.md). An item is VALUE or NAMESPACE=VALUE.
+  # What pods may name on a host (docs/reference/security.md#what-a-pod-may-name). An item is VALUE or NAMESPACE=VALUE.
   allowed:
     vmNames: []      # further VM names, besides those of their namespace
     directories: []  # the directories for clone-from-dir; empty: none
@@ -218,7 +218,7 @@ node:
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
   defaultNetwork: auto
-  # The guests' network rules; see docs/reference/guest-network.md.
+  # The guests' network rules; see docs/reference/network.md.
   # The operator and the activator follow these too, so also set them for agents under systemd.
   guestNetwork:
     # Enforce: NetworkPolicies and the baseline apply. Audit: what they would deny is only counted. "Off": no rules at all.

@@ -1,4 +1,4 @@
-/* The one place that decides what an edit of the spec does to a guest (docs/reference/cocoonset.md#editing-a-set).
+/* The one place that decides what an edit of the spec does to a guest (docs/reference/sets.md#editing-a-set).
  * Only an edit that names another guest rebuilds. A pod keeps the size of its guest until a reboot changes both, so a
  * size that is not applied remains visible as a difference from the spec. Pure. */
 #ifndef OP_PLAN_EDIT_H

@@ -1,4 +1,4 @@
-# A guest that calls api.example.com with a key that it never holds: see docs/reference/credentials.md. Store the key with
+# A guest that calls api.example.com with a key that it never holds: see docs/reference/network.md#credentials. Store the key with
 #     kubectl cocoon credential api-key --domain api.example.com --bearer
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet

@@ -97,7 +97,7 @@ def generate_page() -> str:
     common = common_flags(commands)
     table, _, names = overview.description.removeprefix("Commands:\n").partition("\nNames ")
     result = ["The plugin creates, enters, changes and deletes sandboxes from the command line. It is one program, `kubectl-cocoon`, which is "
-              "[installed](building.md#the-kubectl-plugin) anywhere in the `PATH`. `kubectl cocoon help COMMAND` prints the same text as this page.",
+              "[installed](local.md#building-cocoon) anywhere in the `PATH`. `kubectl cocoon help COMMAND` prints the same text as this page.",
               fenced("text", f"kubectl cocoon {overview.syntax}\n\n{table}"), prose(f"Names {names}")]
     for command in commands:
         shared = ", ".join(f"`{re.findall(FLAG, name)[-1]}`" for name, meaning in command.flags if (name, meaning) in common)

@@ -1,4 +1,4 @@
-/* The read-only image mounts of a guest: spec.agent.mounts of a set (docs/reference/mounts.md). Pure. */
+/* The read-only image mounts of a guest: spec.agent.mounts of a set (docs/reference/guests.md#mounts). Pure. */
 #ifndef CC_API_MOUNTS_H
 #define CC_API_MOUNTS_H
 

@@ -1,5 +1,5 @@
 /* How a node reports the VMs that have outlived their pods, and how an administrator decides about them
- * (docs/reference/lost-hosts.md#old-vms). Pure. */
+ * (docs/reference/failures.md#old-vms). Pure. */
 #ifndef CC_META_LOST_VMS_H
 #define CC_META_LOST_VMS_H
 

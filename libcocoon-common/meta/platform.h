@@ -1,5 +1,5 @@
 /* A platform is a list of traits, separated by commas, that begins with a runtime. A host can resume a snapshot if its
- * platform has each trait of the snapshot's (docs/reference/placement.md). NULL and "" mean unknown, and exclude
+ * platform has each trait of the snapshot's (docs/reference/hosts.md#placement). NULL and "" mean unknown, and exclude
  * nothing. Results are in the arena. Pure. */
 #ifndef CC_META_PLATFORM_H
 #define CC_META_PLATFORM_H

@@ -1,5 +1,6 @@
-/* The names of traits: what a host offers, and what a snapshot needs (docs/reference/placement.md). Stored snapshots
- * have them, so a name must keep its meaning. cocoon-qemu's runtimes and machine types are traits by their own names.
+/* The names of traits: what a host offers, and what a snapshot needs (docs/reference/hosts.md#placement). Stored
+ * snapshots have them, so a name must keep its meaning. cocoon-qemu's runtimes and machine types are traits by their
+ * own names.
  */
 #ifndef CC_META_TRAITS_H
 #define CC_META_TRAITS_H

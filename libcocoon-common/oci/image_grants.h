@@ -1,5 +1,5 @@
-/* Which namespaces were given which images (docs/reference/isolation.md). A host uses its logins, and the snapshot
- * registry, only for those. Pure. */
+/* Which namespaces were given which images (docs/reference/security.md#container-images). A host uses its logins, and
+ * the snapshot registry, only for those. Pure. */
 #ifndef CC_OCI_IMAGE_GRANTS_H
 #define CC_OCI_IMAGE_GRANTS_H
 

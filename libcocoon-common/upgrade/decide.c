@@ -173,7 +173,7 @@ static struct refusal runtime(const struct cc_upgrade *upgrade) {
     return (struct refusal){
         FORMAT("the hosts have the runtime %s, and no guest or snapshot can move to %s", upgrade->recorded_runtime,
                wanted),
-        FORMAT("set hosts.runtime=%s, or follow \"Changing the runtime\" in docs/reference/hosts.md",
+        FORMAT("set hosts.runtime=%s, or follow \"Changing the runtime\" in docs/reference/cocoon-cli.md",
                upgrade->recorded_runtime)};
 }
 
@@ -242,7 +242,7 @@ static struct refusal encryption(const struct cc_upgrade *upgrade) {
     if (cc_text_equal(installed, "Encrypt") || (*installed && !is_stated))
         return (struct refusal){"encryption would be off, so that no encrypted snapshot could resume",
                                 FORMAT("set encryption.mode=%s. To turn it off, set DecryptOnly and later Off, as "
-                                       "docs/reference/encryption.md describes",
+                                       "docs/reference/snapshots.md#encryption describes",
                                        installed)};
     if (is_stated || upgrade->installed.agent)
         return (struct refusal){0};

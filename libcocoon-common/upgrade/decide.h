@@ -1,5 +1,5 @@
-/* Whether an upgrade would harm the fleet (docs/reference/doctor.md). It judges programs and values.
- * Pure.
+/* Whether an upgrade would harm the fleet (docs/reference/upgrade.md#during-the-upgrade). It judges programs and
+ * values. Pure.
  *
  * A host can write its own virtual Node. What a Node says is therefore used only where no workload can say it, and a
  * refusal quotes nothing of a Node but its name. */

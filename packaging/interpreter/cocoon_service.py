@@ -1,4 +1,4 @@
-"""The service's requests, one for each connection. docs/reference/cells.md has the protocol."""
+"""The service's requests, one for each connection. docs/internals/guest-program.md has the protocol."""
 import asyncio
 import contextlib
 import json

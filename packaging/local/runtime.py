@@ -70,7 +70,7 @@ def given_settings() -> dict[str, str]:
     given = {name: os.environ[name] for name in SETTINGS if name in os.environ}
     for name, value in given.items():
         if value and not re.fullmatch(SETTINGS[name], value):
-            raise Failure(f"{name}={value}: this value is not valid; see docs/reference/qemu.md")
+            raise Failure(f"{name}={value}: this value is not valid; see docs/reference/hosts.md#cocoon-qemu")
     return given
 
 

@@ -143,7 +143,7 @@ class Cells:
 
         Output is passed to its callback as it arrives, or else kept up to `limit` bytes. An exception in the code is
         the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel.
-        See docs/reference/cells.md."""
+        See docs/reference/client.md#cells."""
         if not isinstance(code, str):
             raise TypeError('the code must be a string such as "1 + 1"; read a file first')
         request = {"operation": "run", "code": code, "env": strings("env", env), **_selection(context, language)}

@@ -30,7 +30,7 @@ class Disturbed(Error):
 
 class Paused(Error):
     """The sandbox is paused, so the call has done nothing. Its host may have paused it for lack of space; see
-    docs/reference/disk-space.md#a-full-disk."""
+    docs/reference/capacity.md#a-full-disk."""
 
 
 class Unsupported(Error):

@@ -50,7 +50,7 @@ class Exports:
         """What was added, changed or deleted since the image, at or below the absolute `path`, sorted by path. Times,
         mounts and Cocoon's own files do not count. Root in the guest can hide a change.
 
-        A change takes its path and about 8 bytes of `limit`. See docs/reference/export.md."""
+        A change takes its path and about 8 bytes of `limit`. See docs/reference/guests.md#changes-and-exports."""
         text, most = guest_path(path), byte_limit(limit)
         deadline = self._guest.objects.deadline("list the changes", timeout)
         top = await expand(self._guest, text, None, deadline)
@@ -68,7 +68,7 @@ class Exports:
 
         The image has the sandbox's variables, user, working directory and its image's command. It lacks mounts, the
         variables from Secrets and the CA for credentials. Programs keep running, so stop those that write files.
-        See docs/reference/export.md."""
+        See docs/reference/guests.md#changes-and-exports."""
         guest, objects = self._guest, self._guest.objects
         tag, deadline = image_name(objects.name if name is None else name), objects.deadline("export", timeout)
         with contextlib.closing(ImageArchive(deadline.what, local_path(file), byte_limit(limit))) as archive:

@@ -1,5 +1,5 @@
 """One request to the service that keeps a guest's Jupyter kernels. It is a command, so it has the sandbox's variables,
-needs no port, and continues after a pause or a move. docs/reference/cells.md has the protocol."""
+needs no port, and continues after a pause or a move. docs/internals/guest-program.md has the protocol."""
 import dataclasses
 import json
 from collections.abc import Awaitable, Callable, Mapping

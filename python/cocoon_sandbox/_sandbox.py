@@ -200,7 +200,7 @@ class Sandbox:
 
         Output is passed to its callback as it arrives, or else kept up to `limit` bytes. An exception in the code is
         the result's `error`. Any exception of this call interrupts the cell. The image needs a kernel.
-        See docs/reference/cells.md."""
+        See docs/reference/client.md#cells."""
         return run_blocking(self.aio.run_code(code, language=language, context=context, env=env, timeout=timeout,
                                               limit=limit, on_stdout=on_stdout, on_stderr=on_stderr,
                                               on_result=on_result))
@@ -293,7 +293,7 @@ class Sandbox:
         """What was added, changed or deleted since the image, at or below the absolute `path`, sorted by path. Times,
         mounts and Cocoon's own files do not count. Root in the guest can hide a change.
 
-        A change takes its path and about 8 bytes of `limit`. See docs/reference/export.md."""
+        A change takes its path and about 8 bytes of `limit`. See docs/reference/guests.md#changes-and-exports."""
         return run_blocking(self.aio.changes(path, limit=limit, timeout=timeout))
 
     def export(self, file: Path, *, name: str | None = None, limit: Size | None = 64 << 30,
@@ -304,7 +304,7 @@ class Sandbox:
 
         The image has the sandbox's variables, user, working directory and its image's command. It lacks mounts, the
         variables from Secrets and the CA for credentials. Programs keep running, so stop those that write files.
-        See docs/reference/export.md."""
+        See docs/reference/guests.md#changes-and-exports."""
         return run_blocking(self.aio.export(file, name=name, limit=limit, timeout=timeout))
 
     @property
@@ -396,14 +396,14 @@ class Sandbox:
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         They are named NAME-1, NAME-2 and so on. After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture."""
+        A fork usually runs on its source's host; see docs/reference/snapshots.md#forks-from-a-local-capture."""
         made: Any = run_blocking(self.aio.fork(count, name=name, labels=labels, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
 
     def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
         force, which is earlier if the pool's maxClaimDuration ends first.
-        See docs/reference/idle.md#time-limits."""
+        See docs/reference/sets.md#time-limits."""
         return run_blocking(self.aio.extend(until, timeout=timeout))
 
     def delete(self) -> None:
@@ -459,10 +459,10 @@ def create(image: str | None = None, *, name: str | None = None, labels: Variabl
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. See docs/reference/forks.md#values-of-its-own.
+    credentials. See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
-    docs/reference/images.md."""
+    docs/reference/guests.md#images."""
     made = run_blocking(aio.create(image, name=name, labels=labels, cpu=cpu, memory=memory, storage=storage, spec=spec,
                                    env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
                                    shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,

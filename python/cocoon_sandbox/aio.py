@@ -192,7 +192,7 @@ class Sandbox(Programs, Cells, Files, Exports):
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         They are named NAME-1, NAME-2 and so on. After an error or interrupt, all of them are deleted.
 
-        A fork usually runs on its source's host; see docs/reference/forks.md#forks-from-a-local-capture."""
+        A fork usually runs on its source's host; see docs/reference/snapshots.md#forks-from-a-local-capture."""
         source, number = self._objects, 1 if count is None else _values.integer("count", count, 1, _FORKS_MAX)
         marks, suffixes = _labels.checked(labels), [""] if count is None else [f"-{index + 1}" for index in range(number)]
         copies = [Objects(source.api, SET, random_name("fork") if name is None else _names.sandbox_name(name, suffix))
@@ -225,7 +225,7 @@ class Sandbox(Programs, Cells, Files, Exports):
     async def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
         force, which is earlier if the pool's maxClaimDuration ends first.
-        See docs/reference/idle.md#time-limits."""
+        See docs/reference/sets.md#time-limits."""
         end = _values.moment("until", until)
         objects, deadline = self._objects, self._objects.deadline("extend", timeout)
         patch = {"spec": _specs.lifecycle(objects.kind, until)}
@@ -345,10 +345,10 @@ async def create(image: str | None = None, *, name: str | None = None, labels: V
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. See docs/reference/forks.md#values-of-its-own.
+    credentials. See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
-    docs/reference/images.md."""
+    docs/reference/guests.md#images."""
     has_sessions, ending = uses_sessions(sessions), _specs.lifecycle(SET, shutdown_time)
     chosen, marks = random_name("sandbox") if name is None else _names.sandbox_name(name), _labels.checked(labels)
     if snapshot is None:

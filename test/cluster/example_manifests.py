@@ -4,5 +4,9 @@ import re
 from cluster import IMAGE, REPO
 
 
+def for_simulated_hosts(manifest):
+    return re.sub(r'image: "?ubuntu:24\.04"?', f'image: "{IMAGE}"', manifest)
+
+
 def simulated_example(name):
-    return re.sub(r'image: "?ubuntu:24\.04"?', f'image: "{IMAGE}"', (REPO / "examples" / name).read_text())
+    return for_simulated_hosts((REPO / "examples" / name).read_text())

@@ -12,7 +12,7 @@ from oci_layout import expect_same_files, push, unpacked_files
 from plain_images import WITNESS, parse_files, witness
 from real_guests import kubelet_access
 
-# The paths in which a guest differs from its image, as docs/reference/images.md lists them.
+# The paths in which a guest differs from its image (docs/reference/guests.md#the-images-files).
 OUR_TREES = ("/.cocoon", "/dev", "/proc", "/sys")
 OUR_PATHS = ("/", "/boot", "/boot/vmlinuz-cocoon", "/boot/initrd.img-cocoon", "/etc", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
              "/etc/machine-id", "/var/lib/dbus/machine-id", "/run", "/run/cocoon", "/run/cocoon/env",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the working tree's public interfaces with those of each release since 0.7.0; see docs/reference/compatibility.md.
+"""Compares the working tree's public interfaces with those of each release since 0.7.0; see docs/reference/upgrade.md#compatibility.
 Additions pass. So do changes of names that the release's user docs do not show, or that the changelog names since then.
 Words on the command line choose interfaces."""
 import collections

@@ -49,8 +49,8 @@ def services_layout():
 
 
 def ssh_layout():
-    """Stands in for the image that docs/reference/ssh.md builds."""
-    dockerfile = documented.block("docs/reference/ssh.md", "docker build")
+    """Stands in for the image that docs/reference/client.md#ssh builds."""
+    dockerfile = documented.block("docs/reference/client.md", "docker build")
     return _debian_with("ssh-image", re.search(r"--no-install-recommends (.*)", dockerfile)[1].split())
 
 

@@ -1,4 +1,4 @@
-"""docs/reference/credentials.md in one real guest with systemd: every way to start a program, and the page's recipes.
+"""docs/reference/network.md#credentials in one real guest with systemd: every way to start a program, and the page's recipes.
 
 `sh` runs a script as root in that guest, and returns its output."""
 import shlex
@@ -45,7 +45,7 @@ IMPORT = "tar -ch /bin/sh /bin/cat /bin/curl $(ldd /bin/curl | grep -o '/[^ ]*')
 
 
 def recipe(word):
-    return documented.block("docs/reference/credentials.md", word)
+    return documented.block("docs/reference/network.md", word)
 
 
 def expect_from_every_start(sh, probe, output):

@@ -15,7 +15,7 @@ from checks import claims, create, expect_response, own_replica, program_after
 from cases import PATIENCE, expect
 from claims import claims_of, cocoonpool, take, warm_sets
 from cluster import wait
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 
 PAST = {"spec": {"lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z"}}}
 # The file has the number of writes after which the replica dies.
@@ -285,7 +285,7 @@ def other_users_of_the_objects(case):
 
 
 def restored_from_a_backup(case):
-    """With the commands of docs/reference/backup.md."""
+    """With the commands of docs/reference/snapshots.md#backups."""
     tenant = harness.start(case, replicas=0)
     sandboxes = [create(tenant), create(tenant, lifecycle={"on_timeout": "pause"})]
     guests = case.boot_ids()
@@ -293,9 +293,9 @@ def restored_from_a_backup(case):
     expect("owners that a tool could restore", [each["metadata"].get("ownerReferences") for each in claims(case)],
            [None, None])
     shell = user_shell(case, case.cluster.dir / "backup")
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     case.kubectl("delete", "cocoonpools,cocoonclaims,cocoonsets", "--all")
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     for sandbox in sandboxes:
         wait("its claim has found it", PATIENCE, lambda path=f"/sandboxes/{sandbox.sandbox_id}":
              tenant.rest("GET", path).status == 200)

@@ -28,7 +28,7 @@ from https_probe import API, RELAYED, UNLISTED
 from tenants import NODES, account_with_rules, attempt, refusal
 from test_claims import rule
 from test_guest_sizes import operator_of
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 
 POOL_MINUTES, LEFT_MINUTES, STOP_MINUTES, PORT = 120, 50, 600, 8000
 BOTH, ONE = (API, RELAYED), (API,)
@@ -178,11 +178,11 @@ def restore_old_backup(case):
     def age(found):
         return found[1] + text_of(datetime.datetime.fromisoformat(found[2]).timestamp() - 3 * 86400)
     shell, objects = user_shell(case, case.cluster.dir / "backup"), case.cluster.dir / "backup/objects.json"
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     case.kubectl("delete", "cocoonpools,cocoonclaims,cocoonsets,cocoonsnapshots", "--all")
     objects.write_text(re.sub(r'("(?:shutdownTime|deadline)": ")([^"]+)', age, objects.read_text()))
     began = time.time()
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     return began
 
 

@@ -11,7 +11,7 @@ import documented
 from cases import expect
 
 ROOT, DATA = "/var/lib/cocoon-root", "/var/lib/cocoon-local"
-# What docs/reference/systems.md lists, and what sudo and git keep for themselves.
+# What the commands may change outside the root, and what sudo and git keep for themselves.
 MAY_CHANGE = re.compile(rf"({ROOT}|{DATA}|/root/\.cache|{CHECKOUT}/(build|\.git|.*/__pycache__)|/var/lib/sudo"
                         rf"|/home/{USER}/(\.(cache|config|local|kube|mamba|conda)|micromamba)|(/var)?/tmp/storage-run-{UID})(/|$)")
 # A stand-in for docker, which works only outside the Debian 13 root, and only for the user.

@@ -1,4 +1,4 @@
-"""The steps of docs/reference/backup.md for one suspended set, without jq and skopeo. A backup's file names have no colon,
+"""The steps of examples/scripts/backup.sh and restore.sh for one suspended set, without jq and skopeo. A backup's file names have no colon,
 which GitHub's artifacts refuse."""
 import hashlib
 import http.client

@@ -115,7 +115,7 @@ def readme(case):
         expect("claims", user.claims(), [])
     grant_secrets(case)
     user.kubectl("create", "secret", "generic", "api-keys", "--from-literal=KEY=value")
-    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/reference/client.md").read_text(), re.S))
+    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/reference/client.md").read_text().partition("\n## ")[0], re.S))
     expect("the lines of docs/reference/client.md", user.run(os.environ["OTHER_PYTHON"], "-I", "-c", lines), (0, "0 a\nb\n\nHELLO\n", ""))
 
 

@@ -14,11 +14,10 @@ from cluster import as_documents, enter_namespace, http_get, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
 from oci_layout import entry, push, tar_of, write_layout
 from tenants import SYSTEM, User, account_with_rules, attempt, refusal
-from test_manual import bash, block
+from test_manual import bash, example
 from test_named_snapshots import await_snapshot, steps, tags, take, work
 from test_ownership import back_up
 
-PAGE = "reference/deleted-namespaces.md"
 TOKENS, ADOPT = "owner.cocoonstack.io/tokens", "owner.cocoonstack.io/adopt-namespaces"
 KEEPING = cocoonset(snapshotPolicy="always", hibernatePolicy="release")
 EARLIER = "belongs to an earlier namespace of this name"
@@ -35,11 +34,11 @@ def namesake(case):
         yield later
 
 
-def administrator(case, heading, **variables):
+def administrator(case, script, **variables):
     home = case.cluster.dir / f"administrator-{case.namespace}"
     (home / ".config/containers").mkdir(parents=True, exist_ok=True)
     (home / ".config/containers/registries.conf").write_text(f'[[registry]]\nlocation = "{case.cluster.oci_registry}"\ninsecure = true\n')
-    bash(block(PAGE, heading), home,
+    bash(example(script), home,
          dict(case.cluster.env, HOME=str(home), NAMESPACE=case.namespace, REGISTRY_URL=case.cluster.oci_registry, **variables))
 
 
@@ -75,7 +74,7 @@ def clone_of_latest(case):
         for request in (("PATCH", later.core, {"metadata": metadata}), ("PATCH", later.core + "/status", {"metadata": metadata}),
                         ("POST", "/api/v1/namespaces", {"metadata": {"name": "own", **metadata}})):
             expect_in("refusal", "only a cluster administrator", refusal(attempt(creator, *request)))
-        administrator(later, "Hand snapshots to a new namespace", SNAPSHOT=f"{vm_name}:latest")
+        administrator(later, "hand-over-snapshots.sh", SNAPSHOT=f"{vm_name}:latest")
         expect("boot id of the clone", later.start(clone("heir", f"{vm_name}:latest")), {"heir-0": old})
 
 
@@ -140,7 +139,7 @@ def hibernate_that_is_handed_over(case):
         later.api.merge(later.core, {"metadata": {"annotations": {ADOPT: "other"}}})
         later.apply(KEEPING)
         later.await_condition("SnapshotOwnerConflict", f"{case.vm_name()}:hibernate {EARLIER}")
-        administrator(later, "Hand snapshots to a new namespace", SNAPSHOT=f"{case.vm_name()}:hibernate")
+        administrator(later, "hand-over-snapshots.sh", SNAPSHOT=f"{case.vm_name()}:hibernate")
         later.await_running()
         later.expect_kept(guests)
         expect_in("the annotation", "other,", later.api.get(later.core)["metadata"]["annotations"][ADOPT])
@@ -216,11 +215,11 @@ def erased(case):
         dangling.parent.mkdir(parents=True)
         dangling.write_text("sha256:" + "0" * 64)  # as a deletion leaves it that meets a write of another tag
         case.stack.close()
-        administrator(case, "Erase a tenant", CATALOG=catalog, CLUSTER_ID="another")
+        administrator(case, "erase-tenant.sh", CATALOG=catalog, CLUSTER_ID="another")
         expect("tags that another cluster's administrator has left", [bool(case.snapshot_digest(*tag)) for tag in
                                                                       (("demo-0", "latest"), ("left-0", "hibernate"),
                                                                        ("running-0", "latest"))], [True, True, True])
-        administrator(case, "Erase a tenant", CATALOG=catalog)
+        administrator(case, "erase-tenant.sh", CATALOG=catalog)
         expect("tags", {vm: found for vm, found in tags(case).items() if found}, kept)
         expect("images", [image for image in images if image in case.cluster.tags()], ["namespaces/erased-not/app"])
         expect("namespaces that have keys", {key["metadata"]["name"].split(".")[0] for key in case.api.get(f"{KEYS}/secrets")["items"]},

@@ -74,7 +74,7 @@ def rotation_uploads_no_page(case):
     expect("selector", case.pods()["demo-0"]["spec"]["nodeSelector"]["cocoonstack.io/snapshot-encryption"], "true")
     case.suspend()
     old = listed(case)["key"]
-    bash(block("reference/encryption.md", "Rotate a key"), case.cluster.dir, dict(case.cluster.env, NAMESPACE=case.namespace))
+    bash(block("reference/snapshots.md", "Rotate a key"), case.cluster.dir, dict(case.cluster.env, NAMESPACE=case.namespace))
     expect_in("doctor", f"{case.vm_name()}:hibernate needs the old key {old}", doctor(case))
     resume(case, away)
     case.suspend()

@@ -4,7 +4,7 @@ Windows. Words on the command line choose cases.
 
 A macOS guest is launched once, kept up, adopted over a restart of its node agent, refuses to hibernate without harm, and
 goes with its set. A guest with a static NIC answers at its own address. A guest survives a reboot during its push. With an
-older CLI guests still hibernate and the Node says so. Every manifest of docs/reference/cocoonset.md and examples/ runs."""
+older CLI guests still hibernate and the Node says so. Every manifest of docs/reference/sets.md and examples/ runs."""
 import json
 import os
 import pathlib
@@ -17,7 +17,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
 from cluster import IMAGE, REPO, Mismatch, enter_namespace, wait  # noqa: E402
-from example_manifests import simulated_example  # noqa: E402
+from example_manifests import for_simulated_hosts, simulated_example  # noqa: E402
 from guest_watch import GuestWatch, ask  # noqa: E402
 from host import write_conflists  # noqa: E402
 from outside_machine import start_machine  # noqa: E402
@@ -279,7 +279,8 @@ class Test:
 
     def manifests(self):
         """Applied on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
-        texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "docs/reference/cocoonset.md").read_text(), re.S) if "kind: " in block]
+        page = (REPO / "docs/reference/sets.md").read_text()
+        texts = [for_simulated_hosts(block) for block in re.findall(r"```yaml\n(.*?)```", page, re.S) if "kind: CocoonSet" in block]
         expect("the page has a manifest", bool(texts), True)
         texts += [simulated_example(path.name) for path in sorted((REPO / "examples").glob("*.yaml"))
                   if path.name != "locked-down.yaml"]  # test_network_status.py runs it, on a host with a firewall

@@ -13,7 +13,7 @@ from cases import PATIENCE, VM, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import Daemon, enter_namespace, free_ports, http_get, wait
 from oci_layout import MEDIA, entry, push, tar_of, write_layout
 from tenants import TenantCluster, User
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 from test_named_snapshots import take
 
 KERNEL = [entry("boot/"), entry("boot/vmlinuz-1", b"kernel"), entry("boot/initrd.img-1", b"initrd")]
@@ -151,7 +151,7 @@ def backup(case):
     guests = case.boot_ids()
     take(case, "early", "demo")
     shell = user_shell(case, scene.dir / "backup")
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     named = [json.loads(path.read_text())["annotations"].get("cocoonstack.snapshot.prepared-image")
              for path in scene.dir.glob("backup/vk-*/manifest.json")]
     expect("images of the snapshots", named, [f"prepared-images:plain-{digits}"] * 2)
@@ -159,7 +159,7 @@ def backup(case):
     scene.source.kill()
     for path in [blob_file(case.cluster.dir, digits), *scene.node.root.glob("sim/images/*.json")]:
         path.unlink()
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     case.await_running()
     case.expect_kept(guests)
 
@@ -170,12 +170,12 @@ def backup_of_mounts(case):
     scene.boot("demo", scene.publish("app"), mounts=[{"image": scene.publish(name), "mountPath": f"/{name}"} for name in ("one", "two")])
     guests, mounts = case.boot_ids(), scene.node.vms()[case.vm_name()]["config"]["mounts"]
     shell = user_shell(case, scene.dir / "backup")
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     case.kubectl("delete", "cocoonsnapshots,cocoonsets", "--all")
     scene.publish("one")
     for path in [*(blob_file(case.cluster.dir, mount["prepared"][-64:]) for mount in mounts), *scene.node.root.glob("sim/images/*.json")]:
         path.unlink()
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     case.await_running()
     case.expect_kept(guests)
     expect("the mounts", scene.node.vms()[case.vm_name()]["config"]["mounts"], mounts)

@@ -23,6 +23,10 @@ def block(page, heading, language="sh"):
     return re.search(rf"^#+ {heading}\n.*?```{language}\n(.*?)```", (REPO / "docs" / page).read_text(), re.S | re.M)[1]
 
 
+def example(name):
+    return (REPO / "examples/scripts" / name).read_text()
+
+
 def bash(script, directory, environment, status=0):
     done = subprocess.run(["bash", "-ec", script], cwd=directory, env=environment, capture_output=True, text=True,
                           timeout=10 * PATIENCE, check=False)
@@ -63,13 +67,13 @@ def back_up(case, backup):
     for name in SETS:
         work(case, name)
     shell = user_shell(case, backup)
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     return shell, guests
 
 
 def restore(case, backup, guests, newer=()):
     """newer: the pods whose host has a snapshot with a second step of work."""
-    user_shell(case, backup)(block("reference/backup.md", "Restore"))
+    user_shell(case, backup)(example("restore.sh"))
     for name in SETS:
         case.await_running(name)
     case.expect_kept(guests)
@@ -87,7 +91,7 @@ def new_cluster(case, settings=None, number=100):
         if settings == ENCRYPT:
             expect("manifests are encrypted", {"+aes256gcm" in path.read_text() for path in backup.glob("*/manifest.json")}, {True})
             for heading, where in (("Back up the keys", case.cluster), ("Restore the keys", cluster), ("Restore the keys", case.cluster)):
-                bash(block("reference/encryption.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
+                bash(block("reference/snapshots.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
         cluster.start_daemons()
         node = Node(cluster, number)  # both clusters' bridges are in one network namespace
         node.vk.env.update(settings or {}, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
@@ -110,7 +114,7 @@ def deleted_namespace(case):
     for name in SETS:
         case.await_running(name)
         work(case, name)
-    expect_in("a restore over existing sets", "already has CocoonSets", shell(block("reference/backup.md", "Restore"), status=1))
+    expect_in("a restore over existing sets", "already has CocoonSets", shell(example("restore.sh"), status=1))
     case.suspend("released")
     case.api.must("DELETE", case.core)
     wait("the namespace is gone", 2 * PATIENCE, lambda: not case.api.get(case.core), 0.5)
@@ -126,13 +130,13 @@ def overwritten_tag(case):
     case.add_node()
     guests = case.start(cocoonset("released", hibernatePolicy="release"))
     shell = user_shell(case, case.cluster.dir / "older backup")
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     shell("kubectl cocoon wake --all --wait")
     case.await_running("released")
     work(case, "released")
     case.suspend("released")
     shell("kubectl delete cocoonset released --cascade=orphan")
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     [kept] = shell("kubectl get cocoonsnapshots -o jsonpath={.items[*].metadata.name}").split()
     await_snapshot(case, kept)
     case.start(cocoonset("newer", fromSnapshot=kept))
@@ -143,11 +147,11 @@ def golden_snapshot(case):
     case.add_node()
     guests = case.start(cocoonset("builder"))
     work(case, "builder")
-    user_shell(case)(block("reference/images.md", "A golden snapshot"))
+    user_shell(case)(block("reference/snapshots.md", "A golden snapshot"))
     case.delete(name="builder")
     with Case(case.cluster, "clones") as other:
         other.add_node(VK_NODE_POOL="default")
-        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("reference/images.md", "A golden snapshot", "yaml"))
+        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("reference/snapshots.md", "A golden snapshot", "yaml"))
         other.await_running("from-golden")
         other.expect_kept({"from-golden-0": guests["builder-0"]})
         expect("work in the clone", steps(other, None), {"from-golden-0": 1})

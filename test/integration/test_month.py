@@ -17,7 +17,7 @@ from cluster import REPO, enter_namespace, wait
 from encryption import KEYS, EncryptingCluster
 from test_claims import add_secret, from_secrets, grant_secrets
 from test_environment import MARK
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 from test_named_snapshots import await_restore, steps, work
 from test_named_snapshots import take as take_snapshot
 
@@ -179,9 +179,9 @@ def rotated_key(case, held):
 def backup(case, held):
     held.create()
     shell = user_shell(case, case.cluster.dir / "backup")
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     case.kubectl("delete", "cocoonpools,cocoonclaims,cocoonsets,cocoonsnapshots", "--all")
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
 
 
 def taken_back(case, held):

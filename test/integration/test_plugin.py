@@ -131,9 +131,9 @@ class Suite:
     def test_doctor_on_a_healthy_cluster(self):
         """It finds the registry in the operator's Deployment, and prints what the manual shows."""
         have = self.plugin("doctor", "--wait", "--timeout=2m", program=("kubectl", "cocoon")).stdout
-        want = re.search(r"<!-- doctor -->\n```\n(.*?)```", (REPO / "docs/reference/doctor.md").read_text(), re.S).group(1)
+        want = re.search(r"<!-- doctor -->\n```\n(.*?)```", (REPO / "docs/reference/troubleshooting.md").read_text(), re.S).group(1)
         have, want = (re.sub(r"\S+ is the leader|\S+: pushed", "", text) for text in (have, want))
-        expect("docs/reference/doctor.md, block doctor", want, have)
+        expect("docs/reference/troubleshooting.md, block doctor", want, have)
         expect("tags left", self.cluster.tags(), {})
 
     def test_the_helm_test_pod(self):

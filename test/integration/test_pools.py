@@ -17,7 +17,7 @@ from claims import (
 )
 from cluster import enter_namespace, wait
 from tenants import TenantCluster, User, attempt, render
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 from test_named_snapshots import tags
 from test_named_snapshots import take as take_snapshot
 
@@ -230,10 +230,10 @@ def backup_and_restore(case):
     before = take(case, "one", env=[{"name": "A", "value": "b"}])
     guest, shell = guest_of(case, before), user_shell(case, case.cluster.dir / "backup")
     wait("the refill", PATIENCE, lambda: sets_of(case, "CocoonPool"))
-    shell(block("reference/backup.md", "Back up"))
+    shell(example("backup.sh"))
     case.kubectl("delete", "cocoonpool/pool", "cocoonclaim/one")
     wait("no set is left", PATIENCE, lambda: not case.api.must("DELETE", case.sets)["items"], 0.5)
-    shell(block("reference/backup.md", "Restore"))
+    shell(example("restore.sh"))
     after = await_claim(case, "one")
     expect("the set and its guest", (list(sets_of(case, "CocoonClaim")), guest_of(case, after)), ([before["setName"]], guest))
 

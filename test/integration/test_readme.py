@@ -3,7 +3,7 @@
 a kubelet. Every other command of the two is run by another suite. Prints `N passed, M failed`.
 
 usage: test/integration/test_readme.py [STEP...]
-VARIANT=release|asan; README_UPDATE_DOCS=1 rewrites the outputs in docs/reference/demo.md."""
+VARIANT=release|asan; README_UPDATE_DOCS=1 rewrites the outputs in examples/demo.md."""
 import json
 import os
 import pathlib
@@ -23,7 +23,7 @@ from cluster import Daemon, free_ports, http_get, wait  # noqa: E402
 from host_images import files_of  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-README, DEMO = ROOT / "README.md", ROOT / "docs/reference/demo.md"
+README, DEMO = ROOT / "README.md", ROOT / "examples/demo.md"
 RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re.S)
 # Commands that are not run here -> the file that runs them, and the text in it that does.
 ELSEWHERE = {

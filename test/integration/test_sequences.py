@@ -12,7 +12,7 @@ from claims import await_claim, cocoonclaim, cocoonpool, fill_pool
 from claims import take as claim
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait
 from encryption import ENCRYPT, KEYS, ClusterWithKeys
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 from test_named_snapshots import await_restore, roll_back, steps, tags, take, work
 
 
@@ -116,7 +116,7 @@ def back_up_a_claim(case, between=""):
     fill_pool(case, cocoonpool(case, replicas=0))
     name, backup = claim(case, "one")["setName"], case.cluster.dir / f"backup-{case.namespace}"
     guests, shell = case.boot_ids(), user_shell(case, backup)
-    shell(block("reference/backup.md", "Back up").replace("--timeout=1h\n", f"--timeout=1h\n{between}\n"))
+    shell(example("backup.sh").replace("--timeout=1h\n", f"--timeout=1h\n{between}\n"))
     return name, guests, backup, shell
 
 

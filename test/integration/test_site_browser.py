@@ -19,8 +19,8 @@ from case_runner import Results, choose
 REPO = pathlib.Path(__file__).resolve().parents[2]
 SITE, SCREENSHOTS = REPO / "build/site/html", REPO / "build/site/screenshots"
 SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
-SEARCHES = {"disk full": "docs/reference/disk-space.html", "dead host": "docs/reference/lost-hosts.html", "ssh": "docs/reference/ssh.html",
-            "resize": "docs/reference/reboot.html"}
+SEARCHES = {"disk full": "docs/reference/capacity.html", "dead host": "docs/reference/failures.html", "ssh": "docs/reference/client.html",
+            "resize": "docs/reference/sets.html"}
 RESULTS = """return [...document.querySelectorAll("body > *")].flatMap(
     element => [...element.shadowRoot?.querySelectorAll("a[role=option]") ?? []]).map(link => link.href)"""
 

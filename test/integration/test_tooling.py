@@ -210,7 +210,7 @@ class Preflight(Scratch):
         self.check(1, "need root", purpose="vms")
         self.check(0, purpose="check")
         self.env["PYTHONPATH"] = str(REPO / "test/cluster")
-        self.call([sys.executable, "-Bc", "import cluster; cluster.enter_namespace()"], 1, "systems.md")
+        self.call([sys.executable, "-Bc", "import cluster; cluster.enter_namespace()"], 1, "local.md")
         self.program("bin/unshare")
         (self.root / "proc/sys/net/bridge").mkdir(parents=True)
         self.check(0, purpose="firewall")

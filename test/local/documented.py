@@ -43,6 +43,10 @@ def block(page, text):
     return next(found.code for found in blocks(page) if text in found.code)
 
 
+def script(page, text):
+    return next(found.script() for found in blocks(page) if text in found.code)
+
+
 FIRST = block("README.md", "")
 HASHES = block("docs/quick-start.md", "hold_memory.py")
 QUICK_START = block("docs/quick-start.md", "make up")

@@ -146,26 +146,26 @@ def _remove(m):
 
 def _follow_the_reference(m):
     """The examples to which the manual sends its readers. The build starts from the pool's image, as its page allows."""
-    def run(page):
-        return m.shell(f"cd {folder}\n{documented.blocks(page)[0].script()}")
+    def run(page, text):
+        return m.shell(f"cd {folder}\n{documented.script(page, text)}")
 
     folder = m.folder / "reference"
     context = folder / "my-environment"
     context.mkdir(parents=True)
-    expect("the cell's value", run("docs/reference/cells.md").splitlines()[-1], "12")
+    expect("the cell's value", run("docs/reference/client.md", "sales.png").splitlines()[-1], "12")
     expect("the chart's signature", (folder / "sales.png").read_bytes()[:4], b"\x89PNG")
     dockerfile = (REPO / "docs/reference/builds.md").read_text().partition("```dockerfile\n")[2].partition("```")[0]
     image = m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
     (context / "Dockerfile").write_text(dockerfile.replace("python:3.12", image))
     (context / "hello.py").write_text("print('hello')\n")
-    expect("the built sandbox", run("docs/reference/builds.md").split()[-4:], ["root", "/app", "built", "hello.py"])
+    expect("the built sandbox", run("docs/reference/builds.md", "import build").split()[-4:], ["root", "/app", "built", "hello.py"])
 
 
 def _create_the_pool_as_on_a_cluster(m):
-    page = "docs/reference/cells.md"
+    page = "docs/reference/client.md"
     m.shell(documented.block(page, "make interpreter-image"))
     m.shell(f"kubectl wait cocoonpool/{INTERPRETER} --for=jsonpath={{.status.readyReplicas}}=1 --timeout={2 * PATIENCE}s")
-    expect("the cell's value on that pool", m.shell(f"cd {m.folder}\n{documented.blocks(page)[0].script()}").splitlines()[-1], "12")
+    expect("the cell's value on that pool", m.shell(f"cd {m.folder}\n{documented.script(page, 'sales.png')}").splitlines()[-1], "12")
     m.shell(f"kubectl delete cocoonpool {INTERPRETER}")
 
 

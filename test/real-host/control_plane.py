@@ -48,8 +48,8 @@ class ControlPlane(Cluster):
         return path
 
     def host_kubeconfig(self) -> bytes:
-        """Made by the commands of docs/reference/hosts.md, with an address of the API server that the host reaches."""
-        script = manual.blocks("docs/reference/hosts.md", "Hosts without the DaemonSet", "sh")[0]
+        """Made by the commands of docs/reference/cocoon-cli.md, with an address of the API server that the host reaches."""
+        script = manual.blocks("docs/reference/cocoon-cli.md", "Hosts without the DaemonSet", "sh")[0]
         subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=self.env)
         port = int((self.dir / "kube/apiserver.port").read_text())
         with socket.create_server((CLUSTER_ADDRESS, port)) as listener:

@@ -1,4 +1,4 @@
-"""The disk of the test's VM host: Debian with the packages of docs/reference/hosts.md. It is built once and cached."""
+"""The disk of the test's VM host: Debian with the packages of docs/reference/cocoon-cli.md. It is built once and cached."""
 import hashlib
 import os
 import pathlib

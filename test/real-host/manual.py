@@ -16,7 +16,7 @@ def blocks(page: str, heading: str, language: str) -> list[str]:
 
 
 def preparation() -> list[str]:
-    return "".join(blocks("docs/reference/hosts.md", "Preparing a host", "sh")).splitlines()
+    return "".join(blocks("docs/reference/cocoon-cli.md", "Preparing a host", "sh")).splitlines()
 
 
 def host_packages() -> list[str]:

@@ -72,7 +72,7 @@ def check_inputs() -> None:
 
 
 def prepare(host: Host, cluster: ControlPlane) -> None:
-    say("preparing the host with the commands of docs/reference/hosts.md")
+    say("preparing the host with the commands of docs/reference/cocoon-cli.md")
     host.write("cocoon", pathlib.Path(os.environ["COCOON"]).read_bytes())
     host.write("cloud-hypervisor-static", pathlib.Path(os.environ["CLOUD_HYPERVISOR"]).read_bytes())
     host.run(manual.host_commands())

@@ -39,7 +39,7 @@ def node(s: Session) -> None:
 
 def boot(s: Session) -> None:
     """the reference's first CocoonSet, with smaller guests; each takes a command as soon as it is Ready"""
-    text = manual.blocks("docs/reference/cocoonset.md", "Pods of a set", "yaml")[0]
+    text = manual.blocks("docs/reference/sets.md", "Pods of a set", "yaml")[0]
     manifest = json.loads(s.cluster.kubectl("create", "--dry-run=client", "-o", "json", "-f", "-", input=text))
     agent, toolboxes = manifest["spec"]["agent"], manifest["spec"]["toolboxes"]
     for guest in (agent, *toolboxes):

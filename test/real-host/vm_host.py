@@ -11,7 +11,7 @@ from cluster import Daemon, Mismatch, wait
 from host_disk import ADDRESS
 
 CLUSTER_ADDRESS = "10.91.0.1"
-GUEST_SUBNET = "10.90.1.0/24"  # as in docs/reference/hosts.md
+GUEST_SUBNET = "10.90.1.0/24"  # as in docs/reference/cocoon-cli.md
 GUEST_GATEWAY = "10.90.1.1"
 PATIENCE = 600
 

@@ -6,7 +6,8 @@
 
 #define SIM_RESTORED_LIMIT "sim/restored-limit" /* annotation of a set: the shutdownTime in its backup */
 
-/* A new reference; NULL unless all guests of the set are hibernated, which docs/reference/backup.md requires. */
+/* A new reference; NULL unless all guests of the set are hibernated, which docs/reference/snapshots.md#backups
+ * requires. */
 json_t *sim_backup_take(struct sim_world *world, const char *set);
 /* A set that still exists must be suspended. It is lost first, without its finalizer, and its guests must resume with
  * their newest memory. Those of a set that was deleted must have that of the backup, or the status reports the loss.

@@ -28,7 +28,7 @@ struct sim_losses {
 };
 
 /* The operator may not have seen how the guest's pod ended. It cannot tell then whether the guest ran after its
- * snapshot, and docs/reference/losses.md calls that report a possible false alarm. */
+ * snapshot, and docs/reference/failures.md#lost-guest-state calls that report a possible false alarm. */
 #define UNKNOWN_END 0x100
 #define UNSAVED (SIM_VM_STOPPED | SIM_VM_ENDED_UNSAVED)
 static const struct cause {

@@ -21,7 +21,7 @@ from cluster import wait
 from oci_layout import entry, push, symlink, tar_of, write_layout
 from plain_guests import Guest, agent_of, run_on_qemu
 from tenants import install_roles
-from test_manual import block, user_shell
+from test_manual import example, user_shell
 
 MIB = 1 << 20
 DATA_MIB = int(os.environ.get("DATA_MIB", "96"))
@@ -144,7 +144,7 @@ def restore_from_backup(case, node):
     """On a new host, after the registry has lost the data image and its source is gone."""
     install_roles(case.cluster)
     run = user_shell(case, case.cluster.dir / "backup")
-    run(block("reference/backup.md", "Back up"))
+    run(example("backup.sh"))
     case.kubectl("delete", "cocoonsnapshots,cocoonsets", "--all")
     disk = max(data_files(node), key=lambda path: path.stat().st_size)
     (blob,) = (case.cluster.dir / "registry").rglob(f"blobs/sha256/*/{disk.stem.removeprefix('sha256:')}")
@@ -152,7 +152,7 @@ def restore_from_backup(case, node):
     case.cluster.source.kill()
     case.kubectl("cordon", node.name)
     case.add_node()
-    run(block("reference/backup.md", "Restore"))
+    run(example("restore.sh"))
 
 
 def keeps_an_open_file_while_its_tag_moves(case):

@@ -4,8 +4,8 @@
  *
  * VK_TRUST_BUNDLE is a link to the system's bundle, so it includes roots that are installed later. While it exists,
  * commands get four variables that name it. For programs that others start, the variables are added to the files of
- * sudo, PAM, login shells and systemd, as docs/reference/credentials.md describes. A failure there is only printed,
- * since the guest's commands work without those files. The exit codes are those of env_file.h. Pure. */
+ * sudo, PAM, login shells and systemd, as docs/reference/network.md#credentials describes. A failure there is only
+ * printed, since the guest's commands work without those files. The exit codes are those of env_file.h. Pure. */
 #ifndef VK_RUNTIME_TRUST_FILE_H
 #define VK_RUNTIME_TRUST_FILE_H
 

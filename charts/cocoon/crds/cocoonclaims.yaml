@@ -37,7 +37,7 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set. See docs/reference/pools.md.
+          Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set. See docs/reference/sets.md#pools-and-claims.
         type: object
         required: [spec]
         x-kubernetes-validations:
@@ -218,7 +218,7 @@ spec:
               credentials:
                 description: >-
                   Secrets that replace those of the credentials in the template's egress.domains. See
-                  docs/reference/credentials.md#sets-claims-and-forks.
+                  docs/reference/network.md#sets-claims-and-forks.
                 type: array
                 maxItems: 16
                 x-kubernetes-list-type: map
@@ -258,7 +258,7 @@ spec:
               egress:
                 description: >-
                   Narrows the domain list of the pool. A name that stays allowed keeps its credential. See
-                  docs/reference/pools.md#restricting-a-claim.
+                  docs/reference/sets.md#restricting-a-claim.
                 # BEGIN egress, written by hack/sync-crds
                 type: object
                 properties:
@@ -310,7 +310,7 @@ spec:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
                       down, and starts again in a restored backup. Without shutdownTime it has no effect. See
-                      docs/reference/idle.md#time-limits.
+                      docs/reference/sets.md#time-limits.
                     type: integer
                     format: int64
                     minimum: 0

@@ -43,7 +43,7 @@ spec:
       openAPIV3Schema:
         description: >-
           Hibernates or resumes the VM of one pod, independently of its CocoonSet. It must have the name of the pod
-          (admission policy). See docs/reference/cocoonset.md#hibernating-one-pod.
+          (admission policy). See docs/reference/sets.md#hibernating-one-pod.
         type: object
         properties:
           apiVersion:

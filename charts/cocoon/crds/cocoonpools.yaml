@@ -37,7 +37,7 @@ spec:
       openAPIV3Schema:
         description: >-
           Keeps unclaimed CocoonSets ready for CocoonClaims. Editing or deleting it leaves claimed sets as they are. Its
-          name starts with a letter, and has at most 50 letters, digits or hyphens. See docs/reference/pools.md.
+          name starts with a letter, and has at most 50 letters, digits or hyphens. See docs/reference/sets.md#pools-and-claims.
         type: object
         required: [spec]
         x-kubernetes-validations:
@@ -209,14 +209,14 @@ spec:
                         type: string
                       fromSnapshot:
                         description: A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect
-                          on a set that has guests. See docs/reference/forks.md.
+                          on a set that has guests. See docs/reference/snapshots.md#forks.
                         type: string
                         minLength: 1
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                       checkpoints:
                         description: Takes snapshots of each running VM on a schedule. A guest that is lost with its Node
-                          resumes from the newest. See docs/reference/lost-hosts.md#checkpoints.
+                          resumes from the newest. See docs/reference/failures.md#checkpoints.
                         type: object
                         required:
                         - interval
@@ -239,7 +239,7 @@ spec:
                             maximum: 100
                       idle:
                         description: Suspends the set when none of its VMs is in use. A connection to its Service, kubectl
-                          exec, kubectl port-forward or kubectl cocoon wake resumes it. See docs/reference/idle.md#idle-suspend.
+                          exec, kubectl port-forward or kubectl cocoon wake resumes it. See docs/reference/sets.md#idle-suspend.
                         type: object
                         required:
                         - suspendAfter
@@ -281,12 +281,12 @@ spec:
                       denyIngress:
                         description: The guests accept no connection from other guests or pods, except from those of this
                           set and those that a NetworkPolicy allows. A pool's sets have it unless the template sets it or
-                          has service. See docs/reference/guest-network.md#denying-ingress.
+                          has service. See docs/reference/network.md#denying-ingress.
                         type: boolean
                       egress:
                         description: Limits the DNS names that the guests resolve, and the public addresses that they reach,
                           to a list. Private addresses are left to NetworkPolicies. An edit applies to running guests. See
-                          docs/reference/guest-network.md#egress-by-name.
+                          docs/reference/network.md#egress-by-name.
                         type: object
                         properties:
                           domains:
@@ -329,7 +329,7 @@ spec:
                                     maximum: 65535
                                 credential:
                                   description: A header that the host adds to HTTPS requests for this name on port 443, outside
-                                    the guest. See docs/reference/credentials.md.
+                                    the guest. See docs/reference/network.md#credentials.
                                   type: object
                                   required:
                                   - secretName
@@ -341,14 +341,14 @@ spec:
                                       maxLength: 253
                                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       service:
-                        description: Gives the set a Service of the same name that leads to its main agent. See docs/reference/idle.md#wake-on-a-connection.
+                        description: Gives the set a Service of the same name that leads to its main agent. See docs/reference/sets.md#wake-on-a-connection.
                         type: object
                         required:
                         - ports
                         properties:
                           exclusive:
                             description: The set's guests admit their namespace only at these ports. A pool's sets have it
-                              unless the template sets it or denyIngress. See docs/reference/guest-network.md#denying-ingress.
+                              unless the template sets it or denyIngress. See docs/reference/network.md#denying-ingress.
                             type: boolean
                           ports:
                             description: Its TCP ports.
@@ -399,7 +399,7 @@ spec:
                             minimum: 0
                           image:
                             description: With mode clone, the snapshot to clone, as repo[:tag] (admission policy). With mode
-                              run, an image reference, or a URL that the administrator allows. See docs/reference/isolation.md#images.
+                              run, an image reference, or a URL that the administrator allows. See docs/reference/cocoon-cli.md#cloud-images.
                             type: string
                             minLength: 1
                           mode:
@@ -504,7 +504,7 @@ spec:
                           command:
                             description: A program that runs in each Linux agent with its variables, and is restarted when
                               it exits. No shell interprets it, and $(NAME) is not expanded. An edit replaces the program
-                              and keeps the guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/command.md.
+                              and keeps the guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/guests.md#the-start-command.
                             type: array
                             minItems: 1
                             maxItems: 64
@@ -537,7 +537,7 @@ spec:
                             pattern: ^/[^\x00]*$
                           mounts:
                             description: OCI images whose files each agent sees read-only. A guest keeps the content that
-                              it booted with. An edit reboots the guest with its files. See docs/reference/mounts.md.
+                              it booted with. An edit reboots the guest with its files. See docs/reference/guests.md#mounts.
                             type: array
                             maxItems: 16
                             x-kubernetes-list-type: map
@@ -583,7 +583,7 @@ spec:
                               message: the fields of all mounts must have at most 4096 bytes together
                           readinessProbe:
                             description: A periodic check of each agent, as for a container. The pod is Ready only while it
-                              passes. See docs/reference/command.md#readiness-probes.
+                              passes. See docs/reference/guests.md#readiness-probes.
                             type: object
                             properties:
                               exec:
@@ -718,7 +718,7 @@ spec:
                             description: ConfigMaps and Secrets whose keys become environment variables of Linux guests, in
                               the file /run/cocoon/env and in exec sessions. The namespace must be in the chart value node.environmentNamespaces.
                               Delivered values are part of the guest's snapshots and forks. The condition EnvironmentDelivered
-                              shows the result. See docs/reference/environment.md.
+                              shows the result. See docs/reference/guests.md#variables.
                             type: array
                             items:
                               type: object
@@ -783,7 +783,7 @@ spec:
                             - adb
                           network:
                             description: 'Name of the CNI conflist. Empty: the default network for a booted VM, the network
-                              of the source for a cloned one. See docs/reference/hosts.md#the-guests-network.'
+                              of the source for a cloned one. See docs/reference/cocoon-cli.md#the-guests-network.'
                             type: string
                           forcePull:
                             description: Pull the image even if the node already has it.
@@ -794,7 +794,7 @@ spec:
                             type: boolean
                           guestAgentTimeoutSeconds:
                             description: 'How long readiness waits for the guest''s agent: by default 60, or 600 with cocoon-qemu.
-                              After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.'
+                              After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guests.md#guest-setup.'
                             type: integer
                             format: int32
                             minimum: 0
@@ -802,11 +802,11 @@ spec:
                           lockRootPassword:
                             description: Lock the root password of a Linux guest. If absent, a guest with an agent is locked
                               once, when it boots from its image. true also locks it after each later boot and fork, and false
-                              never does. SSH keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
+                              never does. SSH keys and kubectl exec keep working. See docs/reference/cocoon-cli.md#locking-the-root-password.
                             type: boolean
                           ports:
                             description: Names for ports of the guest, which a NetworkPolicy can refer to. They open or close
-                              nothing. See docs/reference/guest-network.md#networkpolicy.
+                              nothing. See docs/reference/network.md#networkpolicy.
                             type: array
                             maxItems: 32
                             x-kubernetes-list-type: map
@@ -858,7 +858,7 @@ spec:
                             - multipleOf: 1
                           resources:
                             description: 'CPU and memory of the pod. They size the guest when it is booted; a clone keeps
-                              the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/cocoonset.md#sizes-and-quotas.'
+                              the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/sets.md#sizes-and-quotas.'
                             type: object
                             properties:
                               claims:
@@ -984,7 +984,7 @@ spec:
                               - adb
                             network:
                               description: 'Name of the CNI conflist. Empty: the default network for a booted VM, the network
-                                of the source for a cloned one. See docs/reference/hosts.md#the-guests-network.'
+                                of the source for a cloned one. See docs/reference/cocoon-cli.md#the-guests-network.'
                               type: string
                             forcePull:
                               description: Pull the image even if the node already has it.
@@ -995,7 +995,7 @@ spec:
                               type: boolean
                             guestAgentTimeoutSeconds:
                               description: 'How long readiness waits for the guest''s agent: by default 60, or 600 with cocoon-qemu.
-                                After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guest-setup.md#the-guest-agent.'
+                                After that the pod becomes Ready with a Warning event. 0 turns the wait off. See docs/reference/guests.md#guest-setup.'
                               type: integer
                               format: int32
                               minimum: 0
@@ -1003,11 +1003,11 @@ spec:
                             lockRootPassword:
                               description: Lock the root password of a Linux guest. If absent, a guest with an agent is locked
                                 once, when it boots from its image. true also locks it after each later boot and fork, and
-                                false never does. SSH keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
+                                false never does. SSH keys and kubectl exec keep working. See docs/reference/cocoon-cli.md#locking-the-root-password.
                               type: boolean
                             ports:
                               description: Names for ports of the guest, which a NetworkPolicy can refer to. They open or
-                                close nothing. See docs/reference/guest-network.md#networkpolicy.
+                                close nothing. See docs/reference/network.md#networkpolicy.
                               type: array
                               maxItems: 32
                               x-kubernetes-list-type: map
@@ -1059,7 +1059,7 @@ spec:
                               - multipleOf: 1
                             resources:
                               description: 'CPU and memory of the pod. They size the guest when it is booted; a clone keeps
-                                the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/cocoonset.md#sizes-and-quotas.'
+                                the topology of its snapshot. A fraction needs quotes, as in cpu: "0.5". See docs/reference/sets.md#sizes-and-quotas.'
                               type: object
                               properties:
                                 claims:

@@ -180,7 +180,7 @@ spec:
               fromSnapshot:
                 description: >-
                   A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect on a set
-                  that has guests. See docs/reference/forks.md.
+                  that has guests. See docs/reference/snapshots.md#forks.
                 type: string
                 minLength: 1
                 maxLength: 253
@@ -188,7 +188,7 @@ spec:
               fork:
                 description: >-
                   What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once
-                  set. See docs/reference/forks.md#what-a-fork-inherits.
+                  set. See docs/reference/snapshots.md#what-a-fork-inherits.
                 type: object
                 required:
                 - family
@@ -216,7 +216,7 @@ spec:
               restore:
                 description: >-
                   Rolls the set back to a CocoonSnapshot, once for each request. The state that this replaces is kept as
-                  a CocoonSnapshot first. See docs/reference/named-snapshots.md#rolling-back.
+                  a CocoonSnapshot first. See docs/reference/snapshots.md#rolling-back.
                 type: object
                 required:
                 - snapshotName
@@ -237,7 +237,7 @@ spec:
               checkpoints:
                 description: >-
                   Takes snapshots of each running VM on a schedule. A guest that is lost with its Node resumes from the
-                  newest. See docs/reference/lost-hosts.md#checkpoints.
+                  newest. See docs/reference/failures.md#checkpoints.
                 type: object
                 required:
                 - interval
@@ -262,7 +262,7 @@ spec:
               idle:
                 description: >-
                   Suspends the set when none of its VMs is in use. A connection to its Service, kubectl exec, kubectl
-                  port-forward or kubectl cocoon wake resumes it. See docs/reference/idle.md#idle-suspend.
+                  port-forward or kubectl cocoon wake resumes it. See docs/reference/sets.md#idle-suspend.
                 type: object
                 required:
                 - suspendAfter
@@ -301,7 +301,7 @@ spec:
                     oneOf: [{enum: ["a fraction needs quotes, such as '0.5', or a unit, such as 500m"]}, {multipleOf: 1}]
               lifecycle:
                 description: >-
-                  Ends the use of the set at a given time. See docs/reference/idle.md#expiry.
+                  Ends the use of the set at a given time. See docs/reference/sets.md#expiry.
                 type: object
                 properties:
                   shutdownTime:
@@ -321,7 +321,7 @@ spec:
                     description: >-
                       The duration from which a client has computed shutdownTime. Such a limit stands still during make
                       down, and starts again in a restored backup. Without shutdownTime it has no effect. See
-                      docs/reference/idle.md#time-limits.
+                      docs/reference/sets.md#time-limits.
                     type: integer
                     format: int64
                     minimum: 0
@@ -329,18 +329,18 @@ spec:
                 description: >-
                   The guests accept no connection from other guests or pods, except from those of this set and those
                   that a NetworkPolicy allows. A pool's sets have it unless the template sets it or has service. See
-                  docs/reference/guest-network.md#denying-ingress.
+                  docs/reference/network.md#denying-ingress.
                 type: boolean
               confirmEgress:
                 description: >-
                   The nodes confirm each edit of egress, and the condition EgressConfirmed says when it is in force.
-                  Forks do not inherit it. See docs/reference/guest-network.md#changing-the-list.
+                  Forks do not inherit it. See docs/reference/network.md#changing-the-list.
                 type: boolean
               egress:
                 description: >-
                   Limits the DNS names that the guests resolve, and the public addresses that they reach, to a list.
                   Private addresses are left to NetworkPolicies. An edit applies to running guests. See
-                  docs/reference/guest-network.md#egress-by-name.
+                  docs/reference/network.md#egress-by-name.
                 type: object
                 properties:
                   domains:
@@ -386,7 +386,7 @@ spec:
                         credential:
                           description: >-
                             A header that the host adds to HTTPS requests for this name on port 443, outside the guest.
-                            See docs/reference/credentials.md.
+                            See docs/reference/network.md#credentials.
                           type: object
                           required:
                           - secretName
@@ -401,7 +401,7 @@ spec:
               service:
                 description: >-
                   Gives the set a Service of the same name that leads to its main agent. See
-                  docs/reference/idle.md#wake-on-a-connection.
+                  docs/reference/sets.md#wake-on-a-connection.
                 type: object
                 required:
                 - ports
@@ -409,7 +409,7 @@ spec:
                   exclusive:
                     description: >-
                       The set's guests admit their namespace only at these ports. A pool's sets have it unless the
-                      template sets it or denyIngress. See docs/reference/guest-network.md#denying-ingress.
+                      template sets it or denyIngress. See docs/reference/network.md#denying-ingress.
                     type: boolean
                   ports:
                     description: >-
@@ -466,7 +466,7 @@ spec:
                   image:
                     description: >-
                       With mode clone, the snapshot to clone, as repo[:tag] (admission policy). With mode run, an image
-                      reference, or a URL that the administrator allows. See docs/reference/isolation.md#images.
+                      reference, or a URL that the administrator allows. See docs/reference/cocoon-cli.md#cloud-images.
                     type: string
                     minLength: 1
                   mode:
@@ -585,7 +585,7 @@ spec:
                     description: >-
                       A program that runs in each Linux agent with its variables, and is restarted when it exits. No
                       shell interprets it, and $(NAME) is not expanded. An edit replaces the program and keeps the
-                      guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/command.md.
+                      guest. It replaces the ENTRYPOINT of a plain container image. See docs/reference/guests.md#the-start-command.
                     type: array
                     minItems: 1
                     maxItems: 64
@@ -619,7 +619,7 @@ spec:
                   mounts:
                     description: >-
                       OCI images whose files each agent sees read-only. A guest keeps the content that it booted with.
-                      An edit reboots the guest with its files. See docs/reference/mounts.md.
+                      An edit reboots the guest with its files. See docs/reference/guests.md#mounts.
                     type: array
                     maxItems: 16
                     x-kubernetes-list-type: map
@@ -671,7 +671,7 @@ spec:
                   readinessProbe:
                     description: >-
                       A periodic check of each agent, as for a container. The pod is Ready only while it passes. See
-                      docs/reference/command.md#readiness-probes.
+                      docs/reference/guests.md#readiness-probes.
                     type: object
                     properties:
                       exec:
@@ -825,7 +825,7 @@ spec:
                       ConfigMaps and Secrets whose keys become environment variables of Linux guests, in the file
                       /run/cocoon/env and in exec sessions. The namespace must be in the chart value
                       node.environmentNamespaces. Delivered values are part of the guest's snapshots and forks. The
-                      condition EnvironmentDelivered shows the result. See docs/reference/environment.md.
+                      condition EnvironmentDelivered shows the result. See docs/reference/guests.md#variables.
                     type: array
                     items:
                       type: object
@@ -902,7 +902,7 @@ spec:
                   network:
                     description: >-
                       Name of the CNI conflist. Empty: the default network for a booted VM, the network of the source
-                      for a cloned one. See docs/reference/hosts.md#the-guests-network.
+                      for a cloned one. See docs/reference/cocoon-cli.md#the-guests-network.
                     type: string
                   forcePull:
                     description: >-
@@ -916,7 +916,7 @@ spec:
                     description: >-
                       How long readiness waits for the guest's agent: by default 60, or 600 with cocoon-qemu. After
                       that the pod becomes Ready with a Warning event. 0 turns the wait off. See
-                      docs/reference/guest-setup.md#the-guest-agent.
+                      docs/reference/guests.md#guest-setup.
                     type: integer
                     format: int32
                     minimum: 0
@@ -925,12 +925,12 @@ spec:
                     description: >-
                       Lock the root password of a Linux guest. If absent, a guest with an agent is locked once, when it
                       boots from its image. true also locks it after each later boot and fork, and false never does. SSH
-                      keys and kubectl exec keep working. See docs/reference/guest-setup.md#locking-the-root-password.
+                      keys and kubectl exec keep working. See docs/reference/cocoon-cli.md#locking-the-root-password.
                     type: boolean
                   ports:
                     description: >-
                       Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing. See
-                      docs/reference/guest-network.md#networkpolicy.
+                      docs/reference/network.md#networkpolicy.
                     type: array
                     maxItems: 32
                     x-kubernetes-list-type: map
@@ -986,7 +986,7 @@ spec:
                     description: >-
                       CPU and memory of the pod. They size the guest when it is booted; a clone keeps the topology of
                       its snapshot. A fraction needs quotes, as in cpu: "0.5". See
-                      docs/reference/cocoonset.md#sizes-and-quotas.
+                      docs/reference/sets.md#sizes-and-quotas.
                     type: object
                     properties:
                       claims:
@@ -1122,7 +1122,7 @@ spec:
                     network:
                       description: >-
                         Name of the CNI conflist. Empty: the default network for a booted VM, the network of the source
-                        for a cloned one. See docs/reference/hosts.md#the-guests-network.
+                        for a cloned one. See docs/reference/cocoon-cli.md#the-guests-network.
                       type: string
                     forcePull:
                       description: >-
@@ -1136,7 +1136,7 @@ spec:
                       description: >-
                         How long readiness waits for the guest's agent: by default 60, or 600 with cocoon-qemu. After
                         that the pod becomes Ready with a Warning event. 0 turns the wait off. See
-                        docs/reference/guest-setup.md#the-guest-agent.
+                        docs/reference/guests.md#guest-setup.
                       type: integer
                       format: int32
                       minimum: 0
@@ -1146,12 +1146,12 @@ spec:
                         Lock the root password of a Linux guest. If absent, a guest with an agent is locked once, when
                         it boots from its image. true also locks it after each later boot and fork, and false never
                         does. SSH keys and kubectl exec keep working. See
-                        docs/reference/guest-setup.md#locking-the-root-password.
+                        docs/reference/cocoon-cli.md#locking-the-root-password.
                       type: boolean
                     ports:
                       description: >-
                         Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing.
-                        See docs/reference/guest-network.md#networkpolicy.
+                        See docs/reference/network.md#networkpolicy.
                       type: array
                       maxItems: 32
                       x-kubernetes-list-type: map
@@ -1207,7 +1207,7 @@ spec:
                       description: >-
                         CPU and memory of the pod. They size the guest when it is booted; a clone keeps the topology of
                         its snapshot. A fraction needs quotes, as in cpu: "0.5". See
-                        docs/reference/cocoonset.md#sizes-and-quotas.
+                        docs/reference/sets.md#sizes-and-quotas.
                       type: object
                       properties:
                         claims:
@@ -1276,7 +1276,7 @@ spec:
                 format: int64
               phase:
                 description: >-
-                  Summary of the state of the set. See docs/concepts.md#phases.
+                  Summary of the state of the set. See docs/reference/sets.md#phases.
                 type: string
                 enum:
                 - Pending
@@ -1482,7 +1482,7 @@ spec:
                       description: >-
                         Epoch and digest of the snapshot from which that VM resumed. A failover can return to it. It begins
                         with given-up once a user or an edit has deleted the pod. See
-                        docs/reference/lost-hosts.md#the-state-that-a-guest-resumes.
+                        docs/reference/failures.md#the-state-that-a-guest-resumes.
                       type: string
                     hostLost:
                       description: >-
@@ -1524,7 +1524,7 @@ spec:
               stateLosses:
                 description: >-
                   The latest loss of a guest's memory for each pod name. See
-                  docs/reference/losses.md#lost-guest-state.
+                  docs/reference/failures.md#lost-guest-state.
                 type: array
                 items:
                   type: object
@@ -1589,7 +1589,7 @@ spec:
                     type: string
               restore:
                 description: >-
-                  Progress of the latest spec.restore. See docs/reference/named-snapshots.md#rolling-back.
+                  Progress of the latest spec.restore. See docs/reference/snapshots.md#rolling-back.
                 type: object
                 properties:
                   snapshotName:
@@ -1676,7 +1676,7 @@ spec:
               postponed:
                 description: >-
                   Time limits of the spec that end later than it says, after make down or a restore from a backup. See
-                  docs/reference/idle.md#stops-and-backups.
+                  docs/reference/sets.md#time-limits.
                 type: array
                 maxItems: 2
                 items:
@@ -1698,7 +1698,7 @@ spec:
               expiry:
                 description: >-
                   What the operator does at a shutdownTime with policy Delete that an earlier operator ignored. See
-                  docs/reference/upgrade.md#expiry.
+                  docs/reference/upgrade.md#old-guests.
                 type: object
                 properties:
                   shutdownTime:

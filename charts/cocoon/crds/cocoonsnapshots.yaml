@@ -45,7 +45,7 @@ spec:
       openAPIV3Schema:
         description: >-
           A named snapshot of one VM, or of all VMs of a CocoonSet. It outlives its source, and deleting it frees its
-          storage. See docs/reference/named-snapshots.md.
+          storage. See docs/reference/snapshots.md#named-snapshots.
         type: object
         required:
         - spec
@@ -97,7 +97,7 @@ spec:
                 description: >-
                   Forks may start from the host's capture of a single running guest, which is uploaded only when that is
                   needed. It has an effect only with the annotation client.cocoonstack.io/for-fork. See
-                  docs/reference/forks.md#forks-from-a-local-capture.
+                  docs/reference/snapshots.md#forks-from-a-local-capture.
                 type: boolean
               ttlSecondsAfterFinished:
                 description: >-
@@ -196,7 +196,7 @@ spec:
                   The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables and
                   restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit.
                   Only snapshots that users create have this field, and only if it is at most 384 KiB. See
-                  docs/reference/forks.md#what-a-fork-inherits.
+                  docs/reference/snapshots.md#what-a-fork-inherits.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               setSpec:

@@ -26,7 +26,7 @@
 {{- else if and $secret (ne $wanted $recorded) }}
 {{- fail (printf `hosts.runtime is %[1]s, but the hosts have the runtime %[2]s, and no guest or snapshot can move to another runtime.
 To keep it, run "make host-image HOST_RUNTIME=%[2]s" and push again, which also sets hosts.runtime=%[2]s.
-To change it, delete all guests and clean the hosts as "Changing the runtime" in docs/reference/hosts.md describes.
+To change it, delete all guests and clean the hosts as "Changing the runtime" in docs/reference/cocoon-cli.md describes.
 After that, or if no host has been prepared yet, run this and repeat the command:
   kubectl annotate secret -n %[3]s cocoon-host-network --overwrite cocoonstack.io/runtime=%[1]s` $wanted $recorded $namespace) }}
 {{- end }}

@@ -1,6 +1,6 @@
-/* Keeps a guest off the hosts that cannot resume its snapshot (docs/reference/placement.md). The manifest names the
- * platform. For one that does not, the first node that refuses the snapshot does, and the set records that.
- * A pod that a host refuses for lack of memory tries the other hosts in turn (docs/reference/memory-pressure.md). */
+/* Keeps a guest off the hosts that cannot resume its snapshot (docs/reference/hosts.md#placement). The manifest names
+ * the platform. For one that does not, the first node that refuses the snapshot does, and the set records that. A pod
+ * that a host refuses for lack of memory tries the other hosts in turn (docs/reference/capacity.md#memory-pressure). */
 #ifndef OP_COCOONSET_ACT_PLACEMENT_H
 #define OP_COCOONSET_ACT_PLACEMENT_H
 

@@ -81,7 +81,7 @@ def install():
     publish_guest_images()
     run("kubectl", "label", "node", host.name, ALLOW_EMULATION)
     (login := FOLDER / "login.json").write_text(json.dumps({"auths": {REGISTRY: {"auth": base64.b64encode(LOGIN.encode()).decode()}}}))
-    block = documented.block("docs/install.md", "oci://")
+    block = documented.block("charts/cocoon/README.md", "oci://")
     expect("the block's commands", [line.split()[:2] for line in block.replace("\\\n", " ").splitlines()],
            [["helm", "install"], ["kubectl", "label"]])
 

@@ -47,7 +47,7 @@ def install_by_readme():
 
 
 def prepare_by_hand(host):
-    """The programs and the network of docs/reference/hosts.md. The rig's hosts have no packages for QEMU, so it comes from the bundle."""
+    """The programs and the network of docs/reference/cocoon-cli.md. The rig's hosts have no packages for QEMU, so it comes from the bundle."""
     files, folder = CHECKOUT / "build/host-files", host.path(OWN_PROGRAMS)
     in_release(f"make build/release/cocoon-launcher build/release/cocoon-qemu-static; HOST_RUNTIME=qemu hack/host-files {files}")
     shutil.copytree(files / "qemu-tools", folder / "tools", symlinks=True)

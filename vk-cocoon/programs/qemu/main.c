@@ -1,5 +1,5 @@
-/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/qemu.md). The help lists only
- * the flags that are honoured. */
+/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/hosts.md#cocoon-qemu). The help
+ * lists only the flags that are honoured. */
 #include <openssl/crypto.h>
 #include <signal.h>
 #include <stdlib.h>

@@ -1,5 +1,6 @@
 /* What a pod may name on its host. Only a pod's namespace, name and status count as evidence: without admission
- * policies its user can write every label and annotation. Pure. docs/reference/isolation.md states the rules. */
+ * policies its user can write every label and annotation. Pure. docs/reference/security.md#what-a-pod-may-name states
+ * the rules. */
 #ifndef VK_PROVIDER_STATE_ACCESS_H
 #define VK_PROVIDER_STATE_ACCESS_H
 

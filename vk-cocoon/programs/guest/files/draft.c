@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
 
@@ -20,14 +21,21 @@ static void abandon(int number) {
     raise(number);
 }
 
-/* Where the file system allows it, the draft has no name until it is complete. */
-int cg_draft_open(const char *path) {
+/* Returns the directory of `path`, which the caller frees. */
+static char *choose_name(const char *path) {
     const char *slash = strrchr(path, '/');
-    char *directory CG_AUTO_FREE = cg_format("%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
-    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    char *directory = cg_format("%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
 
     snprintf(name, sizeof name, "%s/.cocoon-write-%" PRIx64, directory, cg_random());
     signal(SIGTERM, abandon);
+    return directory;
+}
+
+/* Where the file system allows it, the draft has no name until it is complete. */
+int cg_draft_open(const char *path) {
+    char *directory CG_AUTO_FREE = choose_name(path);
+    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+
     if (fd >= 0)
         return fd;
     fd = open(name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -64,6 +72,17 @@ bool cg_draft_commit(int draft, const char *path) {
         return false;
     has_name = rename(name, path) < 0;
     return !has_name;
+}
+
+bool cg_draft_link(const char *first, const char *path) {
+    free(choose_name(path));
+    if (link(first, name) < 0)
+        return false;
+    bool is_done = rename(name, path) == 0;
+
+    has_name = !is_done;
+    cg_draft_discard();
+    return is_done;
 }
 
 void cg_draft_discard(void) {

@@ -14,6 +14,8 @@ bool cg_draft_take_owner(int draft, const struct stat *old);
 void cg_draft_take_attributes(int draft, const char *path);
 /* EBUSY if `path` is a mount point. */
 bool cg_draft_commit(int draft, const char *path);
+/* Replaces `path` with a hard link to `first`, which must be another file. */
+bool cg_draft_link(const char *first, const char *path);
 /* Removes its name, if it still has one. Keeps errno. */
 void cg_draft_discard(void);
 

@@ -8,13 +8,14 @@
 static int ahead_fd = -1;
 static char ahead[CG_INPUT_BYTES], chunk[CG_INPUT_BYTES];
 static size_t start, end; /* in `ahead` */
+static uint64_t taken;
 
 void cg_input_read_ahead(int fd) {
     ahead_fd = fd;
     start = end = 0;
 }
 
-ssize_t cg_input_take(int fd, size_t most, const char **ret_data) {
+static ssize_t take(int fd, size_t most, const char **ret_data) {
     if (fd != ahead_fd) {
         *ret_data = chunk;
         return read(fd, chunk, MIN(most, sizeof chunk));
@@ -32,6 +33,17 @@ ssize_t cg_input_take(int fd, size_t most, const char **ret_data) {
     *ret_data = ahead + start;
     start += bytes;
     return (ssize_t)bytes;
+}
+
+ssize_t cg_input_take(int fd, size_t most, const char **ret_data) {
+    ssize_t count = take(fd, most, ret_data);
+
+    taken += (uint64_t)MAX(count, 0);
+    return count;
+}
+
+uint64_t cg_input_taken(void) {
+    return taken;
 }
 
 bool cg_input_has(int fd, size_t bytes) {

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "files/tree.h"
+#include "files/unpack.h"
 #include "system/io.h"
 
 static int test_directory(char *const *argv) {
@@ -18,7 +19,7 @@ static int pack(char *const *argv) {
 
     while (name[0] == '/' || cg_after(name, "../"))
         name = strchr(name, '/') + 1;
-    return !cg_tree_pack(argv[3], name[0] ? name : ".");
+    return !cg_tree_pack(argv[3], name[0] ? name : ".", CG_PACK_PLAIN);
 }
 
 static int unpack(char *const *argv) {
@@ -26,7 +27,7 @@ static int unpack(char *const *argv) {
         argv++;
     if (*argv && chdir(argv[1]) < 0)
         return !cg_fail("enter %s", argv[1]);
-    return !cg_tree_unpack(cg_write_replacing);
+    return !cg_unpack(cg_write_replacing);
 }
 
 static bool matches(char *const *argv, const char *pattern) {

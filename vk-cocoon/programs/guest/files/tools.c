@@ -9,6 +9,7 @@
 #include "files/describe.h"
 #include "files/disk_tools.h"
 #include "files/tree.h"
+#include "files/unpack.h"
 #include "files/watch.h"
 #include "files/write.h"
 #include "system/io.h"
@@ -77,8 +78,11 @@ static bool remove_tree(char *const *argv) {
 }
 
 static bool pack(char *const *argv) {
-    return argv[PURPOSE] && cg_equal(argv[PURPOSE], "build") ? cg_tree_pack_for_build(argv[PATH])
-                                                             : cg_tree_pack(argv[PATH], ".");
+    const char *word = argv[PURPOSE] ? argv[PURPOSE] : "";
+
+    if (cg_equal(word, "build"))
+        return cg_tree_pack(argv[PATH], ".", CG_PACK_BUILD);
+    return cg_tree_pack(argv[PATH], ".", cg_equal(word, "copy") ? CG_PACK_COPY : CG_PACK_PLAIN);
 }
 
 static bool make_directory(char *const *argv) {
@@ -89,7 +93,7 @@ static bool make_directory(char *const *argv) {
 
 static bool unpack(char *const *argv) {
     return make_directory(argv) && (chdir(argv[PATH]) == 0 || cg_fail("enter %s", argv[PATH])) &&
-           cg_tree_unpack(cg_write_entry);
+           cg_unpack(cg_write_entry);
 }
 
 /* A missing source must not leave new directories. */

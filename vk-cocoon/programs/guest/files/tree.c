@@ -12,6 +12,7 @@
 
 #include "files/input.h"
 #include "files/tar.h"
+#include "files/write.h"
 #include "system/io.h"
 #include "system/text.h"
 
@@ -40,16 +41,16 @@ static bool visit_children(int parent, const char *base, int flags, const char *
         }
         char *child CG_AUTO_FREE = cg_format("%s/%s", name, entry->d_name);
 
-        errno = ENAMETOOLONG;
         if (!cg_equal(entry->d_name, ".") && !cg_equal(entry->d_name, ".."))
-            is_ok = strlen(child) < PATH_MAX ? visit(fd, entry->d_name, child) : cg_fail("open %s", child);
+            is_ok = visit(fd, entry->d_name, child);
     }
     closedir(directory);
     return is_ok;
 }
 
 /* This state can be static, because the process packs one tree and then exits. */
-static bool is_for_build;
+static enum cg_pack_purpose purpose;
+static int first_cause;    /* the errno of the first entry that has failed */
 static void *linked_files; /* a tsearch tree of "DEVICE:INODE", each followed by a NUL and the file's first name */
 
 static int compare_strings(const void *one, const void *other) {
@@ -57,20 +58,22 @@ static int compare_strings(const void *one, const void *other) {
 }
 
 const char *cg_tree_first_name(const struct stat *status, const char *name) {
-    char *file = cg_format("%ju:%ju/%s", (uintmax_t)status->st_dev, (uintmax_t)status->st_ino, name);
+    char *file = cg_format("%ju:%ju/%s", (uintmax_t)status->st_dev, (uintmax_t)status->st_ino, name ? name : "");
 
     *strchr(file, '/') = '\0';
-    char *const *found = tsearch(file, &linked_files, compare_strings);
+    char *const *found =
+        name ? tsearch(file, &linked_files, compare_strings) : tfind(file, &linked_files, compare_strings);
 
     if (found && *found == file)
-        return NULL;
+        return nullptr;
     free(file);
-    return found ? *found + strlen(*found) + 1 : NULL;
+    return found ? *found + strlen(*found) + 1 : nullptr;
 }
 
 static bool note_omission(struct cg_tar_entry *entry) {
-    entry->type = CG_TAR_OMISSION;
-    return !is_for_build || cg_tar_write_header(stdout, entry);
+    entry->type = purpose == CG_PACK_COPY ? CG_TAR_FIFO : CG_TAR_OMISSION;
+    entry->size = 0;
+    return purpose == CG_PACK_PLAIN || cg_tar_write_header(stdout, entry);
 }
 
 static bool note_attributes(struct cg_tar_entry *entry, int fd) {
@@ -80,6 +83,28 @@ static bool note_attributes(struct cg_tar_entry *entry, int fd) {
 
     entry->target[0] = '\0';
     return is_ok;
+}
+
+/* Fills the rest of a file that could not be read, so that the archive can continue, and withdraws it. Keeps errno. */
+static void withdraw(struct cg_tar_entry *entry, uint64_t missing) {
+    static char zeros[OUTPUT_BYTES];
+    int cause = errno;
+
+    while (missing > 0 && cg_tar_write_content(stdout, zeros, MIN(missing, sizeof zeros)))
+        missing -= MIN(missing, sizeof zeros);
+    if (cg_tar_write_padding(stdout, entry->size))
+        note_omission(entry);
+    errno = cause;
+}
+
+static bool stream_content(int fd, struct cg_tar_entry *entry) {
+    uint64_t begin = cg_input_taken();
+
+    if (fflush(stdout) == 0 && cg_copy_bytes(fd, STDOUT_FILENO, entry->size))
+        return true;
+    if (purpose == CG_PACK_COPY)
+        withdraw(entry, entry->size - (cg_input_taken() - begin));
+    return false;
 }
 
 /* The size is that of the open file, since its name may have been given to another. A small file is read first. */
@@ -96,13 +121,19 @@ bool cg_tree_pack_file(int fd, struct cg_tar_entry *entry) {
     entry->type = CG_TAR_FILE;
     entry->size = bytes;
     return cg_tar_write_header(stdout, entry) &&
-           (content ? cg_tar_write_content(stdout, content, bytes)
-                    : fflush(stdout) == 0 && cg_copy_bytes(fd, STDOUT_FILENO, bytes)) &&
+           (content ? cg_tar_write_content(stdout, content, bytes) : stream_content(fd, entry)) &&
            cg_tar_write_padding(stdout, bytes);
+}
+
+/* This also bounds the depth of the recursion. */
+static bool fits(const char *name) {
+    errno = ENAMETOOLONG;
+    return strlen(name) < PATH_MAX;
 }
 
 static bool pack_entry(int parent, const char *base, int flags, const char *name, const struct stat *status) {
     static struct cg_tar_entry entry; /* too large for each level of the recursion */
+    bool has_names = purpose != CG_PACK_PLAIN && S_ISREG(status->st_mode) && status->st_nlink > 1;
     const char *first;
 
     entry = (struct cg_tar_entry){.type = CG_TAR_DIRECTORY,
@@ -111,15 +142,18 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
                                   .gid = status->st_gid,
                                   .modified_s = (uint64_t)MAX(status->st_mtime, 0)};
     cg_copy(entry.name, sizeof entry.name, name);
-    if (is_for_build && S_ISREG(status->st_mode) && status->st_nlink > 1 &&
-        (first = cg_tree_first_name(status, name))) {
+    if (has_names && (first = cg_tree_first_name(status, nullptr))) {
         entry.type = CG_TAR_HARD_LINK;
         cg_copy(entry.target, sizeof entry.target, first);
     } else if (S_ISREG(status->st_mode)) {
         int fd CG_AUTO_CLOSE = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
+        bool is_packed =
+            fd >= 0 && (purpose != CG_PACK_BUILD || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
+            cg_tree_pack_file(fd, &entry);
 
-        return fd >= 0 && (!is_for_build || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
-               cg_tree_pack_file(fd, &entry);
+        if (is_packed && has_names)
+            cg_tree_first_name(status, name);
+        return is_packed;
     } else if (S_ISLNK(status->st_mode)) {
         entry.type = CG_TAR_SYMLINK;
         if (readlinkat(parent, base, entry.target, sizeof entry.target - 1) < 0)
@@ -131,16 +165,24 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
     return cg_tar_write_header(stdout, &entry);
 }
 
+/* After a failure that has been printed. */
+static bool can_continue(void) {
+    if (first_cause == 0)
+        first_cause = errno;
+    return purpose == CG_PACK_COPY && !ferror(stdout);
+}
+
 static bool pack(int parent, const char *base, const char *name) {
     bool is_top = parent == AT_FDCWD;
     int flags = is_top ? 0 : O_NOFOLLOW;
     struct stat status;
 
-    if (fstatat(parent, base, &status, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0 ||
+    if (!fits(name) || fstatat(parent, base, &status, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0 ||
         !pack_entry(parent, base, flags, name, &status))
         return (!is_top && errno == ENOENT) ||
-               cg_fail("read %s%s", is_top ? base : name, errno == ENODATA ? ", which has shrunk meanwhile" : "");
-    return !S_ISDIR(status.st_mode) || visit_children(parent, base, flags, name, pack);
+               cg_fail("read %s%s", is_top ? base : name, errno == ENODATA ? ", which has shrunk meanwhile" : "") ||
+               can_continue();
+    return !S_ISDIR(status.st_mode) || visit_children(parent, base, flags, name, pack) || can_continue();
 }
 
 void cg_tree_buffer_output(void) {
@@ -149,78 +191,19 @@ void cg_tree_buffer_output(void) {
     setvbuf(stdout, buffer, _IOFBF, sizeof buffer);
 }
 
-bool cg_tree_pack(const char *path, const char *name) {
+bool cg_tree_pack(const char *path, const char *name, enum cg_pack_purpose wanted) {
+    purpose = wanted;
     cg_tree_buffer_output();
-    if (pack(AT_FDCWD, path, name))
+    if (pack(AT_FDCWD, path, name) && first_cause == 0)
         return cg_tar_write_end(stdout);
-    int cause = errno;
-
-    fflush(stdout); /* the files before the failure are delivered */
-    errno = cause;
+    fflush(stdout); /* the complete files are delivered */
+    errno = first_cause;
     return false;
 }
 
-bool cg_tree_pack_for_build(const char *path) {
-    is_for_build = true;
-    return cg_tree_pack(path, ".");
-}
-
-/* A link to a directory serves as one, as /lib does in most images. */
-static bool make_directory(const char *path, mode_t mode) {
-    struct stat status;
-
-    if (mkdir(path, mode) == 0)
-        return true;
-    if (errno != EEXIST)
-        return cg_fail("mkdir %s", path);
-    bool is_directory = stat(path, &status) == 0 && S_ISDIR(status.st_mode);
-
-    errno = ENOTDIR;
-    return is_directory || cg_fail("merge a directory into %s", path);
-}
-
-static bool create(const struct cg_tar_entry *entry, const char *path, cg_writer *write_file) {
-    mode_t mode = (mode_t)entry->mode & ACCESSPERMS;
-
-    if (entry->type == CG_TAR_FILE)
-        return write_file(path, entry->size, mode) && cg_tar_read_padding(STDIN_FILENO, entry->size);
-    if (entry->type == CG_TAR_DIRECTORY)
-        return make_directory(path, mode | S_IRWXU);
-    errno = ENOTSUP;
-    if (entry->type != CG_TAR_SYMLINK && entry->type != CG_TAR_HARD_LINK)
-        return cg_fail("create %s, which is not a file, directory or link", path);
-    if (unlink(path) < 0 && errno != ENOENT)
-        return cg_fail("replace %s with a link", path);
-    return (entry->type == CG_TAR_SYMLINK ? symlink : link)(entry->target, path) == 0 || cg_fail("link %s", path);
-}
-
-bool cg_tree_unpack(cg_writer *write_file) {
-    char *previous CG_AUTO_FREE = cg_format("%s", "");
-    struct cg_tar_entry entry;
-
-    cg_input_read_ahead(STDIN_FILENO);
-    while (cg_tar_read_header(STDIN_FILENO, &entry)) {
-        char *path CG_AUTO_FREE = cg_format("./%s", entry.name);
-
-        if (entry.type == CG_TAR_END)
-            return true;
-        errno = EINVAL;
-        if (strstr(path, "/../"))
-            return cg_fail("extract %s, whose name has ..", entry.name);
-        if (path[strlen(path) - 1] == '/')
-            path[strlen(path) - 1] = '\0';
-        size_t parent_bytes = (size_t)(basename(path) - path);
-
-        if ((strncmp(path, previous, parent_bytes) != 0 && !cg_make_parents(path)) || !create(&entry, path, write_file))
-            return false;
-        free(previous);
-        previous = path;
-        path = NULL;
-    }
-    return cg_fail("read the archive");
-}
-
 static bool remove_entry(int parent, const char *base, const char *name) {
+    if (!fits(name))
+        return cg_fail("remove %s", name);
     if (unlinkat(parent, base, 0) == 0 || (errno == ENOENT && parent != AT_FDCWD))
         return true;
     if (errno != EISDIR)

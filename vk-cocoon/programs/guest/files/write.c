@@ -81,14 +81,15 @@ static bool overwrite(const char *path, int from, uint64_t bytes, mode_t mode) {
 /* The regular file that is to be written. */
 struct target {
     const char *path;
+    int from; /* has the new content */
     bool exists;
     struct stat old;
     mode_t mode; /* the new one, or CG_KEEP_MODE */
     bool may_overwrite;
 };
 
-static bool inspect(const char *path, mode_t mode, struct target *ret) {
-    *ret = (struct target){.path = path, .old.st_mode = S_IFREG | 0644, .mode = mode};
+static bool inspect(const char *path, int from, mode_t mode, struct target *ret) {
+    *ret = (struct target){.path = path, .from = from, .old.st_mode = S_IFREG | 0644, .mode = mode};
     ret->exists = stat(path, &ret->old) == 0;
     errno = S_ISDIR(ret->old.st_mode) ? EISDIR : EINVAL;
     return S_ISREG(ret->old.st_mode) || cg_fail("replace %s, which is not a regular file", path);
@@ -126,14 +127,14 @@ static bool replace(const struct target *target, uint64_t bytes) {
     mode_t mode = target->mode;
 
     if (!is_faithful && (target->may_overwrite || is_mount_point(path)) && eaccess(path, W_OK) == 0)
-        return overwrite(path, STDIN_FILENO, bytes, mode);
+        return overwrite(path, target->from, bytes, mode);
     if (!is_faithful && (draft < 0 || locks_out(draft, &target->old))) {
         errno = cause;
         return false;
     }
     if (mode == CG_KEEP_MODE)
         mode = target->old.st_mode & (is_faithful ? ALLPERMS : ACCESSPERMS);
-    if (!cg_copy_bytes(STDIN_FILENO, draft, bytes))
+    if (!cg_copy_bytes(target->from, draft, bytes))
         return false;
     cg_draft_take_attributes(draft, path);
     if (fchmod(draft, mode) < 0 || !flush(draft))
@@ -152,10 +153,10 @@ static bool write_target(const struct target *target, uint64_t bytes) {
     return is_ok || cg_fail("write %s", target->path);
 }
 
-bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
+static bool write_replacing(const char *path, int from, uint64_t bytes, mode_t mode) {
     struct target target;
 
-    if (!inspect(path, mode, &target))
+    if (!inspect(path, from, mode, &target))
         return false;
     /* The file behind a link stays, and gives the new one only its permissions. */
     if (is_link(path)) {
@@ -165,11 +166,15 @@ bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
     return write_target(&target, bytes);
 }
 
-bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
+bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
+    return write_replacing(path, STDIN_FILENO, bytes, mode);
+}
+
+static bool write_copy(const char *path, int from, uint64_t bytes, mode_t mode) {
     char *resolved CG_AUTO_FREE = NULL;
     struct target target;
 
-    if (!inspect(path, mode, &target))
+    if (!inspect(path, from, mode, &target))
         return false;
     /* access() lets the kernel refuse a link under fs.protected_symlinks, which realpath() would follow. */
     if (is_link(path)) {
@@ -185,6 +190,10 @@ bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
         target.may_overwrite = true;
     }
     return write_target(&target, bytes);
+}
+
+bool cg_write_copy(const char *path, uint64_t bytes, mode_t mode) {
+    return write_copy(path, STDIN_FILENO, bytes, mode);
 }
 
 /* Closes the file, and removes it after a failure. */
@@ -219,12 +228,33 @@ static bool write_if_new(const char *path, uint64_t bytes, mode_t mode, bool *re
     return fd >= 0;
 }
 
+static bool write_entry(const char *path, int from, uint64_t bytes, mode_t mode) {
+    return (is_link(path) ? write_replacing : write_copy)(path, from, bytes, mode);
+}
+
 bool cg_write_entry(const char *path, uint64_t bytes, mode_t mode) {
     bool is_ok;
 
-    if (write_if_new(path, bytes, mode, &is_ok))
-        return is_ok;
-    return is_link(path) ? cg_write_replacing(path, bytes, mode) : cg_write_copy(path, bytes, mode);
+    return write_if_new(path, bytes, mode, &is_ok) ? is_ok : write_entry(path, STDIN_FILENO, bytes, mode);
+}
+
+bool cg_write_hard_link(const char *path, const char *first, mode_t mode) {
+    struct stat file, old;
+
+    if (link(first, path) == 0)
+        return true;
+    if (lstat(first, &file) < 0)
+        return cg_fail("link %s to %s", path, first);
+    if (lstat(path, &old) == 0) {
+        bool is_alike = old.st_mode == file.st_mode && old.st_uid == file.st_uid && old.st_gid == file.st_gid;
+
+        if ((old.st_dev == file.st_dev && old.st_ino == file.st_ino) ||
+            ((is_alike || S_ISLNK(old.st_mode)) && cg_draft_link(first, path)))
+            return true;
+    }
+    int from CG_AUTO_CLOSE = open(first, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+    return from >= 0 ? write_entry(path, from, (uint64_t)file.st_size, mode) : cg_fail("copy %s to %s", first, path);
 }
 
 bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {

@@ -1,9 +1,9 @@
-"""Directories as streams in GNU tar's format. `tarfile` only codes the headers: its reader blocks, remembers every entry
+"""Extracts a stream in GNU tar's format. `tarfile` only decodes the headers: its reader blocks, remembers every entry
 and takes extensions of any size."""
 import contextlib
+import dataclasses
 import errno
 import itertools
-import logging
 import operator
 import os
 import pathlib
@@ -11,52 +11,20 @@ import re
 import shutil
 import stat
 import tarfile
-import time
-from collections.abc import Generator, Iterator
+from collections.abc import Generator
 from secrets import token_hex
+from typing import BinaryIO
 
 from ._errors import Error, OutputTooLarge
-from ._streams import CHUNK_BYTES, Sink, Source
+from ._omissions import SPECIAL, Omissions
+from ._streams import CHUNK_BYTES, Sink
 
 BLOCK = tarfile.BLOCKSIZE
 NAME_BYTES_MAX = 4096
 ENTRY_BYTES = 4096  # what each entry counts towards the limit, so that empty files cannot fill a disk
+DIRECTORY_BYTES_MAX = 256 << 20  # of the paths of new directories, which stay in memory
 WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con|prn|aux|nul|com.|lpt.|conin\$|conout\$) *(\.|$)", re.IGNORECASE)
 WINDOWS_JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
-log = logging.getLogger(__package__)
-
-
-def _pack_children(directory: str, prefix: str) -> Iterator[bytes]:
-    for name in sorted(os.listdir(directory)):
-        path, info = os.path.join(directory, name), tarfile.TarInfo(prefix + name)
-        status = os.lstat(path)
-        info.mode, info.mtime = status.st_mode & 0o777, int(time.time())
-        if stat.S_ISDIR(status.st_mode):
-            info.type = tarfile.DIRTYPE
-            yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
-            yield from _pack_children(path, info.name + "/")
-        elif stat.S_ISLNK(status.st_mode):
-            info.type, info.linkname = tarfile.SYMTYPE, os.readlink(path)
-            yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
-        elif stat.S_ISREG(status.st_mode):
-            with open(path, "rb") as file:
-                source = Source(file)
-                info.size = source.size
-                yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
-                yield from source.chunks()
-            yield bytes(-info.size % BLOCK)
-
-
-def pack(directory: str) -> Iterator[bytes]:
-    """Links are copied as links. Devices, sockets and pipes are left out. Each entry has the present time."""
-    pending = bytearray()  # small files share a chunk, since each chunk is a frame with its own cost
-    for part in itertools.chain(_pack_children(directory, ""), [bytes(2 * BLOCK)]):
-        pending += part
-        if len(pending) >= CHUNK_BYTES:
-            yield bytes(pending[:CHUNK_BYTES])
-            del pending[:CHUNK_BYTES]
-    if pending:
-        yield bytes(pending)
 
 
 def is_file_name(name: str) -> bool:
@@ -102,18 +70,30 @@ def _outdate_bytecode(path: pathlib.Path, old: os.stat_result) -> None:
         os.utime(path, (new.st_atime, int(old.st_mtime) + 1))
 
 
-def _install(draft: pathlib.Path, path: pathlib.Path) -> None:
+def _set_mode(path: str | pathlib.Path, mode: int) -> None:
+    try:
+        os.chmod(path, mode)
+    except OSError as error:
+        if error.errno not in (errno.EPERM, errno.ENOTSUP, errno.ENOSYS):  # some file systems have no modes
+            raise
+
+
+def _create_private(path: pathlib.Path) -> BinaryIO:
+    return open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))
+
+
+def _install(draft: pathlib.Path, path: pathlib.Path, new_mode: int) -> None:
     """As `cp -f`: an existing file keeps its owner and mode, though without set-id bits, and becomes executable if the
-    draft is. A link is replaced, and a file with other names is never written in place, since they may lie outside."""
+    new one is. A link is replaced, and a file with other names is never written in place, since they may lie outside."""
     if not (old := _status_of(path)):
+        _set_mode(draft, new_mode)
         os.replace(draft, path)
         return
     mode = old.st_mode & 0o777
-    if draft.stat().st_mode & ~mode & stat.S_IXUSR:
+    if new_mode & ~mode & stat.S_IXUSR:
         mode |= (mode & 0o444) >> 2
     may_overwrite = old.st_nlink == 1 and not old.st_mode & (stat.S_ISUID | stat.S_ISGID) and os.access(path, os.W_OK)
-    with contextlib.suppress(PermissionError):  # some file systems have no modes
-        draft.chmod(mode)
+    _set_mode(draft, mode)
     overwrites = not _take_owner(draft, old) and may_overwrite
     try:
         if not overwrites:
@@ -123,6 +103,7 @@ def _install(draft: pathlib.Path, path: pathlib.Path) -> None:
         if not overwrites:
             raise
     if overwrites:
+        _set_mode(draft, 0o600)
         shutil.copyfile(draft, path)
         draft.unlink()
     _outdate_bytecode(path, old)
@@ -180,21 +161,36 @@ class _Links:
         return True
 
 
+@dataclasses.dataclass(frozen=True)
+class _Received:
+    """A complete file that is not in its place yet, because the next entry may withdraw it."""
+    info: tarfile.TarInfo
+    draft: pathlib.Path
+    path: pathlib.Path
+
+
 class Extractor:
-    """Writes a hostile archive, whose top is called ".", to `target`. Close it to remove an unfinished file.
-    With `file_name`, an archive of one file is written to that name in the directory `target`."""
+    """Writes a hostile archive, whose top is called ".", to `target`. It continues after an entry that it cannot create.
+    With `file_name`, an archive of one file is written to that name in the directory `target`.
+    Close it, which removes an unfinished file and gives the new directories their modes."""
 
     def __init__(self, what: str, target: str, limit: int, file_name: str = "") -> None:
-        self._file_name = file_name
+        self._file_name, self.omissions = file_name, Omissions(what)
         self._what, self._target, self._limit = what, pathlib.Path(target).resolve(), limit
         self._used, self._links = 0, _Links(self._target)
         self._parent = "", self._target  # of the last entry: its name in the archive, and its path
+        self._blocked: tuple[str, ...] = ()  # the name of the last directory if it has failed, with a final slash
+        self._written: set[int] = set()  # hashes of names, so that none of the user's own files gets another name
+        self._modes: list[tuple[str, int]] = []  # the final ones of directories, which are private until then
+        self._directory_bytes = 0
+        self._pending: _Received | None = None
         self._parser = self._parse()
 
     def restart(self) -> Sink:
         """Returns the sink for a new archive. What earlier ones have left on the disk still counts towards the limit."""
-        self.close()
-        self._received, self._skipped, self._is_complete = bytearray(), 0, False
+        self._stop()
+        self._received, self._is_complete = bytearray(), False
+        self._blocked, self.omissions = (), Omissions(self._what)
         self._parser = self._parse()
         self._wanted = next(self._parser)
         return self._feed
@@ -206,19 +202,52 @@ class Extractor:
             del self._received[:self._wanted]
             self._wanted = self._parser.send(chunk)
 
+    def keep_last_file(self) -> None:
+        """Call it for an archive that has no end because the guest has reported a failure."""
+        received, self._pending = self._pending, None
+        if received:
+            with self.omissions.of(received.path):
+                try:
+                    _install(received.draft, received.path, received.info.mode & 0o777)
+                except BaseException:
+                    received.draft.unlink(missing_ok=True)
+                    raise
+                self._written.add(hash(received.info.name))
+
     def finish(self) -> None:
+        """Raises the error of the first entry that has failed."""
         if not self._is_complete:
             raise self._malformed("it ends early")
-        if self._skipped:
-            log.warning("%s: left out %d symbolic links that could lead outside the target", self._what, self._skipped)
+        self.close()
+        self.omissions.check()
 
     def close(self) -> None:
+        self._stop()
+        while self._modes:  # children first, so that no other user can replace one with a link before its turn
+            path, mode = self._modes.pop()
+            with self.omissions.of(path):
+                if status := _status_of(pathlib.Path(path)):
+                    _set_mode(path, mode | status.st_mode & stat.S_ISGID)
+
+    def _stop(self) -> None:
         self._parser.close()
+        self._discard_last_file()
+
+    def _discard_last_file(self) -> None:
+        if self._pending:
+            self._used -= self._pending.info.size
+            self._pending.draft.unlink(missing_ok=True)
+        self._pending = None
 
     def _malformed(self, cause: str) -> Error:
         return Error(f"{self._what}: the guest's archive is refused: {cause}")
 
-    def _parse(self) -> Generator[int, bytearray, None]:
+    def _count(self, size: int) -> None:
+        self._used += size
+        if self._used > self._limit:
+            raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes; pass a larger limit")
+
+    def _parse(self) -> Generator[int, bytearray]:
         """Yields how many bytes it needs next."""
         long: dict[bytes, str] = {}
         while any(block := (yield BLOCK)):
@@ -226,15 +255,23 @@ class Extractor:
                 info = tarfile.TarInfo.frombuf(bytes(block), "utf-8", "surrogateescape")
             except tarfile.TarError as error:
                 raise self._malformed(str(error)) from None
-            self._used += abs(info.size) + (0 if info.name == "." and not long else ENTRY_BYTES)
-            if self._used > self._limit:
-                raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes; "
-                                     "pass a larger limit")
-            if info.type in (tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK) and 0 < info.size <= NAME_BYTES_MAX:
-                long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
-            else:
+            is_extension = info.type in (tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK)
+            if not is_extension:
                 info.name, info.linkname = long.pop(tarfile.GNUTYPE_LONGNAME, info.name), long.pop(tarfile.GNUTYPE_LONGLINK, info.linkname)
-                yield from self._create(info)
+                if info.isfifo() and self._pending and info.name == self._pending.info.name:
+                    self.omissions.fail(Error(f"{self._what}: the guest could not read all of {self._pending.path}"))
+                    self._used += self._pending.info.size  # it still counts, or a guest could send files without end
+                    self._discard_last_file()
+                    continue
+                self.keep_last_file()
+            self._count(abs(info.size) + (0 if info.name == "." and not is_extension else ENTRY_BYTES))
+            if is_extension and 0 < info.size <= NAME_BYTES_MAX:
+                long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
+            elif info.type == tarfile.REGTYPE and info.size >= 0:
+                yield from self._receive(info)
+            elif not info.name.startswith(self._blocked):
+                self._create(info)
+        self.keep_last_file()
         self._is_complete = True
         yield tarfile.RECORDSIZE + BLOCK
         raise self._malformed("data follows its end")
@@ -255,41 +292,107 @@ class Extractor:
         return self._parent[1] / parts[-1]
 
     def _locate_file(self) -> pathlib.Path:
-        if not _is_local_name(self._file_name):
+        if self._file_name and not _is_local_name(self._file_name):
             raise Error(f"{self._what}: {self._file_name!r} cannot name a file here; give the target's full path")
-        return self._target / self._file_name
+        path = self._target / self._file_name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        return path
 
-    def _create(self, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
+    def _create(self, info: tarfile.TarInfo) -> None:
         path = self._locate(info.name)
-        if info.type == tarfile.REGTYPE and info.size >= 0:
-            if info.name == ".":
-                path = self._locate_file() if self._file_name else path
-                path.parent.mkdir(parents=True, exist_ok=True)
-            yield from self._write(path, info)
+        if path == self._target:
+            if not info.isdir():
+                raise self._malformed(f"{info.name!r} is not a file or directory")
+            path.parent.mkdir(parents=True, exist_ok=True)
+            self._make_directory(path, info.mode & 0o1777)
         elif info.isdir():
+            self._blocked = (info.name + "/",)
+            with self.omissions.of(path):
+                self._make_directory(path, info.mode & 0o1777)
+                self._blocked = ()
+        elif info.isdev():
+            self.omissions.skip(path, SPECIAL)
+        elif info.issym():
+            with self.omissions.of(path):
+                self._make_symlink(path, info.linkname)
+        elif not info.islnk():
+            raise self._malformed(f"{info.name!r} is not a file or directory")
+        elif hash(info.linkname) in self._written and info.linkname != ".":
+            with self.omissions.of(path):
+                self._make_hard_link(path, self._locate(info.linkname), info.mode & 0o777)
+        else:
+            self.omissions.fail(Error(f"{self._what}: {path} is a hard link to a file that was not copied"))
+
+    def _make_directory(self, path: pathlib.Path, mode: int) -> None:
+        if (old := _status_of(path)) and stat.S_ISDIR(old.st_mode):
+            # An earlier copy of a read-only directory can be updated.
+            if mode & 0o700 == 0o700 or old.st_mode & 0o1777 != mode:
+                return
+            _set_mode(path, stat.S_IMODE(old.st_mode) | 0o700)
+        else:
             if path.is_symlink():
                 path.unlink()
-            path.mkdir(info.mode & 0o755 | 0o700, parents=True, exist_ok=True)
-        elif not info.issym() or path == self._target:
-            raise self._malformed(f"{info.name!r} is not a file or directory")
-        elif self._links.admits(path, info.linkname):
-            path.unlink(missing_ok=True)
-            path.symlink_to(info.linkname)
-        else:
-            self._skipped += 1
+            # With 0o700, a directory on Windows would not inherit the rights of its parent.
+            path.mkdir(0o777 if os.name == "nt" else 0o700)
+        self._modes.append((str(path), mode))
+        self._directory_bytes += len(str(path))
+        if self._directory_bytes > DIRECTORY_BYTES_MAX:
+            raise OutputTooLarge(f"{self._what}: the paths of the directories exceed {DIRECTORY_BYTES_MAX} bytes; "
+                                 "download it in parts")
 
-    def _write(self, path: pathlib.Path, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
+    def _make_symlink(self, path: pathlib.Path, target: str) -> None:
+        if path.is_symlink() and os.readlink(path) == target:
+            return
+        if self._links.admits(path, target):
+            path.unlink(missing_ok=True)
+            path.symlink_to(target)
+        else:
+            self.omissions.skip(path, "it is a symbolic link that could lead outside the target")
+
+    def _draft_for(self, path: pathlib.Path) -> pathlib.Path | None:
         if (old := _status_of(path)) and not stat.S_ISREG(old.st_mode):
-            raise Error(f"{self._what}: {path} exists and is not a regular file; choose another target, or end it "
-                        "with / to download into a directory")
-        draft = path.with_name(f".cocoon-download-{token_hex(8)}")
+            self.omissions.fail(Error(f"{self._what}: {path} exists and is not a regular file; choose another target, "
+                                      "or end it with / to download into a directory"))
+            return None
+        return path.with_name(f".cocoon-download-{token_hex(8)}")
+
+    def _make_hard_link(self, path: pathlib.Path, first: pathlib.Path, mode: int) -> None:
+        """If an existing file would lose its mode or owner, or the file system refuses the link, `path` gets a copy."""
+        file, old = _status_of(first), _status_of(path)
+        if not (file and stat.S_ISREG(file.st_mode)):  # a relative symbolic link would lead elsewhere from here
+            raise self._malformed(f"{path} is a hard link to what is not a file")
+        if (old and os.path.samestat(file, old)) or not (draft := self._draft_for(path)):
+            return
         try:
-            with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, info.mode & 0o755 | 0o600)) as file:
-                for start in range(0, info.size, CHUNK_BYTES):
-                    file.write((yield min(CHUNK_BYTES, info.size - start)))
-            yield -info.size % BLOCK
-            _install(draft, path)
-        except BaseException:
-            self._used -= info.size
+            if not old or (old.st_mode, old.st_uid, old.st_gid) == (file.st_mode, file.st_uid, file.st_gid):
+                with contextlib.suppress(OSError):
+                    draft.hardlink_to(first)
+                    draft.replace(path)
+                    return
+                draft.unlink(missing_ok=True)
+            self._count(file.st_size)
+            with first.open("rb") as source, _create_private(draft) as copy:
+                shutil.copyfileobj(source, copy)
+            _install(draft, path, mode)
+        finally:
             draft.unlink(missing_ok=True)
-            raise
+
+    def _receive(self, info: tarfile.TarInfo) -> Generator[int, bytearray]:
+        left = info.size
+        if not info.name.startswith(self._blocked):
+            path = self._locate_file() if info.name == "." else self._locate(info.name)
+            if draft := self._draft_for(path):
+                with self.omissions.of(path):
+                    try:
+                        with _create_private(draft) as file:
+                            while left:
+                                left -= len(chunk := (yield min(CHUNK_BYTES, left)))
+                                file.write(chunk)
+                        self._pending = _Received(info, draft, path)
+                    except BaseException as error:
+                        self._used -= 0 if isinstance(error, OSError) else info.size
+                        draft.unlink(missing_ok=True)
+                        raise
+        while left:
+            left -= len((yield min(CHUNK_BYTES, left)))
+        yield -info.size % BLOCK

@@ -10,7 +10,7 @@ import re
 import stat
 from collections.abc import Iterator
 
-from ._archive import Extractor, is_file_name, pack
+from ._archive import Extractor, is_file_name
 from ._call import repeating
 from ._command import WRITE
 from ._errors import CommandLost, Error, FileError, Unsupported
@@ -18,12 +18,15 @@ from ._execute import User, execute_alone, operand, run_tool, user_field
 from ._guest import Guest
 from ._notices import TRANSFER, Wait
 from ._objects import TIMEOUT, random_name
+from ._omissions import Omissions
+from ._packer import Packer
 from ._paths import Path, expand, guest_path, local_path, names_directory
 from ._results import FileInfo, parse_entries
 from ._streams import MESSAGE_BYTES_MAX, Collector, Input, Sink, Source
 from ._values import Duration, Size, byte_limit, file_mode
 from ._watch import Watch, start_watch
 
+REPORT_BYTES_MAX = 4 << 20  # of the guest's messages about the entries of a directory
 NO_WILDCARDS = "wildcards are not expanded, so name one file or a directory"
 
 
@@ -41,8 +44,9 @@ class _Operation:
         return self
 
     @contextlib.contextmanager
-    def _collecting(self, sink: Sink | None, source: Source | None) -> Iterator[Collector]:
-        collector = Collector(self.deadline.what, self._limit, on_stdout=sink, stderr_limit=MESSAGE_BYTES_MAX)
+    def _collecting(self, sink: Sink | None, source: Source | None, is_tree: bool = False) -> Iterator[Collector]:
+        collector = Collector(self.deadline.what, self._limit, truncate=is_tree, on_stdout=sink,
+                              stderr_limit=REPORT_BYTES_MAX if is_tree else MESSAGE_BYTES_MAX)
 
         def progress() -> Wait | None:
             done = source.taken if source else self._packed or collector.received
@@ -58,13 +62,14 @@ class _Operation:
             yield chunk
 
     async def once(self, tool: str, *words: str | int | None, source: Source | None = None,
-                   archive: Iterator[bytes] | None = None, sink: Sink | None = None) -> bytes:
+                   archive: Iterator[bytes] | None = None, sink: Sink | None = None, path: str = "") -> bytes:
         chunks = source.chunks() if source else archive and self._counting(archive)
-        with self._collecting(sink, source) as collector:
+        with self._collecting(sink, source, tool in ("pack", "unpack")) as collector:
             try:
-                return await run_tool(self._guest, self.deadline, collector, tool, self.path, self._user, *words,
-                                      chunks=chunks)
+                return await run_tool(self._guest, self.deadline, collector, tool, path or self.path, self._user,
+                                      *words, chunks=chunks)
             except FileError as error:
+                error.filename, error.stderr = self.path, collector.kept()[1]
                 if error.errno == errno.ENOENT and re.search("[*?]", self.path):
                     error.args = (f"{error}; {NO_WILDCARDS}",)
                 raise
@@ -92,6 +97,30 @@ class _Operation:
         draft = posixpath.join(directory, random_name(".cocoon-write"))
         words = [operand(self.path), draft, str(source.size), "" if mode is None else f"{mode:o}"]
         await self.without_session(["sh", "-c", WRITE, "sh", *words], source, draft)
+
+    async def send_directory(self, origin: str) -> None:
+        """The guest creates the directory from its entry, and so with its mode."""
+        parent, name = posixpath.split(self.path.rstrip("/"))
+        parent, name = (parent or ".", name) if is_file_name(name) else (self.path, ".")
+        packer = Packer(origin, name, omissions := Omissions(self.deadline.what))
+        while True:
+            try:
+                await repeating(lambda: self.once("unpack", archive=packer.chunks(), path=parent))
+                break
+            except FileError as error:
+                if not packer.has_broken_off:
+                    omissions.add_to(error)
+                    raise
+        omissions.check()
+
+    async def receive(self, extractor: Extractor) -> None:
+        try:
+            await repeating(lambda: self.once("pack", "copy", sink=extractor.restart()))
+        except FileError as error:
+            extractor.keep_last_file()
+            extractor.omissions.add_to(error)
+            raise
+        extractor.finish()
 
 
 class Files:
@@ -196,12 +225,14 @@ class Files:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
         A file goes into `remote` if that ends with a slash, or is "." or "~".
 
-        As with cp, files get the present time, and existing ones keep their owner and mode. A single file is
-        written through a symbolic link, and a file of a directory replaces it."""
+        Links and modes are kept. Files get the present time, and existing ones keep their owner and mode. A single
+        file is written through a symbolic link, and a file of a directory replaces it.
+
+        If an entry cannot be copied, the others still are, and the call then raises an error that names it."""
         origin, operation = local_path(local), _Operation(self._guest, "upload to", remote, user, timeout)
         if os.path.isdir(origin):
             await operation.locate()
-            await repeating(lambda: operation.once("unpack", archive=pack(origin)))
+            await operation.send_directory(origin)
             return
         if re.search("[*?]", origin) and not os.path.lexists(origin):
             raise FileNotFoundError(errno.ENOENT, f"{os.strerror(errno.ENOENT)}; {NO_WILDCARDS}", origin)
@@ -224,11 +255,11 @@ class Files:
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
         `local` if that ends with a slash, as "~/" does, or is ".".
 
-        Each entry counts 4 KiB more towards `limit`. See docs/reference/client.md#files."""
+        Links, modes, times and failures are treated as by upload(). Each entry counts 4 KiB more towards `limit`.
+        See docs/reference/client.md#files."""
         target, operation = local_path(local), _Operation(self._guest, "download", remote, user, timeout)
         # Taken before locate(), because the guest must not choose a name on this machine.
         name = (posixpath.basename(operation.path) or ".") if target.endswith("/") else ""
         with contextlib.closing(Extractor(operation.deadline.what, target, byte_limit(limit), name)) as extractor:
             await operation.locate()
-            await repeating(lambda: operation.once("pack", sink=extractor.restart()))
-            extractor.finish()
+            await operation.receive(extractor)

@@ -274,8 +274,10 @@ class Sandbox:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
         A file goes into `remote` if that ends with a slash, or is "." or "~".
 
-        As with cp, files get the present time, and existing ones keep their owner and mode. A single file is
-        written through a symbolic link, and a file of a directory replaces it."""
+        Links and modes are kept. Files get the present time, and existing ones keep their owner and mode. A single
+        file is written through a symbolic link, and a file of a directory replaces it.
+
+        If an entry cannot be copied, the others still are, and the call then raises an error that names it."""
         run_blocking(self.aio.upload(local, remote, user=user, timeout=timeout))
 
     def download(self, remote: Path, local: Path, *, limit: Size | None = 4 << 30, user: User = None,
@@ -285,7 +287,8 @@ class Sandbox:
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
         `local` if that ends with a slash, as "~/" does, or is ".".
 
-        Each entry counts 4 KiB more towards `limit`. See docs/reference/client.md#files."""
+        Links, modes, times and failures are treated as by upload(). Each entry counts 4 KiB more towards `limit`.
+        See docs/reference/client.md#files."""
         run_blocking(self.aio.download(remote, local, limit=limit, user=user, timeout=timeout))
 
     def changes(self, path: Path = "/", *, limit: Size | None = 32 << 20,

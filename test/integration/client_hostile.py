@@ -12,7 +12,7 @@ from cocoon_sandbox._protocol import EXIT, HEADER, HELLO, OPEN, RANGES, WINDOW_B
 
 def entry(name, kind=tarfile.REGTYPE, target="", size=0):
     info = tarfile.TarInfo(name)
-    info.type, info.linkname, info.size = kind, target, size
+    info.type, info.linkname, info.size, info.mode = kind, target, size, 0o755
     return info.tobuf(tarfile.GNU_FORMAT)
 
 
@@ -31,16 +31,22 @@ def hostile_archives(case):
     extract("t", root)
     (top / "targets/t/old").symlink_to(outside)
     for bad in (entry("../../outside/file"), entry(str(outside / "file")), entry("./../../outside/file"), entry("./old/file"),
-                entry("./hard", tarfile.LNKTYPE, str(outside / "file")), entry("./pipe", tarfile.FIFOTYPE), entry("./a", size=-1),
+                entry("./a", size=-1), entry("./a", b"Z"),
                 entry(".", tarfile.SYMTYPE, str(outside)), entry("./a", tarfile.GNUTYPE_LONGNAME, size=99999), entry("./short", size=9999),
                 entry("./a", tarfile.SYMTYPE, str(outside)) + entry("./a/file"), b"x" * 512, bytes(MIB)):
         raised(Error, "refused", extract, "t", root, bad)
+    raised(Error, "not copied", extract, "t", root, entry("./hard", tarfile.LNKTYPE, str(outside / "file")))
+    extract("t", root, entry("./pipe", tarfile.FIFOTYPE))
     expect("what the refused archives left", tree_of(top / "targets/t"), {"old": str(outside)})
     used = entry("./d", tarfile.DIRTYPE) + entry("./d/first")
     raised(OSError, "/d'", extract, "used", root, used, entry("./d", tarfile.SYMTYPE, "."), entry("./d/file"))
     raised(Error, "not a regular file", extract, "used", root, used, entry("./d"))
     (top / "targets/used/old").symlink_to(outside)
     raised(Error, "refused", extract, "used", root, used, entry("./old/file"))
+    (top / "targets/used/own").touch()
+    raised(Error, "not copied", extract, "used", root, entry("./hard", tarfile.LNKTYPE, "./own"))
+    raised(Error, "refused", extract, "used", root, used, entry("./d/first", tarfile.SYMTYPE, "../own"),
+           entry("./hard", tarfile.LNKTYPE, "./d/first"))
     raised(OutputTooLarge, "limit", extract, "t", entry("./a", size=1 << 60))
     raised(OutputTooLarge, "limit", extract, "t", *(entry(f"./{number}") for number in range(300)))
 

@@ -147,9 +147,9 @@ static bool pack_entry(int parent, const char *base, int flags, const char *name
         cg_copy(entry.target, sizeof entry.target, first);
     } else if (S_ISREG(status->st_mode)) {
         int fd CG_AUTO_CLOSE = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
-        bool is_packed =
-            fd >= 0 && (purpose != CG_PACK_BUILD || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
-            cg_tree_pack_file(fd, &entry);
+        bool is_packed = fd >= 0 &&
+                         (purpose != CG_PACK_BUILD || flistxattr(fd, NULL, 0) <= 0 || note_attributes(&entry, fd)) &&
+                         cg_tree_pack_file(fd, &entry);
 
         if (is_packed && has_names)
             cg_tree_first_name(status, name);

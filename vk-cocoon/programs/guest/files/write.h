@@ -28,8 +28,8 @@ cg_writer cg_write_entry;
 /* As a shell's `>`: it follows links, and also writes to devices and pipes. */
 cg_writer cg_write_in_place;
 
-/* Gives the file `first` the further name `path`. If an existing file would lose its mode or owner that way, or the file
- * system refuses, `path` gets a copy as from cg_write_entry. */
+/* Gives the file `first` the further name `path`. If an existing file would lose its mode or owner that way, or the
+ * file system refuses, `path` gets a copy as from cg_write_entry. */
 bool cg_write_hard_link(const char *path, const char *first, mode_t mode);
 
 #endif

@@ -207,7 +207,8 @@ static const struct {
      "      --wait=false         return when the request is stored, and not when it has taken effect\n"},
     {ONLY(KC_DOCTOR), "      --wait               doctor: repeat the checks of the cluster until they pass\n"},
     {CHANGES | ONLY(KC_REBOOT) | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR) | ONLY(KC_DELETE) | WAKING_SESSIONS,
-     "      --timeout DURATION   limit of the wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"},
+     "      --timeout DURATION   limit of the wait, such as 90s or 1m30s; 0 is one week. The default is 10m,\n"
+     "                           not counting the time in which a node downloads an image or a snapshot\n"},
     {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_CREDENTIAL),
      "      --dry-run[=server]   let the API server validate the change without storing it\n"
      "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"},

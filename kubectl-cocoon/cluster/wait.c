@@ -33,9 +33,32 @@ void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod 
     const char *message = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE);
     size_t used = strlen(progress->text);
 
-    if (cc_text_starts_with(message, CC_MESSAGE_PROGRESS))
-        snprintf(progress->text + used, sizeof progress->text - used, "; %s: %s", pod->base.meta.name,
-                 message + strlen(CC_MESSAGE_PROGRESS));
+    if (!cc_text_starts_with(message, CC_MESSAGE_PROGRESS))
+        return;
+    snprintf(progress->text + used, sizeof progress->text - used, "; %s: %s", pod->base.meta.name,
+             message + strlen(CC_MESSAGE_PROGRESS));
+    if (cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING))
+        progress->download = cc_text_hash(message, progress->download) | 1;
+}
+
+struct download {
+    uint64_t report;
+    struct cc_mono reported_at; /* first */
+};
+
+static void note_download(struct kc_app *app, struct download *last, uint64_t report) {
+    if (report == 0 || app->arguments.has_timeout)
+        return;
+    if (report != last->report)
+        *last = (struct download){report, cc_now_mono()};
+    if (cc_mono_diff_ms(cc_now_mono(), last->reported_at) < KC_WAIT_STAGE_MS)
+        app->downloading_at = cc_now_mono();
+}
+
+static int64_t time_left_ms(const struct kc_app *app, struct cc_mono start) {
+    struct cc_mono since = cc_mono_is_before(start, app->downloading_at) ? app->downloading_at : start;
+
+    return app->arguments.timeout_ms - cc_mono_diff_ms(cc_now_mono(), since);
 }
 
 /* Failed probes are counted, so they always get the longest interval. */
@@ -52,11 +75,13 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
     struct kc_progress progress = {.text = ""};
     char last[sizeof progress.text] = "";
     const struct cc_mono began = cc_now_mono();
+    struct download download = {0};
     int lost = 0;
 
     for (;;) {
         struct cc_err failure = {0};
         progress.is_slow = cc_mono_diff_ms(cc_now_mono(), began) >= SLOW_MS;
+        progress.download = 0;
         int rc = probe(ctx, &progress, &failure);
 
         lost = rc == 0 ? 0 : lost + 1;
@@ -71,7 +96,8 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
             tell(app, &progress, last, cc_mono_diff_ms(cc_now_mono(), start) / 1000);
         if (rc == 0 && progress.is_done)
             return 0;
-        int64_t left_ms = app->arguments.timeout_ms - cc_mono_diff_ms(cc_now_mono(), start);
+        note_download(app, &download, progress.download);
+        int64_t left_ms = time_left_ms(app, start);
         int64_t poll_ms = interval_ms(cc_mono_diff_ms(cc_now_mono(), began), rc != 0);
 
         rc = cc_sleep_ms(MIN(left_ms, poll_ms), err);

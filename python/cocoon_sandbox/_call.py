@@ -148,7 +148,7 @@ class Call:
             fields.update(read=1, stdout=self.positions[STDOUT], stderr=self.positions[STDERR], window=self.window)
         if self._may_start:
             fields.update(origin=self._origin)
-            if self._is_foreground:
+            if self._is_foreground and not self._deadline.is_transfer:
                 fields.update(timeout=milliseconds(self._deadline.left()))
         return frame(OPEN, number, 0, records(fields.items()) + (self._request if self._may_start or not self._is_new else b""))
 

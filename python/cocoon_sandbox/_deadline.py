@@ -17,6 +17,10 @@ STOP_SECONDS = 30  # to kill a command
 NO_RESPONSE = Wait("NoResponse", "no response from the API server")
 
 
+class DefaultTimeout(int):
+    """Seconds that the caller has not chosen. They start again while a transfer makes progress."""
+
+
 def in_background(call: Callable[[], T], delays_exit: bool = False) -> Future[T]:
     """Unlike an executor's thread, this one need not delay the exit of the program."""
     future: Future[T] = Future()
@@ -40,13 +44,20 @@ class Deadline:
         self.notices = Notices(what)
         self.state: Wait | None = None
         self.outcome = ""
-        self._end = time.monotonic() + self._seconds
+        self.is_default = isinstance(timeout, DefaultTimeout)
+        self.is_transfer = False  # the call may renew it, so the guest must not enforce it
+        self._end, self._is_cancelled = time.monotonic() + self._seconds, False
 
     def left(self) -> float:
-        return self._end - time.monotonic()
+        return -math.inf if self._is_cancelled else self._end - time.monotonic()
+
+    def renew(self) -> None:
+        """A transfer has made progress. Any thread may call it."""
+        if self.is_default and self.left() > 0:
+            self._end = time.monotonic() + self._seconds
 
     def cancel(self) -> None:
-        self._end = -math.inf
+        self._is_cancelled = True
 
     @contextlib.contextmanager
     def waiting(self, first: Wait) -> Iterator[None]:

@@ -27,6 +27,7 @@ from ._values import Duration, Size, byte_limit, file_mode
 from ._watch import Watch, start_watch
 
 REPORT_BYTES_MAX = 4 << 20  # of the guest's messages about the entries of a directory
+PROGRESS_BYTES = 1 << 20  # renew the default timeout of a copy; a guest cannot hold a call with a trickle
 NO_WILDCARDS = "wildcards are not expanded, so name one file or a directory"
 
 
@@ -37,7 +38,17 @@ class _Operation:
                  limit: Size | None = MESSAGE_BYTES_MAX) -> None:
         self._guest, self._user, self._limit, self.path = guest, user, byte_limit(limit), guest_path(path)
         self.deadline = guest.objects.deadline(f"{verb} {self.path!r}", timeout)
-        self._packed = 0
+        self._packed = self._unrenewed = 0
+
+    def as_transfer(self) -> "_Operation":
+        self.deadline.is_transfer = self.deadline.is_default
+        return self
+
+    def _note_progress(self, size: int) -> None:
+        self._unrenewed += size
+        if self.deadline.is_transfer and self._unrenewed >= PROGRESS_BYTES:
+            self._unrenewed = 0
+            self.deadline.renew()
 
     async def locate(self) -> "_Operation":
         self.path = await expand(self._guest, self.path, self._user, self.deadline)
@@ -59,11 +70,12 @@ class _Operation:
         self._packed = 0
         for chunk in chunks:
             self._packed += len(chunk)
+            self._note_progress(len(chunk))
             yield chunk
 
     async def once(self, tool: str, *words: str | int | None, source: Source | None = None,
                    archive: Iterator[bytes] | None = None, sink: Sink | None = None, path: str = "") -> bytes:
-        chunks = source.chunks() if source else archive and self._counting(archive)
+        chunks = self._counting(source.chunks()) if source else archive and self._counting(archive)
         with self._collecting(sink, source, tool in ("pack", "unpack")) as collector:
             try:
                 return await run_tool(self._guest, self.deadline, collector, tool, path or self.path, self._user,
@@ -114,8 +126,15 @@ class _Operation:
         omissions.check()
 
     async def receive(self, extractor: Extractor) -> None:
+        async def attempt() -> None:
+            extract = extractor.restart()
+
+            def sink(data: bytes) -> None:
+                self._note_progress(len(data))
+                extract(data)
+            await self.once("pack", "copy", sink=sink)
         try:
-            await repeating(lambda: self.once("pack", "copy", sink=extractor.restart()))
+            await repeating(attempt)
         except FileError as error:
             extractor.keep_last_file()
             extractor.omissions.add_to(error)
@@ -228,8 +247,9 @@ class Files:
         Links and modes are kept. Files get the present time, and existing ones keep their owner and mode. A single
         file is written through a symbolic link, and a file of a directory replaces it.
 
-        If an entry cannot be copied, the others still are, and the call then raises an error that names it."""
-        origin, operation = local_path(local), _Operation(self._guest, "upload to", remote, user, timeout)
+        If an entry cannot be copied, the others still are, and the call then raises an error that names it.
+        The default `timeout` starts again after each MiB."""
+        origin, operation = local_path(local), _Operation(self._guest, "upload to", remote, user, timeout).as_transfer()
         if os.path.isdir(origin):
             await operation.locate()
             await operation.send_directory(origin)
@@ -257,7 +277,7 @@ class Files:
 
         Links, modes, times and failures are treated as by upload(). Each entry counts 4 KiB more towards `limit`.
         See docs/reference/client.md#files."""
-        target, operation = local_path(local), _Operation(self._guest, "download", remote, user, timeout)
+        target, operation = local_path(local), _Operation(self._guest, "download", remote, user, timeout).as_transfer()
         # Taken before locate(), because the guest must not choose a name on this machine.
         name = (posixpath.basename(operation.path) or ".") if target.endswith("/") else ""
         with contextlib.closing(Extractor(operation.deadline.what, target, byte_limit(limit), name)) as extractor:

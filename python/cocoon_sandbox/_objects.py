@@ -10,7 +10,7 @@ from secrets import token_hex
 
 from . import _cluster_check, _names
 from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, describe, disturbance, wait_of
-from ._deadline import Deadline, in_background
+from ._deadline import Deadline, DefaultTimeout, in_background
 from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
 from ._labels import MANAGED_BY, MANAGER
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
@@ -19,7 +19,8 @@ from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
 CLAIM, SET, POOL = "CocoonClaim", "CocoonSet", "CocoonPool"
-TIMEOUT = 600
+TIMEOUT = DefaultTimeout(600)
+STAGE_SECONDS = 3600  # a node prepares an image for this long, and some stages have no figures
 RETRY_SECONDS = 0.5
 FRESH_SECONDS = 1  # no guest starts in so short a time after the deletion of its namesake
 WAKE_REQUEST = f"{GROUP}/wake-request"
@@ -153,16 +154,25 @@ class Objects:
 
     @contextlib.contextmanager
     def _showing_progress(self, deadline: Deadline) -> Iterator[None]:
-        """A node reports the progress of an image or snapshot on the pod, which is read only for a terminal."""
-        if not has_terminal():
+        """A node reports the progress of an image or snapshot on the pod. A terminal shows that, and a download renews
+        the default timeout: a call that timed out would delete its sandbox, and the next would start from nothing."""
+        if not (has_terminal() or deadline.is_default):
             yield
             return
         ended, latest = threading.Event(), list[Wait | None]([None])
+        interval = PROGRESS_SECONDS / 2 if has_terminal() else max(deadline.left() / 20, PROGRESS_SECONDS / 2)
 
         def poll() -> None:
-            while not ended.wait(PROGRESS_SECONDS / 2):
+            reported, reported_at = None, 0.0
+            while not ended.wait(interval):
                 with contextlib.suppress(Error, ValueError):
-                    latest[0] = _progress_of(self.api.call("GET", f"pods/{object_name('pod', self.pod_name)}"))
+                    pod = self.api.call("GET", f"pods/{object_name('pod', self.pod_name)}")
+                    latest[0] = progress = _progress_of(pod)
+                    if progress and pod["metadata"]["annotations"].get(LIFECYCLE + "state") == "creating":
+                        if progress != reported:
+                            reported, reported_at = progress, time.monotonic()
+                        if time.monotonic() < reported_at + STAGE_SECONDS:
+                            deadline.renew()
         in_background(poll)
         try:
             with deadline.notices.about(lambda: latest[0]):

@@ -277,7 +277,8 @@ class Sandbox:
         Links and modes are kept. Files get the present time, and existing ones keep their owner and mode. A single
         file is written through a symbolic link, and a file of a directory replaces it.
 
-        If an entry cannot be copied, the others still are, and the call then raises an error that names it."""
+        If an entry cannot be copied, the others still are, and the call then raises an error that names it.
+        The default `timeout` starts again after each MiB."""
         run_blocking(self.aio.upload(local, remote, user=user, timeout=timeout))
 
     def download(self, remote: Path, local: Path, *, limit: Size | None = 4 << 30, user: User = None,

@@ -19,11 +19,14 @@ import time
 import types
 from unittest import mock
 
-from client_cases import PATIENCE, expect, expect_in, raised, start, wait
+from client_cases import MIB, PATIENCE, expect, expect_in, raised, start, wait
 from client_tools import in_background, tree_of, warnings_about
-from cocoon_sandbox import (ApiError, CommandError, ConditionError, Error, OutputTooLarge, SandboxGone, _guest, _values, attach,
-                            claim, create, sandboxes)
+from cocoon_sandbox import (ApiError, CommandError, ConditionError, Error, OutputTooLarge, SandboxGone, Timeout, _guest, _values,
+                            attach, claim, create, sandboxes)
+from cocoon_sandbox._archive import Extractor
+from cocoon_sandbox._deadline import DefaultTimeout
 from cocoon_sandbox._errors import Disturbed
+from cocoon_sandbox._objects import Objects
 from cocoon_sandbox._protocol import EXIT, OPEN, RANGES, Channel
 from cocoon_sandbox._streams import Collector
 from cocoon_sandbox._summary import summary_of
@@ -260,6 +263,35 @@ def progress_on_a_terminal(case, user, box):
     case.delete(name=pod.removesuffix("-0"))
 
 
+def default_timeouts_outlast_progress(case):
+    """Time passes by moving a deadline's end. A pod that no node takes stands in for one that gets its image."""
+    user, deadlines, usual = start(case), [], Objects.deadline
+
+    def recording(objects, *arguments):
+        made = usual(objects, *arguments)
+        deadlines.extend([made] if objects.api.namespace == case.namespace else [])
+        return made
+
+    def slowly(extractor, data, feed=Extractor._feed):
+        if case.namespace in extractor._what:
+            deadlines[-1]._end -= 100 * len(data) / MIB
+        feed(extractor, data)
+    with mock.patch.object(Objects, "deadline", recording), mock.patch.object(Extractor, "_feed", slowly), user.claim() as box:
+        box.shell("truncate -s 20M /large")
+        box.download("/large", user.cluster.dir / "slow")
+        raised(Timeout, "after 600 s", box.download, "/large", user.cluster.dir / "slow", timeout=600)
+        slow = in_background(lambda: create(IMAGE, name="slow", timeout=DefaultTimeout(100), spec={"nodePool": "none"}, **user.access))
+        wait("its pod", PATIENCE, lambda: "slow-0" in case.pods())
+    boot, = (each for each in deadlines if "/slow: boot" in each.what)
+    end = boot._end
+    case.api.merge(f"{case.core}/pods/slow-0", {"metadata": {"annotations": {
+        VM + "lifecycle-state": "creating", VM + "lifecycle-reason": "Progressing 1",
+        VM + "lifecycle-state-message": "in progress: image data: merging its layers"}}})
+    wait("the timeout starts again", PATIENCE, lambda: boot._end > end)
+    case.delete(name="slow")
+    raised(SandboxGone, "slow", slow.result, PATIENCE)
+
+
 def waits_are_explained(case):
     user = start(case, replicas=0)
     with user.claim() as box, warnings_about(f"sandbox {case.namespace}/") as seen:
@@ -333,4 +365,5 @@ def reconnects_soon_after_a_move(_):
                (tried[-1] - away < late, len(tried) <= attempts), (True, True))
 
 
-CASES = [reconnects_soon_after_a_move, readings, kubernetes_quantities, memory_in_the_protocol, waits_are_explained, listed_and_gone]
+CASES = [reconnects_soon_after_a_move, readings, kubernetes_quantities, memory_in_the_protocol, waits_are_explained, listed_and_gone,
+         default_timeouts_outlast_progress]

@@ -675,6 +675,44 @@ START_TEST(commands__request_timeout_is_not_a_timeout_of_the_wait) {
 }
 END_TEST
 
+/* Reports another figure each minute for two hours, and then stalls. */
+static void download_slowly(struct fake_kube *kube) {
+    for (int minutes = 0; minutes <= 120; minutes++) {
+        char *patch cc_cleanup(cc_free_p) =
+            cc_xasprintf("{'metadata':{'annotations':{'vm.cocoonstack.io/lifecycle-state':'creating',"
+                         "'vm.cocoonstack.io/lifecycle-state-message':'in progress: %d MiB'}}}",
+                         minutes);
+
+        ck_assert(fake_kube_touch(kube, "pods", "prod", "demo-0", patch));
+        ck_assert_int_eq(cc_sleep_ms(60000, nullptr), 0);
+    }
+}
+
+static const char *const SLOW_WAITS[] = {"wake demo", "wake demo --timeout=10m"};
+static const int SLOW_WAIT_MINUTES[] = {120 + 60 + 10, 10};
+static int64_t waited_ms;
+
+static void timed_command(void *arg) {
+    struct cc_mono start = cc_now_mono();
+
+    both(arg);
+    waited_ms = cc_mono_diff_ms(cc_now_mono(), start);
+}
+
+START_TEST(commands__the_default_timeout_waits_for_a_download) {
+    struct run run;
+
+    open_run(&run);
+    ck_assert(fake_kube_touch(run.kube, "cocoonsets", "prod", "demo", STATUS("9", "Pending")));
+    run.line = SLOW_WAITS[_i];
+    run.meanwhile = download_slowly;
+    cc_test_run_on(run.loop, timed_command, &run);
+    ck_assert_int_eq(run.rc, CC_TIMEOUT);
+    ck_assert_int_eq((waited_ms + 30000) / 60000, SLOW_WAIT_MINUTES[_i]);
+    close_run(&run);
+}
+END_TEST
+
 #define LOSS                                                                                                           \
     "{'status':{'stateLosses':[{'podName':'demo-0','vmName':'vm','time':'2026-08-30T12:00:00Z',"                       \
     "'cause':'VMGone','message':'the VM\\nvanished'}]}}"
@@ -915,6 +953,7 @@ int main(void) {
     tcase_add_test(tests, commands__migrate_of_an_idle_set_is_deferred);
     tcase_add_test(tests, commands__a_failure_does_not_stop_the_other_sets);
     tcase_add_test(tests, commands__request_timeout_is_not_a_timeout_of_the_wait);
+    tcase_add_loop_test(tests, commands__the_default_timeout_waits_for_a_download, 0, CC_ARRAY_LENGTH(SLOW_WAITS));
     tcase_add_test(tests, commands__status_shows_state_losses);
     tcase_add_test(tests, commands__watch_prints_each_change_once);
     tcase_add_test(tests, commands__yaml_reads_back_as_the_same_document);

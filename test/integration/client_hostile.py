@@ -4,7 +4,7 @@ import random
 import tarfile
 
 from client_cases import MIB, PATIENCE, expect, raised, start
-from client_tools import tree_of
+from client_tools import tree_of, warnings_about
 from cocoon_sandbox import Error, OutputTooLarge, attach
 from cocoon_sandbox._archive import Extractor
 from cocoon_sandbox._protocol import EXIT, HEADER, HELLO, OPEN, RANGES, WINDOW_BYTES, Channel, frame
@@ -63,7 +63,7 @@ def hostile_archives(case):
     for number in range(400):
         entries = [entry("./" + "/".join(choice.choices("ab", k=choice.choice([1, 1, 2]))), choice.choice([tarfile.DIRTYPE, tarfile.SYMTYPE]),
                          "/".join(choice.choices(["a", "b", ".", ".."], k=choice.randint(1, 3)))) for _ in range(5)]
-        with contextlib.suppress(Error, OSError):
+        with contextlib.suppress(Error, OSError), warnings_about("test"):
             extract(str(number), root, *entries, b"x" * 512)
         for path in (target := top.resolve() / "targets" / str(number)).rglob("*"):
             with contextlib.suppress(RuntimeError):  # a loop

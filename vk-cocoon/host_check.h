@@ -1,7 +1,9 @@
 /* Checks whether the host can run a guest, for the Node's condition VMHostReady (meta/host_fitness.h).
  *
  * False keeps new guests away, so it needs a cause that stops all of them. A cause that may stop only some is reported
- * with True and the reason Degraded. Each check also corrects the CPU weight of the guests' slice. */
+ * with True and the reason Degraded. Each check also corrects the CPU weight of the guests' slice.
+ *
+ * If the CLI is a wrapper script, vk-cocoon does not check for KVM, programs or firmware. */
 #ifndef VK_HOST_CHECK_H
 #define VK_HOST_CHECK_H
 

@@ -1,5 +1,9 @@
 /* The part of the condition VMHostReady that concerns cocoon-qemu: emulation, the CPU model, and guests on an older
- * QEMU. */
+ * QEMU.
+ *
+ * A pod that is pinned to a host that may not emulate can still resume or clone a snapshot that was taken in
+ * emulation. If root removes KVM from a running host, guests that boot before the agent's next check are emulated.
+ * Until `cocoon-qemu host describe` has succeeded once, the host starts no new guest. */
 #ifndef VK_QEMU_CHECK_H
 #define VK_QEMU_CHECK_H
 

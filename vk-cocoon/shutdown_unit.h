@@ -1,7 +1,8 @@
 /* Keeps a systemd unit on the host that delays a shutdown until the guests are saved (shutdown_unit.sh), and reports
  * that in the Node's condition VMShutdownProtected (meta/host_fitness.h). The unit outlives this process, and saves the
  * guests itself if no agent runs. It lasts until the next boot, after which no guest runs before an agent has started.
- */
+ *
+ * The unit also takes over if the agent has not finished after 10 minutes. It cannot save Windows guests. */
 #ifndef VK_SHUTDOWN_UNIT_H
 #define VK_SHUTDOWN_UNIT_H
 

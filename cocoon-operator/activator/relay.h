@@ -1,4 +1,11 @@
-/* Copies bytes between two connected sockets. */
+/* Copies bytes between two connected sockets.
+ *
+ * The Service's clients and the activator's pods need a route to the guests' addresses. A relayed connection is
+ * reset when its VM is hibernated or removed, and within the hold timeout when the guest stops acknowledging data.
+ * Before the activator sends a byte, it checks at the API server that the pod still has that VM and address. So
+ * while the API server is unreachable, connections stay held. Connections that go straight to a guest have the
+ * guarantees of any Service: after a crash or an eviction, a node sends them to the old address until its kube-proxy
+ * has seen the change. */
 #ifndef OP_ACTIVATOR_RELAY_H
 #define OP_ACTIVATOR_RELAY_H
 

@@ -1,6 +1,14 @@
 /* Decides which hosts are dead, and records that on their virtual Nodes (meta/host_loss.h). The sets act on the record.
  * Silence alone is never enough: an administrator must have tainted a Node, or a cloud must have deleted the host's.
- * Also deletes the unused virtual Nodes of hosts that are gone. */
+ * Also deletes the unused virtual Nodes of hosts that are gone.
+ *
+ * Each out-of-service taint starts only one failover. It becomes stale when the host responds again after a
+ * failover, or has responded for ten minutes despite it. A host cannot start a failover of another if the API server
+ * has the admission plugin `NodeRestriction`, and its agent's token is bound to it. If a virtual Node is deleted,
+ * Kubernetes deletes all its pods, unless the agent registers it again within 40 seconds. If a host's own Node is
+ * deleted, no agent runs there until that Node is registered again. With `operator.failOverDeletedHosts`, nothing
+ * moves if a host's Node was deleted before the operator saw it as `Unknown`, as can happen after an orderly
+ * shutdown. */
 #ifndef OP_FLEET_LOST_HOSTS_H
 #define OP_FLEET_LOST_HOSTS_H
 

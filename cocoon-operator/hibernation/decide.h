@@ -1,4 +1,8 @@
-/* What a pass makes of a CocoonHibernation and its pod. Pure. */
+/* What a pass makes of a CocoonHibernation and its pod. Pure.
+ *
+ * If two objects for one pod have opposite values of `spec.desire`, the pod is hibernated and resumed for ever.
+ * Deleting a CocoonHibernation deletes the snapshot only if the VM runs, or if the pod is gone and no set would
+ * recreate it. An unreachable registry does not block the deletion. */
 #ifndef OP_HIBERNATION_DECIDE_H
 #define OP_HIBERNATION_DECIDE_H
 

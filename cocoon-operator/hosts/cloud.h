@@ -1,4 +1,7 @@
-/* Keeps autoscalers from removing a host that has guests, and cloud controllers from deleting its virtual Nodes. */
+/* Keeps autoscalers from removing a host that has guests, and cloud controllers from deleting its virtual Nodes.
+ *
+ * For the latter, a virtual Node gets the label `kubernetes.azure.com/managed=false` on Azure, and usually its
+ * host's providerID on Google Cloud. */
 #ifndef OP_HOSTS_CLOUD_H
 #define OP_HOSTS_CLOUD_H
 

@@ -3,7 +3,12 @@
  * While guests of a node pool are unschedulable, the pool has one placeholder: an idle pod that needs a VM host without
  * a guard (hosts/guard.h). Once scheduled, it keeps that host, and is replaced only when another host of that kind
  * would help (hosts/fit.h). If it moved on as soon as its host had a guest, then one guest that fits no host would keep
- * an empty host ready for every new guest. All state is in the API server. */
+ * an empty host ready for every new guest. All state is in the API server.
+ *
+ * So guests that are too large for any host cause only one new host, which other guests can use. If new hosts cannot
+ * run guests at all, only one is added too. If the operator is down and an autoscaler removes a host, a guest that
+ * was to start there keeps its snapshot, but its pod stays on the virtual Node until that has the out-of-service
+ * taint. */
 #ifndef OP_HOSTS_PLACEHOLDER_H
 #define OP_HOSTS_PLACEHOLDER_H
 

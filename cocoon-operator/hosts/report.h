@@ -1,5 +1,10 @@
 /* Reports the hosts that need an administrator: those that lack a protection, and those that have guests and do not
- * respond. */
+ * respond.
+ *
+ * The reason `HostGuardNotRunning` means that the guard, the sensor or their PodDisruptionBudget is refused, that
+ * their PodTemplate is missing, or that the guard has ended or been Pending for 2 minutes. The operator retries
+ * every 15 seconds, and recreates a deleted guard, sensor or PodDisruptionBudget. Doctor reads only the condition,
+ * so it misses a host whose `nodes/status` the operator may not patch. */
 #ifndef OP_HOSTS_REPORT_H
 #define OP_HOSTS_REPORT_H
 

@@ -1,6 +1,11 @@
 /* The one place that decides what an edit of the spec does to a guest (docs/reference/sets.md#editing-a-set).
  * Only an edit that names another guest rebuilds. A pod keeps the size of its guest until a reboot changes both, so a
- * size that is not applied remains visible as a difference from the spec. Pure. */
+ * size that is not applied remains visible as a difference from the spec. Pure.
+ *
+ * A change of the pod by an admission webhook or a LimitRange does not count as an edit, and neither does another
+ * notation of a quantity. An edit during the first boot, which includes the pull of the image, waits until that boot
+ * has ended. An edit is not applied if it would give a macOS guest a new pod, or changes `nodePool` without a
+ * registry. A resumed guest may also keep `noDirectIO` after it is turned off. */
 #ifndef OP_PLAN_EDIT_H
 #define OP_PLAN_EDIT_H
 

@@ -1,4 +1,9 @@
-/* Finds a set for a claim whose status names none. */
+/* Finds a set for a claim whose status names none.
+ *
+ * If the request that assigns a guest times out, and takes effect after the claim has got another, the claim's
+ * command starts in both guests. No client uses the surplus guest, and the operator deletes it. Other hosts may
+ * apply a claim's labels to their network rules a moment after it is Ready. When a claim takes a warm set, its
+ * sub-agents and toolboxes may be isolated a moment after the claim is Ready. */
 #ifndef OP_POOL_HAND_OVER_H
 #define OP_POOL_HAND_OVER_H
 

@@ -1,4 +1,10 @@
-/* Deletes the recorded tags whose time is up and that nothing needs. Unknown means keep. */
+/* Deletes the recorded tags whose time is up and that nothing needs. Unknown means keep.
+ *
+ * A tag is in use while its set exists again, a pod has its VM name, its repository has a `:hibernate`, or it is the
+ * image of a set, a pod or a CocoonSnapshot of this cluster. A tag stays for ever if it has been overwritten since,
+ * or names no owner or another one, as after a push by hand. So does that of a set that was deleted before the limit
+ * was set, with `--cascade=orphan`, or by removing its finalizer. The set's kept tags expire in the same way with
+ * any `snapshotPolicy`, if the registry lists tags. */
 #ifndef OP_RETENTION_COLLECTOR_H
 #define OP_RETENTION_COLLECTOR_H
 

@@ -1,5 +1,8 @@
 /* Which port of the activator belongs to which port of which set. A freed port is quarantined, so that a node with
- * stale kube-proxy rules cannot send a connection to another set. No I/O; nothing here yields. */
+ * stale kube-proxy rules cannot send a connection to another set. No I/O; nothing here yields.
+ *
+ * If the ConfigMap of this ledger is deleted, freed ports may be reused at once. The limit of 10,000 ports counts
+ * those freed in the last hour. */
 #ifndef OP_SERVICE_LEDGER_H
 #define OP_SERVICE_LEDGER_H
 

@@ -1,5 +1,9 @@
 /* The UIDs by which a namespace owns snapshots (meta/snapshot_owner.h). The cache is NULL if the operator may not list
- * namespaces; snapshots then go by name. */
+ * namespaces; snapshots then go by name.
+ *
+ * These belong to a namespace's name, and not to its UID: golden snapshots, the snapshots of 0.6.0, of the Go
+ * daemons and of pods without a set, images that were loaded before any namespace had the name, and a name in
+ * `share-snapshots`, for the snapshots that were pushed before that namespace existed. */
 #ifndef OP_STORE_NAMESPACES_H
 #define OP_STORE_NAMESPACES_H
 

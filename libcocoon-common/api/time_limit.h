@@ -2,7 +2,11 @@
  *
  * The spec has the time at which a limit was to end. One that was given as a duration does not count the time during
  * which the installation is stopped, and starts again in a restored backup. status.postponed then maps its time to a
- * later one. An edit of the time leaves that entry without effect. Decoded objects have the time that is in force. */
+ * later one. An edit of the time leaves that entry without effect. Decoded objects have the time that is in force.
+ *
+ * A restored fork without `spec.fork.durationSeconds` has at least 24 hours. So has an E2B copy of a snapshot
+ * without that field, if its source had a deadline and its pool is unknown. A snapshot's `ttlSecondsAfterFinished`
+ * keeps running during `make down`. */
 #ifndef CC_API_TIME_LIMIT_H
 #define CC_API_TIME_LIMIT_H
 

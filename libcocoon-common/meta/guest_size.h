@@ -1,6 +1,10 @@
 /* How the scheduler and quotas come to count the real size of a guest. The operator marks the pod of each new guest as
  * counted, and states the size in it where the set's spec does not. The node copies the mark to that guest's snapshots,
- * from which its next pod gets it. The guests of older operators have no mark, so their pods never grow. Pure. */
+ * from which its next pod gets it. The guests of older operators have no mark, so their pods never grow. Pure.
+ *
+ * Where admission allows a pod without a set, it may state its CPU or memory in `spec.resources`, which apply if its
+ * container does not state that resource. A memory request below 512Mi is ignored there: the guest gets the limit,
+ * and at least 512Mi. */
 #ifndef CC_META_GUEST_SIZE_H
 #define CC_META_GUEST_SIZE_H
 

@@ -1,5 +1,8 @@
 /* The cgroup v2 that holds the guests of a host, COCOON_CGROUP_PARENT. It competes for the CPU with the kubelet's
- * cgroup, whose weight grows with the host's cores, so its own weight must grow with its guests. */
+ * cgroup, whose weight grows with the host's cores, so its own weight must grow with its guests.
+ *
+ * With cgroup v2, `node.cgroupParent` gets the sum of its running guests' `cpu.weight`, within 100 to 10,000. A
+ * cgroup that also has children of other programs is left alone. */
 #ifndef CC_META_GUEST_SLICE_H
 #define CC_META_GUEST_SLICE_H
 

@@ -1,5 +1,10 @@
 /* Whether a QEMU has allocated far more in files than its guest can have, which only a faulty or compromised one does.
- * vk-cocoon polls this, and cocoon-qemu acts on it. The calls block, but read only /proc and the status of files. */
+ * vk-cocoon polls this, and cocoon-qemu acts on it. The calls block, but read only /proc and the status of files.
+ *
+ * The guest's size is its storage and memory. A QEMU that holds more than twice that size, plus 256 MiB, is frozen
+ * with `SIGSTOP`, and keeps the guest's memory. Above three times that size, plus 256 MiB, or with more than 4,096
+ * descriptors, it is not thawed for any save. This does not count a file that a compromised QEMU hides, for example
+ * by keeping only a mapping of it. `vm check` and `vm hibernate` also thaw a QEMU that a user has stopped. */
 #ifndef CC_META_QEMU_EXCESS_H
 #define CC_META_QEMU_EXCESS_H
 

@@ -1,6 +1,12 @@
 /* The one rule for space on a host: nothing that Cocoon begins may leave the host unable to save all its running guests
  * at a shutdown. vk-cocoon derives each admission from it (provider/host/space_rule.h), and cocoon-qemu applies it to
- * the files that it can do without. Sizes are in bytes, and `size` is that of the file system. */
+ * the files that it can do without. Sizes are in bytes, and `size` is that of the file system.
+ *
+ * Below the reserve, a guest is paused when its disk grows by another 64 MiB, or by a sixteenth of what is free.
+ * Below 64 MiB, vk-cocoon pauses all guests that grew, and frees 256 MiB by deleting its file `qemu/ballast`. Near
+ * the reserve, free space is polled every 50 ms. A very fast writer can still empty the disk for a moment, and take
+ * the space that a shutdown needs. On btrfs, `df` shows new data up to half a minute late, while vk-cocoon counts it
+ * at once. Guests' disks are written in place, and so have no checksums. */
 #ifndef CC_META_SPACE_RESERVE_H
 #define CC_META_SPACE_RESERVE_H
 

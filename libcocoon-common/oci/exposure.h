@@ -1,5 +1,9 @@
 /* Whether strangers can read what is pushed to the snapshot registry (docs/reference/registries.md#open-registries).
- * Each daemon asks the registry itself, so no object holds a verdict that somebody could forge. */
+ * Each daemon asks the registry itself, so no object holds a verdict that somebody could forge.
+ *
+ * A registry that serves snapshots through an anonymous token is open too. The operator probes every minute, and a
+ * node before each periodic copy. A probe that fails blocks nothing. A set that returns under its name, the
+ * replacement of a lost guest, and pods that exist already still start. */
 #ifndef CC_OCI_EXPOSURE_H
 #define CC_OCI_EXPOSURE_H
 

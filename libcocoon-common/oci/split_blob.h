@@ -1,5 +1,8 @@
 /* Content that a registry refuses as one blob is stored in parts, which are the layers of a manifest in their order.
- * The digest of the whole content remains its name. err must not be NULL. */
+ * The digest of the whole content remains its name. err must not be NULL.
+ *
+ * The registries' limits for one layer are 10 GB and 10 minutes on GHCR, 20 GB on Quay, 52,000 MiB on ECR and 200
+ * GiB on Azure. Distribution, Azure and zot accept manifests of 4 MiB. */
 #ifndef CC_OCI_SPLIT_BLOB_H
 #define CC_OCI_SPLIT_BLOB_H
 

@@ -1,4 +1,8 @@
-/* Makes the baseline of a guest from an inventory. For compile.c. Pure. */
+/* Makes the baseline of a guest from an inventory. For compile.c. Pure.
+ *
+ * The private ranges are 10/8, 100.64/10, 172.16/12, 192.168/16, 192.0.0/24, 198.18/15, all from 224.0.0.0,
+ * `hosts.nodeCIDRs` and `hosts.podCIDRs`. Port 53 is open on hosts, metadata addresses, the pods of `kube-system`,
+ * and the servers in `COCOON_DNS` and `dnsUpstreams`. */
 #ifndef CC_POLICY_BASELINE_H
 #define CC_POLICY_BASELINE_H
 

@@ -2,7 +2,11 @@
  * values. Pure.
  *
  * A host can write its own virtual Node. What a Node says is therefore used only where no workload can say it, and a
- * refusal quotes nothing of a Node but its name. */
+ * refusal quotes nothing of a Node but its name.
+ *
+ * A rollback is checked only if it returns to a revision that Helm has not deployed, such as a refused upgrade. An
+ * uninstall leaves no record of `clusterId`, the keys' namespace, the nodes' namespace, the root directory or the
+ * CLI's path, so a new installation is not checked for those. */
 #ifndef CC_UPGRADE_DECIDE_H
 #define CC_UPGRADE_DECIDE_H
 

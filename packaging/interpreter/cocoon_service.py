@@ -1,4 +1,13 @@
-"""The service's requests, one for each connection. docs/internals/guest-program.md has the protocol."""
+"""The service's requests, one for each connection. docs/internals/guest-program.md has the protocol.
+
+A cell's output includes what the threads and processes of earlier cells print while it runs. What they print between cells
+is discarded, or appears in the next cell. In Python, `exit()` ends the cell with the error `SystemExit`, and the variables
+stay. After a timeout or a cancelled call, the cell is interrupted every 5 seconds until it ends. An interrupt reaches the
+processes that the running cell has started, and spares the servers of earlier cells. Kernels for other languages than Python
+and Bash get it with their whole process group. A running cell ends with `DeadKernelError`; if none was running, the next
+cell's `stderr` begins with a line that says so. If the guest's service for cells is killed, or the guest boots again, a
+running call fails and all contexts are lost. In Bash, a cell that unsets `PROMPT_COMMAND` does not end until its context is
+restarted. After `set -e`, any cell whose last status is not 0 ends the shell."""
 import asyncio
 import contextlib
 import json

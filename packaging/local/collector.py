@@ -1,6 +1,9 @@
 """Runs the registry, and stops it for a moment to free the space of deleted snapshots: collector DATA
 
-The registry is this process's child and ends with it, so it never runs during a removal."""
+The registry is this process's child and ends with it, so it never runs during a removal.
+
+New connections wait meanwhile. The blobs of an unfinished push stay for 15 minutes, and a snapshot whose tag was overwritten
+stays until its guest has had no tag for that long. `logs/docker-registry.log` records each collection, or why it failed."""
 import contextlib
 import os
 import pathlib

@@ -1,4 +1,8 @@
-"""The guests' subnet and bridge, and IP forwarding for them."""
+"""The guests' subnet and bridge, and IP forwarding for them.
+
+Guests get a /24 that the machine does not route, NAT for IPv4, and DNS through the machine's IPv4 resolvers. Their TCP
+segments are limited to the MTU of the route, as a VPN needs. Forwarding is turned on only for replies and DNAT, so the
+machine does not become a router. The tables return within 2 seconds of a flush."""
 import contextlib
 import ipaddress
 import json

@@ -1,7 +1,10 @@
 """A file that holds disk space for the servers.
 
 The node agent keeps guests from filling the disk, but snapshots and other programs still can. The file then shrinks,
-so that etcd runs and the user can delete something."""
+so that etcd runs and the user can delete something.
+
+The file `private/reserve` holds 256 MiB, which `make up` and `make down` hand to the servers when less than 160 MiB are
+free."""
 import contextlib
 import os
 

@@ -1,7 +1,10 @@
 """Reduces kubeconfig files to the cluster and user that kubectl would choose. `kubernetes` then loads only those two,
 because its own merge, paths, precedence of credentials and plugins differ from kubectl's.
 
-Errors are ValueError, OSError and yaml.YAMLError. None of them quotes a credential."""
+Errors are ValueError, OSError and yaml.YAMLError. None of them quotes a credential.
+
+Unlike kubectl, the client needs a `server` with `https://` or `http://`, and never turns to `localhost:8080`. The loaders of
+the package `kubernetes` ignore impersonation, and prefer the last file's `current-context`."""
 import dataclasses
 import datetime
 import json

@@ -2,7 +2,10 @@
 
 The operator stores the phase Replacing before it changes a guest's state, and only on the version of the set that it
 has read. So a request that is removed from a version without that phase has changed nothing, and never will.
-The set is polled, because a watch would not notice a cancelled task in time to remove the request."""
+The set is polled, because a watch would not notice a cancelled task in time to remove the request.
+
+A rollback is requested once the snapshot is ready and any earlier rollback has ended. A client that is killed, or cannot
+reach the API server, leaves its request on the set."""
 import logging
 import time
 from secrets import token_hex

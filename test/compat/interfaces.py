@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
 """Compares the working tree's public interfaces with those of each release since 0.7.0; see docs/reference/upgrade.md#compatibility.
 Additions pass. So do changes of names that the release's user docs do not show, or that the changelog names since then.
-Words on the command line choose interfaces."""
+Words on the command line choose interfaces.
+
+The comparison does not cover the patterns and CEL rules of schemas, the chart's defaults, whether a template still uses a
+value, whether a flag takes a value and which, or Python's type annotations. Routes and the plugin's output are public too,
+but only their own tests check them."""
 import collections
 import pathlib
 import shutil

@@ -1,5 +1,9 @@
 /* Chooses the connections to reset when the data that waits in the proxy exceeds its budget. The proxy shares a memory
- * limit with vk-cocoon, and has no setting for the kernel's buffers as a whole. Pure. */
+ * limit with vk-cocoon, and has no setting for the kernel's buffers as a whole. Pure.
+ *
+ * A cooperating server can prolong a namespace's use of its share of connections by an hour or more. Other
+ * namespaces keep their connections, but get fewer new ones. Once two namespaces have used up their shares, each
+ * guest of the others gets 16 connections. */
 #ifndef VK_CREDENTIALS_BUDGET_H
 #define VK_CREDENTIALS_BUDGET_H
 

@@ -1,4 +1,11 @@
-/* Makes HAProxy hold a plan, by sending it the differences from the last one. For one fiber at a time. */
+/* Makes HAProxy hold a plan, by sending it the differences from the last one. For one fiber at a time.
+ *
+ * If the Secret has paths, the proxy closes the connection after each request with a body, so that no server can
+ * take that body for another request. A server may take an hour for its response, or between two chunks, and gets a
+ * TCP keepalive every 30 s meanwhile. Instead of 503, a client that is still sending a large body may see a closed
+ * connection. While vk-cocoon is down, has no CA or cannot run the proxy for the guest, relayed connections fail
+ * too. Once one side has closed a relayed connection, a minute of silence ends the other direction. Clients do not
+ * fall back to a name's second address, because the proxy accepts a connection before it contacts the server. */
 #ifndef VK_CREDENTIALS_PROXY_H
 #define VK_CREDENTIALS_PROXY_H
 

@@ -1,7 +1,14 @@
 /* Enforces the guests' network rules with nftables, in the tables `bridge cocoon` and `inet cocoon`.
  *
  * The CLI creates a guest's port and lets the guest run in one call. So a gate closes first, which blocks every new
- * bridge port until it is bound to a guest or known to be something else. Rules and a closed gate outlive the agent. */
+ * bridge port until it is bound to a guest or known to be something else. Rules and a closed gate outlive the agent.
+ *
+ * A guest cannot send DHCP replies, router advertisements or VLAN frames, or use an IPv6 address that derives from
+ * another's MAC (EUI-64). The agents' ports are closed at the addresses of other hosts' Nodes and bridges, and not
+ * at those of further interfaces. With kube-proxy in IPVS mode, the rules see a Service's endpoint, as in its other
+ * modes. The rules overwrite the priority (`meta priority`) of a guest's packets, and leave the packet mark and DSCP
+ * unchanged. If the host also has a CNI network without a bridge, a guest with enforced rules and no `network`
+ * resumes or is cloned on `node.defaultNetwork`, not on its snapshot's. */
 #ifndef VK_FIREWALL_FIREWALL_H
 #define VK_FIREWALL_FIREWALL_H
 

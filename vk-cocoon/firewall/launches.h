@@ -1,5 +1,12 @@
 /* Follows the provider's guests, and keeps the gate closed for as long as one of them may get a new port.
- * The functions with a ctx, which is the firewall, are those of network/isolation.h. */
+ * The functions with a ctx, which is the firewall, are those of network/isolation.h.
+ *
+ * A guest that boots, forks, resumes or moves has only DHCP until its rules are installed. A reused address has no
+ * old rule or connection. However, two ports of a bridge that the node has not seen yet can exchange frames with
+ * each other, except for those that `br_netfilter` filters. During that start, every other new port of a guests'
+ * bridge also gets only DHCP, until the node knows whose it is. If vk-cocoon is killed then, or up to 2 s later, new
+ * ports of those bridges stay blocked until it runs again. That includes the ports of ordinary pods that share such
+ * a bridge. Other bridges are not affected. */
 #ifndef VK_FIREWALL_LAUNCHES_H
 #define VK_FIREWALL_LAUNCHES_H
 

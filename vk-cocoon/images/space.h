@@ -1,5 +1,9 @@
 /* Keeps images from filling a host's disk: a pull leaves the space that its guests need to hibernate, and images that
- * this agent has brought are removed when nothing needs them. */
+ * this agent has brought are removed when nothing needs them.
+ *
+ * A pull leaves 1 GiB free on the host, plus the memory of its running guests up to half of the disk. A preparation
+ * needs twice the compressed size in `VK_STAGING_DIR`, and stops when less than 1 GiB is left there or in
+ * `COCOON_ROOT_DIR`. */
 #ifndef VK_IMAGES_SPACE_H
 #define VK_IMAGES_SPACE_H
 

@@ -5,7 +5,11 @@
  * VK_TRUST_BUNDLE is a link to the system's bundle, so it includes roots that are installed later. While it exists,
  * commands get four variables that name it. For programs that others start, the variables are added to the files of
  * sudo, PAM, login shells and systemd, as docs/reference/network.md#credentials describes. A failure there is only
- * printed, since the guest's commands work without those files. The exit codes are those of env_file.h. Pure. */
+ * printed, since the guest's commands work without those files. The exit codes are those of env_file.h. Pure.
+ *
+ * The node writes those files even if the image lacks their programs, which may be installed later. It only adds
+ * lines, and only for variables that a file does not mention, so a user can edit a line or comment it out. The guest
+ * and its clones keep the CA and these files after the credential's removal. */
 #ifndef VK_RUNTIME_TRUST_FILE_H
 #define VK_RUNTIME_TRUST_FILE_H
 

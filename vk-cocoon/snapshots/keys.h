@@ -1,5 +1,9 @@
 /* The keys of snapshots in the API server. They are created and read, never changed or deleted. Nothing is cached, so a
- * key that is returned has just been seen in the cluster's storage. */
+ * key that is returned has just been seen in the cluster's storage.
+ *
+ * Copies on hosts are not encrypted, and `node.snapshotOwnerCheck=false` lets other namespaces clone them. A resume
+ * from another node needs the key too. The pages of a plain golden snapshot that a clone has not changed stay in
+ * their plain packs. */
 #ifndef VK_SNAPSHOTS_KEYS_H
 #define VK_SNAPSHOTS_KEYS_H
 

@@ -2,7 +2,13 @@
  * <pod>-checkpoint-<number>, and a pod has at most one that is pending, so a higher number is a later state.
  *
  * The first one of a VM that has resumed is a copy of its :hibernate tag, which stays until then. So a guest never goes
- * back behind a hibernate or a rollback. */
+ * back behind a hibernate or a rollback.
+ *
+ * The VMs' schedules are spread over the interval, so their checkpoints are of different instants, and each VM fails
+ * over on its own. When a VM leaves the spec or `spec.checkpoints` is removed, the newest is kept as a discarded
+ * snapshot, unless the guest is Ready. A pod that is deleted just after its Node has returned, before the next
+ * checkpoint, also counts as lost with that Node. The last checkpoint before a cold boot becomes a discarded
+ * snapshot when newer ones replace it. */
 #ifndef OP_COCOONSET_MEMORY_CHECKPOINTS_H
 #define OP_COCOONSET_MEMORY_CHECKPOINTS_H
 

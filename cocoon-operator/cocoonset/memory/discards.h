@@ -1,6 +1,10 @@
 /* The guests that nodes have saved before they removed them (meta/discarded.h). Each gets a CocoonSnapshot with a time
  * to live, whose deletion also deletes the node's tag. That tag keeps the guest meanwhile, so no new pod waits for the
- * copy. If the node has not saved a guest whose pod was deleted, its base is copied to that tag (last_copies.h). */
+ * copy. If the node has not saved a guest whose pod was deleted, its base is copied to that tag (last_copies.h).
+ *
+ * A fork of such a snapshot gets the guest's own size, command and probe. The rest of the spec, with the network
+ * rules, is the set's present one, or after its deletion the one from the time of the discard. If the operator has
+ * restarted since the pod went away, the fork gets the set's present command instead. */
 #ifndef OP_COCOONSET_MEMORY_DISCARDS_H
 #define OP_COCOONSET_MEMORY_DISCARDS_H
 

@@ -1,5 +1,7 @@
 /* Deletes a set's discarded and replaced snapshots before their time to live has ended. Such a snapshot must name this
- * set by its UID, and stays if its time to live was removed, or if a set or a pool is going to start from it. */
+ * set by its UID, and stays if its time to live was removed, or if a set or a pool is going to start from it.
+ *
+ * Users' own snapshots, those of lost VMs, kept checkpoints and an earlier set's `latest` are never deleted early. */
 #ifndef OP_COCOONSET_MEMORY_EARLY_EXPIRY_H
 #define OP_COCOONSET_MEMORY_EARLY_EXPIRY_H
 

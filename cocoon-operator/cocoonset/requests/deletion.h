@@ -1,4 +1,7 @@
-/* A set that is being deleted. Decisions 41 and 87. */
+/* A set that is being deleted. Decisions 41 and 87.
+ *
+ * An orphaned set that had released its pod leaves an empty ControllerRevision behind. If a set keeps no `:latest`,
+ * its deletion also deletes its `discarded-` tags, except those that 0.7.0 wrote. */
 #ifndef OP_COCOONSET_REQUESTS_DELETION_H
 #define OP_COCOONSET_REQUESTS_DELETION_H
 

@@ -2,7 +2,10 @@
  * stage (guest/reboot.h), status.reboot follows the record, and every step can be repeated.
  *
  * This step only advances the record. plan/decide.h hibernates the guest and replaces its pod, as for other edits. Up
- * to the boot the guest keeps its memory, so a reboot that fails leaves it as it was. */
+ * to the boot the guest keeps its memory, so a reboot that fails leaves it as it was.
+ *
+ * A reboot waits for an eviction that is under way, and for another client's reboot. If a ResourceQuota with scopes
+ * refuses the new pod, the guest resumes with its old size after 3 minutes. */
 #ifndef OP_COCOONSET_REQUESTS_REBOOT_H
 #define OP_COCOONSET_REQUESTS_REBOOT_H
 

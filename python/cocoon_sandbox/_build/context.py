@@ -1,4 +1,6 @@
-"""The files that COPY takes from a build's directory on this machine. Nothing outside that directory is read."""
+"""The files that COPY takes from a build's directory on this machine. Nothing outside that directory is read.
+
+Unlike in Docker, a wildcard in the middle of a path also enters links to directories."""
 import contextlib
 import fnmatch
 import functools

@@ -1,7 +1,13 @@
 """The CocoonSnapshots in which builds keep their finished steps. No failure here fails a build.
 
 Anybody who may write snapshots can set a label. So, as for a finished build, the spec of the build's set names the
-snapshot and its keys, and the operator copies that into the snapshot's status."""
+snapshot and its keys, and the operator copies that into the snapshot's status.
+
+A step is kept only if the work since the last kept step took more than twice the time of a snapshot, and if all the build's
+snapshots have added at most an eighth to its duration. A finished build also counts as a kept step, unless it has a
+`command`, `ready`, `systemd` or a cache mount. Steps are kept only while less than half of a quota on snapshots is used, and
+are deleted if a build finds that quota full. If one is lost, or takes longer to start than its steps did, the build warns
+and uses an earlier one."""
 import contextlib
 import dataclasses
 import itertools

@@ -1,4 +1,6 @@
-"""Prepares an archive of ADD for the guest's tar. Nothing of it is extracted on this machine."""
+"""Prepares an archive of ADD for the guest's tar. Nothing of it is extracted on this machine.
+
+As in versions after Docker 26, `--chown` applies to the entries."""
 import bz2
 import contextlib
 import gzip

@@ -1,4 +1,8 @@
-/* Takes all that the chart has put on a node off it again. */
+/* Takes all that the chart has put on a node off it again.
+ *
+ * If the last component of the root directory does not contain `cocoon`, as with `/data`, only the agent's files and
+ * the snapshots that the CLI lists are deleted. While a removal is refused, the host keeps its agent and its
+ * network, and accepts guests unless it is cordoned. */
 #ifndef CH_REMOVAL_H
 #define CH_REMOVAL_H
 

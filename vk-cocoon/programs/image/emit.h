@@ -1,5 +1,9 @@
 /* Writes the tree as tar entries: first all directories, parents before children, then the other files in the order of
- * their layers. Each path appears once, and a hard link follows its file. Calls fail as those of layer.h. */
+ * their layers. Each path appears once, and a hard link follows its file. Calls fail as those of layer.h.
+ *
+ * The files equal what `umoci unpack` gives, except that the character device 0:0 and directories named `.wh.*` are
+ * absent, since they mark deletions. Fractions of seconds, times after 2106 and POSIX ACLs are lost with
+ * cocoon-qemu, which stores images as SquashFS. */
 #ifndef CI_EMIT_H
 #define CI_EMIT_H
 

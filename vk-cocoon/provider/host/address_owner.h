@@ -1,5 +1,8 @@
 /* Whether the node may connect to an address that a user chose, as that of a static toolbox. Addresses change hands,
- * so each use is checked. */
+ * so each use is checked.
+ *
+ * The node checks `staticIP` when it starts the pod, and before each probe and forwarded connection. A toolbox whose
+ * address is refused has no `podIP` and is not Ready, until the address is free again. */
 #ifndef VK_PROVIDER_HOST_ADDRESS_OWNER_H
 #define VK_PROVIDER_HOST_ADDRESS_OWNER_H
 

@@ -2,7 +2,13 @@
  *
  * A host is overfilled if its guests, at their full sizes, exceed its share for guests. The scheduler allows that only
  * for requests below the sizes, or with VK_NODE_MEM. On any other host a shortage is not the guests' doing, and changes
- * nothing. */
+ * nothing.
+ *
+ * A guest's use is the anonymous and shared memory of its hypervisor, up to the guest's size. The page cache and the
+ * bases that forks share do not count, since the kernel can reclaim them. A resume on a host that has evicted the
+ * guest needs at least what the guest used then, so that it does not return to a host that it would fill again. A
+ * memory limit on a cgroup that contains the guests is not taken into account. A save needs little memory beyond the
+ * page cache, unless `COCOON_ROOT_DIR` or `VK_STAGING_DIR` is on a tmpfs. */
 #ifndef VK_PROVIDER_HOST_MEMORY_RULE_H
 #define VK_PROVIDER_HOST_MEMORY_RULE_H
 

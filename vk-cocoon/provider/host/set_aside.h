@@ -1,6 +1,14 @@
 /* Decides whether the guest of a VM without a pod has continued elsewhere. It uses the UIDs that this node recorded for
  * the VM, and the status of that very set, so no other set of the name has a say. Such a VM is set aside: it loses its
- * network, and recovery/lost_removal.h uploads and removes it. */
+ * network, and recovery/lost_removal.h uploads and removes it.
+ *
+ * A VM that a power cut stopped is booted once more, because a runtime can save only a running VM. That boot has no
+ * network, variables or command, but an image with its own init starts its services and may empty `/tmp`. After two
+ * minutes the guest is saved, whether or not it has booted. A stopped VM is booted only when the host's free memory
+ * covers its size plus 512 MiB. If its disk no longer boots, the snapshot has that disk, but a fork does not become
+ * ready. If a set is deleted during a partition and the agent keeps running, its VM is removed under its
+ * `snapshotPolicy`. A pod that is deleted by force within 15 minutes after its Node has returned counts as lost with
+ * that Node. */
 #ifndef VK_PROVIDER_HOST_SET_ASIDE_H
 #define VK_PROVIDER_HOST_SET_ASIDE_H
 

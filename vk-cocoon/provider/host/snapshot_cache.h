@@ -1,6 +1,11 @@
 /* Local snapshots with the content of a CocoonSnapshot, which its forks clone instead of pulling it. The cache is held
  * in memory: after a restart the snapshot GC removes what it had. An entry is found only through a manifest that the
- * registry has just returned, and that the caller has found to be its pod's. */
+ * registry has just returned, and that the caller has found to be its pod's.
+ *
+ * An entry serves only pods of its namespace, and is unencrypted, like every local snapshot. A node keeps at most 32
+ * entries, in a tenth of its disk. It removes an entry after an hour without use, when it is short of space, and
+ * about 20 seconds after the CocoonSnapshot or its key is deleted. An entry that has not been read back yet stays
+ * until that check has ended. */
 #ifndef VK_PROVIDER_HOST_SNAPSHOT_CACHE_H
 #define VK_PROVIDER_HOST_SNAPSHOT_CACHE_H
 

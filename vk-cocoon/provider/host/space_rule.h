@@ -1,6 +1,13 @@
 /* Applies the rule of meta/space_reserve.h to one operation, and counts those in progress. Free space is measured for
  * each decision, so a hard-linked file counts once, and a removal counts for what it has really freed. Without
- * options.disk_space, or while the space is unknown, everything fits. Sizes are in bytes. */
+ * options.disk_space, or while the space is unknown, everything fits. Sizes are in bytes.
+ *
+ * The rule does not cover guests whose memory together exceeds half of the file system, downloads of images, or a
+ * directory of `clone-from-dir`. A suspend leaves the space for its resume, but does not hold it. Nor is space held
+ * for a guest that still awaits its restore after a reboot. With a registry on loopback, a suspend and its resume
+ * together can leave a host short by what was pushed. A registry on the same file system with another address counts
+ * as another program. The cocoon CLI does not report what it will write. So a save needs only the guest's memory in
+ * the spool, a download only its disk and 192 MiB, and a fork only the servers' 1 GiB. */
 #ifndef VK_PROVIDER_HOST_SPACE_RULE_H
 #define VK_PROVIDER_HOST_SPACE_RULE_H
 

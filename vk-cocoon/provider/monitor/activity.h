@@ -2,7 +2,11 @@
  * on a connection, or by processor time or traffic above the policy's thresholds. What cannot be measured counts as
  * use. The pod is written when the guest becomes idle and when that ends, and never in between.
  *
- * The operator's view may be old, so the node has the last word on a hibernate for idleness. */
+ * The operator's view may be old, so the node has the last word on a hibernate for idleness.
+ *
+ * The node samples activity every fifth of `suspendAfter`, but at least every 10 seconds. The thresholds apply to
+ * the average between two samples. To tell data from keepalives, pings, ARP, multicast and link-local peers, the
+ * node reads the first 96 bytes of the frames on the guest's tap, and stores none. */
 #ifndef VK_PROVIDER_MONITOR_ACTIVITY_H
 #define VK_PROVIDER_MONITOR_ACTIVITY_H
 

@@ -3,7 +3,13 @@
  * A host starts one copy in each Nth of the interval, for N guests, and takes the guest with the oldest state. So the
  * copies spread out evenly, and each guest has one in every interval. While a state is older than the interval, as
  * after a restart or when many guests have started together, copies start four times as often. The namespaces
- * that have such a guest then take turns, so that a tenant whose copies never complete cannot use up the starts. */
+ * that have such a guest then take turns, so that a tenant whose copies never complete cannot use up the starts.
+ *
+ * A guest whose last checkpoint is at most 1.125 intervals old is not copied. Other operations on the guest
+ * interrupt its copy. If that has made the copy an eighth of the interval late, a fork, snapshot or edit waits for
+ * it instead. A `base` that another cluster owns prevents all copies, until that tag is deleted or adopted. Once a
+ * day, and after a restart of the agent, a copy also downloads the packs that it reuses, to find damage. So damage
+ * in the registry can go unnoticed for a day, and all states of that day may share it; a failover skips those. */
 #ifndef VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
 #define VK_PROVIDER_MONITOR_COPY_SCHEDULE_H
 

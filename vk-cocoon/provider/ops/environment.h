@@ -3,7 +3,13 @@
  * exit of its VM interrupts an attempt. Values are held in memory for one attempt only. For a claimed pod the report
  * also covers the network rules for its labels (meta/claim.h).
  *
- * An attempt begins with the pod's credentials (trust.h). They change the report's reason only for a claimed pod. */
+ * An attempt begins with the pod's credentials (trust.h). They change the report's reason only for a claimed pod.
+ *
+ * If a source is deleted, or the node loses the right to read it, `/run/cocoon/env` is removed at the next wake. A
+ * node cannot know of the file in a snapshot that was taken by hand, or in `clone-from-dir`. The node does not see a
+ * guest reboot while its VM keeps running, so the file is then missing until the next wake. The node waits about 45
+ * s for the guest's agent or the API server (5 s on a wake). It then tries again after 15 s, doubling up to 5
+ * minutes. */
 #ifndef VK_PROVIDER_OPS_ENVIRONMENT_H
 #define VK_PROVIDER_OPS_ENVIRONMENT_H
 

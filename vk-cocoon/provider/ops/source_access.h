@@ -1,5 +1,9 @@
 /* Whether a pod may use the network, directory, VM or image that its VM is about to be made from. The snapshot of mode
- * `clone` is judged where it is found, in ops/clone_source.h. */
+ * `clone` is judged where it is found, in ops/clone_source.h.
+ *
+ * A guest that is copied to a golden snapshot's repository keeps its owner, so the node reads the tag before each
+ * clone. If the registry fails or the tag is gone, the node uses the owner that it last read, or else the pod waits.
+ * A tag that is overwritten decides about the hosts' older copies too. */
 #ifndef VK_PROVIDER_OPS_SOURCE_ACCESS_H
 #define VK_PROVIDER_OPS_SOURCE_ACCESS_H
 

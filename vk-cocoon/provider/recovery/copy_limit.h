@@ -1,6 +1,9 @@
 /* Bounds the local snapshots that a namespace has on this host without a pod, which no quota counts. Above the limit,
  * copies that the registry has are removed, oldest first. If what must stay is more than twice the limit, the namespace
- * is marked in provider->copies.full, and gets no new guests here. */
+ * is marked in provider->copies.full, and gets no new guests here.
+ *
+ * A pod keeps at most five local snapshots, so a ResourceQuota on pods bounds their number. A copy is removed only
+ * if `:hibernate` names that very snapshot and the registry reports all its blobs. */
 #ifndef VK_PROVIDER_RECOVERY_COPY_LIMIT_H
 #define VK_PROVIDER_RECOVERY_COPY_LIMIT_H
 

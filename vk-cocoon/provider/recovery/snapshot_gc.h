@@ -1,4 +1,7 @@
-/* Removing local snapshots that nobody needs (decision 49). Failures are logged. */
+/* Removing local snapshots that nobody needs (decision 49). Failures are logged.
+ *
+ * With a `clusterId` of the user's own, or in a rebuilt cluster, a deleted namespace's copy without a tag stays for
+ * a day, as other such copies do. */
 #ifndef VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
 #define VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
 

@@ -1,6 +1,12 @@
 /* What a pod may name on its host. Only a pod's namespace, name and status count as evidence: without admission
  * policies its user can write every label and annotation. Pure. docs/reference/security.md#what-a-pod-may-name states
- * the rules. */
+ * the rules.
+ *
+ * `vm.cocoonstack.io/name` and `fork-from` take a VM name of the pod's namespace, or one in `vmNames`, and never an
+ * id. Except on a static toolbox, `vm.cocoonstack.io/id` counts only if that VM has the pod's VM name, and `ip` is
+ * never used. `staticVMID` gives exec, attach and logs only if `vmNames` lists it. A resume or a clone still
+ * downloads the URL that its snapshot was booted from. A pod whose name is refused after an upgrade keeps its VM
+ * running, and its deletion waits until the name is listed. */
 #ifndef VK_PROVIDER_STATE_ACCESS_H
 #define VK_PROVIDER_STATE_ACCESS_H
 

@@ -1,7 +1,12 @@
 """What the server stores about builds, and how it finds that again. Everything here blocks.
 
 An unfinished build has a CocoonSet that never gets a guest, and expires. A finished one is a CocoonSnapshot. Both have
-an annotation with a mark for that object's UID, so without the server's secret no object counts as either."""
+an annotation with a mark for that object's UID, so without the server's secret no object counts as either.
+
+The set `e2b-build-ID` never has a pod, and holds a build's steps, its outcome, and the last 1,000 lines or 64 KiB of its
+log. It lasts 3 hours from the start, or 10 minutes from a success. A user who may write CocoonSnapshots can delete a build,
+or undo a change of its tags. A build has at most 64 tags, and is not reused if the new tags would not fit. Each reuse adds
+an id, and the newest 64 work in `NAME:BUILD_ID`."""
 import dataclasses
 import hashlib
 import re

@@ -1,4 +1,7 @@
-"""What one replica accepts. The limits of guest calls alone are in the package `envd`."""
+"""What one replica accepts. The limits of guest calls alone are in the package `envd`.
+
+An ordinary request or a running command reserves about 1.1 MiB. The most expensive ones are a command's input, with 17 MiB
+for each MiB, and a list of 20,000 files, with 60 MiB or more."""
 import collections
 import contextlib
 import threading

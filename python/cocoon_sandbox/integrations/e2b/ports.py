@@ -1,5 +1,7 @@
 """Relays one HTTP request to a port of a guest. After the handshake of a WebSocket, it relays bytes, so that a message
-of any size takes bounded memory. Both sides may be hostile."""
+of any size takes bounded memory. Both sides may be hostile.
+
+A GET or HEAD without a body is first retried for 3 seconds, also if the guest resets the connection without responding."""
 import asyncio
 import contextlib
 import re

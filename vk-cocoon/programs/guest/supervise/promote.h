@@ -1,4 +1,6 @@
-/* Makes an init system process 1. A process cannot change its PID namespace, so a new one repeats its exec. */
+/* Makes an init system process 1. A process cannot change its PID namespace, so a new one repeats its exec.
+ *
+ * Processes that a script has left running before it executes an init system stay outside the namespaces. */
 #ifndef CG_SUPERVISE_PROMOTE_H
 #define CG_SUPERVISE_PROMOTE_H
 

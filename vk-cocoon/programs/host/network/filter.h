@@ -1,4 +1,10 @@
-/* The nftables tables cocoon_host: NAT, and the rules against forged addresses. Policies are vk-cocoon's. */
+/* The nftables tables cocoon_host: NAT, and the rules against forged addresses. Policies are vk-cocoon's.
+ *
+ * Guests and ordinary pods cannot forge the tunnel's packets, because nodes drop such packets from them, and accept
+ * only those with a key from the Secret. Whether ordinary pods of one node can use each other's addresses depends on
+ * the pod network. Traffic continues while `cocoon-network` is down, except for new pods. That DaemonSet undoes
+ * other programs' changes every 15 s. After a flush of nftables, the tunnel is closed until then, and a pod with
+ * `NET_RAW` on a VM host can forge addresses towards that host's guests. The tunnel uses the packet mark 0x20. */
 #ifndef CH_NETWORK_FILTER_H
 #define CH_NETWORK_FILTER_H
 

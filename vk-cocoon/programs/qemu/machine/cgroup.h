@@ -1,6 +1,9 @@
 /* The cgroup of a VM's QEMU, where the cocoon CLI has it: COCOON_CGROUP_PARENT/vm-ID.scope, in cgroup v2. It limits
  * the CPU. Memory is only counted, since a limit could kill the guest. Each start and end also updates the parent's
- * weight (meta/guest_slice.h); vk-cocoon does so periodically, which repairs an interrupted update. */
+ * weight (meta/guest_slice.h); vk-cocoon does so periodically, which repairs an interrupted update.
+ *
+ * With cgroup v2's memory controller, a guest's own memory is charged to its cgroup, also after a resume or fork.
+ * The pages of a base are charged to whichever process first wrote or read them. */
 #ifndef CQ_MACHINE_CGROUP_H
 #define CQ_MACHINE_CGROUP_H
 

@@ -1,4 +1,11 @@
-/* The host's CPU, and QEMU's named models of CPUs. Returned JSON values are new references. */
+/* The host's CPU, and QEMU's named models of CPUs. Returned JSON values are new references.
+ *
+ * QEMU 7.2 can corrupt the flags when it emulates `CMPXCHG16B`; 10.0 does not. The guest's kernel avoids the
+ * instruction, but a program that uses it heavily may crash itself or the guest. A guest's CPU keeps the features of
+ * its first host, including KVM's own and the bits about vulnerabilities. On AMD, KVM still emulates the four oldest
+ * counters, and a snapshot does not keep them. A guest's TSC keeps the frequency of its first host, if the next one
+ * can scale the TSC. Otherwise the frequency changes; the guest's clock uses `kvm-clock` instead. QEMU removes a
+ * machine type after about six years, so its releases from the end of 2028 may lack `pc-q35-7.2`. */
 #ifndef CQ_MACHINE_CPU_H
 #define CQ_MACHINE_CPU_H
 

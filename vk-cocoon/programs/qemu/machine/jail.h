@@ -1,6 +1,13 @@
 /* Confines a process that handles a guest's or an image's data. It gets a user id of its own, no capabilities, empty
  * namespaces, the filter of call_filter.h, and a read-only root. That root is a tmpfs with bind mounts, so deleting
- * files on the host cannot unmount anything in it. QEMU needs its /proc to save the guest. */
+ * files on the host cannot unmount anything in it. QEMU needs its /proc to save the guest.
+ *
+ * The jail needs `CAP_SYS_ADMIN` and `pivot_root`, so it does not work in a chroot or on a host that runs from its
+ * initramfs. It has no shell, so QEMU and the tools must not be wrapper scripts. Only QEMU has a second, wider
+ * seccomp filter (`-sandbox`), and only it is in the VM's cgroup. The relay and the tools stay in their caller's
+ * cgroup, and can create user namespaces if the host allows that. Nothing limits a compromised QEMU's anonymous
+ * memory or disk bandwidth. In a user namespace without the jail's user ids, as in tests without root, the processes
+ * keep the caller's user. That user owns the bases, so a compromised QEMU could write to those that it shares. */
 #ifndef CQ_MACHINE_JAIL_H
 #define CQ_MACHINE_JAIL_H
 

@@ -1,5 +1,11 @@
 /* Whether this call lets a guest run on the files of a snapshot. Guests that share a file can time each other's reads,
- * so nothing is shared unless the caller, who knows whose guests they are, passes --share. */
+ * so nothing is shared unless the caller, who knows whose guests they are, passes --share.
+ *
+ * A snapshot that is used as an image is not shared, and neither is one of `clone-from-dir`, since several
+ * namespaces can use those. On a host with less than its reserve, a resume copies the memory too, unless another
+ * guest or snapshot uses the same base. Sharing needs `COCOON_RUN_DIR` on the same mount as the root directory, and
+ * a save needs `CAP_SYS_PTRACE`. A base keeps what its guest has since deleted or overwritten, until the host is
+ * short of space. */
 #ifndef CQ_MACHINE_SHARING_H
 #define CQ_MACHINE_SHARING_H
 

@@ -1,6 +1,9 @@
 /* Learns from the kernel which pages of its RAM a guest writes during a save. That needs Linux 6.9, and a QEMU whose
  * preloaded library can start the tracking (remap/protocol.h). Tracking ends with this process. A QEMU that lies about
- * it can spoil only its own guest's snapshot. */
+ * it can spoil only its own guest's snapshot.
+ *
+ * Tracking also needs `userfaultfd` and `CAP_SYS_PTRACE`. It is off for guests of more than 64 GiB or with nested
+ * virtualization, and for a guest that release 0.6.0 or earlier started, until its next resume. */
 #ifndef CQ_MACHINE_TRACKER_H
 #define CQ_MACHINE_TRACKER_H
 

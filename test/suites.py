@@ -115,7 +115,7 @@ SUITES = [
     Suite("mutants-apply", 'test/mutants/run --check "$@"', STATIC, 2, DAEMONS),
     Suite("site", "hack/build-site", STATIC, Timed(10), "*.md hack/site/", ("hack/deps node",)),
     Suite("tree", "hack/check-tree", QUICK, 30, "*"),
-    Suite("docs", "hack/check-docs", QUICK, Timed(3), f"*.md test/ hack/reference/ hack/generate-docs hack/docs_words.py examples/ {DAEMONS} {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
+    Suite("docs", "hack/check-docs", QUICK, Timed(3), f"*.md test/ hack/reference/ hack/generate-docs examples/ {DAEMONS} {CHART} {PLUGIN}args/ {CLIENT}", (PACKAGES,)),
     Suite("observability-rules", "hack/check-observability --self-test", QUICK, Timed(1), "hack/check-observability"),
 
     # --- the rest of make check

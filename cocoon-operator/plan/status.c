@@ -8,6 +8,7 @@
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
+#include "plan/inputs.h"
 #include "plan/network.h"
 #include "plan/summary.h"
 #include "plan/waiting.h"
@@ -21,7 +22,7 @@ const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_
 }
 
 static void fill_agent(const struct op_owned_pod *owned, int32_t slot, const char *role, const char *forked_from,
-                       struct cc_agent_status *ret) {
+                       struct cc_arena *arena, struct cc_agent_status *ret) {
     *ret = (struct cc_agent_status){
         .slot = slot,
         .role = role,
@@ -31,6 +32,7 @@ static void fill_agent(const struct op_owned_pod *owned, int32_t slot, const cha
         .ip = cc_pod_annotation(owned->pod, CC_KEY_IP),
         .phase = owned->pod->phase,
         .forked_from = forked_from,
+        .inputs = op_inputs_of(owned->pod, arena),
         .last_copy = cc_pod_last_copy(owned->pod),
     };
 }
@@ -42,13 +44,13 @@ static void list_agents(const struct op_pods *pods, struct cc_arena *arena, stru
     status->agents = CC_ARENA_ARRAY(arena, struct cc_agent_status, count);
     const char *main_vm = pods->main ? cc_pod_annotation(pods->main->pod, CC_KEY_VM_NAME) : "";
     if (pods->main) {
-        fill_agent(pods->main, 0, CC_ROLE_MAIN, "", &status->agents[status->agent_count++]);
+        fill_agent(pods->main, 0, CC_ROLE_MAIN, "", arena, &status->agents[status->agent_count++]);
         status->ready_agents += cc_pod_program_is_ready(pods->main->pod);
     }
     /* Sub-agents beyond spec.agent.replicas are counted and listed as long as they are there. */
     for (size_t i = 0; i < pods->sub_agent_count; i++) {
         const struct op_owned_pod *sub = pods->sub_agents[i];
-        fill_agent(sub, sub->slot, CC_ROLE_SUB_AGENT, main_vm, &status->agents[status->agent_count++]);
+        fill_agent(sub, sub->slot, CC_ROLE_SUB_AGENT, main_vm, arena, &status->agents[status->agent_count++]);
         status->ready_agents += cc_pod_program_is_ready(sub->pod);
     }
 }

@@ -22,7 +22,7 @@ static const struct cc_kube_unread spec[] = {
 };
 static const struct cc_kube_unread condition[] = {{"lastProbeTime", NULL}, {"observedGeneration", NULL}, {NULL, NULL}};
 static const struct cc_kube_unread container_status[] = {
-    {"image", NULL}, {"imageID", NULL}, {"lastState", NULL}, {"resources", NULL}, {"volumeMounts", NULL}, {NULL, NULL},
+    {"image", NULL}, {"lastState", NULL}, {"resources", NULL}, {"volumeMounts", NULL}, {NULL, NULL},
 };
 static const struct cc_kube_unread status[] = {
     {"conditions", condition},

@@ -41,9 +41,14 @@ struct cc_toolbox_spec {
     struct cc_vm_options vm;
 };
 
+/* Digests. Without `images` nothing is known, and without `variables` the guest has none. */
+struct cc_agent_inputs {
+    const char *images, *variables;
+};
 struct cc_agent_status {
     int32_t slot;
     const char *role, *pod_name, *vm_name, *vm_id, *ip, *phase, *forked_from;
+    struct cc_agent_inputs inputs;
     struct cc_wall last_copy; /* meta/last_copy.h; in whole seconds */
 };
 struct cc_toolbox_status {

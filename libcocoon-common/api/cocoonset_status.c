@@ -29,6 +29,8 @@ static void decode_agents(const json_t *array, struct cc_arena *arena, struct cc
         agent->ip = cc_api_text(item, "ip", arena);
         agent->phase = cc_api_text(item, "phase", arena);
         agent->forked_from = cc_api_text(item, "forkedFrom", arena);
+        agent->inputs.images = cc_api_text(cc_json_member(item, "inputs"), "images", arena);
+        agent->inputs.variables = cc_api_text(cc_json_member(item, "inputs"), "variables", arena);
         agent->last_copy = cc_api_time(item, "lastCopyTime");
     }
 }
@@ -127,6 +129,14 @@ static void encode_last_copy(json_t *object, struct cc_wall time) {
         cc_json_set_text(object, "lastCopyTime", cc_rfc3339_seconds(time, text));
 }
 
+static json_t *encode_inputs(const struct cc_agent_inputs *inputs) {
+    json_t *object = json_object();
+
+    cc_json_set_text(object, "images", inputs->images);
+    cc_json_set_text_nonempty(object, "variables", inputs->variables);
+    return object;
+}
+
 static json_t *encode_agent(const struct cc_agent_status *agent) {
     json_t *object = json_object();
 
@@ -138,6 +148,8 @@ static json_t *encode_agent(const struct cc_agent_status *agent) {
     cc_json_set_text_nonempty(object, "ip", agent->ip);
     cc_json_set_text_nonempty(object, "phase", agent->phase);
     cc_json_set_text_nonempty(object, "forkedFrom", agent->forked_from);
+    if (!cc_text_is_empty(agent->inputs.images))
+        cc_json_set_new(object, "inputs", encode_inputs(&agent->inputs));
     encode_last_copy(object, agent->last_copy);
     return object;
 }
@@ -253,7 +265,9 @@ static bool agents_are_equal(const struct cc_cocoonset_status *a, const struct c
         if (x->slot != y->slot || !cc_text_equal(x->role, y->role) || !cc_text_equal(x->pod_name, y->pod_name) ||
             !cc_text_equal(x->vm_name, y->vm_name) || !cc_text_equal(x->vm_id, y->vm_id) ||
             !cc_text_equal(x->ip, y->ip) || !cc_text_equal(x->phase, y->phase) ||
-            !cc_text_equal(x->forked_from, y->forked_from) || x->last_copy.ns != y->last_copy.ns)
+            !cc_text_equal(x->forked_from, y->forked_from) || x->last_copy.ns != y->last_copy.ns ||
+            !cc_text_equal(x->inputs.images, y->inputs.images) ||
+            !cc_text_equal(x->inputs.variables, y->inputs.variables))
             return false;
     }
     return true;

@@ -29,8 +29,14 @@ static const char *bounded(const char *text, size_t limit, struct cc_arena *aren
 bool cc_env_report_parse(const char *text, struct cc_arena *arena, struct cc_env_report *ret) {
     json_t *object cc_cleanup(cc_json_decref_p) = NULL;
 
-    *ret = (struct cc_env_report){
-        .reason = CC_ENV_PENDING, .message = "", .vm_id = "", .started = "", .claim = "", .ca = "", .ca_problem = ""};
+    *ret = (struct cc_env_report){.reason = CC_ENV_PENDING,
+                                  .message = "",
+                                  .vm_id = "",
+                                  .started = "",
+                                  .sources = "",
+                                  .claim = "",
+                                  .ca = "",
+                                  .ca_problem = ""};
     if (cc_text_is_empty(text) || cc_json_parse(text, strlen(text), CC_ENV_REPORT_BYTES_MAX, &object, NULL) != 0 ||
         !is_reason(cc_json_text(object, "reason")))
         return false;
@@ -38,6 +44,7 @@ bool cc_env_report_parse(const char *text, struct cc_arena *arena, struct cc_env
     ret->message = bounded(cc_json_text(object, "message"), CC_ENV_MESSAGE_BYTES, arena);
     ret->vm_id = bounded(cc_json_text(object, "vmID"), ID_BYTES, arena);
     ret->started = bounded(cc_json_text(object, "started"), ID_BYTES, arena);
+    ret->sources = bounded(cc_json_text(object, "sources"), ID_BYTES, arena);
     ret->claim = bounded(cc_json_text(object, "claim"), ID_BYTES, arena);
     ret->ca = bounded(cc_json_text(object, "ca"), ID_BYTES, arena);
     ret->ca_problem = bounded(cc_json_text(object, "caProblem"), CC_ERR_MESSAGE_BYTES, arena);
@@ -57,6 +64,7 @@ const char *cc_env_report_encode(const struct cc_env_report *report, struct cc_a
     cc_json_set_text_nonempty(object, "vmID", bounded(report->vm_id, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "started", bounded(report->started, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "file", FILE_NAMES[report->file]);
+    cc_json_set_text_nonempty(object, "sources", bounded(report->sources, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "claim", bounded(report->claim, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "ca", bounded(report->ca, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "caProblem", bounded(report->ca_problem, CC_ERR_MESSAGE_BYTES, arena));

@@ -34,8 +34,9 @@ struct cc_env_report {
     const char *message;         /* cut to CC_ENV_MESSAGE_BYTES */
     const char *vm_id, *started; /* the run of the VM that it is about; "" = none yet */
     enum cc_env_file file;
-    bool is_expanded;  /* the node has honoured CC_KEY_EXPAND_ENV */
-    const char *claim; /* the UID of the claim that it covers (meta/claim.h); "" = none */
+    const char *sources; /* a digest of those of the last delivery, which no value of a Secret enters; "" = unknown */
+    bool is_expanded;    /* the node has honoured CC_KEY_EXPAND_ENV */
+    const char *claim;   /* the UID of the claim that it covers (meta/claim.h); "" = none */
     /* At least one of these is not "" exactly if the pod names a credential (meta/credentials.h). */
     const char *ca;         /* a digest of the roots that the guest was last given in this run */
     const char *ca_problem; /* why it may lack the present ones */

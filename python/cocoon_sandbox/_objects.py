@@ -33,7 +33,6 @@ ERROR_REASONS = frozenset({
 CREDENTIAL_ERRORS = frozenset({"Forbidden", "SecretNotFound", "InvalidSecret", "Unsupported"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
 NO_POD = (400, 404)
-MOUNTED = "vm.cocoonstack.io/mounted"  # CC_KEY_MOUNTED
 LIFECYCLE = "vm.cocoonstack.io/lifecycle-"
 log = logging.getLogger(__package__)
 

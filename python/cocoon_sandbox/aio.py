@@ -383,8 +383,9 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
                 namespace: str | None = None, api_client: ApiClient | None = None, target: str | None = None,
                 systemd: bool = False, name: Names = None, keep_failed: bool = False) -> str:
     """Runs the steps of a Dockerfile in a guest, and returns the name of a snapshot for create(snapshot=...).
-    It reuses an equal build, and the steps that earlier builds have kept, unless `force` is set. It needs the extra
-    `build`, and raises BuildError.
+    Unless `force` is set, it reuses an equal build and the steps that earlier builds have kept. It boots each image
+    first, to find out whether that, a mount, a ConfigMap or a Secret has changed. It needs the extra `build`, and
+    raises BuildError.
 
     create(snapshot=...) also takes `name`, or each of a list, which moves here from an earlier build. With
     `keep_failed`, the guest of a failed step stays for an hour, and the error's `sandbox` names it.

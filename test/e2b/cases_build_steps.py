@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from unittest import mock
 
 import cocoon_sandbox
@@ -21,12 +22,16 @@ from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 from cocoon_sandbox._snapshots import BUILD_NAME
 
+from case_runner import Skipped
 from cases import PATIENCE, cocoonset, expect, expect_in
 from cluster import IMAGE, TOOLBOX_IMAGE, wait
 from oci_layout import entry, push, tar_of, write_layout
 from plain_images import busybox_entries
 from tenants import User, account_with_rules
 from test_claims import grant_secrets
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "compat"))
+import releases  # noqa: E402
 
 RANDOM = "cat /proc/sys/kernel/random/uuid"
 _thread, _by_cost = threading.local(), prefixes.Thrift.is_worth_keeping
@@ -368,13 +373,79 @@ def cached_builds_equal_fresh_ones(case):
     expect("most builds have skipped steps", 2 * sum(map(bool, hits)) >= len(hits), True)
 
 
+def sources_of_variables_are_inputs(case):
+    builds, text = Builds(case), f"FROM {IMAGE}\nRUN echo $COLOR > /seen\n"
+    grant_secrets(case)
+    for plural, field in (("configmaps", "data"), ("secrets", "stringData")):
+        case.api.must("POST", f"{case.core}/{plural}", {"metadata": {"name": "source"}, field: {"COLOR": "red"}})
+
+    def build(kind, more="", **options):
+        return builds.build(text + more, spec={"nodePool": case.pool, "agent": {"envFrom": [{kind: {"name": "source"}}]}}, **options)
+
+    def edit(color):
+        case.api.merge(f"{case.core}/configmaps/source", {"data": {"COLOR": color}})
+    red = build("configMapRef")
+    edit("blue")
+    expect("after an edit", output_of(builds, build("configMapRef"), "cat /seen"), "blue\n")
+    edit("green")
+    expect("with a new last step", (output_of(builds, build("configMapRef", "RUN true"), "cat /seen"), cached(builds)), ("green\n", 0))
+    edit("red")
+    expect("with the first data", build("configMapRef"), red)
+    during = build("configMapRef", "RUN echo $COLOR >> /seen", on_log=lambda line: line.startswith("Starting from") and edit("white"))
+    expect("after an edit during the build", output_of(builds, during, "cat /seen"), "white\nwhite\n")
+    edit("red")
+    expect("the next build", output_of(builds, build("configMapRef", "RUN echo $COLOR >> /seen"), "cat /seen"), "red\nred\n")
+
+    first = build("secretRef")
+    expect("with the same Secret", build("secretRef"), first)
+    case.api.merge(f"{case.core}/secrets/source", {"stringData": {"COLOR": "black"}})
+    expect("after its edit", output_of(builds, build("secretRef"), "cat /seen"), "black\n")
+
+
+def builds_of_0_8_open_and_are_not_reused(case):
+    builds, text = Builds(case), f"FROM {IMAGE}\nRUN {RANDOM} > /id\n"
+    (builds.folder / "Dockerfile").write_text(text)
+    try:
+        tree = releases.export("0.8.0", folder_with(case, {}) / "release", "python")
+    except releases.NotInHistory as error:
+        raise Skipped(f"the client of 0.8.0: {error}") from None
+    program = (f"import cocoon_sandbox; print(cocoon_sandbox.build({str(builds.folder)!r}, memory='512Mi', name='old', "
+               f"spec={{'nodePool': {case.pool!r}}}, namespace={case.namespace!r}, on_log=len))")
+    variables = {**os.environ, "KUBECONFIG": str(User(case.cluster, case.namespace, "earlier").kubeconfig), "PYTHONPATH": str(tree / "python")}
+    old = subprocess.check_output([sys.executable, "-c", program], text=True, env=variables).strip()
+    new = builds.build(text)
+    expect("it is reused, or its steps", (new == old, cached(builds)), (False, 0))
+    expect("by its name", output_of(builds, "old", "cat /id"), output_of(builds, old, "cat /id"))
+
+
+def push_version(case, name, version):
+    layers = [tar_of(busybox_entries()), tar_of([entry("version", version.encode())])]
+    return push(write_layout(folder_with(case, {}) / "layout", layers), f"{case.cluster.source_address}/{name}:latest")
+
+
+def moved_tags_invalidate_a_build(case):
+    builds = Builds(case)
+    base, source, data = (push_version(case, name, "1") for name in ("first", "source", "data"))
+
+    def build():
+        begun = time.monotonic()
+        name = builds.build(f"FROM {base}\nCOPY --from={source} /version /copied\nRUN echo seen $(cat /version /copied /data/version)",
+                            mounts={"/data": data})
+        print(f"     {builds.log[-1]} took {time.monotonic() - begun:.1f} s", flush=True)
+        return name, [line for line in builds.log if line.startswith("seen ")]
+    first, _ = build()
+    expect("an equal build", build(), (first, []))
+    for name, seen in (("first", "211"), ("source", "221"), ("data", "222")):
+        push_version(case, name, "2")
+        expect(f"after the tag of {name} has moved", build()[1], [f"seen {seen}"])
+
+
 def a_moved_tag_invalidates_steps(case):
     builds, image = Builds(case), f"{case.cluster.source_address}/moving:latest"
     with keeping():
         for number, (version, wanted) in enumerate((("one", 0), ("one", 1), ("two", 0))):
-            layout = write_layout(folder_with(case, {}) / "layout", [tar_of(busybox_entries()), tar_of([entry("version", version.encode())])])
             if not wanted:
-                push(layout, image)
+                push_version(case, "moving", version)
             snapshot = builds.build(f"FROM {image}\nRUN cp /version /seen\nRUN echo {number}")
             expect("the result, and skipped steps", (output_of(builds, snapshot, "cat /seen"), cached(builds)), (version, wanted))
 
@@ -382,6 +453,7 @@ def a_moved_tag_invalidates_steps(case):
 QUICK = [steps_are_invalidated_as_in_buildkit, only_slow_steps_are_worth_keeping, builds_start_from_kept_steps]
 CASES = [*QUICK, force_replaces_kept_steps, stages_are_kept_by_definition_and_content, kept_steps_hold_no_later_file_and_no_secret,
          a_lost_or_planted_step_only_slows_the_build, steps_give_way_to_a_quota, a_build_needs_the_quota_for_one_set,
-         keeping_a_step_changes_no_later_one, cached_builds_equal_fresh_ones]
+         keeping_a_step_changes_no_later_one, cached_builds_equal_fresh_ones, sources_of_variables_are_inputs,
+         builds_of_0_8_open_and_are_not_reused]
 ALONE = [a_namespace_keeps_its_last_used_steps, the_command_builds]
-REAL = [cached_builds_equal_fresh_ones, a_moved_tag_invalidates_steps]
+REAL = [cached_builds_equal_fresh_ones, a_moved_tag_invalidates_steps, moved_tags_invalidate_a_build]

@@ -22,6 +22,7 @@ from cases import PATIENCE, expect, expect_in
 from claims import claims_of, cocoonpool, pools_of
 from cluster import IMAGE, TOOLBOX_IMAGE, wait
 from tenants import account_with_rules
+from test_claims import grant_secrets
 
 HASH = "a" * 64
 
@@ -164,7 +165,8 @@ def templates_are_built_and_reused(case):
         expect(name, output(tenant, name, "cat made src/*; wc -c <big; ls src"), f"{lines[0]}\none{3 << 20}\na.txt\n")
 
     equal = build(tenant, steps(), "app:v1")
-    expect("builders and snapshots of an equal build", (len(builders(case)), len(live(case, case.snapshots))), (1, 1))
+    expect("snapshots after an equal build", len(live(case, case.snapshots)), 1)
+    expect_no_guests(case)
     tags = {tag.tag: tag.build_id for tag in e2b.Template.get_tags("app", **tenant.options)}
     expect("tags", tags, {"default": equal.build_id, "v1": equal.build_id})
 
@@ -188,10 +190,10 @@ def templates_are_built_and_reused(case):
     case.api.must("DELETE", f"{case.sets}/{record['metadata']['name']}")
     expect("the status without it", e2b.Template.get_build_status(first, **tenant.options).status.value, "ready")
 
-    before = len(builders(case))
+    before = len(live(case, case.snapshots))
     build(tenant, steps(), skip_cache=True)
     build(tenant, steps(), api_key=tenant.command("create-key", "second"))
-    expect("builders of a forced build and of another key's", len(builders(case)) - before, 2)
+    expect("snapshots of a forced build and of another key's", len(live(case, case.snapshots)) - before, 2)
     for tags in ([f"v{number}" for number in range(64)], ["more"]):
         build(tenant, template(), "tagged", tags=tags)
     e2b.Template.assign_tags("tagged:more", ["default"], **tenant.options)  # an equal build without room is not reused
@@ -201,6 +203,16 @@ def templates_are_built_and_reused(case):
         expect_response(tenant.rest("DELETE", f"/templates/{name}"), 204)
     expect("snapshots", live(case, case.snapshots), [])
     expect_no_guests(case)
+
+
+def templates_follow_their_configmaps(case):
+    grant_secrets(case)
+    case.api.must("POST", f"{case.core}/configmaps", {"metadata": {"name": "map"}, "data": {"COLOR": "red"}})
+    tenant = start(case, template={"agent": {"envFrom": [{"configMapRef": {"name": "map"}}]}})
+    for color, count in (("red", 1), ("blue", 2), ("red", 2)):
+        case.api.merge(f"{case.core}/configmaps/map", {"data": {"COLOR": color}})
+        build(tenant, template().run_cmd("echo $COLOR > /seen"))
+        expect("the result, and the snapshots", (output(tenant, "app", "cat /seen"), len(live(case, case.snapshots))), (f"{color}\n", count))
 
 
 def a_build_outlasts_its_replica(case):
@@ -413,7 +425,7 @@ def harbor_passes_a_task(case):
 
 
 QUICK = [builds_need_permission, images_and_steps_are_checked]
-CASES = [*QUICK, templates_are_built_and_reused, a_build_outlasts_its_replica, uploads_are_limited,
+CASES = [*QUICK, templates_are_built_and_reused, templates_follow_their_configmaps, a_build_outlasts_its_replica, uploads_are_limited,
          only_the_server_makes_builds, builds_hide_no_snapshot, a_build_ends_with_its_time_limit]
 ALONE = [builds_keep_the_pools_limits]
 REAL = [a_template_has_users_and_a_server, harbor_passes_a_task, a_build_outlasts_a_drain]

@@ -550,7 +550,7 @@ def every_field_of_the_schema_is_kept(s):
     wanted = {'observedGeneration': 1, 'phase': 'Running', 'readyAgents': 0, 'desiredAgents': 1, 'readyToolboxes': 0,
               'desiredToolboxes': 1, 'replicas': 3, 'selector': 'a=b', 'conditions': [{**CONDITION, 'observedGeneration': 1}],
               'agents': [{'slot': 0, 'role': 'main', 'podName': 'p', 'vmName': 'v', 'vmID': 'i', 'ip': '1.2.3.4', 'phase': 'Running',
-                          'forkedFrom': 'f'}],
+                          'forkedFrom': 'f', 'inputs': {'images': 'i', 'variables': 'v'}}],
               'toolboxes': [{'name': 'w', 'podName': 'p', 'vmName': 'v', 'vmID': 'i', 'ip': '1.2.3.4', 'phase': 'Running',
                              'connType': 'vnc', 'vncPort': 5901}]}
     assert s.patched(made, {'status': copy.deepcopy(wanted)}, '/status')['status'] == wanted

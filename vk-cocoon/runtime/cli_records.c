@@ -74,6 +74,7 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->hypervisor = cc_json_text_dup(record, "hypervisor", &vm->arena);
     vm->state = cc_json_text_dup(record, "state", &vm->arena);
     vm->image = cc_json_text_dup(config, "image", &vm->arena);
+    vm->image_digest = cc_json_text_dup(config, "image_digest", &vm->arena);
     vm->mounts = vk_mounts_of_config(config, &vm->arena);
     vm->started = cc_json_text_dup(record, "started_at", &vm->arena);
     vm->console = cc_json_text_dup(record, "console_path", &vm->arena);

@@ -35,7 +35,8 @@ struct vk_vm {
     unsigned references;
     struct cc_arena arena;
     const char *id, *name, *hypervisor, *state, *image;
-    int64_t pid; /* of the hypervisor; 0 unless it runs */
+    const char *image_digest; /* "" when the record does not say */
+    int64_t pid;              /* of the hypervisor; 0 unless it runs */
     struct vk_nic *nics;
     size_t nic_count;
     const char *mac;        /* of NIC 0 */

@@ -9,7 +9,7 @@ struct vk_vm *vk_vm_new(void) {
 
     vm->references = 1;
     vm->id = vm->name = vm->hypervisor = vm->state = vm->image = vm->mac = vm->ip = vm->disk = vm->started = "";
-    vm->console = vm->api_socket = vm->mounts = "";
+    vm->console = vm->api_socket = vm->mounts = vm->image_digest = "";
     return vm;
 }
 
@@ -46,6 +46,7 @@ struct vk_vm *vk_vm_clone(const struct vk_vm *vm) {
     copy->hypervisor = copy_text(arena, vm->hypervisor);
     copy->state = copy_text(arena, vm->state);
     copy->image = copy_text(arena, vm->image);
+    copy->image_digest = copy_text(arena, vm->image_digest);
     copy->mounts = copy_text(arena, vm->mounts);
     copy->pid = vm->pid;
     copy->created = vm->created;

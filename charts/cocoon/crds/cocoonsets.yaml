@@ -1367,6 +1367,21 @@ spec:
                       description: >-
                         Name of the VM that a sub-agent was forked from.
                       type: string
+                    inputs:
+                      description: >-
+                        What the names in the spec have meant for this guest. A build is reused only while these digests
+                        stay the same. Absent until the pod is Ready, and if its node does not report them.
+                      type: object
+                      properties:
+                        images:
+                          description: >-
+                            Digest of the guest's image, with its kernel, and of the images that it mounts.
+                          type: string
+                        variables:
+                          description: >-
+                            Digest of the sources from which the guest got its variables. A ConfigMap counts by its
+                            data, and a Secret only by its UID and resourceVersion. Absent without variables.
+                          type: string
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - slot

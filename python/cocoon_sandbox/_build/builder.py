@@ -20,6 +20,7 @@ from .._relay import NarrowCall
 from .._streams import Collector
 from .._waiting import offload, wait
 from .plan import Image
+from .prefixes import Inputs
 from .script import FILE_LINES, IMAGE_RECORD, LINE_BYTES, LOG_FILES, PATH, PROGRESS
 from .steps import Step, heading, script
 
@@ -95,6 +96,11 @@ class Builder(Programs, Files):
 
     def close(self) -> None:
         self._guest.disconnect()
+
+    async def inputs(self, deadline: Deadline) -> Inputs:
+        status = (await offload(lambda: self.objects.read(deadline), deadline)).get("status", {})
+        found: Object = next((agent.get("inputs", {}) for agent in status.get("agents", []) if agent["slot"] == 0), {})
+        return Inputs(found.get("images", ""), found.get("variables", ""))
 
     async def image(self) -> Image:
         try:

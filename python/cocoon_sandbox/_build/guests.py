@@ -1,5 +1,4 @@
 """The guests of a build. It has one at a time, so it needs the quota and the capacity for only one."""
-import contextlib
 import functools
 import time
 from collections.abc import Callable
@@ -9,7 +8,7 @@ from .. import _specs
 from .._api import Api, Object, condition, describe
 from .._deadline import Deadline
 from .._errors import ApiError, ConditionError
-from .._objects import MOUNTED, SET, Objects, random_name
+from .._objects import SET, Objects, random_name
 from .._waiting import complete, offload
 from .builder import Builder, pause
 from .parts import Log
@@ -69,14 +68,6 @@ class Guests:
             else:
                 self._has_created = True
                 return created
-
-    async def image_id(self, builder: Builder) -> str:
-        """What the names of its image and mounts have meant for that guest. If that is unknown, it equals no other."""
-        with contextlib.suppress(ApiError, LookupError):
-            pod = await offload(lambda: self._api.get(f"pods/{builder.objects.pod_name}", self._deadline), self._deadline)
-            if found := pod["status"]["containerStatuses"][0]["imageID"]:
-                return f"{found} {pod["metadata"]["annotations"].get(MOUNTED, "")}"
-        return random_name("unknown")
 
     async def leave(self) -> str:
         """Returns the name of the present guest, which the cluster then deletes after FAILED_SECONDS."""

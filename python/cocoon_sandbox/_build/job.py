@@ -2,9 +2,7 @@
 import contextlib
 import dataclasses
 import functools
-import hashlib
 import inspect
-import json
 import pathlib
 import sys
 import tempfile
@@ -17,10 +15,10 @@ from .._objects import random_name
 from .._waiting import complete, offload
 from . import kept, names, steps
 from .builder import BUILT, Builder, is_capture_of
-from .prefixes import Prefix
+from .prefixes import Prefix, build_key
 
 DIGEST = "build.cocoonstack.io/digest"  # a label of the snapshot, by which an equal build finds it
-_FORMAT = 3  # raise it when equal inputs give a different result
+_FORMAT = 4  # raise it when equal inputs give a different result
 LogSink = Callable[[str], object]
 
 
@@ -64,25 +62,23 @@ class Job:
 
     async def run(self, api: Api, spec_for: Callable[[str], Object], choices: Choices) -> str:
         """`spec_for` gives the set of a stage for its image, with the build's size, restrictions and credentials."""
-        deadline, spec = self._deadline, spec_for(self.image)
+        deadline = self._deadline
         for name in choices.names:
             await offload(functools.partial(names.check_is_free, api, name, deadline), deadline)
         with tempfile.TemporaryDirectory(prefix="cocoon-build-") as path:
             folder = pathlib.Path(path)
             digests, warnings = await offload(lambda: self._planner.pack(self._draft, folder), deadline, cleans_up=True)
-            inputs = [self._inputs, spec, list(digests.values())]
-            digest = hashlib.sha224(json.dumps(inputs, sort_keys=True).encode()).hexdigest()
             for warning in self._draft.warnings + warnings:
                 await choices.log(f"Warning: {warning}")
-            found = None if choices.force else await offload(lambda: _find(api, digest, deadline), deadline)
-            snapshot = found or await self._build(api, spec_for, choices, folder, digests, digest)
+            snapshot, is_reused = await self._build(api, spec_for, choices, folder, digests)
         for name in choices.names:
             await offload(functools.partial(names.assign, api, name, snapshot, deadline), deadline)
-        await choices.log(f"{'Reusing' if found else 'Built'} the snapshot {snapshot}")
+        await choices.log(f"{'Reusing' if is_reused else 'Built'} the snapshot {snapshot}")
         return snapshot
 
     async def _build(self, api: Api, spec_for: Callable[[str], Object], choices: Choices, folder: pathlib.Path,
-                     digests: dict[str, str], digest: str) -> str:
+                     digests: dict[str, str]) -> tuple[str, bool]:
+        """Returns the snapshot, and whether an earlier build has taken it."""
         from .guests import Guests  # they need the extra, as the planner does
         from .stages import Stages
         deadline = self._deadline
@@ -90,10 +86,14 @@ class Job:
         earlier = kept.KeptSteps(api, choices.force, _has_secrets(spec_for(self.image)), deadline)
         try:
             stages = Stages(guests, earlier, spec_for, self._planner.plan, self._draft, folder, digests, choices.log, deadline)
+            await stages.read_images()
+            digest = build_key(stages.key, self._inputs)
+            if not choices.force and (found := await offload(lambda: _find(api, digest, deadline), deadline)):
+                return found, True
             builder, prefix = await stages.run(self._last_steps)
             await complete(earlier.drop_temporary)
             await offload(earlier.make_room, deadline)
-            return await _finish(builder, digest, prefix, deadline)
+            return await _finish(builder, build_key(stages.key, self._inputs), prefix, deadline), False
         except BuildError as error:
             if choices.keep_failed and error.step:
                 with contextlib.suppress(Error):

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from .._api import Object
 from .steps import NOTHING, Step
 
-_FORMAT = 1  # raise it when equal steps leave a different state
+_FORMAT = 2  # raise it when equal steps leave a different state
 _ARCHIVE_NAME = re.compile("([0-9a-f]{64})")
 _SHARE = 1 / 8  # of the steps' time, which keeping them may add
 _FIRST_COST_SECONDS = 0.5
@@ -23,9 +23,23 @@ def _hashed(*parts: object) -> str:
     return hashlib.sha224(json.dumps(parts, sort_keys=True).encode()).hexdigest()
 
 
-def root_key(spec: Object, image_id: str) -> str:
-    """Of a guest that has just booted."""
-    return _hashed(_FORMAT, spec, image_id)
+@dataclasses.dataclass(frozen=True)
+class Inputs:
+    """What the names in a spec have meant for a guest, as digests from its set's status. No value of a Secret enters
+    them. Both are empty if the cluster does not report them."""
+    images: str = ""
+    variables: str = ""
+
+
+def root_key(spec: Object, inputs: Inputs) -> str | None:
+    """Of a guest that has just started. None if the inputs do not determine its state, as for a clone of a snapshot."""
+    is_known = inputs.images and spec["agent"].get("mode") == "run" and not spec.get("fromSnapshot")
+    return _hashed(_FORMAT, spec, inputs.images, inputs.variables) if is_known else None
+
+
+def build_key(last: str, choices: object) -> str:
+    """Of a finished build. `last` is the key after its last step, and `choices` has what counts besides its steps."""
+    return _hashed(last, choices)
 
 
 def keys_after(first: str, steps: Sequence[Step], digest_of: Callable[[str], str]) -> list[str]:

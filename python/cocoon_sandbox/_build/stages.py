@@ -47,11 +47,11 @@ class Stages:
     deadline: Deadline
     _thrift: Thrift = dataclasses.field(default_factory=Thrift)
     _roots: dict[str, str] = dataclasses.field(default_factory=dict)  # keys, by image
+    _variables: dict[str, str] = dataclasses.field(default_factory=dict)  # likewise, their digest at the last boot
     _unused: dict[str, Builder] = dataclasses.field(default_factory=dict)  # the present guest by its image, if it is untouched
 
     async def run(self, last_steps: Callable[[Stage], Sequence[Step]]) -> tuple[Builder, Prefix | None]:
-        """Returns the target's guest, and its state if a later build can continue from that."""
-        await self._read_images()
+        """After read_images(). Returns the target's guest, and its state if a later build can continue from that."""
         target = self.plan.stages[-1]
         steps, last = target.all_steps, last_steps(target)
         # If one step needs another stage, all do, or the files of two different runs of that stage could meet.
@@ -64,7 +64,12 @@ class Stages:
             await parts.perform(range(len(steps), len(steps) + len(last)), Ending.FINAL)
         return start.builder, prefix if is_prefix and not self.kept.has_secrets and await start.builder.has_workdir() else None
 
-    async def _read_images(self) -> None:
+    @property
+    def key(self) -> str:
+        """After read_images(), that of the target's last step. It changes if a later guest has other inputs."""
+        return self._definitions(self.plan.stages[-1])[-1]
+
+    async def read_images(self) -> None:
         """Only a guest knows the settings of its image, and what its tag means now. The last one may run the first stage."""
         images, known = {}, set(self.plan.warnings)
         for image in reversed(dict.fromkeys(stage.image for stage in self.plan.stages)):
@@ -80,11 +85,15 @@ class Stages:
                                  "that variable with ARG or ENV")
 
     async def _boot(self, image: str) -> Builder:
-        """If a tag means two images in one build, nothing that follows is for another build."""
+        """If a name has two meanings in one build, nothing that follows is for another build."""
         self._unused.clear()
         builder = await self.guests.boot(image)
-        key = root_key(self.spec_for(image), await self.guests.image_id(builder))
-        if self._roots.setdefault(image, key) != key:
+        inputs = await builder.inputs(self.deadline)
+        self._variables[image], key = inputs.variables, root_key(self.spec_for(image), inputs)
+        if not key and image not in self._roots:
+            await self.log(f"Warning: no build from {image} is reused, because its guest's inputs are unknown. That needs "
+                           "the mode run, and an operator and a node that are newer than 0.8.0")
+        if not key or self._roots.setdefault(image, key) != key:
             self._roots[image] = random_name("mixed")
         return builder
 
@@ -134,6 +143,8 @@ class Stages:
         builder.turn_to(kept.script)
         if not await offload(lambda: self.kept.confirm_use(kept), self.deadline) or not await builder.has_succeeded():
             raise BuildError("it is not the snapshot that its build took")
+        if (await builder.inputs(self.deadline)).variables != self._variables[stage.image]:  # each start reads them again
+            raise BuildError("a ConfigMap or Secret has changed during this build")
         return _Start(builder, kept.count, kept.prefix.content, kept.prefix.seconds)
 
     def _patience(self, what: str, saved: float) -> Deadline:

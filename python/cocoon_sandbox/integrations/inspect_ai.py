@@ -37,6 +37,8 @@ class CocoonConfig(BaseModel):
 
 # Samples start concurrently. With this lock one of them builds, and the others reuse that build.
 _builds: weakref.WeakValueDictionary[CocoonConfig, asyncio.Lock] = weakref.WeakValueDictionary()
+# Even a build that is reused boots a guest, so its result is remembered until a task starts or ends.
+_snapshots: dict[tuple[CocoonConfig, pathlib.Path], str] = {}
 
 
 def _read(path: pathlib.Path) -> CocoonConfig:
@@ -52,8 +54,10 @@ def _log_build(line: str) -> None:
 
 async def _build(config: CocoonConfig, dockerfile: pathlib.Path) -> str:
     async with _builds.setdefault(config, asyncio.Lock()):
-        return await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
-                               namespace=config.namespace, on_log=_log_build)
+        if (key := (config, dockerfile.absolute())) not in _snapshots:
+            _snapshots[key] = await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
+                                              namespace=config.namespace, on_log=_log_build)
+        return _snapshots[key]
 
 
 async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
@@ -89,6 +93,14 @@ class CocoonEnvironment(SandboxEnvironment):
     @classmethod
     def config_deserialize(cls, config: dict[str, Any]) -> BaseModel:
         return CocoonConfig.model_validate(config)
+
+    @classmethod
+    async def task_init(cls, task_name: str, config: SandboxEnvironmentConfigType | None) -> None:
+        _snapshots.clear()
+
+    @classmethod
+    async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
+        _snapshots.clear()
 
     @classmethod
     async def sample_init(cls, task_name: str, config: SandboxEnvironmentConfigType | None,

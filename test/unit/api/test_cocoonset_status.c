@@ -12,7 +12,8 @@
     "{'observedGeneration':3,'phase':'Running','readyAgents':2,'desiredAgents':2,'readyToolboxes':1,"                  \
     "'desiredToolboxes':1,'agents':[{'slot':0,'role':'main','podName':'demo-0','vmName':'v0','vmID':'7f3a',"           \
     "'ip':'10.88.0.12','phase':'Running'},{'slot':1,'role':'sub-agent','podName':'demo-1','vmName':'v1',"              \
-    "'phase':'Running','forkedFrom':'v0'}],'toolboxes':[{'name':'tb','podName':'demo-tb','vmName':'vt',"               \
+    "'phase':'Running','forkedFrom':'v0','inputs':{'images':'i0','variables':'e0'}}],"                                 \
+    "'toolboxes':[{'name':'tb','podName':'demo-tb','vmName':'vt',"                                                     \
     "'phase':'Running','connType':'vnc','vncPort':5901}],'conditions':[{'type':'Ready','status':'True',"               \
     "'reason':'AllAgentsReady','message':'m'," TIME ",'observedGeneration':3}]}"
 
@@ -123,6 +124,8 @@ START_TEST(status__differences_of_each_member_are_seen) {
         {"'7f3a'", "'7f3b'"},
         {"10.88.0.12", "10.88.0.13"},
         {"'forkedFrom':'v0'", "'forkedFrom':'v9'"},
+        {"'images':'i0'", "'images':'i9'"},
+        {"'variables':'e0'", "'variables':'e9'"},
         {"'name':'tb'", "'name':'tc'"},
         {"5901", "5902"},
         {"'vnc'", "'rdp'"},

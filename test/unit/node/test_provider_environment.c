@@ -140,6 +140,39 @@ static void later_values_win(struct provider_bench *bench) {
 }
 BENCH_TEST(later_values_win)
 
+/* Of a new pod. */
+static const char *digest_of_sources(struct provider_bench *bench, const char *pod, struct cc_arena *arena) {
+    struct cc_env_report report;
+
+    put_pod(bench, pod, cc_arena_printf(arena, RUN_POD "," CC_KEY_VM_NAME "=vk-ns-%s", pod),
+            "'envFrom':[{'configMapRef':{'name':'map','optional':true}},{" SECRET "}]");
+    ck_assert_int_eq(provider_bench_create(bench, pod, NULL), 0);
+    provider_bench_sleep(1000);
+    ck_assert(cc_env_report_parse(provider_bench_annotation(bench, pod, CC_KEY_ENVIRONMENT), arena, &report));
+    ck_assert_str_ne(report.sources, "");
+    return report.sources;
+}
+
+static void sources_count_by_data_and_secrets_by_version(struct provider_bench *bench) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    prepare(bench);
+    const char *absent = digest_of_sources(bench, "a-0", &arena);
+
+    put_source(bench, "ConfigMap", "map", "'A':'1','B':'2'");
+    const char *first = digest_of_sources(bench, "b-0", &arena);
+
+    ck_assert_str_ne(first, absent);
+    put_source(bench, "ConfigMap", "map", "'A':'1','B':'3'");
+    ck_assert_str_ne(digest_of_sources(bench, "c-0", &arena), first);
+    put_source(bench, "ConfigMap", "map", "'B':'2','A':'1'");
+    ck_assert_str_eq(digest_of_sources(bench, "d-0", &arena), first);
+    /* The same value gives another digest, so the digest confirms no guess of it. */
+    ck_assert(fake_kube_touch(bench->server, "secrets", "ns", "keys", "{'metadata':{'labels':{'a':'b'}}}"));
+    ck_assert_str_ne(digest_of_sources(bench, "e-0", &arena), first);
+}
+BENCH_TEST(sources_count_by_data_and_secrets_by_version)
+
 static void references_are_expanded_on_request(struct provider_bench *bench) {
     prepare(bench);
     put_source(bench, "ConfigMap", "map", "'M':'$(KEY)'");
@@ -550,6 +583,7 @@ int main(void) {
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, environment__later_values_win);
+    tcase_add_test(tcase, environment__sources_count_by_data_and_secrets_by_version);
     tcase_add_test(tcase, environment__references_are_expanded_on_request);
     tcase_add_test(tcase, environment__expansion_is_bounded);
     tcase_add_test(tcase, environment__unusable_variables_are_skipped);

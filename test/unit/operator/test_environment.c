@@ -7,8 +7,10 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "plan/environment.h"
+#include "plan/inputs.h"
 #include "meta/env_report.h"
 #include "meta/keys.h"
+#include "meta/mounts.h"
 #include "meta/pod_factory.h"
 #include "support/api_objects.h"
 
@@ -89,11 +91,69 @@ START_TEST(environment__condition) {
 }
 END_TEST
 
+#define HEX(digits) digits digits digits digits digits digits digits digits
+#define PREPARED "prepared.invalid/plain:" HEX("0123abcd")
+#define MOUNTING SPEC(",'mounts':[{'image':'data','mountPath':'/data'}]")
+#define SOURCES(reason, vm) "{\"reason\":\"" reason "\",\"sources\":\"digest\",\"vmID\":\"" vm "\"}"
+
+static const struct inputs_row {
+    const char *spec, *ready, *image_id, *mounted, *report;
+    int images; /* 0 = unknown; rows with the same number have the same digest */
+    const char *variables;
+} INPUTS[] = {
+    {SPEC(""), "True", PREPARED, "", "", 1, ""},
+    {SPEC(""), "True", PREPARED, "[]", "", 1, ""},
+    {SPEC(""), "True", "sha256:" HEX("4567abcd"), "", "", 2, ""},
+    {SPEC(""), "True", "app:v1", "", "", 0, ""},
+    {SPEC(""), "False", PREPARED, "", "", 0, ""},
+    {MOUNTING, "True", PREPARED, "[{\"prepared\":\"one\"}]", "", 3, ""},
+    {MOUNTING, "True", PREPARED, "[{\"prepared\":\"two\"}]", "", 4, ""},
+    {MOUNTING, "True", PREPARED, "", "", 0, ""},
+    {WITH_ENV, "True", PREPARED, "", SOURCES("Delivered", "VM"), 1, "digest"},
+    {WITH_ENV, "True", PREPARED, "", SOURCES("Delivered", "EARLIER"), 0, ""},
+    {WITH_ENV, "True", PREPARED, "", SOURCES("Forbidden", "VM"), 0, ""},
+    {WITH_ENV, "True", PREPARED, "", REPORT("Delivered", "VM"), 0, ""}, /* from a node of 0.8.0 */
+};
+
+static struct cc_agent_inputs inputs_of(const struct inputs_row *row, struct cc_arena *arena) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 1, row->spec);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    ck_assert_int_eq(cc_build_agent_pod(set, 0, &(struct cc_pod_build_options){0}, &json, NULL), 0);
+    json_t *annotations = api_at(json, "metadata", "annotations", NULL);
+
+    cc_json_set_text(annotations, CC_KEY_VM_ID, "VM");
+    cc_json_set_text(annotations, CC_KEY_MOUNTED, row->mounted);
+    cc_json_set_text(annotations, CC_KEY_ENVIRONMENT, row->report);
+    cc_json_set_new(json, "status",
+                    json_pack("{s:s,s:[{s:s,s:s}],s:[{s:s}]}", "phase", "Running", "conditions", "type", "Ready",
+                              "status", row->ready, "containerStatuses", "imageID", row->image_id));
+    const struct cc_pod *pod = api_pod_of(json);
+    struct cc_agent_inputs inputs = op_inputs_of(pod, arena);
+
+    cc_object_unref(&pod->base);
+    api_set_free(set);
+    return inputs;
+}
+
+START_TEST(inputs__are_reported_only_if_all_are_known) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_agent_inputs inputs = inputs_of(&INPUTS[_i], &arena);
+
+    ck_assert_str_eq(inputs.variables, INPUTS[_i].variables);
+    ck_assert_int_eq(*inputs.images != '\0', INPUTS[_i].images != 0);
+    for (int other = 0; other < _i; other++)
+        ck_assert_int_eq(strcmp(inputs.images, inputs_of(&INPUTS[other], &arena).images) == 0,
+                         INPUTS[_i].images == INPUTS[other].images);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("environment");
     TCase *tcase = tcase_create("environment");
 
     tcase_add_loop_test(tcase, environment__condition, 0, CC_ARRAY_LENGTH(ROWS));
+    tcase_add_loop_test(tcase, inputs__are_reported_only_if_all_are_known, 0, CC_ARRAY_LENGTH(INPUTS));
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

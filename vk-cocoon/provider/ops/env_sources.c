@@ -15,15 +15,17 @@
 static const struct kind {
     struct cc_kube_resource resource;
     const char *ref, *key_ref; /* members of an item of envFrom, and of valueFrom */
-    bool is_base64;
+    bool is_base64, is_secret;
 } KINDS[] = {
     {{.api_version = "v1", .kind = "ConfigMap", .plural = "configmaps", .namespaced = true},
      "configMapRef",
      "configMapKeyRef",
+     false,
      false},
     {{.api_version = "v1", .kind = "Secret", .plural = "secrets", .namespaced = true},
      "secretRef",
      "secretKeyRef",
+     true,
      true},
 };
 
@@ -33,7 +35,8 @@ struct resolution {
     const struct vk_env_subject *subject;
     struct cc_arena *arena;
     struct vk_env_values *values;
-    json_t *sources; /* the data of each, by "<kind>/<name>"; null for one that does not exist */
+    json_t *sources;  /* the data of each, by "<kind>/<name>"; null for one that does not exist */
+    json_t *versions; /* likewise, what identifies the data of each that exists */
     size_t assignments, assigned_bytes;
 };
 
@@ -58,8 +61,15 @@ static int explain(const struct resolution *run, const struct kind *kind, const 
                       kind->resource.kind, run->namespace, name, cc_code_name(cause->code), cause->status);
 }
 
+static json_t *version_of(const struct kind *kind, const json_t *object, json_t *data) {
+    const json_t *metadata = cc_json_member(object, "metadata");
+
+    return kind->is_secret ? json_pack("[ss]", text_of(metadata, "uid"), text_of(metadata, "resourceVersion"))
+                           : json_incref(data);
+}
+
 /* *ret is a new reference: an object, or JSON null when there is no such source. */
-static int fetch(const struct resolution *run, const struct kind *kind, const char *name, json_t **ret,
+static int fetch(const struct resolution *run, const struct kind *kind, const char *name, const char *key, json_t **ret,
                  struct cc_err *err) {
     struct cc_kube_ref ref = {.resource = &kind->resource, .namespace = run->namespace, .name = name};
     json_t *object cc_cleanup(cc_json_decref_p) = NULL;
@@ -79,6 +89,8 @@ static int fetch(const struct resolution *run, const struct kind *kind, const ch
     json_t *data = cc_json_member(object, "data");
 
     *ret = rc != 0 ? json_null() : json_is_object(data) ? json_incref(data) : json_object();
+    if (rc == 0)
+        cc_json_set_new(run->versions, key, version_of(kind, object, *ret));
     return 0;
 }
 
@@ -92,7 +104,7 @@ static int read_source(struct resolution *run, const struct kind *kind, const js
     if (!data) {
         if (json_object_size(run->sources) == VK_ENV_SOURCES_MAX)
             return cc_err_set(err, CC_LIMIT, "there are more than %d Secrets and ConfigMaps", VK_ENV_SOURCES_MAX);
-        int rc = fetch(run, kind, name, &data, err);
+        int rc = fetch(run, kind, name, key, &data, err);
 
         if (rc != 0)
             return rc;
@@ -233,21 +245,35 @@ static int assign_lists(struct resolution *run, const char *env_from_text, const
     return rc;
 }
 
+static const char *digest_of(const json_t *versions, struct cc_arena *arena) {
+    char *text cc_cleanup(cc_free_p) = cc_json_dump_sorted(versions);
+    char digest[CC_DIGEST_BYTES];
+
+    cc_digest_of(text, strlen(text), digest);
+    return cc_arena_strdup(arena, digest);
+}
+
 int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject, struct cc_arena *arena,
                    struct vk_env_values *ret, struct cc_err *err) {
     const struct cc_container *container = cc_pod_agent_container(subject->pod);
     const struct cc_object_meta *meta = &subject->pod->base.meta;
     json_t *sources cc_cleanup(cc_json_decref_p) = json_object();
+    json_t *versions cc_cleanup(cc_json_decref_p) = json_object();
     struct resolution run = {.kube = kube,
                              .namespace = meta->namespace,
                              .subject = subject,
                              .arena = arena,
                              .values = ret,
-                             .sources = sources};
+                             .sources = sources,
+                             .versions = versions};
     struct cc_claim_record claim;
 
     *ret = (struct vk_env_values){.is_expanded = cc_flag_is_set(&meta->annotations, CC_KEY_EXPAND_ENV)};
     int rc = assign_lists(&run, container->env_from, container->env, err);
 
-    return rc == 0 && cc_claim_record_of(meta, arena, &claim) ? assign_lists(&run, claim.env_from, claim.env, err) : rc;
+    if (rc == 0 && cc_claim_record_of(meta, arena, &claim))
+        rc = assign_lists(&run, claim.env_from, claim.env, err);
+    if (rc == 0)
+        ret->sources = digest_of(versions, arena);
+    return rc;
 }

@@ -17,6 +17,9 @@ struct vk_env_values {
     struct cc_strmap skipped; /* why, by name */
     bool is_expanded;
     const char *unexpanded; /* otherwise, the first variable that refers to a defined one; NULL = none */
+    /* A digest of the ConfigMaps' data and of the Secrets' versions. It is published, so it must not let anyone test a
+     * guess of a Secret's value. */
+    const char *sources;
 };
 
 /* Reads each source once. Errors: DENIED, also for a Secret with a type of meta/credentials.h; NOT_FOUND for a source

@@ -174,6 +174,7 @@ static void write_file(struct vk_op *op, struct attempt *attempt) {
     }
     attempt->report.reason = CC_ENV_DELIVERED;
     attempt->report.is_expanded = values.is_expanded;
+    attempt->report.sources = values.sources;
     attempt->skipped = describe_skipped(&values.skipped, &op->arena);
     attempt->unexpanded = describe_unexpanded(values.unexpanded, &op->arena);
     attempt->report.message = cc_arena_printf(&op->arena, "%s%s%s", attempt->unexpanded,

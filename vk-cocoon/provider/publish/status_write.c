@@ -1,6 +1,7 @@
 #include "provider/publish/status_write.h"
 
 #include "base/alloc.h"
+#include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/host/address.h"
@@ -13,12 +14,15 @@
 #include "provider/state/network_rules.h"
 #include "runtime/image_name.h"
 
-/* Only a prepared image's name is published. That of another may be a private URL from a shared snapshot. */
+/* Only a prepared image's name is published. That of another may be a private URL from a shared snapshot,
+ * and says nothing about its content. */
 static const char *image_id_of(const struct vk_entry *entry) {
     const struct cc_container *container = cc_pod_agent_container(entry->pod);
 
     if (entry->vm && vk_prepared_parse(entry->vm->image, NULL))
         return entry->vm->image;
+    if (entry->vm && cc_digest_is_valid(entry->vm->image_digest))
+        return entry->vm->image_digest;
     return cc_text_or(cc_pod_annotation(entry->pod, CC_KEY_IMAGE), container ? container->image : NULL);
 }
 

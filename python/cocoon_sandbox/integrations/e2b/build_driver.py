@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator
 from ... import _specs
 from ..._api import Api, Object
 from ..._build.builder import Builder, Progress
+from ..._build.prefixes import build_key
 from ..._deadline import Deadline
 from ..._errors import ApiError, BuildError, Disturbed, Error, SandboxGone
 from ..._execute import check_tool
@@ -146,11 +147,26 @@ class Driver:
             raise BuildError("the template from which it starts was deleted meanwhile")
         return Builder(objects)
 
+    async def _find_equal(self, builder: Builder, plan: build_plan.Plan, deadline: Deadline) -> Reference | None:
+        """Records the build's digest, which stays empty if its inputs are unknown. A parent has its own images."""
+        build, inputs = self._build, await builder.inputs(deadline)
+        if not build.request or not inputs.images or not (build.boots or build.parent):
+            return None
+        digest = build_key(build.request, [None if build.parent else inputs.images, inputs.variables])
+        self._store.update(self._stored.reference, build, lambda now: None if now.outcome else {"digest": digest})
+        if plan.force or any(step.force for step in plan.steps):
+            return None
+        return next((each.reference for each in reversed(self._store.all(Built, build.name))
+                     if each.content.digest == digest and len({*each.content.tags, *build.tags}) <= limits.TAGS), None)
+
     async def _drive(self, plan: build_plan.Plan) -> Reference:
         steps, what = build_plan.steps_of(plan, bool(self._build.parent)), f"build of {self._build.name}"
         self.builder = builder = self._await_builder()
         deadline = Deadline(what, limits.BUILD_SECONDS, is_announced=False)
         if (await builder.progress(0, 0)).state == "new":
+            if equal := await self._find_equal(builder, plan, deadline):
+                self._log = Log(lines=["Reusing an equal build"])
+                return equal
             try:
                 with contextlib.ExitStack() as stack:
                     if any(step.archives for step in steps):

@@ -29,7 +29,7 @@ from .tokens import Purpose
 
 UPLOAD_PATH = re.compile(f"/uploads/({build_store.BUILD_ID.pattern})/(?P<hash>{build_plan.FILES_HASH})")
 _DEFAULT_IMAGES = ("e2bdev/base", "e2bdev/base:latest")  # what the SDKs send for the template `base`
-_FORMAT = 3  # raise it when equal inputs give a different result
+_FORMAT = 4  # raise it when equal inputs give a different result
 
 
 def _create(call: Call, kind: str, name: str, spec: Object, seconds: int) -> Object:
@@ -137,16 +137,11 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     spec = {name: value for name, value in rules.spec(machine).items() if name not in ("idle", "checkpoints")}
     # The server does not unpack uploads, so it takes a key's word for their hashes, and only for that key's builds.
     inputs = plan.model_dump(exclude={"force": True, "steps": {"__all__": {"force", "force_upload"}}})
-    digest = hashlib.sha256(json.dumps([_FORMAT, inputs, spec, parent and parent.uid, call.grant.account],
-                                       sort_keys=True).encode()).hexdigest()
-    fields: Object = {"machine": machine, "digest": digest, "parent": parent}
-    equal = [each for each in store.all(Built, build.name)
-             if each.content.digest == digest and len({*each.content.tags, *build.tags}) <= limits.TAGS]
-    if equal and not plan.force and not any(step.force for step in plan.steps):
-        fields["outcome"] = Outcome(snapshot=equal[-1].reference, lines=["Reusing an equal build"])
-    else:
-        spec.update({"fromSnapshot": parent.name} if parent else {})
-        fields.update(plan=plan, builder=reference_to(_create(call, SET, random_name("build"), spec, rules.build_seconds)))
+    request = hashlib.sha256(json.dumps([_FORMAT, inputs, spec, parent and parent.uid, call.grant.account],
+                                        sort_keys=True).encode()).hexdigest()
+    spec.update({"fromSnapshot": parent.name} if parent else {})
+    fields: Object = {"machine": machine, "request": request, "boots": spec["agent"].get("mode") == "run", "parent": parent, "plan": plan,
+                      "builder": reference_to(_create(call, SET, random_name("build"), spec, rules.build_seconds))}
 
     def decide(now: Build) -> Object:
         _check_waits(now)
@@ -154,7 +149,7 @@ def _start(call: Call, stored: Stored[Build]) -> None:
     try:
         started = store.update(stored.reference, build, decide, _specs.lifecycle(SET, limits.BUILD_RECORD_SECONDS))
     except (Error, Refusal):
-        store.delete("cocoonsets", fields.get("builder"))
+        store.delete("cocoonsets", fields["builder"])
         raise
     with contextlib.suppress(Refusal):  # the next request for its status tries again
         call.drivers.ensure(call.grant, call.api, started)

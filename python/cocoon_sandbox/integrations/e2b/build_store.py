@@ -40,7 +40,7 @@ class Content(BaseModel):
     plural: ClassVar[str]
     name: str  # of the template
     machine: Machine
-    digest: str = ""  # of the inputs, restrictions, credentials and key
+    digest: str = ""  # of the build's request, and of what the names in that have meant for its guest
 
 
 class Log(BaseModel):
@@ -60,6 +60,8 @@ class Build(Content):
     plural = "cocoonsets"
     id: str
     tags: list[str]
+    request: str = ""  # a digest of the steps, files, restrictions, credentials and key
+    boots: bool = False  # the builder's image is no snapshot
     uploads: list[str] = []
     holder: Reference | None = None  # the claim whose guest has the uploads
     builder: Reference | None = None

@@ -1,11 +1,13 @@
 """An image with one layer, in the archive format of `docker save`. The layer's bytes come from a hostile guest, and are
-only counted, hashed and stored."""
+only measured, hashed and stored."""
 import datetime
+import errno
 import hashlib
 import json
 import os
 import pathlib
 import re
+import shutil
 import tarfile
 from secrets import token_hex
 
@@ -13,11 +15,14 @@ from ._api import Object
 from ._archive import BLOCK
 from ._errors import Error, OutputTooLarge
 from ._streams import Sink
+from ._tar_gauge import TarGauge
 
 LAYER, END = "layer.tar", bytes(2 * BLOCK)
 NAME_CHARS_MAX = 255
 _COMPONENT = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
 _NAME = re.compile(rf"((?:[-a-z0-9.]+:\d+/)?{_COMPONENT}(?:/{_COMPONENT})*)(?::(\w[-\w.]{{0,127}}))?", re.ASCII)
+_SIZE = re.compile(rb"(\d{1,19}) (\d{1,19}) (/[^\0]{0,4094})\0")
+_SPARSE = "A sparse file takes its full size"
 
 
 def image_name(name: str) -> str:
@@ -49,17 +54,31 @@ class ImageArchive:
             raise OSError(error.errno, error.strerror, target) from None
         self.restart()
 
+    def check_size(self, report: bytes) -> None:
+        """Refuses a layer that cannot fit. `report` is the output of the guest's tool export-size."""
+        if not (found := _SIZE.fullmatch(report)):
+            raise Error(f"{self._what}: the guest sent a malformed size: {report[:100]!r}")
+        total, disk = int(found[1]), shutil.disk_usage(self._draft.parent)
+        sizes = f"the files take {total} bytes, of which {found[3].decode(errors='surrogateescape')!r:.300} has {int(found[2])}"
+        if total > self._limit:
+            raise OutputTooLarge(f"{self._what}: {sizes}, and the limit is {self._limit}. {_SPARSE}; remove what the image "
+                                 "does not need, or pass a larger limit")
+        if disk.total and total > disk.free:  # some file systems report no sizes
+            raise OSError(errno.ENOSPC, f"{self._what}: {sizes}, and only {disk.free} are free. {_SPARSE}; remove what the "
+                                        "image does not need, or write to another disk", str(self._target))
+
     def restart(self) -> Sink:
         """Returns the sink for the layer, and drops what an earlier one has taken."""
         self._file.seek(BLOCK)
         self._file.truncate()
-        self._hash, self._size = hashlib.sha256(), 0
+        self._hash, self._size, self._gauge = hashlib.sha256(), 0, TarGauge()
         return self._take
 
     def _take(self, data: bytes) -> None:
         self._size += len(data)
-        if self._size > self._limit:
-            raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes; pass a larger limit")
+        if not self._gauge.take(data, self._limit):
+            raise OutputTooLarge(f"{self._what}: with {'/' + self._gauge.name!r:.300}, the files exceed the limit of {self._limit} "
+                                 f"bytes. {_SPARSE}; remove what the image does not need, or pass a larger limit")
         self._hash.update(data)
         self._file.write(data)
 

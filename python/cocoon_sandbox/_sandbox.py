@@ -297,6 +297,8 @@ class Sandbox:
         """What was added, changed or deleted since the image, at or below the absolute `path`, sorted by path. Times,
         mounts and Cocoon's own files do not count. Root in the guest can hide a change.
 
+        Symbolic links in `path` are followed, and count themselves. Paths of more than 4,095 bytes are left out with a
+        warning, and their directory is listed.
         A change takes its path and about 8 bytes of `limit`. See docs/reference/guests.md#changes-and-exports."""
         return run_blocking(self.aio.changes(path, limit=limit, timeout=timeout))
 
@@ -304,7 +306,8 @@ class Sandbox:
                timeout: Duration | None = 3600) -> str:
         """Streams up to `limit` bytes of the sandbox's files into `file`, as an image for `docker load` and
         `kubectl cocoon image load`. Returns the image's `name`, by default the sandbox's with the tag latest.
-        After an error, `file` is as it was.
+        Files that exceed `limit` or the free space, and a path of more than 4,095 bytes, are refused before the
+        transfer. A sparse file takes its full size. After an error, `file` is as it was.
 
         The image has the sandbox's variables, user, working directory and its image's command. It lacks mounts, the
         variables from Secrets and the CA for credentials. Programs keep running, so stop those that write files.

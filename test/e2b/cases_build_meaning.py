@@ -164,6 +164,8 @@ COPY --from=other /file .
     expect("an equal build", builds.build(text, **options), name)
     raised(BuildError, "line 16 of the Dockerfile: COPY: in the stage or image 1: /none was not found", builds.build,
            text + "COPY --from=left /none .")
+    raised(BuildError, "with '/out/sparse', /out exceeds", builds.build,
+           f"FROM {IMAGE}\nRUN mkdir /out; dd of=/out/sparse bs=1M seek=300000 count=0\nFROM {IMAGE}\nCOPY --from=0 /out /")
     raised(BuildError, "line 9: RUN false", builds.build, text.replace("echo other > /file", "false"))
 
     def interrupt(line):

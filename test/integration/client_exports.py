@@ -5,8 +5,10 @@ import hashlib
 import json
 import os
 import pathlib
+import random
 import tarfile
 import tempfile
+from unittest import mock
 
 from client_cases import MIB, PATIENCE, expect, raised, start
 from cocoon_sandbox import ApiError, Change, Error, OutputTooLarge, Unsupported, attach
@@ -15,6 +17,7 @@ from cocoon_sandbox._copies import CLAIM_RECORD
 from cocoon_sandbox._image_archive import ImageArchive
 from cocoon_sandbox._image_settings import image_settings, public_variables
 from cocoon_sandbox._protocol import EXIT, HELLO, OPEN, RANGES, frame
+from cocoon_sandbox._tar_gauge import TarGauge
 
 
 def hostile_changes(_):
@@ -23,6 +26,32 @@ def hostile_changes(_):
         expect(f"the error for {bad[:20]} is printable", str(raised(Error, "the guest", parse_changes, "test", bad)).isprintable(), True)
     expect("order and repetitions", parse_changes("test", b"added /a.b\0added /a/\xff\0added /a\0changed /a\0changed /\0"),
            [Change("changed", "/"), Change("changed", "/a"), Change("added", "/a/\udcff"), Change("added", "/a.b")])
+    with mock.patch("cocoon_sandbox._changes.log") as log:
+        expect("directories with paths that are too long", parse_changes("test", b"added /a\0skipped /a\0skipped /b\0"),
+               [Change("added", "/a"), Change("changed", "/b")])
+    expect("the warnings", [call.args[-2:] for call in log.warning.call_args_list], [(2, "/a")])
+
+
+def header_of(name, size):
+    info = tarfile.TarInfo(name)
+    info.size = size
+    return info.tobuf(tarfile.GNU_FORMAT)
+
+
+def archives_are_measured_by_their_headers(_case):
+    chance = random.Random(1)
+    for _ in range(200):
+        sizes = [chance.choice([0, 1, 512, 3000]) for _ in range(chance.randrange(4))]
+        name = "\udcff\n" + "n" * chance.choice([1, 98, 600, 4093])
+        data = bytearray(b"".join(header_of("a" * chance.randrange(1, 300), size) + bytes(size + -size % 512) for size in sizes))
+        data += header_of(name, 300 << 30)
+        if is_damaged := chance.random() < 0.5:
+            data[chance.randrange(len(data))] = chance.randrange(256)
+        gauge, step = TarGauge(), chance.choice([7, 512, 1000, MIB])
+        fits = [gauge.take(bytes(data[offset:offset + step]), MIB) for offset in range(0, len(data), step)]
+        expect("the bytes that have arrived count", gauge.size >= len(data), True)
+        if not is_damaged:
+            expect("the end", (fits.index(False), gauge.name, gauge.size), (len(fits) - 1, name, len(data) + (300 << 30)))
 
 
 def hostile_layers(case):
@@ -37,6 +66,13 @@ def hostile_layers(case):
     for bad in (b"", bytes(512), bytes(1025), b"x" * 1024):
         raised(Error, "ends early", write, bad)
     raised(OutputTooLarge, "limit", write, bytes(MIB + 512))
+    raised(OutputTooLarge, "with '/var/log/lastlog', the files exceed", write, header_of("var/log/lastlog", 300 << 30))
+    with contextlib.closing(ImageArchive("test", str(target), 1 << 60)) as archive:
+        archive.check_size(b"512 0 /\0")
+        raised(OutputTooLarge, r"'/a\x1b' has 7", archive.check_size, b"%d 7 /a\x1b\0" % (1 << 61))
+        raised(OSError, "are free", archive.check_size, b"%d 7 /a\0" % (1 << 59))
+        for bad in (b"", b"1 1 /a", b"-1 1 /a\0", b"1 1 a\0", b"9" * 5000 + b" 1 /a\0"):
+            raised(Error, "malformed size", archive.check_size, bad)
     raised(ValueError, "not a regular file", write, file=folder)
     raised(FileNotFoundError, "missing/image.tar", write, file=folder / "missing/image.tar")
     expect("what the errors left", (os.listdir(folder), target.read_text()), (["image.tar"], "kept"))
@@ -91,4 +127,4 @@ def hostile_exports(case):
     expect("what the errors left", os.listdir(folder), [])
 
 
-CASES = [hostile_changes, hostile_layers, exported_variables, hostile_exports]
+CASES = [hostile_changes, archives_are_measured_by_their_headers, hostile_layers, exported_variables, hostile_exports]

@@ -9,11 +9,12 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import unittest
 
 sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration"))
 from client_cases import PATIENCE, Tenant, expect, expect_in, raised, wait
 from client_transfers import shell
-from cocoon_sandbox import OutputTooLarge, Unsupported, create
+from cocoon_sandbox import FileError, OutputTooLarge, Unsupported, create
 
 import plain_images
 from cases import run_suite
@@ -217,6 +218,56 @@ def commands_are_in_the_namespaces_of_an_init_system(case):
     expect("the new files", [name for name in contents_of(folder / "image.tar")[1] if name.endswith(("new", "/file"))], ["new", "var/lib/docker/new"])
 
 
+def add_odd_trees(box):
+    as_root(box, "mkdir /w; ln -s /srv/kept /w/link; ln -s loop /w/loop; ln -s ../srv /w/way; rm /srv/deleted; truncate -s 300G /w/sparse")
+
+
+def add_deep_tree(box):
+    """It is joined from two halves, since a shell cannot enter it."""
+    name = "n" * 250
+    half = f"{name}/" * 9
+    as_root(box, f"mkdir -p /d/{half} /half/{half}; mv /half/{name} /d/{half}; touch /d/work")
+
+
+def warning_of(call, *arguments):
+    with unittest.TestCase().assertLogs("cocoon_sandbox", "WARNING") as logs:
+        result = call(*arguments)
+    return result, "\n".join(logs.output)
+
+
+def odd_trees(case):
+    case.add_node()
+    user, folder = Tenant(case), tempfile.mkdtemp(dir=case.cluster.dir)
+    box = boot(case, user, case.cluster.image_of(furnished))
+    add_odd_trees(box)
+    expect("with links on the way", [changes_of(box, path) for path in ("/w/link", "/w/loop/a", "/w/way/deleted")],
+           [["added /w/link"], ["added /w/loop"], ["deleted /srv/deleted", "added /w/way"]])
+    raised(OutputTooLarge, f"of which '/w/sparse' has {300 << 30}", box.export, f"{folder}/image.tar", limit="48Mi")
+    add_deep_tree(box)
+    changes, warning = warning_of(changes_of, box, "/d")
+    expect("beside a deep directory", (len(changes), changes[-1]), (18, "added /d/work"))
+    expect_in("the warning", "the first at '/d/nnn", warning)
+    expect_in("that of kubectl cocoon diff", "are not listed", command(user, "diff", box.name, "/d")[2])
+    raised(FileError, "a path below /d/nnn", box.export, f"{folder}/image.tar", limit="48Mi")
+    expect("what the errors left", os.listdir(folder), [])
+
+
+def last_boot_layer():
+    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.8.0"], text=True).strip(), "boot-layer.tar")
+
+
+def odd_trees_in_a_guest_of_0_8(case):
+    case.add_node(VK_BOOT_LAYER=str(last_boot_layer()))
+    box, folder = boot(case, Tenant(case), case.cluster.image_of(furnished)), tempfile.mkdtemp(dir=case.cluster.dir)
+    box.export(f"{folder}/image.tar")
+    add_odd_trees(box)
+    expect("the changes", changes_of(box, "/srv"), ["deleted /srv/deleted"])
+    expect_in("the warning", "'/w/link' is a link", warning_of(changes_of, box, "/w/link")[1])
+    raised(OutputTooLarge, "with '/w/sparse'", box.export, f"{folder}/image.tar", limit="48Mi")
+    add_deep_tree(box)
+    raised(FileError, "remove that directory", box.changes)
+
+
 def old_guests_get_a_remedy(case):
     """Their cocoon-guest is that of 0.7.0."""
     case.add_node(VK_BOOT_LAYER=str(old_boot_layer()))
@@ -229,6 +280,8 @@ def old_guests_get_a_remedy(case):
 if __name__ == "__main__":
     plain_images.debian()
     old_boot_layer()
+    last_boot_layer()
     enter_namespace()
     sys.exit(run_suite([], [every_kind_of_change, a_prepared_sandbox_leaves_as_an_image, a_directory_boots,
-                            commands_are_in_the_namespaces_of_an_init_system, old_guests_get_a_remedy], cluster_class=Cluster))
+                            commands_are_in_the_namespaces_of_an_init_system, odd_trees, odd_trees_in_a_guest_of_0_8,
+                            old_guests_get_a_remedy], cluster_class=Cluster))

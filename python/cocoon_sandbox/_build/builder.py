@@ -1,6 +1,7 @@
 """The guest in which a build runs. Several clients may make the same calls at the same time, and the steps run once."""
 import contextlib
 import dataclasses
+import functools
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import Future
@@ -18,6 +19,7 @@ from .._process import Process
 from .._programs import Programs
 from .._relay import NarrowCall
 from .._streams import Collector
+from .._tar_gauge import TarGauge
 from .._waiting import offload, wait
 from .plan import Image
 from .prefixes import Inputs
@@ -193,12 +195,13 @@ class Builder(Programs, Files):
         argument "build", and packs as for a download."""
         async def attempt() -> None:
             file.truncate(file.seek(0))
-            await run_tool(self._guest, deadline, Collector(deadline.what, on_stdout=take), "pack", path, 0, "build")
+            collector = Collector(deadline.what, on_stdout=functools.partial(take, TarGauge()))
+            await run_tool(self._guest, deadline, collector, "pack", path, 0, "build")
 
-        def take(data: bytes) -> None:
-            if file.tell() + len(data) > limit:
-                raise BuildError(f"{deadline.what}: {path} exceeds the {max(limit, 0)} bytes that this copy between stages "
-                                 "may still take; copy less, or free space in the temporary directory")
+        def take(gauge: TarGauge, data: bytes) -> None:
+            if not gauge.take(data, limit):
+                raise BuildError(f"{deadline.what}: with {path + gauge.name[1:]!r:.300}, {path} exceeds the {max(limit, 0)} bytes that "
+                                 "this copy between stages may still take; copy less, or free space in the temporary directory")
             file.write(data)
         await repeating(attempt)
 

@@ -11,7 +11,7 @@ def _parser() -> argparse.ArgumentParser:
                                 "image. Root in the guest can hide a change.", "10m")
     add = parser.add_argument
     add("sandbox", metavar="NAME", help="as `kubectl cocoon list` shows it")
-    add("path", metavar="PATH", nargs="?", default="/", help="list only the changes at or below this absolute path")
+    add("path", metavar="PATH", nargs="?", default="/", help="list only the changes at or below this absolute path, and of links in it")
     add("-o", "--output", choices=["json"], help="print a list of objects with kind and path")
     add("--limit", default="32Mi", metavar="QUANTITY", help="the most that the guest may send (default 32Mi)")
     return parser

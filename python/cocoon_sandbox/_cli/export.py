@@ -14,7 +14,7 @@ def _parser() -> argparse.ArgumentParser:
     add("sandbox", metavar="NAME", help="as `kubectl cocoon list` shows it")
     add("file", metavar="FILE", help="the archive, such as image.tar")
     add("-t", "--tag", metavar="IMAGE[:TAG]", help="the image's name (default NAME:latest)")
-    add("--limit", default="64Gi", metavar="QUANTITY", help="the most that the guest may send (default 64Gi)")
+    add("--limit", default="64Gi", metavar="QUANTITY", help="the most that the files may take, sparse ones in full (default 64Gi)")
     return parser
 
 

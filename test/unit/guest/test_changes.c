@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/sysmacros.h>
 
 #include "files/attributes.h"
@@ -69,10 +70,10 @@ static void open_view(struct cg_view *view) {
     ck_assert(cg_view_init(view, open("root", O_PATH), open("image", O_RDONLY), open("disk", O_RDONLY), table));
 }
 
-/* Each record of `expected` ends with a semicolon. */
-static void expect_changes(const char *top, const char *expected) {
+/* Each record ends with a semicolon. The caller frees them. */
+static char *changes_of(const char *top) {
     struct cg_view view __attribute__((cleanup(cg_view_done)));
-    char *text CG_AUTO_FREE = NULL;
+    char *text = NULL;
     size_t bytes = 0;
     FILE *out = open_memstream(&text, &bytes);
 
@@ -81,6 +82,12 @@ static void expect_changes(const char *top, const char *expected) {
     ck_assert(fclose(out) == 0 && chdir(directory) == 0);
     for (char *end = text; (end = memchr(end, '\0', bytes - (size_t)(end - text)));)
         *end = ';';
+    return text;
+}
+
+static void expect_changes(const char *top, const char *expected) {
+    char *text CG_AUTO_FREE = changes_of(top);
+
     ck_assert_str_eq(text, expected);
 }
 
@@ -166,6 +173,92 @@ START_TEST(changes__mount_points_and_our_files_are_left_out) {
 }
 END_TEST
 
+static void add_link(const char *tree, const char *path, const char *target) {
+    char *whole CG_AUTO_FREE = cg_format("%s/%s%s", directory, tree, path);
+
+    ck_assert(cg_make_parents(whole) && symlink(target, whole) == 0);
+}
+
+static void link_in_guest(const char *path, const char *target) {
+    add_link("root", path, target);
+    add_link("disk/upper", path, target);
+}
+
+START_TEST(changes__links_on_the_way_count_and_are_followed) {
+    put_in_image("/usr/lib/kept", "");
+    put("image", "/usr/lib/gone", "");
+    put("disk/upper", "/usr/lib/gone", "");
+    put("image", "/shape/a", "");
+    write_in_guest("/shape", "");
+    write_in_guest("/usr/lib/new", "");
+    add_link("image", "/lib", "usr/lib");
+    add_link("root", "/lib", "usr/lib");
+    link_in_guest("/w/kept", "/lib/kept");
+    link_in_guest("/w/up", "../../lib/../lib/.");
+    link_in_guest("/w/dangling", "none");
+    link_in_guest("/w/loop", "loop/a");
+    expect_changes("/w/kept", "added /w/kept;");
+    expect_changes("/lib", "deleted /usr/lib/gone;added /usr/lib/new;");
+    expect_changes("/lib/gone", "deleted /usr/lib/gone;");
+    expect_changes("/lib/kept", "");
+    expect_changes("/w/up/new", "added /usr/lib/new;added /w/up;");
+    expect_changes("/w/dangling", "added /w/dangling;");
+    expect_changes("/w/loop/b", "added /w/loop;");
+    expect_changes("/shape/a", "changed /shape;");
+}
+END_TEST
+
+/* Nested directories below /deep. Each level of a walk takes descriptors, of which a guest's tools have 65,536. */
+static void nest(const char *name, int depth) {
+    ck_assert(setrlimit(RLIMIT_NOFILE, &(struct rlimit){4096, 4096}) == 0);
+    write_in_guest("/deep", NULL);
+    write_in_guest("/work", "");
+    ck_assert(chdir("root/deep") == 0);
+    for (int i = 0; i < depth; i++)
+        ck_assert(mkdir(name, 0755) == 0 && chdir(name) == 0);
+}
+
+/* From the top, since the paths are too long. */
+static void remove_nest(const char *name) {
+    char *inner CG_AUTO_FREE = cg_format("deep/%s", name);
+
+    ck_assert(chdir(directory) == 0 && chdir("root") == 0);
+    while (rename(inner, "next") == 0)
+        ck_assert(rename("next", "deep") == 0);
+}
+
+START_TEST(changes__a_very_deep_directory_costs_no_other_change) {
+    char name[251] = "";
+    size_t bytes = _i ? 1 : sizeof name - 1;
+    struct cg_view view __attribute__((cleanup(cg_view_done)));
+
+    nest(memset(name, 'n', bytes), (int)(PATH_MAX / (bytes + 1)) + 1);
+    char *text CG_AUTO_FREE = changes_of("/");
+    const char *skipped = strstr(text, "n;skipped /deep/n");
+
+    ck_assert(skipped && strcspn(skipped + 2, ";") > PATH_MAX - sizeof name);
+    ck_assert_str_eq(strchr(skipped + 2, ';'), ";added /work;");
+    expect_changes("/work", "added /work;");
+    open_view(&view);
+    ck_assert(!cg_export_print_size(&view, stdout) && errno == ENAMETOOLONG);
+    remove_nest(name);
+}
+END_TEST
+
+START_TEST(export__its_size_counts_holes_and_each_file_once) {
+    struct cg_view view __attribute__((cleanup(cg_view_done)));
+    char text[100] = "";
+    FILE *out = fmemopen(text, sizeof text, "w");
+
+    write_in_guest("/a", "1");
+    write_in_guest("/sparse file", "");
+    ck_assert(truncate("root/sparse file", (off_t)300 << 30) == 0 && link("root/sparse file", "root/twin") == 0);
+    open_view(&view);
+    ck_assert(cg_export_print_size(&view, out) && fclose(out) == 0);
+    ck_assert_str_eq(text, "322122549760 322122547200 /sparse file"); /* with four headers and one block */
+}
+END_TEST
+
 START_TEST(export__links_stay_links_and_whiteout_names_are_left_out) {
     write_in_guest("/a", "text");
     write_in_guest("/.wh.a", "");
@@ -204,11 +297,15 @@ int main(void) {
     Suite *suite = suite_create("changes");
     TCase *tcase = tcase_create("all");
 
+    tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, changes__a_copy_counts_only_if_it_differs);
     tcase_add_test(tcase, changes__files_outside_the_upper_directory_are_not_read);
     tcase_add_test(tcase, changes__a_volume_is_compared_as_a_whole);
     tcase_add_test(tcase, changes__mount_points_and_our_files_are_left_out);
+    tcase_add_test(tcase, changes__links_on_the_way_count_and_are_followed);
+    tcase_add_loop_test(tcase, changes__a_very_deep_directory_costs_no_other_change, 0, 2);
+    tcase_add_test(tcase, export__its_size_counts_holes_and_each_file_once);
     tcase_add_test(tcase, export__links_stay_links_and_whiteout_names_are_left_out);
     tcase_add_test(tcase, attributes__a_record_counts_its_own_length);
     tcase_add_test(tcase, mount_table__malformed_lines_are_refused);

@@ -18,7 +18,7 @@
 
 struct walk {
     const struct cg_view *view;
-    const char *top;
+    const struct cg_words *tops; /* from cg_view_resolve */
     FILE *out;
     /* The overlay's index shows a write under all of a file's names, and the upper directory has only one of them. */
     bool has_indexed_files;
@@ -41,6 +41,22 @@ static bool is_within(const char *path, const char *directory) {
     const char *rest = cg_after(path, directory);
 
     return rest && (!*rest || *rest == '/');
+}
+
+static bool is_wanted(const struct walk *walk, const char *path) {
+    for (size_t i = 0; i < walk->tops->count; i++) {
+        if (is_within(path, walk->tops->items[i]))
+            return true;
+    }
+    return false;
+}
+
+static bool is_on_the_way(const struct walk *walk, const char *path) {
+    for (size_t i = 0; i < walk->tops->count; i++) {
+        if (is_within(walk->tops->items[i], path))
+            return true;
+    }
+    return false;
 }
 
 static bool report(const struct walk *walk, const char *kind, const char *path) {
@@ -164,6 +180,7 @@ static bool visit(struct walk *walk, const struct level *parent, const char *nam
 
 static bool visit_entries(struct walk *walk, const struct level *level, const char *path) {
     struct cg_words names __attribute__((cleanup(cg_words_done))) = {0};
+    bool has_skipped = false;
 
     if (!cg_directory_list(level->is_merged ? level->upper : level->present, &names) ||
         ((!level->is_merged || walk->has_indexed_files) && !cg_directory_list(level->original, &names)))
@@ -173,12 +190,12 @@ static bool visit_entries(struct walk *walk, const struct level *level, const ch
     for (size_t i = 0; i < names.count; i++) {
         char *child CG_AUTO_FREE = cg_child_path(path, names.items[i]);
 
-        if (!child)
-            return cg_fail("list %.200s", path);
-        if ((is_within(child, walk->top) || is_within(walk->top, child)) && !visit(walk, level, names.items[i], child))
+        has_skipped |= !child;
+        if (child && (is_wanted(walk, child) || is_on_the_way(walk, child)) &&
+            !visit(walk, level, names.items[i], child))
             return false;
     }
-    return true;
+    return !has_skipped || !is_wanted(walk, path) || report(walk, "skipped", path);
 }
 
 /* An opaque directory hides the image's, and a redirected one shows another of the image's. */
@@ -211,7 +228,9 @@ static bool visit(struct walk *walk, const struct level *parent, const char *nam
         return file.state == CG_FILE_OURS || !is_in_image || report(walk, "deleted", path);
     if (is_in_image && !find_change(walk, parent, name, path, &file, &original, &has_changed))
         return cg_fail("compare %s with the image", path);
-    if (has_changed && is_within(path, walk->top) && !report(walk, is_in_image ? "changed" : "added", path))
+    bool is_replaced = is_in_image && (file.status.st_mode & S_IFMT) != (original.st_mode & S_IFMT);
+
+    if (has_changed && (is_replaced || is_wanted(walk, path)) && !report(walk, is_in_image ? "changed" : "added", path))
         return false;
     return !S_ISDIR(file.status.st_mode) || descend(walk, parent, name, path, &file);
 }
@@ -231,8 +250,10 @@ static bool find_indexed_files(int disk, bool *ret) {
 
 bool cg_changes_print(const struct cg_view *view, const char *top, FILE *out) {
     struct level root __attribute__((cleanup(level_done))) = {-1, -1, -1, true};
-    struct walk walk = {.view = view, .top = top, .out = out};
+    struct cg_words tops __attribute__((cleanup(cg_words_done))) = {0};
+    struct walk walk = {.view = view, .tops = &tops, .out = out};
 
+    cg_view_resolve(view, top, &tops);
     if (!cg_directory_open(view->disk, "upper", &root.upper) || root.upper < 0 ||
         !find_indexed_files(view->disk, &walk.has_indexed_files))
         return cg_fail("open the overlay's directories");

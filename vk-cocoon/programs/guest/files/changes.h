@@ -6,8 +6,11 @@
 
 #include "files/view.h"
 
-/* Prints "added PATH", "changed PATH" or "deleted PATH" with a final NUL, for each difference at or below `top`, which
- * is "" for the root. Times do not count, and the contents of a deleted directory are not listed.
+/* Prints "added PATH", "changed PATH" or "deleted PATH" with a final NUL, for each difference at or below the absolute
+ * `top`. Links on the way to it are followed, and count themselves, as does a directory on the way that was deleted or
+ * has another type now. Times do not count, and the contents of a deleted directory are not listed. "skipped PATH"
+ * names a directory with entries whose paths would not fit into PATH_MAX. No image has such entries, so they were
+ * added.
  *
  * It reads the overlay's upper directory and the volumes. Only after a write to a file that has several names in the
  * image does it also list the image's directories. A failure is printed, and sets errno. */

@@ -18,12 +18,13 @@
 
 typedef bool disk_tool(const struct cg_view *view, const char *path);
 
-/* A path that does not exist may have been deleted, so it is taken as it is. */
 static bool print_changes(const struct cg_view *view, const char *path) {
-    char *resolved CG_AUTO_FREE = realpath(path, NULL);
-    const char *top = resolved ? resolved : path;
+    return cg_changes_print(view, path, stdout);
+}
 
-    return cg_changes_print(view, cg_equal(top, "/") ? "" : top, stdout);
+static bool print_size(const struct cg_view *view, const char *path) {
+    (void)path;
+    return cg_export_print_size(view, stdout);
 }
 
 static bool export(const struct cg_view *view, const char *path) {
@@ -42,11 +43,16 @@ static bool print_config(const struct cg_view *view, const char *path) {
     return data ? cg_write_all(STDOUT_FILENO, data, bytes) : errno == ENOENT || cg_fail("read " CG_IMAGE_PATH);
 }
 
+/* Guests of 0.8.0 lack `diff`, which tells a client that their `changes` misses links. */
 static disk_tool *find_tool(const char *name) {
     static const struct {
         const char *name;
         disk_tool *run;
-    } tools[] = {{"changes", print_changes}, {"export", export}, {"image-config", print_config}};
+    } tools[] = {{"changes", print_changes},
+                 {"diff", print_changes},
+                 {"export", export},
+                 {"export-size", print_size},
+                 {"image-config", print_config}};
 
     for (size_t i = 0; name && i < CG_LENGTH(tools); i++) {
         if (cg_equal(name, tools[i].name))

@@ -1,4 +1,4 @@
-/* The tools `changes`, `export` and `image-config`, which read the disks below the root file system. */
+/* The tools for changes and exports, which read the disks below the root file system. */
 #ifndef CG_FILES_DISK_TOOLS_H
 #define CG_FILES_DISK_TOOLS_H
 

@@ -16,6 +16,7 @@
 #include "system/io.h"
 
 #define VOLUME_PREFIX "volume-"
+#define LINKS_MAX 40 /* on the way to one file, as in Linux */
 
 enum {
     OURS = 1,        /* with all that is below it */
@@ -208,9 +209,9 @@ static bool hide_if_unused(const struct cg_view *view, const struct place *place
         char *path CG_AUTO_FREE = cg_child_path(place->path, names.items[i]);
         struct cg_file child __attribute__((cleanup(cg_file_done))) = {0};
 
-        if (!path || !cg_view_find(view, directory, names.items[i], path, &child))
+        if (path && !cg_view_find(view, directory, names.items[i], path, &child))
             return false;
-        if (child.state == CG_FILE_PRESENT)
+        if (!path || child.state == CG_FILE_PRESENT)
             return true;
     }
     if (names.count > 0 || place->roles & CREATED)
@@ -243,4 +244,50 @@ bool cg_view_find(const struct cg_view *view, int parent, const char *name, cons
     else if (S_ISREG(ret->status.st_mode) && place->roles & OVERWRITTEN && is_in_image)
         use_original(view, path, &original, ret);
     return is_in_image || hide_if_unused(view, place, ret);
+}
+
+/* Goes along `way`, which it modifies, up to the first link or "..". Returns the way from the root that is equivalent
+ * after that step, which the caller frees, or nullptr at the end. */
+static char *advance(const struct cg_view *view, char *way, struct cg_words *into) {
+    char *reached CG_AUTO_FREE = cg_format("%s", "");
+    int directory CG_AUTO_CLOSE = fcntl(view->root, F_DUPFD_CLOEXEC, 0);
+
+    while (way) {
+        const char *name = cg_field(&way, "/"), *rest = way ? way : "";
+        struct cg_file file __attribute__((cleanup(cg_file_done))) = {0};
+        char target[PATH_MAX] = "";
+        int inner = -1;
+
+        if (!*name || cg_equal(name, "."))
+            continue;
+        if (cg_equal(name, ".."))
+            return cg_format("%.*s/%s", *reached ? (int)(strrchr(reached, '/') - reached) : 0, reached, rest);
+        char *path = cg_format("%s/%s", reached, name);
+        bool is_present = cg_view_find(view, directory, name, path, &file) && file.state == CG_FILE_PRESENT;
+
+        if (is_present && readlinkat(file.parent, file.name, target, sizeof target - 1) > 0) {
+            cg_words_add(into, path);
+            free(path);
+            return cg_format("%s/%s/%s", *target == '/' ? "" : reached, target, rest);
+        }
+        if (is_present)
+            cg_directory_open(file.parent, file.name, &inner);
+        cg_close(&directory);
+        directory = inner;
+        free(reached);
+        reached = path;
+    }
+    cg_words_add(into, reached);
+    return nullptr;
+}
+
+void cg_view_resolve(const struct cg_view *view, const char *path, struct cg_words *into) {
+    char *way CG_AUTO_FREE = cg_format("%s", path);
+
+    for (size_t first = into->count; way && into->count - first <= LINKS_MAX;) {
+        char *next = advance(view, way, into);
+
+        free(way);
+        way = next;
+    }
 }

@@ -31,4 +31,8 @@ struct cg_file {
 bool cg_view_find(const struct cg_view *view, int parent, const char *name, const char *path, struct cg_file *ret);
 void cg_file_done(struct cg_file *file);
 
+/* Follows the absolute `path` through the view, and adds the path of each link on the way and then that of its end.
+ * What does not exist is taken as it is. A loop has no end. */
+void cg_view_resolve(const struct cg_view *view, const char *path, struct cg_words *into);
+
 #endif

@@ -220,7 +220,7 @@ $(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
 	$(say) TAR $@
 	$(QUIET)hack/boot-layer $< $@
 
-# The TLS server alone, for bench_kubelet.
+# The TLS server alone, for the benches.
 $(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -371,13 +371,6 @@ valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$
 USUAL_BENCHES := bench,bench-calls
 bench: ## each call beside its floor, and the daemons' own cost; BENCHES='bench*' runs all benches
 	@VARIANT=release test/run '$(or $(BENCHES),$(USUAL_BENCHES))'
-.PHONY: bench-cost plot-cost
-bench-cost: ## CPU, API requests and memory beside the baseline, and by namespace size; BENCH_COST_PARTS
-	@VARIANT=release test/run bench-cost
-plot-cost: ## draws docs/reference/cost-by-size.svg from the last run of bench-cost
-	@test -s build/cost_by_size.csv || { echo "plot-cost: no measurements; run make bench-cost first"; exit 1; }
-	@hack/deps plot
-	@gnuplot -c test/bench/cost_by_size.gnuplot build/cost_by_size.csv docs/reference/cost-by-size.svg
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SIMULATOR)
 	@$(SIMULATOR) --runs $(or $(SEEDS),500) $(if $(FIRST),--first $(FIRST))

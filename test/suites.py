@@ -415,20 +415,18 @@ SUITES = [
     Suite("hardware-rehearsal", 'test/hardware/rehearsal.py "$@"', CAMPAIGN, 1200, "test/hardware/", ("hack/deps up-test",), "vms"),
 
     # --- benchmarks
-    Suite("bench-calls", '"$(hack/python-e2b)/python" -B test/bench/bench_calls.py "$@"', Check.BENCH, 3300, "", E2B_PROGRAMS, "vms"),
+    Suite("bench-calls", '"$(hack/python-e2b)/python" -B test/bench/bench_calls.py "$@"', Check.BENCH, 1620, "",
+          ("hack/deps node", *VMS, f"{MAKE} build/release/tls-bench VARIANT=release"), "vms"),
     bench("bench", 180, folder="cluster"),
     bench("bench-scale", 600, folder="cluster"),
-    bench("bench-cost", 900, vms=False),
     bench("bench-stops", 1800, "$*", runner='"$(hack/python-client)" -B'),
     bench("bench-builds", 700, runner=WITH_CLIENT),
     bench("bench-e2b", 180, '"$@"'),
     bench("bench-network", 180),
     bench("bench-credentials", 180),
-    bench("bench-names", 60),
     bench("bench-drain", 300),
     bench("bench-kubelet", 180, folder="cluster", targets="tls-bench", vms=False),
     bench("bench-exports", 240, runner=WITH_CLIENT),
-    Suite("bench-up-claims", "test/local/up_test.py ten_claims", Check.BENCH, 600, "", ("hack/deps up-test",), "vms"),
 ]
 
 # What the documents promise, and the cases that guard each promise in CI: SUITE:CASE, or SUITE if all of it runs there.

@@ -1,6 +1,5 @@
 """make bench, credentials: what the proxy adds to a request, and its memory with 100 simulated guests. It needs root."""
 import contextlib
-import json
 import os
 import pathlib
 import resource
@@ -15,7 +14,7 @@ import bench
 from bench import in_turns, memory, row
 from bench_scale import percentile
 from cases import Case, cocoonset, expect, is_ready
-from cluster import REPO, Mismatch, enter_namespace, signal_all, wait
+from cluster import enter_namespace, signal_all, wait
 from credential_lab import CredentialCluster, Lab, egress, proxy_pids, served
 from https_probe import API, exchange
 
@@ -43,6 +42,7 @@ def measure(case):
     for name in keys:
         lab.await_reason("Ready", name)
     signal_all(host.guest_pids(), signal.SIGSTOP)  # their counters would keep the machine busy
+    case.stack.callback(signal_all, host.guest_pids(), signal.SIGCONT)
     guests, direct = {name: lab.guest(name) for name in keys}, lab.guest("direct")
     [proxy] = proxy_pids(host)
     row(f"{GUESTS} guests with a key each: load average", os.getloadavg()[0], "")
@@ -67,25 +67,11 @@ def measure(case):
     row("  through the proxy: slower by", statistics.median(through) - statistics.median(without), "ms")
 
 
-def main():
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    cluster = CredentialCluster(tempfile.mkdtemp(prefix="cocoon-credentials-"))
-    try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        case = Case(cluster, "bench")
-        case.watch.running = contextlib.nullcontext  # stopped guests do not respond
-        with case:
-            measure(case)
-    except Mismatch as mismatch:
-        sys.exit(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
-    finally:
-        for host in cluster.nodes:
-            signal_all(host.guest_pids(), signal.SIGCONT)
-        cluster.stop()
-    (REPO / "build/bench_credentials.json").write_text(json.dumps(bench.rows))
-    print(f"bench_credentials: {bench.missed} bars missed")
-    sys.exit(int(bench.missed > 0))
+def in_a_case(cluster):
+    case = Case(cluster, "bench")
+    case.watch.running = contextlib.nullcontext  # stopped guests do not respond
+    with case:
+        measure(case)
 
 
 if __name__ == "__main__":
@@ -93,4 +79,5 @@ if __name__ == "__main__":
         print("bench_credentials: skipped: it needs root")
         sys.exit(0)
     enter_namespace()
-    main()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    bench.run("bench_credentials", in_a_case, CredentialCluster(tempfile.mkdtemp(prefix="cocoon-credentials-")))

@@ -2,7 +2,6 @@
 """Part of make bench: the memory of the E2B-compatible server, on simulated guests.
 SANDBOXES (200) and UPLOAD_MIB (1024) set the sizes."""
 import concurrent.futures
-import json
 import os
 import pathlib
 import sys
@@ -48,7 +47,4 @@ def memory(case):
     bench.row("the upload's speed", speed, "MiB/s")
 
 
-status = run_suite([], [memory], cluster_class=harness.SimulatedCluster)
-(harness.REPO / "build/bench_e2b.json").write_text(json.dumps(bench.rows))
-print(f"bench_e2b: {bench.missed} bars missed")
-sys.exit(status or int(bench.missed > 0))
+bench.finish("bench_e2b", run_suite([], [memory], cluster_class=harness.SimulatedCluster))

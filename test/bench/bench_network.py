@@ -1,7 +1,6 @@
 """make bench, the guests' firewall: from a policy's write to its effect, memory, throughput, and the cost to a wake.
 BENCH_NETWORK_GUESTS changes the scale: there are 5 policies and 25 ordinary pods for each guest."""
 import concurrent.futures
-import json
 import os
 import pathlib
 import queue
@@ -17,7 +16,7 @@ import bench
 from bench import idle, memory, row
 from bench_scale import SET_PATH, percentile
 from cases import SET, cocoonset, is_ready
-from cluster import REPO, Mismatch, enter_namespace, signal_all, wait
+from cluster import Mismatch, enter_namespace, signal_all, wait
 from network_lab import INTERNET, LabCluster
 from played_nodes import PODS, follow
 
@@ -154,17 +153,7 @@ class Bench:
 def main():
     cluster = LabCluster(tempfile.mkdtemp(prefix="cocoon-network-"))
     cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount")
-    try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        Bench(cluster).run()
-    except Mismatch as mismatch:
-        sys.exit(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
-    finally:
-        cluster.stop()
-    (REPO / "build/bench_network.json").write_text(json.dumps(bench.rows))
-    print(f"bench_network: {bench.missed} bars missed")
-    sys.exit(int(bench.missed > 0))
+    bench.run("bench_network", lambda started: Bench(started).run(), cluster)
 
 
 if __name__ == "__main__":

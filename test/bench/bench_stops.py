@@ -25,7 +25,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import bench
 from cases import expect
 from cluster import Node, enter_namespace, wait
-from contenders import THIS_BUILD, BuildCluster, builds_of, finish
+from contenders import THIS_BUILD, BuildCluster, builds_of
 from guest_pulse import Pulse, longest_gap
 from large_guests import DATA, FULL_MIB, MIB, PATIENCE, LargeGuests, medians
 from node_meter import Cost
@@ -168,7 +168,7 @@ def main() -> None:
                     rounds[build].append(build.call(part, guest))
                 released[part] = medians(rounds[release]) if release in rounds else released["fork"]
                 report(guest, part, medians(rounds[this]), released[part])
-    finish("bench_stops")
+    bench.finish("bench_stops")
 
 
 if __name__ == "__main__":

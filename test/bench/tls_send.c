@@ -1,4 +1,4 @@
-/* What mbedTLS alone encrypts and sends, for bench_kubelet: the kubelet API's TLS settings, a blocking socket and full
+/* What mbedTLS alone encrypts and sends, for the benches: the kubelet API's TLS settings, a blocking socket and full
  * records from memory. They look like a port-forward over WebSocket, so that the same client reads both.
  *
  *   tls-bench MIB < a connected socket */

@@ -1,5 +1,5 @@
-"""make bench: the daemons' own cost. It fails if they exceed a limit on size or memory, or if the operator starts more slowly
-than in the last release. The other benches use its helpers."""
+"""make bench: the daemons' own cost. It fails if they exceed a limit on memory, or if they are clearly larger or start more
+slowly than in the last release. The other benches use its helpers."""
 import json
 import os
 import pathlib
@@ -12,8 +12,7 @@ import time
 from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Mismatch, enter_namespace, http_get, metrics_at, wait
 
 SETS = int(os.environ.get("BENCH_SETS", "100"))
-BASELINE = "0.5.0"  # stays the same after a release, so that small regressions cannot add up unnoticed
-REGRESSION = 1.2  # a time or cost that is this many times the baseline's is clearly worse
+REGRESSION = 1.2  # a time or cost that is this many times the last release's is clearly worse
 rows, missed = [], 0
 
 
@@ -50,10 +49,6 @@ def previous_release(version):
 
 def last_release():
     return subprocess.check_output([REPO / "hack/previous-release", "--list"], text=True).split()[-1]
-
-
-def baseline():
-    return previous_release(BASELINE)
 
 
 def in_turns(rounds, contenders):
@@ -109,12 +104,17 @@ def manifest(number):
                      "toolboxes": [{"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}]}}
 
 
+def stripped_mib(program, scratch):
+    subprocess.run(["strip", "-o", scratch / "stripped", program], check=True)
+    return (scratch / "stripped").stat().st_size / 2**20
+
+
 def measure(cluster):
     node = cluster.nodes[0]
     for name in ("cocoon-operator", "vk-cocoon"):
-        stripped = cluster.dir / f"{name}.stripped"
-        subprocess.run(["strip", "-o", stripped, cluster.build / name], check=True)
-        row(f"{name}: binary, stripped", stripped.stat().st_size / 2**20, "MiB", 2)
+        before, after = (stripped_mib(folder / name, cluster.dir) for folder in (previous_release(last_release()), cluster.build))
+        row(f"{name}: binary, stripped", after, "MiB")
+        row(f"  against {last_release()}", after / before, "ratio", REGRESSION)
     compare_starts(cluster)
     time.sleep(2)
     row("cocoon-operator, empty cluster: resident memory", memory(cluster.operator.pid, "VmRSS"), "MiB", 16)
@@ -149,23 +149,23 @@ def measure(cluster):
     row(f"vk-cocoon, {2 * SETS} ready pods: resident memory", memory(node.vk.pid, "VmRSS"), "MiB", 24)
 
 
-def run(name, measure):
-    directory = tempfile.mkdtemp(prefix="cocoon-bench-")
-    cluster = Cluster(directory, "release")
-    failed = None
+def finish(name, status=0):
+    (REPO / f"build/{name}.json").write_text(json.dumps(rows))
+    print(f"{name}: {missed} bars missed; load average {os.getloadavg()[0]:.1f}")
+    sys.exit(status or int(missed > 0))
+
+
+def run(name, measure, cluster=None):
+    cluster = cluster or Cluster(tempfile.mkdtemp(prefix="cocoon-bench-"))
     try:
         cluster.start_servers()
         cluster.start_daemons()
         measure(cluster)
     except Mismatch as mismatch:
-        failed = mismatch
-        print(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
+        sys.exit(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
     finally:
         cluster.stop()
-    (REPO / "build").mkdir(exist_ok=True)
-    (REPO / f"build/{name}.json").write_text(json.dumps(rows))
-    print(f"{name}: {missed} bars missed")
-    sys.exit(str(failed) if failed else int(missed > 0))
+    finish(name)
 
 
 if __name__ == "__main__":

@@ -7,7 +7,6 @@ import json
 import math
 import os
 import pathlib
-import re
 import socket
 import statistics
 import struct
@@ -17,25 +16,14 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 import kubelet_suite  # noqa: E402
-from bench import REGRESSION, cpu_ms, in_turns, previous_release  # noqa: E402
+from bench import REGRESSION, cpu_ms, finish, in_turns, memory, previous_release, row  # noqa: E402
 from cases import cocoonset, is_ready  # noqa: E402
-from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
+from cluster import Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 
 ROUNDS = int(os.environ.get("BENCH_EXECS", "200"))
 MIB = int(os.environ.get("BENCH_FORWARD_MIB", "512"))
 SESSIONS, FORWARD_ROUNDS, WARM_UPS = 100, 5, 5
-RELEASE = "0.8.0"  # its agent runs beside this operator, which refuses that of bench.BASELINE
-rows, missed = [], 0
-
-
-def row(what, value, unit, least=None, most=None):
-    global missed
-    bar = f">= {least}" if least is not None else f"<= {most}" if most is not None else ""
-    held = (least is None or value >= least) and (most is None or value <= most)
-    verdict = "" if not bar else "ok" if held else "MISSED"
-    missed += verdict == "MISSED"
-    rows.append((what, f"{value:.3g}", unit, bar, verdict))
-    print(f"{what:72} {value:>9.3g} {unit:8} {bar:8} {verdict}", flush=True)
+RELEASE = "0.8.0"
 
 
 class WebSocket:
@@ -146,7 +134,7 @@ class Bench(kubelet_suite.Suite):
     def compare(self, what, figure, unit, most=None):
         before, after = figure(self.before), figure(self.after)
         # On a busy machine a difference of two times can be negative, which must not pass.
-        row(f"{what}: {before:.3g} -> {after:.3g} {unit}", after / before if min(before, after) > 0 else math.nan, "ratio", most=most)
+        row(f"{what}: {before:.3g} -> {after:.3g} {unit}", after / before if min(before, after) > 0 else math.nan, "ratio", bar=most)
 
     # --- exec -----------------------------------------------------------------------------------------------------------
     def test_exec(self):
@@ -168,10 +156,10 @@ class Bench(kubelet_suite.Suite):
                      1.5)  # about 1 ms, which varies by 0.2 ms between runs
         self.compare("  vk-cocoon's CPU", lambda guest: guest.median("exec CPU"), "ms")
         row("exec through the kubelet API adds, TLS handshake included: median",
-            statistics.median(through) - statistics.median(own), "ms", most=60)
-        row("exec through the kubelet API adds, TLS handshake included: p99", through[p99] - own[p99], "ms", most=400)
+            statistics.median(through) - statistics.median(own), "ms", bar=60)
+        row("exec through the kubelet API adds, TLS handshake included: p99", through[p99] - own[p99], "ms", bar=400)
         row("vk-cocoon's CPU for one exec, TLS handshake included",
-            sum(samples["handshake CPU"] + samples["exec CPU"]) / ROUNDS, "ms", most=25)
+            sum(samples["handshake CPU"] + samples["exec CPU"]) / ROUNDS, "ms", bar=25)
 
     # --- port-forward ---------------------------------------------------------------------------------------------------
     def receive(self, connection):
@@ -249,7 +237,7 @@ class Bench(kubelet_suite.Suite):
             self.compare("  vk-cocoon's CPU for a GiB", lambda guest: guest.median("forward CPU") * 1.024 / MIB, "s")
             # 0.8.0 encrypts with OpenSSL, whose share of its time is small.
             row("  without that of mbedTLS", (self.after.median("forward CPU") - cpu) / self.before.median("forward CPU"), "ratio",
-                most=REGRESSION)
+                bar=REGRESSION)
             row("port-forward by kubectl through kube-apiserver", self.through_kubectl(port), "MiB/s")
         finally:
             for server in servers:
@@ -259,8 +247,7 @@ class Bench(kubelet_suite.Suite):
     # --- memory ---------------------------------------------------------------------------------------------------------
     def test_memory(self):
         def resident():
-            text = pathlib.Path(f"/proc/{self.node.vk.pid}/status").read_text()
-            return int(re.search(r"^VmRSS:\s+(\d+) kB", text, re.M).group(1))
+            return memory(self.node.vk.pid, "VmRSS") * 1024
 
         def open_all():
             return [self.after.exec(self.after.connect(), "guest", "sleep", "1000", more="&input=1") for _ in range(SESSIONS)]
@@ -270,15 +257,11 @@ class Bench(kubelet_suite.Suite):
         before = resident()
         sessions = open_all()
         time.sleep(2)
-        row("memory of an idle exec session (TLS, its fibers, its pipes)", (resident() - before) / SESSIONS, "KiB", most=192)
+        row("memory of an idle exec session (TLS, its fibers, its pipes)", (resident() - before) / SESSIONS, "KiB", bar=192)
         for session in sessions:
             session.close()
 
 
 if __name__ == "__main__":
     enter_namespace()
-    status = kubelet_suite.run_suite(Bench)
-    (REPO / "build").mkdir(exist_ok=True)
-    (REPO / "build/bench-kubelet.json").write_text(json.dumps(rows))
-    print(f"bench-kubelet: {missed} bars missed")
-    sys.exit(status or int(missed > 0))
+    finish("bench_kubelet", kubelet_suite.run_suite(Bench))

@@ -4,7 +4,6 @@ are played by this program, which binds each pod and reports it ready, so that w
 BENCH_SCALE_SETS=n changes the number of sets (5 pods each); BENCH_PROFILE=folder records the operator with perf."""
 import collections
 import http.server
-import json
 import math
 import os
 import pathlib
@@ -13,13 +12,12 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 
 from api import Api
-from bench import cpu_seconds, memory, requests_by_verb
+from bench import cpu_seconds, finish, memory, requests_by_verb, row
 from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Daemon, Mismatch, enter_namespace, free_ports, http_get, wait
 
 SETS = int(os.environ.get("BENCH_SCALE_SETS", "1000"))
@@ -35,16 +33,6 @@ WRITES_OF_A_SET = {"POST": PODS_OF_A_SET * 1.01, "PATCH": 2 + PODS_OF_A_SET, "PU
 READS_OF_A_SET = {"namespaces": 1.01, "limitranges": 2 * 1.01}
 OTHER_READS_OF_A_SET = 0.05
 VM = "vm.cocoonstack.io/"
-rows, missed = [], []
-
-
-def row(what, value, unit, bar=None):
-    verdict = "" if bar is None else "ok" if value <= bar else "MISSED"
-    if verdict == "MISSED":
-        missed.append(what)
-    text = f"{value:.3g}" if isinstance(value, float) else str(value)
-    rows.append((what, text, unit, "" if bar is None else f"<= {bar}", verdict))
-    print(f"{what:72} {text:>9} {unit:8} {rows[-1][3]:10} {verdict}", flush=True)
 
 
 class Registry(http.server.BaseHTTPRequestHandler):
@@ -283,10 +271,7 @@ def main():
         print(f"MISMATCH: {mismatch}\n{cluster.operator.log_tail() if cluster.operator else ''}")
     finally:
         cluster.stop()
-    (REPO / "build").mkdir(exist_ok=True)
-    (REPO / "build/bench_scale.json").write_text(json.dumps(rows))
-    print(f"bench-scale: {len(missed)} bars missed{': ' + ', '.join(missed) if missed else ''}")
-    sys.exit(failed or int(bool(missed)))
+    finish("bench_scale", failed)
 
 
 if __name__ == "__main__":

@@ -4,17 +4,13 @@ import contextlib
 import ctypes
 import json
 import multiprocessing.connection
-import os
 import pathlib
 import re
-import statistics
 import subprocess
-import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-import bench
 import rights
 from activators import SYSTEM, ActivatorCluster
 from cluster import REPO, Mismatch, Node, wait
@@ -111,31 +107,3 @@ def builds_of(folders: Sequence[pathlib.Path],
                 contender.pipe.send(None)
         for contender in contenders:
             contender.process.join()
-
-
-def spread_row(what: str, rounds: Sequence[float], unit: str, bar: float | None = None) -> None:
-    """The median, with the least and the greatest round."""
-    digits = 0 if unit in ("ms", "%") else 2
-    median = statistics.median(rounds)
-    bench.row(f"{what} ({min(rounds):.{digits}f} to {max(rounds):.{digits}f})", round(median) if median >= 100 else median, unit, bar)
-
-
-def regression_row(before: Sequence[float], after: Sequence[float]) -> None:
-    """Rounds vary on a shared machine, so a regression is clear when three quarters of them show it."""
-    ratios = sorted(new / old for old, new in zip(before, after, strict=True))
-    bench.row("  lower quartile of the rounds' ratios", ratios[len(ratios) // 4], "ratio", bench.REGRESSION)
-
-
-def ratio_rows(what: str, before: Sequence[float], after: Sequence[float], unit: str, bar: float | None = None) -> None:
-    """bar: for the median ratio, in place of regression_row."""
-    spread_row(what, after, unit)
-    spread_row(f"  {bench.BASELINE}", before, unit)
-    spread_row("  against that", [new / old for old, new in zip(before, after, strict=True)], "ratio", bar)
-    if bar is None:
-        regression_row(before, after)
-
-
-def finish(name: str) -> None:
-    (REPO / f"build/{name}.json").write_text(json.dumps(bench.rows))
-    print(f"{name}: {bench.missed} bars missed; load average {os.getloadavg()[0]:.1f}")
-    sys.exit(int(bench.missed > 0))

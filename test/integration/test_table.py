@@ -112,6 +112,8 @@ class Table(unittest.TestCase):
 
     def test_make_bench_runs_the_benchmarks(self):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])
+        usual = re.findall(r"^USUAL_BENCHES := (.*)", pathlib.Path("Makefile").read_text(), re.M)[0].split(",")
+        self.assertLessEqual(sum(suite.seconds for suite in SUITES if suite.name in usual), 30 * 60)
 
     def test_the_benchmarks_can_be_imported(self):
         """No check runs them. Those that need the client's environment, or that start when imported, are left out."""

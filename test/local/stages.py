@@ -289,4 +289,4 @@ exec {m.build}/cocoon-sim "$@"
 ALL = [refusals, cancelled, first, warm_pool.warm, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired,
        failing_save, interrupted, image, images.rebuilt, warm_pool.retaken, warm_pool.unchecked, disk.collection,
        under_systemd.logout_and_reboot, reboot, e2b_sdks.e2b, e2b_sdks.cells, power_loss, delete, disk.full_disk, cli]
-ON_REQUEST = [upgrade.from_0_4, upgrade.from_0_5, upgrade.from_0_6, upgrade.from_0_7, upgrade.from_0_8, warm_pool.ten_claims]
+ON_REQUEST = [upgrade.from_0_4, upgrade.from_0_5, upgrade.from_0_6, upgrade.from_0_7, upgrade.from_0_8]

@@ -13,7 +13,6 @@ import stages
 import upgrade
 from machine import Machine, create_outside
 
-from bench import BASELINE
 from case_runner import Results, choose
 from cluster import REPO
 
@@ -33,8 +32,6 @@ def fill_caches(build, names):
         e2b_sdks.sdk_folder("node")
     if "cli" in names:
         subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
-    if "ten_claims" in names:
-        upgrade.fill_cache(BASELINE)
     for minor in range(4, 9):
         stage, version = f"from_0_{minor}", f"0.{minor}.0"
         if stage in names:

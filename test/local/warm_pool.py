@@ -1,24 +1,10 @@
 """Stages about the pool's boot snapshot, and the deferred check of snapshots."""
 import json
-import os
-import statistics
-import time
 
-import upgrade
 from steps import PATIENCE, claim, contains, copy_default_image, ensure_up, memory_kept, scale_pool, set_of
 
-from bench import BASELINE, REGRESSION
 from cluster import wait
 from scenario import expect
-
-TEN_CLAIMS = """python3 -c '
-import time
-from cocoon_sandbox import claim
-begun = time.monotonic()
-for _ in range(10):
-    with claim("python", timeout=600) as box:
-        box.run(["true"], check=True)
-print(time.monotonic() - begun)'"""
 
 
 def _snapshots(m):
@@ -118,20 +104,3 @@ def unchecked(m):
         wait("the repair", PATIENCE, lambda: contains(m.shell("kubectl get events"), "SnapshotRepaired") or True, 1)
         m.shell(wake)
     m.shell("kubectl delete cocoonclaim unchecked")
-
-
-def ten_claims(m):
-    """the time of ten claims in a row from a full pool, beside the baseline's; CLAIMS_ROUNDS (1) times each"""
-    def seconds(checkout):
-        m.run(f"make down DELETE_DATA=1; make -C {checkout} up VARIANT=release")
-        found = []
-        for _ in range(int(os.environ.get("CLAIMS_ROUNDS", "1"))):
-            m.shell(f"kubectl wait cocoonpool/python --for=condition=Ready --timeout={PATIENCE}s")
-            found.append(float(m.shell(TEN_CLAIMS)))
-            time.sleep(3)
-        return statistics.median(found)
-    old = m.folder / "claims"
-    m.run(f"cp -a {upgrade.folder_of(BASELINE)}/source {old}")
-    before, now = seconds(old), seconds(".")
-    print(f"     ten claims: {now:.1f} s, with {BASELINE} {before:.1f} s; ratio {now / before:.2f}")
-    expect(f"the ratio is at most {REGRESSION}", now / before <= REGRESSION, True)

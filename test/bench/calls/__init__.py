@@ -1,1 +1,1 @@
-"""The parts of bench_calls.py. Each module but host, stopwatch and report has groups of calls, as functions of a Host."""
+"""The parts of bench_calls.py. A group of calls is a function of a Host."""

@@ -21,7 +21,7 @@ def run_commands(host: Host, box: Any) -> None:
         time("client: run, 10 at once", lambda: {done.stdout for done in threads.map(box.run, [greeting] * 10)}, 3, gives={b"hello\n"})
     kubectl = functools.partial(host.program, "kubectl", "exec", box.pod_name, "--", *greeting)
     time("kubectl exec", kubectl, 5, gives=b"hello\n")
-    if host.is_this_build:
+    if host.has_floors:
         time("plugin: exec", lambda: host.plugin("exec", box.name, *greeting), 5, gives=b"hello\n", floor="kubectl exec")
         time("plugin: shell", lambda: host.plugin("shell", box.name, input=b"exit\n"), 5, floor="kubectl exec")
         logs = time.floor("kubectl logs", lambda: host.program("kubectl", "logs", box.pod_name), 5)
@@ -85,5 +85,5 @@ def ask_the_cluster(host: Host, box: Any) -> None:
 
 def commands(host: Host) -> None:
     with host.create(shutdown_time=datetime.datetime.now(datetime.UTC) + LIMIT) as box:
-        for part in (run_commands, keep_processes, handle_small_files, ask_the_cluster):
+        for part in host.parts(run_commands, keep_processes, handle_small_files, ask_the_cluster):
             part(host, box)

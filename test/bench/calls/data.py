@@ -1,5 +1,6 @@
 """Bulk data into and out of a guest."""
 import contextlib
+import functools
 import os
 import pathlib
 import shutil
@@ -90,7 +91,7 @@ def python_plugin(host: Host, folder: pathlib.Path, command: str, *words: object
 
 
 def move_bytes(host: Host, box: Any, address: tuple[str, int], folder: pathlib.Path, mib: int) -> None:
-    time, data, size = host.time, os.urandom(mib * MIB), f"{mib} MiB"
+    time, data, size = functools.partial(host.time, tls_mib=mib), os.urandom(mib * MIB), f"{mib} MiB"
     source, copy = folder / "source", folder / "copy"
     source.write_bytes(data)
     box.write("/bulk", data)
@@ -102,16 +103,17 @@ def move_bytes(host: Host, box: Any, address: tuple[str, int], folder: pathlib.P
          floor=outward)
     time(f"client: read {size}", lambda: box.read("/bulk"), gives=data, floor=outward)
     # A file's pages cost an emulated guest more than its NIC does.
-    within = time.floor(f"cp of {size} in the guest", lambda: host.shell(box, "cp --reflink=never /bulk /written"))
-    host.shell(box, "rm /written")
+    within = host.time.floor(f"cp of {size} in the guest", lambda: host.shell(box, "cp --reflink=never /bulk /written"))
+    host.shell(box, "rm -f /written")
     time(f"client: write {size}", lambda: box.write("/written", data), floor=within)
-    if host.is_this_build:
+    if host.has_floors:
         with box.forward(PORT) as port:
             time(f"client: forward, {size} in", lambda: send(("127.0.0.1", port), data), floor=inward)
             time(f"client: forward, {size} out", lambda: receive(("127.0.0.1", port), len(data)), gives=data, floor=outward)
         with contextlib.ExitStack() as stack:
             local = time("plugin: port-forward, until it listens", lambda: stack.enter_context(plugin_forward(host, box)),
-                         floor=time.floor("kubectl exec of true", lambda: host.program("kubectl", "exec", box.pod_name, "--", "true")))
+                         floor=host.time.floor("kubectl exec of true", lambda: host.program("kubectl", "exec", box.pod_name, "--", "true")),
+                         tls_mib=0)
             time(f"plugin: port-forward, {size} in", lambda: send(local, data), floor=inward)
             time(f"plugin: port-forward, {size} out", lambda: receive(local, len(data)), gives=data, floor=outward)
         host.shell(box, "rm /written && sync")
@@ -124,7 +126,7 @@ def move_bytes(host: Host, box: Any, address: tuple[str, int], folder: pathlib.P
 def bytes_(host: Host) -> None:
     with host.create() as box, scratch(host) as folder:
         address = serve(host, box)
-        for mib in (10, 100):
+        for mib in host.parts(10, 100):
             move_bytes(host, box, address, folder, mib)
 
 
@@ -153,7 +155,7 @@ def move_files(host: Host, box: Any, folder: pathlib.Path, count: int, size: int
 
 
 def files(host: Host) -> None:
-    if not host.is_this_build:  # each call has a floor
+    if not host.has_floors:  # each call has a floor
         return
     with host.create() as box, scratch(host) as folder:
         for count, size in ((500, 3000), (5000, 3000), (5000, 30)):

@@ -94,8 +94,8 @@ LONG_CALLS = {
 
 
 def time_sdk(host: Host, sdk: str, evaluate: Evaluate, image: str) -> None:
-    def time(name: str, lines: dict[str, str], repeat: int = 1, floor: str = "") -> None:
-        host.time(f"E2B, {sdk}: {name}", lambda: evaluate(lines[sdk]), repeat, gives=True, floor=floor)
+    def time(name: str, lines: dict[str, str], repeat: int = 1, **options: Any) -> None:
+        host.time(f"E2B, {sdk}: {name}", lambda: evaluate(lines[sdk]), repeat, gives=True, **options)
 
     with host.pool("base", image):
         time("create, to the first output", CREATE)
@@ -110,13 +110,13 @@ def time_sdk(host: Host, sdk: str, evaluate: Evaluate, image: str) -> None:
     host.await_vms(1)
     box, = host.client.sandboxes()
     # These have floors. They follow the fork, which would otherwise have more to save than in the release.
-    for mib in (10, 100) if host.is_this_build else ():
+    for mib in (10, 100) if host.has_floors else ():
         evaluate(both(f"(data := bytes(range(256)) * {mib * MIB // 256})", f"(data = new Uint8Array({mib * MIB}).fill(7).buffer)")[sdk])
         time(f"files.write of {mib} MiB", both('sandbox.files.write("/tmp/bulk", data)', 'sandbox.files.write("/tmp/bulk", data)'),
-             floor=f"floor: the client's write of {mib} MiB on E2B's image")
+             floor=f"floor: the client's write of {mib} MiB on E2B's image", tls_mib=mib)
         time(f"files.read of {mib} MiB", both('len(sandbox.files.read("/tmp/bulk", format="bytes")) == len(data)',
                                               '(await sandbox.files.read("/tmp/bulk", {format: "bytes"})).length == data.byteLength'),
-             floor=host.time.floor(f"the client's read of {mib} MiB on E2B's image", lambda: box.read("/tmp/bulk")))
+             floor=host.time.floor(f"the client's read of {mib} MiB on E2B's image", lambda: box.read("/tmp/bulk")), tls_mib=mib)
         box.remove("/tmp/bulk")
         host.time.floor(f"the client's write of {mib} MiB on E2B's image", functools.partial(box.write, "/tmp/bulk", bytes(mib * MIB)))
         box.remove("/tmp/bulk")
@@ -141,7 +141,7 @@ def serving(host: Host, user: str) -> Iterator[dict[str, str]]:
 def e2b(host: Host) -> None:
     image = push(harness.base_layout(), f"{host.cluster.oci_registry}/base:latest")
     with serving(host, "key") as variables:
-        for name, sdk in (("Python", python), ("TypeScript", typescript)):
+        for name, sdk in host.parts(("Python", python), ("TypeScript", typescript)):
             with sdk(variables) as evaluate:
                 time_sdk(host, name, evaluate, image)
             host.await_vms(0)
@@ -149,7 +149,7 @@ def e2b(host: Host) -> None:
 
 
 def cells(host: Host) -> None:
-    if not host.is_this_build:  # each call has a floor
+    if not host.has_floors:  # each call has a floor
         return
     time, image = host.time, push(interpreter.layout(), f"{host.cluster.oci_registry}/code-interpreter:latest")
     with serving(host, "cells") as variables:

@@ -25,12 +25,17 @@ class Host(LargeGuests):
     def __init__(self, cluster: BuildCluster) -> None:
         self.timeline = Timeline(cluster) if os.environ.get("BENCH_TRACE") else None
         super().__init__(cluster)
-        self.is_this_build, self.time, self.round = cluster.source == REPO, Stopwatch(cluster.cpu, self.timeline), 0
+        self.calls_of_parts: dict[tuple[object, object], set[str]] = {}
         # An installed package has its bytecode, so the programs that a call starts must not compile it each time.
         bytecode = {"PYTHONPYCACHEPREFIX": str(cluster.dir / "bytecode"), "PYTHONDONTWRITEBYTECODE": ""}
         os.environ.update(bytecode)
         self.environment = dict(cluster.env | bytecode, KUBECONFIG=os.environ["KUBECONFIG"], OCI_REGISTRY=cluster.oci_registry,
                                 PYTHONPATH=str(cluster.source / "python"))
+        # Both builds prepare the image at once, and store that result in their registries.
+        self.default_image = str(push(default_layout(), f"{cluster.oci_registry}/default:latest"))
+        with self.create() as box:
+            box.pause()
+        self.await_vms(0)
 
     def add_node(self) -> Node:
         runtime = self.cluster.build / ("cocoon-qemu-static" if self.cluster.source == REPO else "cocoon-qemu")
@@ -38,20 +43,24 @@ class Host(LargeGuests):
             self.timeline.time_registry()
         return self.cluster.add_node(**ENFORCE, VK_COCOON_BIN=self.timeline.timed_cli(runtime) if self.timeline else str(runtime))
 
-    def measure(self, group: Callable[[Host], None], number: int) -> dict[str, Sample]:
-        self.time, self.round = Stopwatch(self.cluster.cpu, self.timeline), number
+    def measure(self, group: Callable[[Host], None], number: int, suspects: set[str] | None) -> dict[str, Sample]:
+        """suspects: the calls for which the round is repeated. None asks for a whole round."""
+        self.group, self.round, self.suspects = group, number, suspects
+        self.has_floors = self.cluster.source == REPO and suspects is None  # and the calls that are compared only with those
+        self.time = Stopwatch(self.cluster.cpu, self.timeline, self.has_floors)
         group(self)
         self.await_vms(0)
         return {name: median_of(samples) for name, samples in self.time.samples.items()}
 
-    @functools.cached_property
-    def default_image(self) -> str:
-        """The host has prepared it, and the registry has that result."""
-        image = str(push(default_layout(), f"{self.cluster.oci_registry}/default:latest"))
-        with self.client.create(image, **SIZE) as box:
-            box.pause()
-        self.await_vms(0)
-        return image
+    def parts[Part](self, *parts: Part) -> Iterator[Part]:
+        """Yields the parts of the group that this round needs. None of them may depend on another."""
+        for part in parts:
+            if self.suspects is None:
+                before = set(self.time.samples)
+                yield part
+                self.calls_of_parts[self.group, part] = set(self.time.samples) - before
+            elif self.suspects & self.calls_of_parts[self.group, part]:
+                yield part
 
     @functools.cached_property
     def _second(self) -> Node:

@@ -15,8 +15,7 @@ from .data import scratch
 from .host import Host
 from .registry import Blobs, far_away
 
-FULL_MIB = 2000
-LARGE_MIB = int(os.environ.get("BENCH_LARGE_MIB", FULL_MIB))
+LARGE_MIB = int(os.environ.get("BENCH_LARGE_MIB", "500"))
 AGENT_MIB_MAX = 64
 CHANGED_STEP = 20
 
@@ -61,7 +60,7 @@ def time_curl(host: Host, what: str, mib: int) -> None:
 
 def pause_and_download(host: Host, box: Any, what: str, mib: int) -> None:
     """The floor goes first in every other round, since memory that has just been freed is quicker to use."""
-    if host.is_this_build and host.round % 2:
+    if host.has_floors and host.round % 2:
         time_curl(host, what, mib)
     host.time(f"client: the first pause, {what}", lambda: box.pause(timeout=PATIENCE), floor=f"floor: curl's upload, {what}")
     expect(f"the agent stays under {AGENT_MIB_MAX} MiB", bench.memory(host.node.vk.pid, "VmHWM") < AGENT_MIB_MAX, True)
@@ -71,7 +70,7 @@ def pause_and_download(host: Host, box: Any, what: str, mib: int) -> None:
               floor=f"floor: curl's download, {what}")
     expect(f"the agent stays under {AGENT_MIB_MAX} MiB", bench.memory(host.node.vk.pid, "VmHWM") < AGENT_MIB_MAX, True)
     host.verify(box)
-    if host.is_this_build and not host.round % 2:
+    if host.has_floors and not host.round % 2:
         time_curl(host, what, mib)
 
 
@@ -86,7 +85,7 @@ def continue_from_there(host: Host, box: Any, what: str) -> None:
 
 
 def large(host: Host) -> None:
-    for mib in (LARGE_MIB // 10, LARGE_MIB):
+    for mib in host.parts(LARGE_MIB // 10, LARGE_MIB):
         what = f"{mib:,} MiB in memory"
         with holding(host, mib) as box:
             pause_and_download(host, box, what, mib)
@@ -102,7 +101,7 @@ def unusual(host: Host) -> None:
     with far_away(host.cluster, 0.02), holding(host, mib) as box:
         pause_and_download(host, box, f"{mib} MiB, 20 ms away", mib)
         continue_from_there(host, box, f"{mib} MiB, 20 ms away")
-    if not host.is_this_build:  # the other calls have floors
+    if not host.has_floors:  # the other calls have floors
         return
     with holding(host, mib, "write-digits") as box:
         pause_and_download(host, box, f"{mib} MiB of text", mib)

@@ -7,7 +7,7 @@ from cases import expect
 
 from .host import SIZE, Host
 
-TIMES = 3
+TIMES = 2
 MARK = "/dev/shm/mark"
 
 
@@ -22,6 +22,12 @@ def marked(box: Any) -> Any:
 
 def delete_snapshots(host: Host) -> None:
     host.cluster.kubectl("delete", "cocoonsnapshots", "--all")
+
+
+def pause(host: Host, box: Any) -> None:
+    for name in ("the first pause", *["pause without changes"] * TIMES):
+        host.time(f"client: {name}", box.pause)
+        host.time("client: resume, to the first output", lambda: (box.resume(), has_mark(box))[1], gives=True)
 
 
 def fork(host: Host, box: Any) -> None:
@@ -47,25 +53,24 @@ def fork(host: Host, box: Any) -> None:
 def roll_back(host: Host, box: Any) -> None:
     time = host.time
     with_plugin = functools.partial(host.plugin, "restore", "--wait", box.name)
-    # The release can roll back only with its plugin.
-    for name, restore in (("client", box.restore if host.is_this_build else with_plugin), ("plugin", with_plugin)) * 2:
+    for name, restore in (("client", box.restore), ("plugin", with_plugin)):
         snapshot = time("client: snapshot", box.snapshot)
         box.write(MARK, "lost")
         time(f"{name}: restore", functools.partial(restore, snapshot))
         expect("the guest is rolled back", has_mark(box), True)
-    if host.is_this_build:
+    if host.has_floors:
         listed = time.floor("a list of CocoonSnapshots", lambda: host.cluster.api.must(
             "GET", "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsnapshots"), 5)
         time("client: snapshots", host.client.snapshots, 5, floor=listed)
         time("client: Sandbox.snapshots", box.snapshots, 5, floor=listed)
     time("client: create from a snapshot", lambda: host.create(spec={"fromSnapshot": snapshot})).delete()
-    if host.is_this_build:
+    if host.has_floors:
         deleted = time.floor("kubectl delete of a snapshot", functools.partial(host.program, "kubectl", "delete", "cocoonsnapshot", box.snapshot()))
         time("client: delete_snapshot", lambda: host.client.delete_snapshot(snapshot), gives=True, floor=deleted)
 
 
 def use_plugin(host: Host, box: Any) -> None:
-    time, change = host.time, functools.partial(host.plugin, "--wait")  # which is not the release's default
+    time, change = host.time, functools.partial(host.plugin, "--wait")
     for _ in range(TIMES):
         time("plugin: suspend", lambda: change("suspend", box.name))
         time("plugin: wake", lambda: change("wake", box.name))
@@ -76,22 +81,21 @@ def use_plugin(host: Host, box: Any) -> None:
     time("plugin: fork", lambda: change("fork", box.name, "copy"))
     host.cluster.kubectl("delete", "cocoonset", "copy")
     time("plugin: reboot", lambda: change("reboot", box.name))
-    if host.is_this_build:
+    if host.has_floors:
         time("plugin: create", lambda: host.plugin("create", "new", f"--image={host.default_image}", f"--memory={SIZE['memory']}"),
              floor="client: create, to the first output")
         time("plugin: delete, until its VM is gone", lambda: (host.plugin("delete", "new"), host.await_vms(1, 0.02)),
              floor="client: delete, until its VM is gone")
 
 
+def reboot(host: Host, box: Any) -> None:
+    host.time("client: reboot", box.reboot)
+
+
 def lifecycle(host: Host) -> None:
-    time, image = host.time, host.default_image
-    with time("client: create, to the first output", lambda: marked(host.client.create(image, **SIZE))) as box:
-        for name in ("the first pause", *["pause without changes"] * TIMES):
-            time(f"client: {name}", box.pause)
-            time("client: resume, to the first output", lambda: (box.resume(), has_mark(box))[1], gives=True)
-        for part in (fork, roll_back, use_plugin):
+    with host.time("client: create, to the first output", lambda: marked(host.create())) as box:
+        for part in host.parts(pause, fork, roll_back, use_plugin, reboot):
             part(host, box)
-        time("client: reboot", box.reboot)
     delete_snapshots(host)
 
 

@@ -19,6 +19,7 @@ class Sample(NamedTuple):
     guests: float
     other: float
     floor: str  # the name of the sample with which it is compared; if empty, it is compared with the release
+    tls_mib: float  # what the call sends or receives through the kubelet API, if that is much
 
 
 def median_of(samples: list[Sample]) -> Sample:
@@ -27,10 +28,12 @@ def median_of(samples: list[Sample]) -> Sample:
 
 
 class Stopwatch:
-    def __init__(self, cpu: CpuAccount, timeline: Timeline | None) -> None:
+    def __init__(self, cpu: CpuAccount, timeline: Timeline | None, has_floors: bool) -> None:
+        self.has_floors = has_floors
         self.cpu, self.timeline, self.samples = cpu, timeline, collections.defaultdict[str, list[Sample]](list)
 
-    def __call__(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY, floor: str = "") -> Any:
+    def __call__(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY, floor: str = "",
+                 tls_mib: float = 0) -> Any:
         """Records the median wall time and the mean CPU time, and returns the last result. Each must equal `gives`."""
         self.cpu.await_quiet()
         before, walls, own = self.cpu.seconds(), [], 0.0
@@ -44,10 +47,11 @@ class Stopwatch:
         guests, other = (now - then for now, then in zip(self.cpu.seconds(), before, strict=True))
         if self.timeline:
             self.timeline.show(f"{self.timeline.cluster.build}: {name}", ended - walls[-1], ended)
-        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor))
+        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor, tls_mib))
         return result
 
     def floor(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY) -> str:
-        """Times a plain operation that does the same work. Returns the name for `floor=`."""
-        self(FLOOR + name, call, repeat, gives=gives)
+        """Times a plain operation that does the same work, if this round has floors. Returns the name for `floor=`."""
+        if self.has_floors:
+            self(FLOOR + name, call, repeat, gives=gives)
         return FLOOR + name

@@ -765,6 +765,55 @@ CC_YIELDS static void vanished_vm(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* Returns when the guest has resumed, which the operator will see only after AWAY_MS / 2. */
+CC_YIELDS static void resume_unseen(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    struct fake_host *home = story_host_of(world, "a-0");
+    size_t clones = fake_host_calls(home, "vm clone");
+
+    fake_host_set_latency(home, "vm clone", SLOW_WRITE_MS);
+    story_suspend(world, false);
+    story_await_call(world, home, "vm clone", clones);
+    fake_host_set_latency(home, "vm clone", 0);
+    stop_operator(world, AWAY_MS / 2);
+    story_await_state(world, "a-0", CC_STATE_READY);
+}
+
+/* The drain's pre-copy names the resumed VM, and the pod goes with its Node. */
+CC_YIELDS static void evicted_after_unseen_resume(struct sim_world *world) {
+    resume_unseen(world);
+    size_t host = story_index_of(world, "a-0");
+
+    fake_host_set_latency(world->hosts[host], "vm hibernate", 2 * AWAY_MS);
+    sim_user_drain(world, world->nodes[host].name);
+    sim_sleep(world, AWAY_MS);
+    fake_host_set_latency(world->hosts[host], "vm hibernate", 0);
+    uint64_t memory = base_of(world, "a-0");
+
+    sim_host_lose(world, host);
+    sim_user_delete_node(world, world->nodes[host].name);
+    sim_sleep(world, AWAY_MS);
+    expect_resumed(world, "a-0", bring_back(world, host), memory);
+    story_delete_set(world);
+}
+
+/* The operator was killed after it had deleted :hibernate, and before it wrote the status. */
+CC_YIELDS static void vanished_after_unseen_resume(struct sim_world *world) {
+    resume_unseen(world);
+    uint64_t memory = base_of(world, "a-0");
+
+    if (world->options->crash_call == 0) /* else the guest may not have resumed yet */
+        cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_HIBERNATE);
+    size_t host = lose_vm_of(world, "a-0");
+
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    story_delete_set(world);
+}
+
 CC_YIELDS static int stall_base(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
                                 const char *reference, struct cc_err *err) {
     if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_equal(reference, CC_TAG_BASE))
@@ -994,6 +1043,9 @@ SIM_SCENARIOS = {
     {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},
     {"v3-base-empty-host-saving", "the same after a drain amid a hibernate", 2, empty_host_amid_hibernate},
     {"v3-base-vanished-vm", "a VM vanishes while no operator runs, and then one without a state", 2, vanished_vm},
+    {"v3-base-unseen-evicted", "a guest is evicted and lost before the operator has seen its resume", 2,
+     evicted_after_unseen_resume},
+    {"v3-base-unseen-vanished", "its VM vanishes at that point", 2, vanished_after_unseen_resume},
     {"v3-base-unwritten", "neither a hibernate nor a rollback can write the base", 2, unwritten_base},
     {"v3-base-of-leftover-tag", "a guest is lost after it has resumed an outdated :hibernate", 2, leftover_tag},
     {"v3-base-of-local-fork", "a local fork that was never hibernated is lost in a drain", 2, local_fork},

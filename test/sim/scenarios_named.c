@@ -277,6 +277,48 @@ void story_out_of_service(struct sim_world *world) {
     end(world);
 }
 
+struct unreported {
+    struct sim_daemon *node;
+    char tag[128];
+};
+
+/* The node cannot report the next checkpoint that it writes, and the operator cannot read it. The registry refuses the
+ * base, which would have the same memory. */
+CC_YIELDS static int hide_next_checkpoint(void *ctx, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                          const char *reference, struct cc_err *err) {
+    struct unreported *next = ctx;
+
+    if (op == CC_REGISTRY_PUT_MANIFEST && !*next->tag && cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX)) {
+        snprintf(next->tag, sizeof next->tag, "%s", reference);
+        next->node->is_read_only = true;
+    }
+    if (op == CC_REGISTRY_PUT_MANIFEST && !next->node->is_lost && cc_text_equal(reference, CC_TAG_BASE))
+        return cc_err_set(err, CC_UNAVAILABLE, "503");
+    return *next->tag && next->node->is_lost && cc_text_equal(reference, next->tag)
+               ? cc_err_set(err, CC_UNAVAILABLE, "503")
+               : 0;
+}
+
+/* The failover must wait for the newest checkpoint, although an earlier one is ready. */
+CC_YIELDS static void failover_with_unreported_checkpoint(struct sim_world *world) {
+    begin_checkpoints(world);
+    size_t node = story_index_of(world, "a-0");
+    struct unreported next = {.node = &world->nodes[node]};
+
+    cc_memory_registry_set_hook(world->store, hide_next_checkpoint, &next);
+    story_await_checkpoint(world, sim_ledger_of_pod(world, "a-0")->lineage.checkpoint + 1);
+    sim_host_lose(world, node);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    sim_user_delete_node(world, next.node->name);
+    sim_sleep(world, 150000);
+    cc_memory_registry_heal(world->store);
+    next.node->is_read_only = false;
+    sim_sleep(world, 150000);
+    sim_host_replace(world, node);
+    story_settle(world);
+    end(world);
+}
+
 /* The highest memory of the pod's guest in `:latest` and in the snapshots that have no expiry. */
 static uint64_t memory_kept(struct sim_world *world, const char *pod) {
     const char *vm_name = sim_ledger_of_pod(world, pod)->name;
@@ -593,5 +635,7 @@ void story_rollback_before_first_boot(struct sim_world *world) {
 }
 
 SIM_SCENARIOS = {
+    {"v3-failover-unreported", "a host is lost before it has reported its newest checkpoint", 2,
+     failover_with_unreported_checkpoint},
     {"rollback-fails-on-blobs", "a pod fails on the lost blobs of a rollback's copy", 1, rollback_fails_on_blobs},
 };

@@ -65,6 +65,18 @@ MUTANTS = [
         "edits": [(PODS, "deletion_grace_s == 0 || cc_pod_has_id_of_lost_vm(pod)", "deletion_grace_s >= 0")],
     },
     {
+        "name": "unseen-resume-is-not-listed",
+        "scenario": "v3-base-unseen-evicted",
+        "why": "the status names the VM that an evicted guest has left, so a failover misses its newest copy",
+        "edits": [(PODS, "return op_losses_store_resumed(pass, pod, err);", "return 0;")],
+    },
+    {
+        "name": "unseen-resume-loses-its-snapshot",
+        "scenario": "v3-base-unseen-vanished",
+        "why": "the status forgets the snapshot that a vanished VM had resumed, so the guest boots fresh",
+        "edits": [(GUESTS, "*shown.digest && cc_pod_has_id_of_lost_vm(pod))", "*shown.digest && false)")],
+    },
+    {
         "name": "base-is-not-read-back",
         "scenario": "v3-deferred-base-failover",
         "why": "a guest waits for ever for a snapshot with a damaged pack",

@@ -80,8 +80,7 @@ MUTANTS = [
     },
     {
         "name": "pending-checkpoint-is-passed-over",
-        "scenario": "v3-failover",
-        "fault": ("registry PUT .*:checkpoint-", "killed after"),
+        "scenario": "v3-failover-unreported",
         "why": "a checkpoint is durable, but nobody has noticed yet, and the guest resumes from the one before",
         "edits": [(OP + "memory/failover.c", "!cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED))",
                    "cc_cocoonsnapshot_is_ready(snapshot))")],

@@ -334,7 +334,7 @@ up-test: ## make up, make down and the manual's examples, in their own namespace
 .PHONY: first-machine
 first-machine: ## make up, check and images as a user of a bare Debian 13 and of two other systems; needs root; ONLY=stages, RIG=folder keeps it
 	@test/run first-machine $(ONLY)
-demo: ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
+demo: ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan
 	@test/run demo
 .PHONY: credentials-check
 credentials-check: ## keys that hosts add to HTTPS requests, and the manual's recipes; needs root; ONLY=case limits it

@@ -324,8 +324,6 @@ SUITES = [
     Suite("mutants", 'test/mutants/run "$@"', CAMPAIGN, 4 * HOUR, "test/mutants/", (PACKAGES,), listing="test/mutants/run --list"),
 
     # --- real guests
-    Suite("qemu-simulated-cli", "python3 test/cluster/qemu_check.py", CAMPAIGN, 180, SIMULATED_HOST, VMS, "namespaces"),
-    vm("qemu-commands", 180, f"{VK}runtime/command", check=CAMPAIGN),
     vm("qemu-runtime", 1200, QEMU,
        samples=release(240, "resumes_a_snapshot_of_0_4_0 resumes_guests_of_0_5_0_on_the_bundle pins_a_new_guest_but_none_of_0_6_0 "
                            "survives_a_hibernate_that_is_killed")),

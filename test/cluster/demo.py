@@ -1,6 +1,6 @@
 """make demo: the main job on real servers, narrated. Every value that it prints was read back and compared; a mismatch ends
-it with exit 1. KEEP=1 leaves everything running. VARIANT=asan uses the sanitizer build. GUEST=qemu: two hosts with real
-guests (real_guests.py). --no-host-loss leaves out the stage that waits for checkpoints and kills a host."""
+it with exit 1. KEEP=1 leaves everything running. VARIANT=asan uses the sanitizer build.
+--no-host-loss leaves out the stage that waits for checkpoints and kills a host."""
 import json
 import os
 import pathlib
@@ -13,11 +13,9 @@ import time
 from activators import SYSTEM
 from api import ApiCluster
 from cluster import IMAGE, Mismatch, enter_namespace
-from demo_idle import wake_on_connection
 from demo_pool import claim_from_pool, client_python
 from demo_sandbox import lock_down_sandbox
-from demo_secret import read_secret
-from real_guests import RealGuests, assets, kubelet_access
+from real_guests import kubelet_access
 from scenario import Scenario, describe_failure
 
 STATE = pathlib.Path(os.environ.get("XDG_RUNTIME_DIR", tempfile.gettempdir())) / f"cocoon-demo-{os.getuid()}"
@@ -93,27 +91,20 @@ def main():
     variant = os.environ.get("VARIANT") or "release"
     directory = tempfile.mkdtemp(prefix="cocoon-demo-")
     kept = bool(os.environ.get("KEEP"))
-    real = os.environ.get("GUEST") == "qemu"
     os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
-    if real:
-        os.environ["ACTIVATOR_NAMESPACE"] = SYSTEM
-    cluster = ApiCluster(directory, variant, nodes=2 if real else 1)
+    cluster = ApiCluster(directory, variant)
     failed = None
     try:
         say("starting etcd, kube-apiserver, controller-manager, scheduler and a registry")
         cluster.start_servers()
-        say("starting cocoon-operator, and two VM hosts with vk-cocoon" if real else
-            "starting cocoon-operator, vk-cocoon and a simulated VM host")
+        say("starting cocoon-operator, vk-cocoon and a simulated VM host")
         cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}})
         if kept:  # `kubectl cocoon doctor` finds the operator by its Lease
             cluster.election_flag = f"--lease-namespace={SYSTEM}"
         cluster.start_daemons()
-        patience = int(os.environ.get("DEMO_PATIENCE", "180" if real else "60"))
-        scenario = (RealGuests if real else Scenario)(cluster, say, patience)
+        patience = int(os.environ.get("DEMO_PATIENCE", "60"))
+        scenario = Scenario(cluster, say, patience)
         lock_down_sandbox(cluster, say, patience)
-        if real:
-            read_secret(cluster, say, patience)
-            wake_on_connection(cluster, say, patience)
         with scenario.watch.running():
             for name, stage in scenario.stages:
                 if kept and name in ("scale up", "roll back"):
@@ -158,11 +149,6 @@ if __name__ == "__main__":
         sys.exit()
     if sys.argv[1:] == ["env"]:
         sys.exit(show_environment())
-    guest = os.environ.get("GUEST") or "process"
-    if guest not in ("process", "qemu"):
-        sys.exit(f"GUEST={guest}: must be process or qemu")
-    if guest == "qemu" and "COCOON_SIM_GUEST" not in os.environ:
-        os.environ.update(assets())  # here, where the package mirror can be reached
     if not os.environ.get("KEEP"):
         client_python()
     started = time.monotonic()

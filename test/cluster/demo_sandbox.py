@@ -42,7 +42,7 @@ def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: in
     """Adds a host and a set of its own, and removes both again."""
     _, server = add_internet()
     server.zone.update(ZONE)
-    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host", COCOON_SIM_GUEST="process")
+    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host")
     support = wait("the host reports whether it can enforce rules", patience, lambda: [
         c for c in cluster.get("node", host.name)["status"]["conditions"]
         if c["type"] == "GuestFirewallReady" and (c["status"] == "True" or c["reason"].endswith("Unavailable"))], 0.2)[0]

@@ -89,7 +89,7 @@ static void describe_mtus(json_t *snapshot) {
 }
 
 bool guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused CC_UNUSED) {
-    static const char *const of_the_host[] = {CONSOLE_LOG, PTY_FILE, "qemu.log"};
+    static const char *const of_the_host[] = {CONSOLE_LOG, PTY_FILE};
     char path[PATH_BYTES];
     describe_mtus(snapshot);
     guest_pause(vm);
@@ -112,7 +112,7 @@ void guest_rebase(json_t *vm CC_UNUSED, const char *files CC_UNUSED) {
 bool guest_resume(const json_t *vm) {
     if (profile_is_older() && fault_verb_is("vm.start"))
         return true;
-    return qemu_is(vm) ? qemu_resume(vm) : kill((pid_t)cc_json_int(vm, "pid", 0), SIGCONT) == 0;
+    return kill((pid_t)cc_json_int(vm, "pid", 0), SIGCONT) == 0;
 }
 
 void guest_end(const json_t *vm) {

@@ -46,8 +46,6 @@ bool guest_is_paused(const json_t *vm) {
 }
 
 void guest_pause(const json_t *vm) {
-    if (qemu_is(vm))
-        return qemu_capture(vm);
     kill((pid_t)cc_json_int(vm, "pid", 0), SIGSTOP);
     /* SIGSTOP takes effect asynchronously: wait until the kernel shows it, so that the copy is of one moment. */
     while (!guest_is_paused(vm) && guest_is_alive(vm))
@@ -116,12 +114,8 @@ void guest_make_files(const json_t *vm, uint64_t counter) {
     make_dirs(directory);
     if (guest_is_idle_wanted())
         return;
-    if (qemu_is_wanted(vm)) {
-        qemu_forget_memory(vm);
-    } else {
-        make_memory(directory, counter);
-        guest_sender_boot(vm);
-    }
+    make_memory(directory, counter);
+    guest_sender_boot(vm);
     guest_write_devices(vm);
     console_make_nets(vm);
     static const char state[] = "{\"snapshots\":{}}";
@@ -268,17 +262,12 @@ static pid_t start_idle(const json_t *vm) {
 }
 
 void guest_plug_nic(const json_t *vm) {
-    if (qemu_is(vm))
-        die("net: a QEMU guest cannot be given a NIC while it runs");
     if (!guest_is_idle_wanted())
         network_attach(vm, (pid_t)cc_json_int(vm, "pid", 0));
 }
 
 pid_t guest_start(json_t *vm) {
-    bool is_machine = qemu_is_wanted(vm);
-    pid_t pid = is_machine ? qemu_start(vm) : guest_is_idle_wanted() ? start_idle(vm) : start_process(vm);
+    pid_t pid = guest_is_idle_wanted() ? start_idle(vm) : start_process(vm);
     vm_set_process(vm, pid);
-    if (is_machine)
-        cc_json_set_bool(cc_json_member(vm, "sim"), "qemu", true);
     return pid;
 }

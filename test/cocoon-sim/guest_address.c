@@ -93,7 +93,7 @@ static int take_address(const json_t *vm, const char *address) {
         return 0;
     guest_dir(directory, vm);
     char *before cc_cleanup(cc_free_p) = stored_address(directory);
-    if (!(qemu_is(vm) ? qemu_set_address(vm, address) : network_set_address((pid_t)cc_json_int(vm, "pid", 0), address)))
+    if (!network_set_address((pid_t)cc_json_int(vm, "pid", 0), address))
         return 1;
     guest_address_store(directory, address);
     network_forget_neighbour(address);

@@ -1,6 +1,6 @@
-/* The file /run/cocoon/env of a guest. A QEMU guest runs vk-cocoon's scripts in its own shell. For a guest that is a
- * process they are recognised by their names, and the file is a part of its memory: snapshots and clones have it, a
- * cold boot does not. Such a guest shows it with `cat /run/cocoon/env` and, in a wrapped command, `printenv NAME`. */
+/* The file /run/cocoon/env of a guest. vk-cocoon's scripts are recognised by their names, and the file is a part of the
+ * guest's memory: snapshots and clones have it, a cold boot does not. A guest shows it with `cat /run/cocoon/env` and,
+ * in a wrapped command, `printenv NAME`. */
 #include "sim.h"
 
 #include <errno.h>
@@ -109,17 +109,10 @@ static bool is_script(int count, char **words, const char *name) {
            cc_text_equal(words[3], name) && cc_text_equal(words[4], DIRECTORY);
 }
 
-/* Commands that the agent of a QEMU guest answers itself. */
-static bool is_built_in(const char *command) {
-    return matches("^(counter|boot-id|address|hostname|exit)$", command);
-}
-
 int guest_env_command(const json_t *vm, int *count, char ***words, bool has_stdin) {
     bool writes = is_script(*count, *words, "cocoon-env-write");
     bool removes = is_script(*count, *words, "cocoon-env-remove");
     bool is_wrapped = *count > SCRIPT_WORDS && is_script(*count, *words, "cocoon-env-exec");
-    if (qemu_is(vm) && (writes || removes || (is_wrapped && !is_built_in((*words)[SCRIPT_WORDS]))))
-        return qemu_program(vm, *count, *words, has_stdin);
     if (writes)
         return write_file(vm, has_stdin);
     if (removes)
@@ -131,8 +124,6 @@ int guest_env_command(const json_t *vm, int *count, char ***words, bool has_stdi
     if (*count != 2)
         return NOT_AN_ENV_COMMAND;
     bool shows_file = cc_text_equal((*words)[0], "cat") && cc_text_equal((*words)[1], DIRECTORY "/env");
-    if (qemu_is(vm))
-        return shows_file ? qemu_program(vm, *count, *words, has_stdin) : NOT_AN_ENV_COMMAND;
     if (!shows_file && !cc_text_equal((*words)[0], "printenv"))
         return NOT_AN_ENV_COMMAND;
     char *file cc_cleanup(cc_free_p) = guest_env_load(vm);

@@ -158,19 +158,6 @@ void network_attach(const json_t *vm, pid_t pid) {
     network_forget_neighbour(own);
 }
 
-void network_tap_join(const json_t *nic, const char *ip) {
-    store_lock();
-    ensure_bridge();
-    store_unlock();
-    if (IP(0, "link", "set", cc_json_text(nic, "tap"), "master", bridge(), "up"))
-        die("tap %s cannot be put on bridge %s", cc_json_text(nic, "tap"), bridge());
-    network_forget_neighbour(ip);
-}
-
-char *network_gateway(void) {
-    return cc_xasprintf("%s.1", subnet());
-}
-
 void network_detach(const json_t *vm) {
     char host_end[16];
     snprintf(host_end, sizeof host_end, "v%.10s", cc_json_text(vm, "id"));

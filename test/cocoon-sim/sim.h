@@ -1,8 +1,7 @@
 /* Called as `cocoon-macos` (a link of that name) it plays that CLI too: macos.c.
  *
  * cocoon-sim plays the `cocoon` CLI of a VM host for tests and the demo: state on disk, each VM a process
- * in its own network namespace whose memory is a counter that only grows (or, on demand, a real Linux under QEMU that
- * counts), real export archives, and faults on demand.
+ * in its own network namespace whose memory is a counter that only grows, real export archives, and faults on demand.
  *
  * Its store, archives and most verbs are those of cocoon-qemu. Environment:
  *   COCOON_ROOT_DIR       state (default /var/lib/cocoon); COCOON_RUN_DIR (default <root>/run)
@@ -12,9 +11,7 @@
  *   COCOON_SIM_CPUS       cores of the host: no VM may have more vCPUs (default 256)
  *   COCOON_SIM_MEMORY_MIB guest memory (default 4)
  *   COCOON_SIM_TICK_MS    between two steps of a guest's counter (default 20)
- *   COCOON_SIM_GUEST      "qemu": Linux guests are real machines under emulation (qemu.c); else they are processes
- *                         "idle": they only sleep and have a lease but no network, so that a boot takes no time
- *   COCOON_SIM_QEMU_GUEST their kernel and initramfs: the folder that hack/qemu-guest prints
+ *   COCOON_SIM_GUEST      "idle": guests only sleep and have a lease but no network, so that a boot takes no time
  *   COCOON_SIM_PROFILE    "older" or "newer" (default): the release of cocoon, see profile.c
  *   COCOON_SIM_FAULTS     fault file (default <root>/sim/faults), see faults.c */
 #ifndef COCOON_SIM_H
@@ -109,10 +106,6 @@ bool network_set_address(pid_t pid, const char *ip);
 void network_forget_neighbour(const char *ip);
 /* At once: a namespace whose last process died is torn down by the kernel some time later and answers until then. */
 void network_detach(const json_t *vm);
-/* Puts the tap on the bridge, made when missing; the host forgets who had the address before. */
-void network_tap_join(const json_t *nic, const char *ip);
-/* Caller frees. */
-char *network_gateway(void);
 /* Address of the MAC: an existing lease or a new one. Caller frees. */
 char *lease_grant(const char *mac);
 bool lease_release(const char *mac);
@@ -162,27 +155,6 @@ void guest_shell_save(const json_t *vm, const char *directory);
 void guest_shell_restore(const json_t *vm);
 /* Makes the result of guest_env_load its /run/cocoon/env. */
 void guest_shell_copy_env(const json_t *vm);
-
-/* --- qemu.c: a guest that is a real machine ----------------------------------------------------------------------- */
-bool qemu_is_wanted(const json_t *vm);
-/* Whether the recorded guest is one. */
-bool qemu_is(const json_t *vm);
-/* Boots, or goes on from memory-ranges and device-state in the VM's folder, and returns its pid. Dies on failure. */
-pid_t qemu_start(const json_t *vm);
-/* Stops the guest and writes device-state beside its RAM; dies, and the guest goes on, when that fails. */
-void qemu_capture(const json_t *vm);
-/* The guest runs again, and its device-state, a past one now, is removed. */
-bool qemu_resume(const json_t *vm);
-/* Of a guest that does not run: its next start is a boot. */
-void qemu_forget_memory(const json_t *vm);
-bool qemu_set_address(const json_t *vm, const char *ip);
-#define QEMU_RESPONSE_BYTES 4096
-/* One request to the agent; returns its exit status, and dies without a response. */
-int qemu_request(const json_t *vm, const char *command, char text[QEMU_RESPONSE_BYTES]);
-/* Runs one line in the guest, prints what it says and returns its exit status. */
-int qemu_command(const json_t *vm, int count, char **words);
-/* The same for a program of the guest's busybox, with any bytes in its words, input and output. */
-int qemu_program(const json_t *vm, int count, char **words, bool has_stdin);
 
 /* --- backend.c and the verbs -------------------------------------------------------------------------------------- */
 /* Copies every file of one directory into another, holes kept. */

@@ -45,8 +45,6 @@ int vm_logs(struct arguments *arguments) {
     int64_t tail = take_number(arguments, "--tail", 0, INT32_MAX, 200);
     expect_words(arguments, 1, "vm logs [--tail N] VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("logs: ", arguments->words[0]);
-    if (qemu_is(vm))
-        return print_console_log(vm, tail);
     for (int64_t i = tail < 3 ? 3 - tail : 0; i < 3; i++)
         printf("cloud-hypervisor: %s: line %lld\n", vm_name(vm), (long long)i + 1);
     return 0;

@@ -10,30 +10,14 @@
 
 #define PAUSED_MS 10000
 #define NOT_BUILT_IN (-1)
-#define SETUP_WORDS_MAX 64
 
-/* The guest has no systemd-networkd, so the script is not told of the network. */
-static int run_setup_script(const json_t *vm, int count, char **words, bool has_stdin) {
-    char *kept[SETUP_WORDS_MAX];
-    int kept_count = 0;
-    for (int i = 0; i < count && kept_count < SETUP_WORDS_MAX; i++)
-        if (!matches("^(nic=.*|network)$", words[i]))
-            kept[kept_count++] = words[i];
-    int status = qemu_program(vm, kept_count, kept, has_stdin);
-    return guest_address_configure(vm, count, words) != 0 ? 1 : status;
-}
-
-/* vk-cocoon's setup.sh, which arrives on stdin. Its effect on the address is simulated, and it really runs only in
- * the QEMU guest of a pool. */
+/* vk-cocoon's setup.sh, which arrives on stdin. Its effect on the address is simulated. */
 static int set_up(const json_t *vm, int count, char **words, bool has_stdin) {
     char line[256] = "";
     bool is_complete = false;
-    for (int i = 0; i < count && qemu_is(vm); i++)
-        if (cc_text_equal(words[i], "confirm"))
-            return run_setup_script(vm, count, words, has_stdin);
     while (has_stdin && fgets(line, sizeof line, stdin))
         is_complete = cc_text_equal(line, "main \"$@\"\n");
-    if (!is_complete || (qemu_is(vm) && qemu_command(vm, 1, (char *[]){"true"}) != 0))
+    if (!is_complete)
         return 1;
     return guest_address_configure(vm, count, words);
 }
@@ -55,10 +39,9 @@ static int plain_guest_command(const json_t *vm, int count, char **words, bool h
 
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int built_in_command(const json_t *vm, int count, char **words, bool has_stdin) {
-    /* A plain image is only played, and the serial port of a QEMU guest is too slow for a copy of cocoon-guest. */
-    if ((count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest") &&
-         matches("^(session|terminal|connect)$", words[1])) ||
-        (count > 3 && cc_text_equal(words[3], "cocoon-load") && qemu_is(vm)))
+    /* A plain image is only played. */
+    if (count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest") &&
+        matches("^(session|terminal|connect)$", words[1]))
         return putchar('-'), 1;
     if (count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest"))
         return plain_guest_command(vm, count, words, has_stdin);
@@ -70,8 +53,6 @@ static int built_in_command(const json_t *vm, int count, char **words, bool has_
     if (status_of_env != NOT_AN_ENV_COMMAND)
         return status_of_env;
     const char *command = count > 0 && words[0] ? words[0] : "";
-    if (qemu_is(vm) && matches("^(counter|boot-id|address|true|false|exit)$", command))
-        return qemu_command(vm, count, words);
     if (strcmp(command, "counter") == 0)
         return printf("%llu\n", (unsigned long long)guest_memory_word(vm, 0)), 0;
     if (strcmp(command, "boot-id") == 0)
@@ -82,7 +63,7 @@ static int built_in_command(const json_t *vm, int count, char **words, bool has_
         return guest_sender_set(vm, words[1]);
     if (strcmp(command, "false") == 0)
         return 1;
-    if (strcmp(command, "echo") == 0 && !qemu_is(vm)) {
+    if (strcmp(command, "echo") == 0) {
         for (int i = 1; i < count; i++)
             printf("%s%s", i > 1 ? " " : "", words[i]);
         return putchar('\n'), 0;
@@ -116,9 +97,7 @@ static int built_in_command(const json_t *vm, int count, char **words, bool has_
 
 static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
     int status = built_in_command(vm, count, words, has_stdin);
-    if (status != NOT_BUILT_IN)
-        return status;
-    return qemu_is(vm) ? qemu_program(vm, count, words, has_stdin) : guest_shell_run(vm, count, words, has_stdin);
+    return status != NOT_BUILT_IN ? status : guest_shell_run(vm, count, words, has_stdin);
 }
 
 int vm_exec(struct arguments *arguments) {

@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static struct cc_buf trace;
 
@@ -609,7 +610,6 @@ START_TEST(fiber__busy_loop_lets_others_run_and_meets_its_deadline) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("fiber");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, trace_open, NULL);
@@ -636,10 +636,5 @@ int main(void) {
     tcase_add_test(tests, fiber__log_context_is_inherited_at_start);
     if (!cc_test_is_slow())
         tcase_add_test(tests, fiber__busy_loop_lets_others_run_and_meets_its_deadline);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("fiber", tests);
 }

@@ -11,6 +11,7 @@
 
 #include "aio/signal.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static void open_pair(int ends[2]) {
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
@@ -275,7 +276,6 @@ START_TEST(signal__pipe_is_ignored) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("io");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, io__stream_larger_than_the_sockets_buffer);
     if (!cc_test_is_slow())
@@ -287,10 +287,5 @@ int main(void) {
     tcase_add_test(tests, pool__runs_inline_on_a_simulated_loop);
     tcase_add_loop_test(tests, signal__term_and_int_are_awaited, 0, 2);
     tcase_add_test(tests, signal__pipe_is_ignored);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("io", tests);
 }

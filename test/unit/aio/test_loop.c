@@ -8,6 +8,7 @@
 #include "aio/fiber.h"
 #include "aio/io.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define TIMERS 500
 
@@ -164,7 +165,6 @@ START_TEST(loop__leaves_no_descriptor_behind) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("loop");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, loop__timers_fire_in_the_order_of_time_and_start);
     tcase_add_test(tests, loop__timer_that_restarts_itself_starves_nobody);
@@ -173,10 +173,5 @@ int main(void) {
         tcase_add_test(tests, loop__stop_and_run_again);
     tcase_add_test(tests, loop__time_passes_and_random_numbers_vary);
     tcase_add_test(tests, loop__leaves_no_descriptor_behind);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("loop", tests);
 }

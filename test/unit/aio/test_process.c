@@ -14,6 +14,7 @@
 #include "aio/signal.h"
 #include "aio/sync.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
 
@@ -403,7 +404,6 @@ START_TEST(process__needs_a_real_loop) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("process");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, process__run_collects_output_and_exit_status);
@@ -420,10 +420,5 @@ int main(void) {
     tcase_add_test(tests, process__many_children_at_once);
     tcase_add_test(tests, process__output_waits_for_its_reader);
     tcase_add_test(tests, process__needs_a_real_loop);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("process", tests);
 }

@@ -7,6 +7,7 @@
 #include "aio/for_each.h"
 #include "base/alloc.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static struct cc_buf trace;
 
@@ -571,7 +572,6 @@ START_TEST(for_each__keeps_its_limit_and_stops_at_an_error) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("sync");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, trace_open, trace_close);
     tcase_add_test(tests, mutex__first_come_first_served);
@@ -588,10 +588,5 @@ int main(void) {
     tcase_add_test(tests, for_each__keeps_its_limit_and_stops_at_an_error);
     tcase_add_test(tests, flights__concurrent_calls_share_one_run);
     tcase_add_test(tests, flights__free_cancels_and_waits);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("sync", tests);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 static int decode(const char *text, struct cc_object **ret, struct cc_err *err) {
     json_t *json = api_json(text);
@@ -77,19 +78,11 @@ START_TEST(hibernation__being_deleted_is_read_in_spite_of_its_spec) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("cocoonhibernation");
     TCase *tcase = tcase_create("cocoonhibernation");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, hibernation__decodes_spec_and_status);
     tcase_add_test(tcase, hibernation__without_spec_has_empty_texts);
     tcase_add_test(tcase, hibernation__wrong_type_names_the_field);
     tcase_add_test(tcase, hibernation__being_deleted_is_read_in_spite_of_its_spec);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("cocoonhibernation", tcase);
 }

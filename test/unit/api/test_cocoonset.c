@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 /* Decodes metadata plus the given members; gives the code and the message. */
 static int decode(const char *members, struct cc_object **ret, struct cc_err *err) {
@@ -155,10 +156,7 @@ START_TEST(cocoonset__with_too_many_toolboxes_is_refused_whole) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("cocoonset");
     TCase *tcase = tcase_create("cocoonset");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, cocoonset__decodes_every_member_of_the_spec);
     tcase_add_test(tcase, cocoonset__without_spec_is_read_and_says_so);
@@ -166,10 +164,5 @@ int main(void) {
     tcase_add_test(tcase, cocoonset__being_deleted_is_read_in_spite_of_its_spec);
     tcase_add_test(tcase, cocoonset__integers_with_a_zero_fraction_are_integers);
     tcase_add_test(tcase, cocoonset__with_too_many_toolboxes_is_refused_whole);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("cocoonset", tcase);
 }

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 #define META "'metadata':{'name':'s','namespace':'ns','uid':'u'}"
 #define SPEC "'spec':{'source':{'kind':'CocoonSet','name':'demo'}}"
@@ -280,7 +281,6 @@ START_TEST(set__remembers_the_latest_requests) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("cocoonsnapshot");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
@@ -298,10 +298,5 @@ int main(void) {
     tcase_add_test(tcase, set__only_a_rollback_under_way_suspends_it);
     tcase_add_test(tcase, set__the_restore_status_is_a_patch_of_every_field);
     tcase_add_test(tcase, set__remembers_the_latest_requests);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("cocoonsnapshot", tcase);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 static struct cc_arena arena;
 
@@ -107,10 +108,7 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("conditions");
     TCase *tcase = tcase_create("conditions");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, conditions__keep_their_time_while_the_status_stays);
@@ -118,10 +116,5 @@ int main(void) {
     tcase_add_test(tcase, conditions__merge_leaves_the_cached_array_alone);
     tcase_add_test(tcase, conditions__encode_what_the_schema_requires);
     tcase_add_test(tcase, conditions__decode_is_bounded_and_tolerant);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("conditions", tcase);
 }

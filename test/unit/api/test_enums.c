@@ -3,6 +3,7 @@
 #include <check.h>
 
 #include "base/attributes.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 START_TEST(enums__are_exact_and_never_empty) {
@@ -53,17 +54,9 @@ START_TEST(enums__default_replaces_only_the_empty_text) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("enums");
     TCase *tcase = tcase_create("enums");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, enums__are_exact_and_never_empty);
     tcase_add_test(tcase, enums__default_replaces_only_the_empty_text);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("enums", tcase);
 }

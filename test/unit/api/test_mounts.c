@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "support/runner.h"
 
 static int add_alone(const char *image, const char *mount_path, const char *sub_path) {
     return cc_mounts_add(&(struct cc_mounts){0}, (struct cc_mount){image, mount_path, sub_path, NULL}, NULL);
@@ -59,18 +60,10 @@ START_TEST(mounts__have_one_canonical_form) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("mounts");
     TCase *tcase = tcase_create("mounts");
 
     tcase_add_test(tcase, mounts__have_clean_paths_outside_the_system);
     tcase_add_test(tcase, mounts__are_distinct_and_bounded);
     tcase_add_test(tcase, mounts__have_one_canonical_form);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("mounts", tcase);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 START_TEST(node__decodes_conditions_and_addresses) {
     json_t *json = api_json("{'metadata':{'name':'n1','labels':{'type':'virtual-kubelet'}},'status':{'conditions':["
@@ -35,17 +36,9 @@ START_TEST(node__without_a_name_is_refused) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("node");
     TCase *tcase = tcase_create("node");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, node__decodes_conditions_and_addresses);
     tcase_add_test(tcase, node__without_a_name_is_refused);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("node", tcase);
 }

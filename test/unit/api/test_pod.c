@@ -6,6 +6,7 @@
 
 #include "meta/keys.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 #define POD                                                                                                            \
     "{'apiVersion':'v1','kind':'Pod','metadata':{'name':'demo-0','namespace':'ns','uid':'u1','resourceVersion':'42',"  \
@@ -253,10 +254,7 @@ START_TEST(pod__holds_at_most_the_bounds_of_the_header) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("pod");
     TCase *tcase = tcase_create("pod");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, pod__decodes_what_the_daemons_read);
     tcase_add_test(tcase, pod__of_strange_shape_is_read_as_far_as_it_goes);
@@ -266,10 +264,5 @@ int main(void) {
     tcase_add_test(tcase, pod__clone_outlives_the_original_and_can_be_changed);
     tcase_add_test(tcase, pod__shares_the_words_that_every_pod_has);
     tcase_add_test(tcase, pod__holds_at_most_the_bounds_of_the_header);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("pod", tcase);
 }

@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/yaml.h"
 #include "support/fake_kube.h"
+#include "support/runner.h"
 
 static void create(struct fake_kube *server, const char *plural, const char *file) {
     char *path cc_cleanup(cc_free_p) = cc_xasprintf("/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/%s", plural);
@@ -42,15 +43,9 @@ START_TEST(examples__fork_the_snapshot_of_the_minimal_set) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshot examples");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, examples__fork_the_snapshot_of_the_minimal_set);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("snapshot examples", tcase);
 }

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/time.h"
+#include "support/runner.h"
 
 static const struct {
     const char *text;
@@ -59,16 +60,10 @@ START_TEST(duration__a_refusal_leaves_the_result_alone) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("duration");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, duration__is_the_sum_of_its_parts, 0, CC_ARRAY_LENGTH(valid));
     tcase_add_loop_test(tcase, duration__a_refusal_leaves_the_result_alone, 0, CC_ARRAY_LENGTH(invalid));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("duration", tcase);
 }

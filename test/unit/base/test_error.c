@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "base/text.h"
+#include "support/runner.h"
 
 START_TEST(error__set_fills_code_and_message) {
     struct cc_err err;
@@ -99,7 +100,6 @@ START_TEST(error__errno_maps_to_what_callers_branch_on) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("error");
     TCase *tests = tcase_create("error");
     tcase_add_test(tests, error__set_fills_code_and_message);
     tcase_add_test(tests, error__wrap_adds_the_noun_in_front_and_keeps_the_rest);
@@ -108,10 +108,5 @@ int main(void) {
     tcase_add_test(tests, error__long_text_is_cut_at_a_character);
     tcase_add_test(tests, error__foreign_bytes_become_text);
     tcase_add_test(tests, error__errno_maps_to_what_callers_branch_on);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("error", tests);
 }

@@ -9,6 +9,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/yaml.h"
+#include "support/runner.h"
 
 static int parse(const char *text, json_t **ret, struct cc_err *err) {
     return cc_json_parse(text, strlen(text), 1000, ret, err);
@@ -243,7 +244,6 @@ START_TEST(yaml__aliases_are_bounded_in_size_and_depth) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("json");
     TCase *tests = tcase_create("json");
     tcase_add_test(tests, json__depth_and_size_are_bounded);
     tcase_add_test(tests, json__one_document_only);
@@ -255,10 +255,5 @@ int main(void) {
     tcase_add_test(tests, codec__digests);
     tcase_add_test(tests, json__strmap_is_sorted_and_cheap);
     tcase_add_test(tests, yaml__aliases_are_bounded_in_size_and_depth);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("json", tests);
 }

@@ -1,4 +1,5 @@
 #include "base/quantity.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -213,10 +214,7 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("quantity");
     TCase *tcase = tcase_create("quantity");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, quantity__canonical_text_of_the_contract);
@@ -228,10 +226,5 @@ int main(void) {
     tcase_add_test(tcase, quantity__compares_by_value);
     tcase_add_test(tcase, quantity__scales_exactly_and_rounds_down);
     tcase_add_test(tcase, quantity__formats_bytes);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("quantity", tcase);
 }

@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/file.h"
 #include "base/strmap.h"
+#include "support/runner.h"
 
 START_TEST(arena__gives_zeroed_aligned_memory) {
     struct cc_arena arena = {0};
@@ -164,7 +165,6 @@ START_TEST(file__reads_within_the_bound_and_replaces_whole) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("storage");
     TCase *tests = tcase_create("storage");
     tcase_add_test(tests, arena__gives_zeroed_aligned_memory);
     tcase_add_test(tests, arena__like_another_takes_its_allocations_in_one_block);
@@ -173,10 +173,5 @@ int main(void) {
     tcase_add_test(tests, strmap__is_sorted_and_replaces);
     tcase_add_test(tests, strlist__keeps_order_and_uniqueness);
     tcase_add_test(tests, file__reads_within_the_bound_and_replaces_whole);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("storage", tests);
 }

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "support/runner.h"
 
 START_TEST(text__int64_is_strict) {
     static const struct {
@@ -112,17 +113,11 @@ START_TEST(text__kubernetes_names) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("text");
     TCase *tests = tcase_create("text");
     tcase_add_test(tests, text__int64_is_strict);
     tcase_add_test(tests, text__bool_as_go_reads_it);
     tcase_add_test(tests, text__comparisons_take_null_for_empty);
     tcase_add_test(tests, text__utf8_validity_and_cuts);
     tcase_add_test(tests, text__kubernetes_names);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("text", tests);
 }

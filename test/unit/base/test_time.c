@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/time.h"
+#include "support/runner.h"
 
 START_TEST(time__rfc3339_round_trip) {
     static const struct {
@@ -66,15 +67,9 @@ START_TEST(time__mono_saturates) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("time");
     TCase *tests = tcase_create("time");
     tcase_add_test(tests, time__rfc3339_round_trip);
     tcase_add_test(tests, time__malformed_texts_are_refused);
     tcase_add_test(tests, time__mono_saturates);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("time", tests);
 }

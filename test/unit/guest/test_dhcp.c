@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "network/dhcp.h"
+#include "support/runner.h"
 
 /* Offsets in an IPv4 packet, and message types. */
 enum {
@@ -97,16 +98,10 @@ START_TEST(dhcp__ignores_foreign_and_damaged_replies) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("dhcp");
     TCase *tests = tcase_create("dhcp");
     tcase_add_test(tests, dhcp__renews_at_half_time_from_its_address);
     tcase_add_test(tests, dhcp__keeps_the_address_until_it_expires);
     tcase_add_test(tests, dhcp__a_refused_renewal_starts_again);
     tcase_add_test(tests, dhcp__ignores_foreign_and_damaged_replies);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("dhcp", tests);
 }

@@ -10,6 +10,7 @@
 #include "process/user.h"
 #include "process/variables.h"
 #include "setup/request.h"
+#include "support/runner.h"
 
 START_TEST(user__resolves_as_in_a_container) {
     static const struct {
@@ -216,7 +217,6 @@ START_TEST(modules__are_found_by_their_aliases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("parsers");
     TCase *tests = tcase_create("parsers");
     tcase_add_test(tests, user__resolves_as_in_a_container);
     tcase_add_test(tests, user__needs_no_files_for_numbers);
@@ -229,10 +229,5 @@ int main(void) {
     tcase_add_test(tests, message__malformed_ones_are_refused);
     tcase_add_test(tests, modules__load_after_what_they_need);
     tcase_add_test(tests, modules__are_found_by_their_aliases);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("parsers", tests);
 }

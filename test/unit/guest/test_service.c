@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/connection.h"
+#include "support/runner.h"
 
 #define ENDED (-1)
 #define SILENT (-2)
@@ -233,7 +234,6 @@ START_TEST(service__ends_a_tool_after_its_patience) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("service");
     TCase *tests = tcase_create("service");
     tcase_add_checked_fixture(tests, set_up, NULL);
     tcase_add_test(tests, service__starts_only_what_never_arrived);
@@ -249,10 +249,5 @@ int main(void) {
     tcase_add_test(tests, service__lists_notes_and_positions);
     tcase_add_test(tests, service__a_release_waits_for_other_readers);
     tcase_add_test(tests, service__ends_a_tool_after_its_patience);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("service", tests);
 }

@@ -11,6 +11,7 @@
 #include "base/codec.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 /* One server, one client, and a test body that runs in a fiber. */
 struct scene {
@@ -706,7 +707,6 @@ END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("client");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 30);
     tcase_add_test(tests, client__keeps_the_connection_and_finds_headers);
@@ -726,10 +726,5 @@ int main(void) {
     tcase_add_test(tests, client__connections_per_host_are_bounded);
     tcase_add_test(tests, client__takes_the_proxy_of_the_environment);
     tcase_add_test(tests, client__connects_to_a_unix_socket);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("client", tests);
 }

@@ -17,6 +17,7 @@
 #include "base/text.h"
 #include "http/client.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define PROGRAM "/usr/bin/openssl"
 
@@ -278,7 +279,6 @@ TLS_TEST(client_tls__nothing_older_than_1_2) {
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("client_tls");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, client_tls__authorities);
@@ -286,10 +286,5 @@ int main(void) {
     tcase_add_test(tests, client_tls__server_name_replaces_the_host);
     tcase_add_test(tests, client_tls__client_certificate_and_its_rotation);
     tcase_add_test(tests, client_tls__nothing_older_than_1_2);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("client_tls", tests);
 }

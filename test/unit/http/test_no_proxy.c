@@ -1,4 +1,5 @@
 #include "http/no_proxy.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <string.h>
@@ -80,14 +81,8 @@ START_TEST(no_proxy__chooses_by_scheme) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("no_proxy");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, no_proxy__matches);
     tcase_add_test(tests, no_proxy__chooses_by_scheme);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("no_proxy", tests);
 }

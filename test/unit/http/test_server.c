@@ -17,6 +17,7 @@
 #include "http/server_parse.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 
 #define HOST "Host: localhost\r\n"
 #define CLOSE "Connection: close\r\n"
@@ -822,7 +823,6 @@ START_TEST(server__free_without_use) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("server");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, head__strict, 0, (int)CC_ARRAY_LENGTH(head_cases));
@@ -845,10 +845,5 @@ int main(void) {
     tcase_add_test(tests, server__free_cancels_connections);
     tcase_add_loop_test(tests, server__addresses, 0, (int)CC_ARRAY_LENGTH(address_cases));
     tcase_add_test(tests, server__free_without_use);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("server", tests);
 }

@@ -25,6 +25,7 @@
 #include "http/tls_server.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define NOW_S INT64_C(1788091200)
@@ -952,7 +953,6 @@ START_TEST(server__upgrades) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("tls");
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
     tcase_add_test(all, tls__self_signed_names);
@@ -976,10 +976,5 @@ int main(void) {
     if (getenv("CC_TEST_KUBECTL")) /* set by hack/check-toolchains, which links mbedTLS 3.6 */
         tcase_add_loop_test(all, tls__serves_kubectl, 0, 2);
     tcase_add_test(all, server__upgrades);
-    suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("tls", all);
 }

@@ -4,6 +4,7 @@
 #include "aio/sync.h"
 #include "http/tls_turns.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define STRANGERS 20
 
@@ -56,14 +57,8 @@ START_TEST(tls_turns__strangers_delay_a_trusted_address_by_one_step) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("tls_turns");
     TCase *tcase = tcase_create("all");
 
     tcase_add_test(tcase, tls_turns__strangers_delay_a_trusted_address_by_one_step);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("tls_turns", tcase);
 }

@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/file.h"
+#include "support/runner.h"
 
 #define CERTIFICATE(x) "-----BEGIN CERTIFICATE-----\n" x "\n-----END CERTIFICATE-----\n"
 
@@ -101,16 +102,10 @@ START_TEST(trust__a_missing_file_is_no_error) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("trust");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, trust__file_and_directories_join);
     tcase_add_test(tests, trust__a_hashed_directory_serves_only_with_every_root);
     tcase_add_test(tests, trust__a_missing_file_is_no_error);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("trust", tests);
 }

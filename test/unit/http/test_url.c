@@ -1,4 +1,5 @@
 #include "http/url.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <string.h>
@@ -134,17 +135,11 @@ START_TEST(url__resolves_locations) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("url");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, NULL, done);
     tcase_add_test(tests, url__parses);
     tcase_add_test(tests, url__refuses);
     tcase_add_test(tests, url__encodes_and_decodes);
     tcase_add_test(tests, url__resolves_locations);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("url", tests);
 }

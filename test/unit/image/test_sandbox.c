@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "sandbox.h"
+#include "support/runner.h"
 
 static bool is_refused(long result) {
     return result < 0 && errno == EPERM;
@@ -48,14 +49,8 @@ END_TEST
 int main(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "confined") == 0)
         _exit(try_calls(argv[0]));
-    Suite *suite = suite_create("sandbox");
     TCase *tests = tcase_create("sandbox");
     tcase_set_timeout(tests, 30);
     tcase_add_test(tests, sandbox__refuses_files_sockets_and_processes);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("sandbox", tests);
 }

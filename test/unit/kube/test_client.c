@@ -8,6 +8,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static const struct cc_kube_resource pods = {"v1", "Pod", "pods", true, NULL};
@@ -294,7 +295,6 @@ FIBER_TEST(client__counts_requests) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/client");
     TCase *tcase = tcase_create("client");
 
     tcase_add_test(tcase, client__reads_and_writes_objects);
@@ -306,10 +306,5 @@ int main(void) {
     tcase_add_test(tcase, client__bounds_every_call);
     tcase_add_test(tcase, client__refuses_an_answer_of_another_kind);
     tcase_add_test(tcase, client__counts_requests);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/client", tcase);
 }

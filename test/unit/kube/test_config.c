@@ -9,6 +9,7 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "kube/config.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 /* A folder of its own with whatever files a test writes, and an environment. */
@@ -493,7 +494,6 @@ START_TEST(config__yaml_1_1_booleans_and_merge_keys) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/config");
     TCase *tcase = tcase_create("config");
 
     tcase_add_test(tcase, config__order_of_sources);
@@ -506,10 +506,5 @@ int main(void) {
     tcase_add_test(tcase, config__refuses_clearly);
     tcase_add_test(tcase, config__in_cluster);
     tcase_add_test(tcase, config__yaml_1_1_booleans_and_merge_keys);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/config", tcase);
 }

@@ -9,6 +9,7 @@
 #include "obs/log.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define FIBER_TEST(name)                                                                                               \
@@ -282,7 +283,6 @@ FIBER_TEST(controller__refuses_to_run_without_workers) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/controller");
     TCase *tcase = tcase_create("controller");
 
     tcase_add_test(tcase, controller__runs_so_many_passes_at_once);
@@ -294,10 +294,5 @@ int main(void) {
     tcase_add_test(tcase, controller__requeues_with_backoff_on_request);
     tcase_add_test(tcase, controller__stops_with_its_passes);
     tcase_add_test(tcase, controller__refuses_to_run_without_workers);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/controller", tcase);
 }

@@ -11,6 +11,7 @@
 #include "http/tls_server.h"
 #include "kube/credentials.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define FIBER_TEST(name)                                                                                               \
@@ -210,7 +211,6 @@ FIBER_TEST(credentials__must_be_readable_at_start) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/credentials");
     TCase *tcase = tcase_create("credentials");
 
     tcase_add_test(tcase, credentials__follow_a_rotated_token);
@@ -219,10 +219,5 @@ int main(void) {
     tcase_add_test(tcase, credentials__fixed_ones);
     tcase_add_test(tcase, credentials__follow_a_renewed_certificate);
     tcase_add_test(tcase, credentials__must_be_readable_at_start);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/credentials", tcase);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "kube/event_cache.h"
+#include "support/runner.h"
 
 static struct cc_wall at_s(int64_t seconds) {
     return (struct cc_wall){(1000000 + seconds) * CC_NS_PER_S};
@@ -96,17 +97,11 @@ START_TEST(event_cache__forgets_the_least_recently_used) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/event_cache");
     TCase *tcase = tcase_create("event_cache");
 
     tcase_add_test(tcase, event_cache__counts_the_same_message);
     tcase_add_test(tcase, event_cache__combines_the_tenth_different_message);
     tcase_add_test(tcase, event_cache__limits_an_object);
     tcase_add_test(tcase, event_cache__forgets_the_least_recently_used);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/event_cache", tcase);
 }

@@ -10,6 +10,7 @@
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define FIBER_TEST(name)                                                                                               \
@@ -273,7 +274,6 @@ FIBER_TEST(recorder__forgets_only_the_object_that_is_gone) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/event_recorder");
     TCase *tcase = tcase_create("event_recorder");
 
     tcase_add_test(tcase, recorder__writes_a_core_event);
@@ -285,10 +285,5 @@ int main(void) {
     tcase_add_test(tcase, recorder__sends_what_is_queued_at_the_end);
     tcase_add_test(tcase, recorder__makes_text_publishable_and_names_valid);
     tcase_add_test(tcase, recorder__repeats_of_one_reason_do_not_suppress_another);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/event_recorder", tcase);
 }

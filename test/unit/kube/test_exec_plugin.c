@@ -18,6 +18,7 @@
 #include "kube/exec_plugin.h"
 #include "kube/http_transport.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define V1 "client.authentication.k8s.io/v1"
 #define FOREVER "2099-01-01T00:00:00Z"
@@ -412,7 +413,6 @@ REAL_TEST(exec__client_certificates_come_from_it_as_well) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/exec_plugin");
     TCase *tcase = tcase_create("exec_plugin");
 
     tcase_set_timeout(tcase, 60);
@@ -425,10 +425,5 @@ int main(void) {
     tcase_add_test(tcase, exec__is_not_run_without_https);
     tcase_add_test(tcase, exec__a_refused_token_is_renewed_and_the_request_repeated);
     tcase_add_test(tcase, exec__client_certificates_come_from_it_as_well);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/exec_plugin", tcase);
 }

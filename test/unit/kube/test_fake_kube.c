@@ -14,6 +14,7 @@
 #include "kube/http_transport.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static const struct cc_kube_resource pods = {"v1", "Pod", "pods", true, NULL};
 static const struct cc_kube_resource maps = {"v1", "ConfigMap", "configmaps", true, NULL};
@@ -518,17 +519,11 @@ START_TEST(fake_kube__behaves_as_the_real_one) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/fake_kube");
     TCase *tcase = tcase_create("fake_kube");
 
     tcase_set_timeout(tcase, 20);
     tcase_add_loop_test(tcase, fake_kube__behaves_as_documented, 0, CC_ARRAY_LENGTH(scenarios));
     if (getenv("COCOON_TEST_KUBECONFIG"))
         tcase_add_loop_test(tcase, fake_kube__behaves_as_the_real_one, 0, CC_ARRAY_LENGTH(scenarios));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/fake_kube", tcase);
 }

@@ -20,6 +20,7 @@
 #include "kube/http_transport.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static const struct cc_kube_resource pods = {"v1", "Pod", "pods", true, NULL};
 
@@ -529,7 +530,6 @@ REAL_TEST(transport__streams_lists_and_watches) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/http_transport");
     TCase *tcase = tcase_create("http_transport");
 
     tcase_add_test(tcase, transport__sends_paths_and_headers);
@@ -543,10 +543,5 @@ int main(void) {
     tcase_add_test(tcase, transport__one_timeout_is_the_end_of_all_old_connections);
     tcase_add_test(tcase, transport__follows_a_renewed_authority);
     tcase_add_test(tcase, transport__streams_lists_and_watches);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/http_transport", tcase);
 }

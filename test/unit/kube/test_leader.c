@@ -10,6 +10,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define NAME "cocoon-operator.cocoonset.cocoonstack.io"
@@ -338,7 +339,6 @@ FIBER_TEST(leader__tells_by_metrics_and_events) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/leader");
     TCase *tcase = tcase_create("leader");
 
     tcase_add_test(tcase, leader__creates_the_lease);
@@ -351,10 +351,5 @@ int main(void) {
     tcase_add_test(tcase, leader__releases_what_it_may_have_won);
     tcase_add_test(tcase, leader__survives_short_outages);
     tcase_add_test(tcase, leader__tells_by_metrics_and_events);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/leader", tcase);
 }

@@ -7,6 +7,7 @@
 #include "kube/client.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/widget.h"
 
 #define FIBER_TEST(name)                                                                                               \
@@ -162,7 +163,6 @@ FIBER_TEST(list__takes_builtin_lists_whose_items_have_no_kind) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/list");
     TCase *tcase = tcase_create("list");
 
     tcase_add_test(tcase, list__reads_all_pages);
@@ -171,10 +171,5 @@ int main(void) {
     tcase_add_test(tcase, list__ends_with_the_code_of_its_caller);
     tcase_add_test(tcase, list__proves_nothing_when_it_is_of_another_kind_or_cut);
     tcase_add_test(tcase, list__takes_builtin_lists_whose_items_have_no_kind);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/list", tcase);
 }

@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "kube/object.h"
+#include "support/runner.h"
 
 static json_t *parse(const char *single_quoted) {
     char *text = strdup(single_quoted);
@@ -121,7 +122,6 @@ START_TEST(object__splits_keys) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/object");
     TCase *tcase = tcase_create("object");
 
     tcase_add_test(tcase, object__decodes_metadata);
@@ -129,10 +129,5 @@ int main(void) {
     tcase_add_test(tcase, object__refuses_metadata_without_a_name);
     tcase_add_test(tcase, object__lives_until_its_last_reference);
     tcase_add_test(tcase, object__splits_keys);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/object", tcase);
 }

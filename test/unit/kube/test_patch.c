@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "kube/patch.h"
 #include "support/fake_kube_internal.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static json_t *parse(const char *single_quoted) {
@@ -103,16 +104,10 @@ START_TEST(patch__difference_leads_from_one_to_the_other) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/patch");
     TCase *tcase = tcase_create("patch");
 
     tcase_add_test(tcase, patch__sets_and_removes_annotations_by_key);
     tcase_add_test(tcase, patch__changes_one_finalizer_under_the_version);
     tcase_add_test(tcase, patch__difference_leads_from_one_to_the_other);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/patch", tcase);
 }

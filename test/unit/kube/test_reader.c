@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/json_arena.h"
+#include "support/runner.h"
 
 static const struct cc_kube_unread item[] = {{"b", NULL}, {NULL, NULL}};
 static const struct cc_kube_unread unread[] = {{"gone", NULL}, {"items", item}, {NULL, NULL}};
@@ -99,16 +100,10 @@ START_TEST(reader__values_outlive_later_documents_in_the_arena) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/reader");
     TCase *tcase = tcase_create("reader");
 
     tcase_add_loop_test(tcase, reader__agrees_with_jansson, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tcase, reader__bounds_the_depth);
     tcase_add_test(tcase, reader__values_outlive_later_documents_in_the_arena);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/reader", tcase);
 }

@@ -5,6 +5,7 @@
 #include "base/buf.h"
 #include "base/json.h"
 #include "kube/scan.h"
+#include "support/runner.h"
 
 struct outcome {
     int code;
@@ -189,7 +190,6 @@ START_TEST(scan__bounds_the_head) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/scan");
     TCase *tcase = tcase_create("scan");
 
     tcase_add_test(tcase, scan__cuts_the_same_whatever_the_pieces);
@@ -198,10 +198,5 @@ int main(void) {
     tcase_add_test(tcase, scan__repairs_only_what_jansson_refuses);
     tcase_add_test(tcase, scan__gives_a_placeholder_for_an_oversized_item);
     tcase_add_test(tcase, scan__bounds_the_head);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/scan", tcase);
 }

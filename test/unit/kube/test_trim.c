@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "kube/trim.h"
+#include "support/runner.h"
 
 static const struct {
     const char *text, *trimmed;
@@ -40,14 +41,8 @@ START_TEST(trim__cuts_managed_fields) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("kube/trim");
     TCase *tcase = tcase_create("trim");
 
     tcase_add_loop_test(tcase, trim__cuts_managed_fields, 0, sizeof cases / sizeof *cases);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/trim", tcase);
 }

@@ -9,6 +9,7 @@
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 #include "support/widget.h"
 
@@ -848,7 +849,6 @@ FIBER_TEST(cache__is_not_current_while_it_cannot_sync) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/watch_cache");
     TCase *tcase = tcase_create("watch_cache");
 
     tcase_set_timeout(tcase, 60);
@@ -881,10 +881,5 @@ int main(void) {
     tcase_add_test(tcase, cache__lists_again_on_request);
     tcase_add_test(tcase, cache__reconnects_from_a_back_off_and_from_a_list_that_hangs);
     tcase_add_test(tcase, cache__is_not_current_while_it_cannot_sync);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/watch_cache", tcase);
 }

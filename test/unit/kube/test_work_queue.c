@@ -6,6 +6,7 @@
 #include "aio/fiber.h"
 #include "kube/work_queue_internal.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define FIBER_TEST(name)                                                                                               \
@@ -255,7 +256,6 @@ FIBER_TEST(queue__shows_its_metrics) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("kube/work_queue");
     TCase *tcase = tcase_create("work_queue");
 
     tcase_add_test(tcase, queue__gives_each_key_once_in_order);
@@ -267,10 +267,5 @@ int main(void) {
     tcase_add_test(tcase, queue__a_batch_ends_with_its_window_or_an_add);
     tcase_add_test(tcase, queue__a_batch_that_has_ended_stays_ready);
     tcase_add_test(tcase, queue__shows_its_metrics);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("kube/work_queue", tcase);
 }

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "meta/claim.h"
 #include "meta/keys.h"
+#include "support/runner.h"
 
 #define EMPTY "{\"uid\":\"u\"}"
 #define LABELLED "{\"labels\":{\"tier\":\"\"},\"uid\":\"u\"}"
@@ -97,16 +98,10 @@ START_TEST(claim__verdicts) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("claim");
     TCase *tcase = tcase_create("claim");
 
     tcase_add_test(tcase, claim__record_is_bounded);
     tcase_add_test(tcase, claim__pod_is_written_only_when_needed);
     tcase_add_loop_test(tcase, claim__verdicts, 0, CC_ARRAY_LENGTH(VERDICTS));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("claim", tcase);
 }

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "meta/credentials.h"
 #include "meta/egress.h"
+#include "support/runner.h"
 
 struct data {
     const char *domains, *header, *value, *username, *password;
@@ -142,7 +143,6 @@ START_TEST(secret__limits) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("credential secret");
     TCase *tcase = tcase_create("all");
 
     tcase_add_loop_test(tcase, secret__valid, 0, CC_ARRAY_LENGTH(VALID));
@@ -150,10 +150,5 @@ int main(void) {
     tcase_add_test(tcase, secret__needs_its_type_and_text);
     tcase_add_test(tcase, secret__paths);
     tcase_add_loop_test(tcase, secret__limits, 0, 2);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("credential secret", tcase);
 }

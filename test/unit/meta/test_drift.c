@@ -10,6 +10,7 @@
 #include "meta/keys.h"
 #include "meta/pod_factory.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 enum kind { MAIN, SUB_AGENT, TOOLBOX };
@@ -352,10 +353,7 @@ START_TEST(drift__looks_at_the_container_named_agent) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("drift");
     TCase *tcase = tcase_create("drift");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, drift__of_a_fresh_pod_is_none);
     tcase_add_test(tcase, drift__of_each_field_of_the_spec);
@@ -371,10 +369,5 @@ int main(void) {
     tcase_add_test(tcase, drift__static_toolbox);
     tcase_add_test(tcase, drift__keeps_what_it_cannot_judge);
     tcase_add_test(tcase, drift__looks_at_the_container_named_agent);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("drift", tcase);
 }

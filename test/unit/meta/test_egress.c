@@ -1,5 +1,6 @@
 /* The list of domain names that a guest may reach. */
 #include "meta/egress.h"
+#include "support/runner.h"
 
 #include <check.h>
 
@@ -116,7 +117,6 @@ START_TEST(egress__credentials_are_bounded_and_for_exact_names) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("egress");
     TCase *tcase = tcase_create("all");
 
     tcase_add_loop_test(tcase, egress__matches_whole_labels, 0, CC_ARRAY_LENGTH(names));
@@ -124,10 +124,5 @@ int main(void) {
     tcase_add_loop_test(tcase, egress__an_empty_or_unreadable_list_allows_nothing, 0, CC_ARRAY_LENGTH(empty_lists));
     tcase_add_test(tcase, egress__the_list_is_bounded);
     tcase_add_loop_test(tcase, egress__credentials_are_bounded_and_for_exact_names, 0, 2);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("egress", tcase);
 }

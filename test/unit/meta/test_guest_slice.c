@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/guest_slice.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define SLICE                                                                                                          \
     "child() { mkdir $1; echo $2 > $1/cpu.weight; printf 'populated %s\\nfrozen 0\\n' ${3:-1} > $1/cgroup.events; }\n" \
@@ -53,14 +54,8 @@ START_TEST(guest_slice__has_the_weight_of_its_running_guests) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("guest_slice");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, guest_slice__has_the_weight_of_its_running_guests, 0, CC_ARRAY_LENGTH(slices));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("guest_slice", tests);
 }

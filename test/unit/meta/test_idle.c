@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
+#include "support/runner.h"
 
 #define NOON "2026-08-30T12:00:00Z"
 #define NOON_NS (INT64_C(1788091200) * CC_NS_PER_S)
@@ -77,17 +78,11 @@ START_TEST(idle__only_a_report_of_this_vm_counts) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("idle");
     TCase *tcase = tcase_create("idle");
 
     tcase_add_test(tcase, idle__a_policy_reads_back);
     tcase_add_loop_test(tcase, idle__a_malformed_policy_is_none, 0, CC_ARRAY_LENGTH(bad_policies));
     tcase_add_test(tcase, idle__a_report_reads_back_in_whole_seconds);
     tcase_add_loop_test(tcase, idle__only_a_report_of_this_vm_counts, 0, CC_ARRAY_LENGTH(bad_reports));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("idle", tcase);
 }

@@ -4,6 +4,7 @@
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -98,20 +99,12 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("lifecycle");
     TCase *tcase = tcase_create("lifecycle");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, lifecycle__apply_writes_three_keys);
     tcase_add_test(tcase, lifecycle__patch_nulls_an_empty_message);
     tcase_add_test(tcase, lifecycle__comparison_key);
     tcase_add_test(tcase, lifecycle__terminal_states);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("lifecycle", tcase);
 }

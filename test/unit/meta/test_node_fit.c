@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "meta/node_fit.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 #define NODE(spec, conditions)                                                                                         \
     "{'metadata':{'name':'n','labels':{'pool':'p','kubernetes.io/hostname':'n'}},'spec':{" spec                        \
@@ -60,13 +61,7 @@ START_TEST(fit__names_all_obstacles) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("node fit");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, fit__names_all_obstacles, 0, CC_ARRAY_LENGTH(ROWS));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("node fit", tests);
 }

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "meta/local_capture.h"
+#include "support/runner.h"
 
 static const struct {
     const char *version, *labelled_by; /* labelled_by: the version of the last vk-cocoon on the Node */
@@ -42,14 +43,8 @@ START_TEST(node_support__follows_the_version_and_the_label) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("node_support");
     TCase *tcase = tcase_create("node_support");
 
     tcase_add_loop_test(tcase, node_support__follows_the_version_and_the_label, 0, CC_ARRAY_LENGTH(agents));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("node_support", tcase);
 }

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "meta/keys.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define HOSTNAME_TERM(node)                                                                                            \
@@ -271,10 +272,7 @@ START_TEST(factory__malformed_quantity_is_an_error) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("pod_factory");
     TCase *tcase = tcase_create("pod_factory");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, factory__main_agent);
     tcase_add_test(tcase, factory__sub_agent_is_bound_to_the_node_of_the_main);
@@ -286,10 +284,5 @@ int main(void) {
     tcase_add_test(tcase, factory__every_pod);
     tcase_add_test(tcase, factory__agent_carries_account_and_environment);
     tcase_add_test(tcase, factory__malformed_quantity_is_an_error);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("pod_factory", tcase);
 }

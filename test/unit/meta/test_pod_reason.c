@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "meta/pod_reason.h"
+#include "support/runner.h"
 
 static struct cc_pod pod;
 
@@ -78,7 +79,6 @@ START_TEST(reason__of_an_older_node_lasts_through_a_retry) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("meta pod reason");
     TCase *tests = tcase_create("all");
 
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -86,10 +86,5 @@ int main(void) {
     tcase_add_test(tests, reason__of_a_later_release_is_an_error);
     tcase_add_loop_test(tests, reason__of_an_older_node_also_after_a_downgrade, 0, sizeof older / sizeof *older);
     tcase_add_test(tests, reason__of_an_older_node_lasts_through_a_retry);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("meta pod reason", tests);
 }

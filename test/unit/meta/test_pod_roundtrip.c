@@ -13,6 +13,7 @@
 #include "meta/drift.h"
 #include "meta/pod_factory.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 #define POD_BYTES_MAX ((size_t)1024 * 1024)
 
@@ -107,16 +108,8 @@ START_TEST(pod_roundtrip__pods_match_their_spec) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("pod_roundtrip");
     TCase *tcase = tcase_create("pod_roundtrip");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, pod_roundtrip__pods_match_their_spec);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("pod_roundtrip", tcase);
 }

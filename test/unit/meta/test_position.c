@@ -3,6 +3,7 @@
 
 #include "meta/position.h"
 #include "oci/snapshot.h"
+#include "support/runner.h"
 
 static struct cc_position parse(const char *text, const char *other_key) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -76,16 +77,10 @@ START_TEST(copy__is_outdated_by_a_later_epoch_only) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("meta position");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, position__orders_both_ways, 0, sizeof rows / sizeof *rows);
     tcase_add_test(tests, position__of_a_rollback_is_unknown);
     tcase_add_test(tests, copy__is_outdated_by_a_later_epoch_only);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("meta position", tests);
 }

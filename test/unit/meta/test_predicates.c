@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "meta/vm_spec.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static const struct cc_pod *pod_with(const char *annotations, const char *status) {
@@ -177,10 +178,7 @@ START_TEST(predicates__unschedulable_has_a_message) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("predicates");
     TCase *tcase = tcase_create("predicates");
-    SRunner *runner;
-    int failed;
 
     tcase_add_test(tcase, predicates__should_snapshot);
     tcase_add_test(tcase, predicates__keep_latest);
@@ -189,10 +187,5 @@ int main(void) {
     tcase_add_test(tcase, predicates__live_needs_id_and_container);
     tcase_add_test(tcase, predicates__woken_at_a_generation);
     tcase_add_test(tcase, predicates__unschedulable_has_a_message);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("predicates", tcase);
 }

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/text.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -206,10 +207,7 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("records");
     TCase *tcase = tcase_create("records");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, reclaim__encodes_byte_stable);
@@ -222,10 +220,5 @@ int main(void) {
     tcase_add_test(tcase, rebuild__history_round_trip);
     tcase_add_test(tcase, rebuild__entries_are_sorted_pruned_and_removed);
     tcase_add_test(tcase, rebuild__backoff);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("records", tcase);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "oci/reference.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -76,19 +77,11 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("references");
     TCase *tcase = tcase_create("references");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, references__relative_ones);
     tcase_add_test(tcase, references__others_are_split_all_the_same);
     tcase_add_test(tcase, references__local_snapshot_names);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("references", tcase);
 }

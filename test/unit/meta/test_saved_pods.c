@@ -2,6 +2,7 @@
 #include <check.h>
 
 #include "meta/saved_pods.h"
+#include "support/runner.h"
 
 static const char *uid_of(int number, struct cc_arena *arena) {
     return cc_arena_printf(arena, "00000000-0000-4000-8000-%012d", number);
@@ -34,15 +35,9 @@ START_TEST(saved_pods__a_tenant_pushes_out_only_its_own) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("meta saved pods");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, saved_pods__keeps_the_newest_256);
     tcase_add_test(tests, saved_pods__a_tenant_pushes_out_only_its_own);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("meta saved pods", tests);
 }

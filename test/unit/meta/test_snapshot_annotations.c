@@ -4,6 +4,7 @@
 
 #include "meta/records.h"
 #include "meta/vm_spec.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -85,10 +86,7 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("snapshot_annotations");
     TCase *tcase = tcase_create("snapshot_annotations");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, snapshot_annotations__absent_is_none);
@@ -96,10 +94,5 @@ int main(void) {
     tcase_add_test(tcase, snapshot_annotations__malformed_is_an_error);
     tcase_add_test(tcase, snapshot_annotations__reserved_prefix);
     tcase_add_test(tcase, snapshot_annotations__are_bounded);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("snapshot_annotations", tcase);
 }

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
+#include "support/runner.h"
 
 #define WHO(cluster_id, name, set_name, shared, adopted)                                                               \
     {.cluster = (cluster_id), .namespace = (name), .set = (set_name), .shared_with = (shared), .adopts = (adopted)}
@@ -71,14 +72,8 @@ START_TEST(owner__is_not_recorded_without_a_cluster) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshot_owner");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, owner__is_judged_after_a_trip_through_the_manifest, 0, CC_ARRAY_LENGTH(CASES));
     tcase_add_test(tests, owner__is_not_recorded_without_a_cluster);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("snapshot_owner", tests);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "meta/state_loss.h"
+#include "support/runner.h"
 
 #define TIME "\"time\":\"2001-09-09T01:46:40Z\""
 #define LETTERS_64 "abcdefghijklmnopabcdefghijklmnopabcdefghijklmnopabcdefghijklmnop"
@@ -79,17 +80,11 @@ START_TEST(state_loss__is_bounded) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("meta state loss");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, state_loss__round_trip);
     tcase_add_test(tests, state_loss__names_its_vm);
     tcase_add_loop_test(tests, state_loss__refuses, 0, sizeof refused / sizeof *refused);
     tcase_add_test(tests, state_loss__is_bounded);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("meta state loss", tests);
 }

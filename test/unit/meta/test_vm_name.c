@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "meta/vm_spec.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -321,10 +322,7 @@ START_TEST(vmname__shortened_is_no_older_form) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("vm_name");
     TCase *tcase = tcase_create("vm_name");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, vmname__is_built_from_namespace_and_pod);
@@ -340,10 +338,5 @@ int main(void) {
     tcase_add_test(tcase, vmname__connection_type);
     tcase_add_test(tcase, vmname__pool_of_a_pod);
     tcase_add_test(tcase, vmname__toleration_marks_a_cocoon_pod);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("vm_name", tcase);
 }

@@ -7,6 +7,7 @@
 #include "kube/patch.h"
 #include "meta/pod_metadata.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -296,10 +297,7 @@ static void teardown(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("vm_spec");
     TCase *tcase = tcase_create("vm_spec");
-    SRunner *runner;
-    int failed;
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, vmspec__apply_never_clears);
@@ -314,10 +312,5 @@ int main(void) {
     tcase_add_test(tcase, flags__wrappers_in_the_wanted_state_make_no_patch);
     tcase_add_test(tcase, patch__carries_a_null_and_a_text_by_key);
     tcase_add_test(tcase, generation__unreadable_is_zero);
-    suite_add_tcase(suite, tcase);
-    runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("vm_spec", tcase);
 }

@@ -15,6 +15,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/node/cocoon_script.h"
+#include "support/runner.h"
 
 #define RECORD(fields) "echo '{\"id\":\"A1\",\"pid\":7," fields "}'"
 #define RUNNING "\"state\":\"running\""
@@ -350,7 +351,6 @@ START_TEST(check__clone_has_its_pid_after_a_failed_inspect) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("cli_check");
     TCase *cases = tcase_create("check");
 
     tcase_set_timeout(cases, 60);
@@ -366,11 +366,5 @@ int main(void) {
     tcase_add_test(cases, check__missing_feature_is_refused);
     tcase_add_test(cases, check__input_survives_an_upgrade_between_checks);
     tcase_add_test(cases, check__clone_has_its_pid_after_a_failed_inspect);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("cli_check", cases);
 }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "base/attributes.h"
+#include "support/runner.h"
 
 #define SECOND INT64_C(1000)
 #define MINUTE (60 * SECOND)
@@ -177,7 +178,6 @@ START_TEST(choose__one_tenant_makes_no_neighbour_overdue) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("copy_schedule");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 60);
@@ -187,10 +187,5 @@ int main(void) {
     tcase_add_loop_test(tests, choose__leaves_none_overdue_on_a_busy_host_or_with_restarts, 0,
                         CC_ARRAY_LENGTH(host_sizes));
     tcase_add_loop_test(tests, choose__one_tenant_makes_no_neighbour_overdue, 0, CC_ARRAY_LENGTH(tenants));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("copy_schedule", tests);
 }

@@ -12,6 +12,7 @@
 #include "meta/guest_network.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define ENTRY(name, secret) "{\"name\":\"" name "\",\"credential\":{\"secretName\":\"" secret "\"}}"
 #define LIST(entries) "{\"domains\":[" entries "]}"
@@ -239,17 +240,9 @@ START_TEST(credentials__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("credentials");
     TCase *tests = tcase_create("credentials");
 
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, credentials__cases, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("credentials", tests);
 }

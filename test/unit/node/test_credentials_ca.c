@@ -13,6 +13,7 @@
 #include "meta/credentials.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define DOMAIN "api.example.com"
 #define DAY_S INT64_C(86400)
@@ -227,15 +228,9 @@ START_TEST(ca__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("credentials_ca");
     TCase *tcase = tcase_create("ca");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, ca__cases, 0, CC_ARRAY_LENGTH(CASES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("credentials_ca", tcase);
 }

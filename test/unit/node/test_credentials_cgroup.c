@@ -10,6 +10,7 @@
 #include "credentials/proxy_process.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 
 #define LEAF "cocoon.slice/vk-cocoon-proxy.scope"
 
@@ -66,19 +67,11 @@ START_TEST(proxy__has_its_own_cgroup) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("credentials_cgroup");
     TCase *tests = tcase_create("credentials_cgroup");
 
     tcase_set_timeout(tests, 120);
     if (cc_test_needs(cc_test_can_unshare_network(), "CAP_SYS_ADMIN and CAP_NET_ADMIN, to run the proxy") &&
         cc_test_needs(!cc_test_is_slow(), "to set the proxy's descriptor limit, which valgrind prevents"))
         tcase_add_test(tests, proxy__has_its_own_cgroup);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("credentials_cgroup", tests);
 }

@@ -25,6 +25,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 
 #define API "api.example.com"
 #define MAC "02:00:00:00:00:02"
@@ -597,7 +598,6 @@ START_TEST(service__reads_nothing_without_a_guest) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("credentials_proxy");
     TCase *tests = tcase_create("credentials_proxy");
 
     tcase_set_timeout(tests, 120);
@@ -607,12 +607,5 @@ int main(void) {
         tcase_add_test(tests, proxy__adds_replaces_and_deletes_any_name);
         tcase_add_test(tests, proxy__adds_the_key_only_where_it_belongs);
     }
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("credentials_proxy", tests);
 }

@@ -9,6 +9,7 @@
 #include "firewall/report.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define FIRST 0x0A000002U
 #define SECOND 0x0A000003U
@@ -187,7 +188,6 @@ START_TEST(domains__addresses_are_limited_until_they_expire) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("firewall");
     TCase *tests = tcase_create("firewall");
 
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -197,12 +197,5 @@ int main(void) {
     tcase_add_test(tests, model__an_address_belongs_to_its_newest_binding);
     tcase_add_test(tests, domains__only_a_narrower_list_discards_addresses);
     tcase_add_test(tests, domains__addresses_are_limited_until_they_expire);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("firewall", tests);
 }

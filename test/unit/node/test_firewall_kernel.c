@@ -14,6 +14,7 @@
 #include "firewall/render.h"
 #include "firewall/unused.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 
 #define SHELL "PATH=$PATH:/usr/sbin:/sbin; "
 /* Without what depends on the time, and the types of sets, which nft prints as they were declared. */
@@ -281,7 +282,6 @@ static bool gain_capabilities(void) {
 int main(void) {
     if (!cc_test_needs(gain_capabilities(), "CAP_SYS_ADMIN and CAP_NET_ADMIN, or a user namespace"))
         return 0;
-    Suite *suite = suite_create("firewall_kernel");
     TCase *tests = tcase_create("firewall_kernel");
 
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -290,12 +290,5 @@ int main(void) {
     tcase_add_test(tests, batch__installs_the_queue_of_a_guest_with_a_credential);
     tcase_add_test(tests, batch__an_error_applies_nothing);
     tcase_add_test(tests, unused__only_addresses_without_a_connection);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("firewall_kernel", tests);
 }

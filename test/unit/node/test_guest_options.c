@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "support/runner.h"
 
 struct variable {
     const char *name, *value;
@@ -112,7 +113,6 @@ START_TEST(guest_options__an_error_names_the_variable) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("guest options");
     TCase *tcase = tcase_create("guest options");
 
     tcase_add_checked_fixture(tcase, NULL, tear_down);
@@ -120,10 +120,5 @@ int main(void) {
     tcase_add_test(tcase, guest_options__lists);
     tcase_add_test(tcase, guest_options__a_list_is_bounded);
     tcase_add_loop_test(tcase, guest_options__an_error_names_the_variable, 0, CC_ARRAY_LENGTH(MALFORMED));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("guest options", tcase);
 }

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 
 /* The directory is also found under its own path below itself, so that its programs can be run. */
 #define COMPLETE_HOST                                                                                                  \
@@ -146,16 +147,10 @@ START_TEST(host_check__corrects_the_weight_of_the_guests) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("host_check");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
     tcase_add_test(tests, host_check__names_a_missing_option_until_it_is_there);
     tcase_add_test(tests, host_check__corrects_the_weight_of_the_guests);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("host_check", tests);
 }

@@ -9,6 +9,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 
 #define GIB (INT64_C(1) << 30)
 #define ASKS(memory) "'resources':{'requests':{'memory':'" memory "'}}"
@@ -205,15 +206,9 @@ START_TEST(host_pods__amounts) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("host_pods");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, host_pods__stories, 0, (int)CC_ARRAY_LENGTH(stories));
     tcase_add_loop_test(tests, host_pods__amounts, 0, (int)CC_ARRAY_LENGTH(rows));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("host_pods", tests);
 }

@@ -11,6 +11,7 @@
 #include "base/file.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static const struct {
     const char *systemctl, *busctl; /* shell commands; NULL = not installed */
@@ -57,15 +58,9 @@ START_TEST(host_shutdown__needs_a_clear_response) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("host_shutdown");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 30);
     tcase_add_loop_test(tests, host_shutdown__needs_a_clear_response, 0, (int)CC_ARRAY_LENGTH(rows));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("host_shutdown", tests);
 }

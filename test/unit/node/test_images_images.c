@@ -18,6 +18,7 @@
 #include "support/node/fake_disks.h"
 #include "support/node/fake_host.h"
 #include "support/node/fake_images.h"
+#include "support/runner.h"
 
 #define IMAGE "python:3.12"
 #define REPOSITORY "library/python"
@@ -943,16 +944,9 @@ START_TEST(images_images__each_test) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("images_images");
     TCase *cases = tcase_create("images_images");
 
     tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, images_images__each_test, 0, CC_ARRAY_LENGTH(tests));
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("images_images", cases);
 }

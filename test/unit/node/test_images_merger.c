@@ -13,6 +13,7 @@
 #include "images/merger.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 
 static void leaves_the_cgroup(void *arg CC_UNUSED) {
     /* It fails unless it has been added to the cgroup, which lies beside its boot layer. */
@@ -47,16 +48,9 @@ START_TEST(images_merger__leaves_the_cgroup) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("images_merger");
     TCase *cases = tcase_create("images_merger");
 
     tcase_set_timeout(cases, 60);
     tcase_add_test(cases, images_merger__leaves_the_cgroup);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("images_merger", cases);
 }

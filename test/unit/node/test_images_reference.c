@@ -7,6 +7,7 @@
 #include "oci/image_grants.h"
 #include "oci/media_types.h"
 #include "runtime/image_name.h"
+#include "support/runner.h"
 
 #define DIGEST CC_EMPTY_JSON_DIGEST
 #define CONFIG(size) "'config':{'mediaType':'" CC_TYPE_DOCKER_CONFIG "','digest':'" DIGEST "','size':" #size "}"
@@ -129,7 +130,6 @@ START_TEST(reference__manifests) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("images_reference");
     TCase *cases = tcase_create("images_reference");
 
     tcase_set_timeout(cases, 60);
@@ -137,11 +137,5 @@ int main(void) {
     tcase_add_test(cases, reference__list);
     tcase_add_test(cases, reference__reserved_names);
     tcase_add_test(cases, reference__manifests);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("images_reference", cases);
 }

@@ -8,6 +8,7 @@
 #include "oci/http_registry_internal.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 struct server {
     struct fake_http *http;
@@ -186,16 +187,9 @@ START_TEST(images_registries__each_test) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("images_registries");
     TCase *cases = tcase_create("images_registries");
 
     tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, images_registries__each_test, 0, CC_ARRAY_LENGTH(tests));
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("images_registries", cases);
 }

@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static void round_trip(void *arg CC_UNUSED) {
     char folder[] = "/tmp/vk-journal-XXXXXX";
@@ -41,14 +42,8 @@ START_TEST(journal__is_read_back_unless_damaged) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("journal");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, journal__is_read_back_unless_damaged);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("journal", tests);
 }

@@ -6,6 +6,7 @@
 
 #include "base/attributes.h"
 #include "network/frames.h"
+#include "support/runner.h"
 
 #define HOST "10.0.0.1"
 #define PEER "10.0.0.9"
@@ -78,14 +79,8 @@ START_TEST(frames__use) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("frames");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, frames__use, 0, (int)CC_ARRAY_LENGTH(ROWS));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("frames", tests);
 }

@@ -21,6 +21,7 @@
 #include "obs/log.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 /* --- MAC addresses ------------------------------------------------------------------------------------------------ */
@@ -466,7 +467,6 @@ START_TEST(file_watch__writes_renames_and_a_lost_directory) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("network_host_network");
     TCase *cases = tcase_create("network");
 
     cc_log_set_level(CC_LOG_ERROR);
@@ -482,11 +482,5 @@ int main(void) {
     tcase_add_test(cases, network__banner);
     tcase_add_test(cases, network__ping);
     tcase_add_test(cases, file_watch__writes_renames_and_a_lost_directory);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("network_host_network", cases);
 }

@@ -10,6 +10,7 @@
 
 #include "base/file.h"
 #include "network/lease_file.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define MAC "aa:bb:cc:dd:ee:ff"
@@ -173,7 +174,6 @@ START_TEST(lease__one_address_has_one_holder) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("network_lease_file");
     TCase *cases = tcase_create("lease");
 
     tcase_add_checked_fixture(cases, set_up, tear_down);
@@ -186,11 +186,5 @@ int main(void) {
     tcase_add_test(cases, lease__same_size_other_time_is_read_again);
     tcase_add_test(cases, lease__bad_file_is_an_error);
     tcase_add_test(cases, lease__other_mac_does_not_count);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("network_lease_file", cases);
 }

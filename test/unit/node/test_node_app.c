@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 struct world {
     char folder[32], kubeconfig[64], root[64], staging[80], metrics[32];
@@ -161,17 +162,11 @@ START_TEST(app__an_unreachable_api_server_ends_with_1) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("app");
     TCase *tests = tcase_create("app");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, app__configuration_errors_end_with_1);
     tcase_add_test(tests, app__log_set_up_comes_first);
     tcase_add_test(tests, app__a_port_that_cannot_be_bound_ends_with_1_before_any_request);
     tcase_add_test(tests, app__an_unreachable_api_server_ends_with_1);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("app", tests);
 }

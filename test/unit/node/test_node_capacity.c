@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "node/capacity.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define GIB (INT64_C(1024) * 1024 * 1024)
@@ -210,7 +211,6 @@ START_TEST(capacity__facts_of_this_host) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("capacity");
     TCase *tests = tcase_create("capacity");
     tcase_add_test(tests, capacity__meminfo_is_read_by_field);
     tcase_add_test(tests, capacity__meminfo_survives_garbage);
@@ -222,10 +222,5 @@ int main(void) {
     tcase_add_test(tests, capacity__missing_facts_name_the_variable);
     tcase_add_test(tests, capacity__pods_have_no_reserve);
     tcase_add_test(tests, capacity__facts_of_this_host);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("capacity", tests);
 }

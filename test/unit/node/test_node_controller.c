@@ -12,6 +12,7 @@
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define GIB (INT64_C(1) << 30)
@@ -412,7 +413,6 @@ static void drop_log(void *ctx CC_UNUSED, enum cc_log_level level CC_UNUSED, con
 
 int main(void) {
     cc_log_set_sink(drop_log, NULL);
-    Suite *suite = suite_create("node_controller");
     TCase *tests = tcase_create("node_controller");
     tcase_add_test(tests, node_controller__creates_the_node_with_its_status);
     tcase_add_test(tests, node_controller__foreign_node_is_fatal_and_untouched);
@@ -429,10 +429,5 @@ int main(void) {
     tcase_add_test(tests, node_controller__conflicting_patch_is_repeated);
     tcase_add_test(tests, lease__conflict_reads_again_and_goes_on);
     tcase_add_test(tests, lease__hanging_request_is_given_up_within_one_interval);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("node_controller", tests);
 }

@@ -14,6 +14,7 @@
 #include "base/file.h"
 #include "node/host_lock.h"
 #include "node/node_ip.h"
+#include "support/runner.h"
 
 struct entry {
     struct ifaddrs item;
@@ -108,16 +109,10 @@ START_TEST(host_lock__names_a_root_that_cannot_be_made) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("host");
     TCase *tests = tcase_create("host");
     tcase_add_test(tests, node_ip__is_the_first_ipv4_that_is_not_loopback);
     tcase_add_test(tests, host_lock__refuses_a_second_daemon_and_goes_with_its_holder);
     tcase_add_test(tests, host_lock__is_taken_on_a_full_disk);
     tcase_add_test(tests, host_lock__names_a_root_that_cannot_be_made);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("host", tests);
 }

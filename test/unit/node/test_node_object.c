@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "node/lease.h"
 #include "node/node_object.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define NOW ((struct cc_wall){INT64_C(1788091200) * 1000000000})   /* 2026-08-30T12:00:00Z */
@@ -315,7 +316,6 @@ START_TEST(lease__object_has_one_owner_and_micro_time) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("node_object");
     TCase *tests = tcase_create("node_object");
     tcase_add_test(tests, node_object__registration_carries_the_whole_table);
     tcase_add_test(tests, node_object__equal_objects_need_no_patch);
@@ -328,10 +328,5 @@ int main(void) {
     tcase_add_test(tests, node_object__only_owned_parts_are_written);
     tcase_add_test(tests, node_object__survives_strange_nodes);
     tcase_add_test(tests, lease__object_has_one_owner_and_micro_time);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("node_object", tests);
 }

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "options.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 /* A process environment for one test: name, value, name, value, NULL. */
@@ -329,7 +330,6 @@ START_TEST(options__host_node_shutdown_and_owner_check) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("options");
     TCase *tests = tcase_create("options");
     tcase_add_test(tests, options__identity_has_the_defaults_of_the_table);
     tcase_add_test(tests, options__rest_has_the_defaults_of_the_table);
@@ -346,10 +346,5 @@ int main(void) {
     tcase_add_test(tests, options__staging_is_not_where_the_guests_are);
     tcase_add_test(tests, options__booleans_and_the_control_socket);
     tcase_add_test(tests, options__host_node_shutdown_and_owner_check);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("options", tests);
 }

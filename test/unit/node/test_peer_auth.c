@@ -21,6 +21,7 @@
 #include "snapshots/staging.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define MEMORY_BYTES ((size_t)3 * 1024 * 1024 + 17)
 #define PLAN "/v1/snapshot-plan?name=vm"
@@ -273,14 +274,8 @@ START_TEST(peer_auth__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("peer_auth");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, peer_auth__cases, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("peer_auth", tests);
 }

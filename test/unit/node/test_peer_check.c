@@ -9,6 +9,7 @@
 #include "snapshots/staging.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 
 #define VM "vm"
 #define MEMORY "memory-ranges"
@@ -162,13 +163,7 @@ START_TEST(peer_check__accepts_only_the_files_of_the_manifest) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("peer_check");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, peer_check__accepts_only_the_files_of_the_manifest, 0, FLAW_COUNT);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("peer_check", tests);
 }

@@ -15,6 +15,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define TRACKED_MAX 300
@@ -1018,7 +1019,6 @@ static void drop_log(void *ctx CC_UNUSED, enum cc_log_level level CC_UNUSED, con
 
 int main(void) {
     cc_log_set_sink(drop_log, NULL);
-    Suite *suite = suite_create("pods");
     TCase *tests = tcase_create("controller");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, pods__are_created_once_and_updated_on_relevant_changes);
@@ -1058,10 +1058,5 @@ int main(void) {
     tcase_add_test(tests, pod_list__has_a_pod_with_nul_in_a_map_key);
     tcase_add_test(tests, pod_list__has_started_pods_beyond_its_limit);
     tcase_add_test(tests, pod_list__counts_an_unreadable_pod_and_its_vm_is_kept);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("pods", tests);
 }

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "pods/pod_status.h"
 #include "pods/rate_limit.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define MS CC_NS_PER_MS
@@ -197,7 +198,6 @@ START_TEST(pod_status__failure_depends_on_the_restart_policy) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("pods");
     TCase *tests = tcase_create("queue");
     tcase_add_test(tests, rate_limit__a_full_bucket_delays_nobody);
     tcase_add_test(tests, rate_limit__the_bucket_fills_up_to_its_size);
@@ -206,10 +206,5 @@ int main(void) {
     tcase_add_test(tests, pod_status__own_annotations_are_told_from_wishes_of_others);
     tcase_add_test(tests, pod_status__running_and_finished);
     tcase_add_test(tests, pod_status__failure_depends_on_the_restart_policy);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("pods", tests);
 }

@@ -10,6 +10,7 @@
 #include "meta/vm_name_hash.h"
 #include "provider/state/access.h"
 #include "provider/state/binding.h"
+#include "support/runner.h"
 
 #define HASHED "vk-ns-demo-0-505043" /* of ns/demo-0 */
 
@@ -185,16 +186,10 @@ START_TEST(access__lists) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider access");
     TCase *tcase = tcase_create("access");
 
     tcase_add_loop_test(tcase, access__names, 0, CC_ARRAY_LENGTH(names));
     tcase_add_loop_test(tcase, access__dotted_and_long_names, 0, 3);
     tcase_add_loop_test(tcase, access__lists, 0, CC_ARRAY_LENGTH(values));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider access", tcase);
 }

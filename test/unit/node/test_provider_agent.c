@@ -9,6 +9,7 @@
 #include "provider/guest/type.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define FORK_POD RUN_POD "," CC_KEY_FORK_FROM "=main"
 #define LOCKED_POD RUN_POD "," CC_KEY_LOCK_ROOT "=true"
@@ -414,17 +415,11 @@ START_TEST(agent__only_a_boot_is_locked_after_a_crash_at_every_call) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider agent");
     TCase *tcase = tcase_create("agent");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, agent__case, 0, (int)CC_ARRAY_LENGTH(CASES));
     tcase_add_loop_test(tcase, agent__origin_survives_a_crash_at_every_call, 0, 4);
     tcase_add_loop_test(tcase, agent__only_a_boot_is_locked_after_a_crash_at_every_call, 0, 4);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider agent", tcase);
 }

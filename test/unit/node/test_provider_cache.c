@@ -15,6 +15,7 @@
 #include "provider/host/snapshot_cache.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define TAG "snapshot-1"
 #define MEMORY 77
@@ -592,16 +593,10 @@ START_TEST(cache__survives_a_crash_at_each_call) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider cache");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, cache__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_loop_test(tcase, cache__survives_a_crash_at_each_call, 0, 4);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider cache", tcase);
 }

@@ -11,6 +11,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/backoff.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define TAG "snapshot-1"
 #define CHECKPOINT "checkpoint-1"
@@ -519,15 +520,9 @@ START_TEST(capture__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider capture");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, capture__holds, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider capture", tcase);
 }

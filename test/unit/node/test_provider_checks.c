@@ -13,6 +13,7 @@
 #include "provider/host/snapshot_cache.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define TAG "snapshot-1"
 #define MEMORY 77
@@ -470,17 +471,11 @@ START_TEST(checks__trust_ends_after_a_day) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider checks");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, checks__hold, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_loop_test(tcase, checks__survive_a_crash_at_each_call, 0, 4);
     tcase_add_test(tcase, checks__trust_ends_after_a_day);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider checks", tcase);
 }

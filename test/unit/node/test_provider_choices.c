@@ -12,6 +12,7 @@
 #include "provider/ops/bring_up_path.h"
 #include "provider/ops/recover.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static const struct cc_pod *pod_with(const char *annotations, const char *rest) {
@@ -275,7 +276,6 @@ START_TEST(post_clone__needed_only_where_the_network_must_change) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider choices");
     TCase *tcase = tcase_create("tables");
 
     tcase_add_test(tcase, gate__compares_classes);
@@ -285,10 +285,5 @@ int main(void) {
     tcase_add_test(tcase, post_clone__linux_scripts);
     tcase_add_test(tcase, post_clone__windows_argv);
     tcase_add_test(tcase, post_clone__needed_only_where_the_network_must_change);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider choices", tcase);
 }

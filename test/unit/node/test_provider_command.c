@@ -9,6 +9,7 @@
 #include "provider/monitor/readiness_probe.h"
 #include "runtime/command_calls.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define COMMAND CC_KEY_COMMAND "={'command':['serve']}"
 #define PROBE CC_KEY_READINESS_PROBE "="
@@ -286,17 +287,11 @@ START_TEST(command__refusal_names_its_cause) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider command");
     TCase *tcase = tcase_create("command");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, command__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
     tcase_add_loop_test(tcase, command__claim_starts_it_once_despite_a_crash, 0, 10);
     tcase_add_loop_test(tcase, command__refusal_names_its_cause, 0, (int)CC_ARRAY_LENGTH(REFUSED));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider command", tcase);
 }

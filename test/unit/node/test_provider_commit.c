@@ -11,6 +11,7 @@
 #include "oci/media_types.h"
 #include "support/node/provider_bench.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static const char *tagged(struct provider_bench *bench) {
     return cc_memory_registry_tag(bench->store, N, "hibernate");
@@ -439,16 +440,10 @@ START_TEST(commit__repeated_v3_push) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider commit");
     TCase *tcase = tcase_create("commit");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, commit__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tcase, commit__repeated_v3_push);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider commit", tcase);
 }

@@ -7,6 +7,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/entry.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static enum vk_enforcement_state of_firewall;
 
@@ -94,15 +95,9 @@ START_TEST(confirmation__follows_the_firewall_and_the_watch) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider_confirmation");
     TCase *tcase = tcase_create("confirmation");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, confirmation__follows_the_firewall_and_the_watch);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider_confirmation", tcase);
 }

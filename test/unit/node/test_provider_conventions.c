@@ -9,6 +9,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "runtime/cli_records.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static void make(struct provider_bench *bench, const char *annotations) {
     provider_bench_make(bench, "demo-0", annotations);
@@ -183,16 +184,10 @@ START_TEST(conventions__size_is_read_from_the_record) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider conventions");
     TCase *tcase = tcase_create("conventions");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, conventions__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tcase, conventions__size_is_read_from_the_record);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider conventions", tcase);
 }

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define SLEEP CC_KEY_HIBERNATE "=true"
 #define WINDOWS_POD                                                                                                    \
@@ -281,7 +282,6 @@ START_TEST(crash__delete_half_asleep_registry_less) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider crash");
     TCase *tcase = tcase_create("crash");
 
     tcase_set_timeout(tcase, 240);
@@ -299,10 +299,5 @@ int main(void) {
     tcase_add_test(tcase, crash__create_by_run);
     tcase_add_test(tcase, crash__create_by_restore);
     tcase_add_test(tcase, crash__hibernate_registry_less);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider crash", tcase);
 }

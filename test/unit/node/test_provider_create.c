@@ -7,6 +7,7 @@
 #include "aio/sync.h"
 #include "base/text.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -708,7 +709,6 @@ static void first_boot_waits_for_its_report(struct provider_bench *bench) {
 BENCH_TEST(create__first_boot_waits_for_its_report, first_boot_waits_for_its_report)
 
 int main(void) {
-    Suite *suite = suite_create("provider create");
     TCase *tcase = tcase_create("create");
 
     tcase_add_test(tcase, create__runs_a_vm);
@@ -745,10 +745,5 @@ int main(void) {
     tcase_add_test(tcase, create__late_writer_of_a_predecessor_is_dropped);
     tcase_add_test(tcase, create__local_names);
     tcase_add_test(tcase, create__resume_waits_for_its_report);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider create", tcase);
 }

@@ -8,6 +8,7 @@
 #include "provider/host/vms.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -627,7 +628,6 @@ static void half_a_copy(struct provider_bench *bench) {
 BENCH_TEST(delete__leaves_no_half_of_a_copy, half_a_copy)
 
 int main(void) {
-    Suite *suite = suite_create("provider delete");
     TCase *tcase = tcase_create("delete");
 
     tcase_add_test(tcase, delete__removes_the_vm);
@@ -655,10 +655,5 @@ int main(void) {
     tcase_add_test(tcase, delete__half_removed_is_not_started);
     tcase_add_test(tcase, delete__predecessor_goes_first);
     tcase_add_test(tcase, delete__leaves_no_half_of_a_copy);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider delete", tcase);
 }

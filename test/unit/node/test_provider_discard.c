@@ -9,6 +9,7 @@
 #include "meta/reboot.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define MEMORY 77
 #define POD_PATH "/api/v1/namespaces/ns/pods/demo-0"
@@ -228,16 +229,10 @@ START_TEST(discard__spares_exempt_sets) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider discard");
     TCase *tcase = tcase_create("discard");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, discard__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_loop_test(tcase, discard__spares_exempt_sets, 0, CC_ARRAY_LENGTH(exemptions));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider discard", tcase);
 }

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define WINDOWS_POD                                                                                                    \
     "vm.cocoonstack.io/name=" N ",cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/image=r/y:1,"         \
@@ -61,14 +62,8 @@ START_TEST(events__a_resume_that_cannot_tell_what_it_resumes) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider_events");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, events__a_clone_without_an_address);
     tcase_add_test(tests, events__a_resume_that_cannot_tell_what_it_resumes);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("provider_events", tests);
 }

@@ -10,6 +10,7 @@
 #include "pods/pod_controller.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define POLICY "," CC_KEY_DISRUPTION_POLICY "=hibernate"
 #define DISCARD CC_KEY_DISRUPTION_POLICY "=discard"
@@ -617,16 +618,10 @@ START_TEST(eviction__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider eviction");
     TCase *tcase = tcase_create("eviction");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, eviction__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_loop_test(tcase, eviction__survives_a_crash_at_every_call, 0, CC_ARRAY_LENGTH(crashes));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider eviction", tcase);
 }

@@ -9,6 +9,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -503,7 +504,6 @@ START_TEST(reclaim__registry_less_keeps) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider exits");
     TCase *tcase = tcase_create("exits");
 
     tcase_add_test(tcase, exit__stopped_vm_is_started);
@@ -530,10 +530,5 @@ int main(void) {
     tcase_add_test(tcase, reclaim__imports);
     tcase_add_test(tcase, reclaim__tagged_copies);
     tcase_add_test(tcase, reclaim__registry_less_keeps);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider exits", tcase);
 }

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "meta/pod_reason.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static bool may_hold_guest_after(struct provider_bench *bench, enum fake_fault_kind fault) {
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
@@ -85,15 +86,9 @@ START_TEST(failed_boot__hides_no_vm) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider failed boot");
     TCase *tcase = tcase_create("failed boot");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, failed_boot__hides_no_vm, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider failed boot", tcase);
 }

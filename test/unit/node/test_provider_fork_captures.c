@@ -16,6 +16,7 @@
 #include "provider/recovery/fork_capture_review.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define TAG "snapshot-s"
 #define MEMORY 77
@@ -355,15 +356,9 @@ START_TEST(fork_captures__hold) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider fork captures");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, fork_captures__hold, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider fork captures", tcase);
 }

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define GIB (INT64_C(1) << 30)
 #define MEMORY 7
@@ -190,15 +191,9 @@ START_TEST(guard__stories) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider guard");
     TCase *tcase = tcase_create("guard");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, guard__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider guard", tcase);
 }

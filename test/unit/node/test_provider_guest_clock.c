@@ -9,6 +9,7 @@
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define PLAIN_IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
@@ -148,15 +149,9 @@ START_TEST(guest_clock__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider guest clock");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, guest_clock__holds, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider guest clock", tcase);
 }

@@ -12,6 +12,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -1425,12 +1426,5 @@ static TCase *make_case(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("provider hibernate");
-
-    suite_add_tcase(suite, make_case());
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider hibernate", make_case());
 }

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
     START_TEST(name) {                                                                                                 \
@@ -163,7 +164,6 @@ static void host_shuts_down(struct provider_bench *bench) {
 BENCH_TEST(stop__vms_that_go_down_with_the_host_are_kept, host_shuts_down)
 
 int main(void) {
-    Suite *suite = suite_create("provider host events");
     TCase *tcase = tcase_create("host events");
 
     tcase_add_test(tcase, startup__a_start_that_hangs_keeps_no_node_away);
@@ -175,10 +175,5 @@ int main(void) {
     tcase_add_test(tcase, delete__saves_no_stray_over_the_guest);
     tcase_add_test(tcase, startup__keeps_the_only_copy_of_a_pod_that_was_made_asleep);
     tcase_add_test(tcase, stop__vms_that_go_down_with_the_host_are_kept);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider host events", tcase);
 }

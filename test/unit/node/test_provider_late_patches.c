@@ -9,6 +9,7 @@
 #include "meta/keys.h"
 #include "provider/publish/patch.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define POD "/pods/demo-0"
 
@@ -138,15 +139,9 @@ START_TEST(late_patches__are_refused) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider late patches");
     TCase *tcase = tcase_create("late patches");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, late_patches__are_refused, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider late patches", tcase);
 }

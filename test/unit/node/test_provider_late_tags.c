@@ -11,6 +11,7 @@
 #include "meta/pod_origin.h"
 #include "oci/late_write.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define GUARD_MS (CC_REGISTRY_CALL_MS + CC_LATE_WRITE_MS + 1000)
 
@@ -534,15 +535,9 @@ START_TEST(late_tags__lose_nothing) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider late tags");
     TCase *tcase = tcase_create("late tags");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, late_tags__lose_nothing, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider late tags", tcase);
 }

@@ -15,6 +15,7 @@
 #include "provider/publish/status.h"
 #include "support/api_objects.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -823,7 +824,6 @@ static void generation_goes_back(struct provider_bench *bench) {
 BENCH_TEST(lifecycle__follows_a_generation_that_went_backwards, generation_goes_back)
 
 int main(void) {
-    Suite *suite = suite_create("provider lifecycle");
     TCase *tcase = tcase_create("lifecycle");
 
     tcase_add_test(tcase, ready__dhcp_clone_needs_no_fixup);
@@ -856,10 +856,5 @@ int main(void) {
     tcase_add_test(tcase, probe__tcp);
     tcase_add_test(tcase, probe__intervals_grow_to_one_second);
     tcase_add_test(tcase, lifecycle__follows_a_generation_that_went_backwards);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider lifecycle", tcase);
 }

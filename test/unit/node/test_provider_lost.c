@@ -8,6 +8,7 @@
 #include "meta/lost_vms.h"
 #include "provider/state/network_rules.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define LATER_MS 400000 /* longer than any backoff */
 #define NO_GUEST "{'status':{'guests':[]}}"
@@ -283,15 +284,9 @@ START_TEST(lost_vms__hold) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider lost vms");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, lost_vms__hold, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider lost vms", tcase);
 }

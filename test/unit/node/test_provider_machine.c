@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "provider/state/machine.h"
+#include "support/runner.h"
 
 struct input {
     struct vk_state state;
@@ -229,17 +230,11 @@ START_TEST(machine__is_the_diagram_in_the_docs) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider machine");
     TCase *tcase = tcase_create("machine");
 
     tcase_set_timeout(tcase, 30);
     tcase_add_test(tcase, machine__every_input_follows_the_table);
     tcase_add_test(tcase, machine__ready_and_hibernated_follow_only_from_their_operation);
     tcase_add_test(tcase, machine__is_the_diagram_in_the_docs);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider machine", tcase);
 }

@@ -11,6 +11,7 @@
 #include "provider/publish/lifecycle.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define MAC_POD                                                                                                        \
@@ -631,7 +632,6 @@ static void deferred_boot(struct provider_bench *bench) {
 MACOS_TEST(macos__deferred_boot_waits_for_the_resume, deferred_boot)
 
 int main(void) {
-    Suite *suite = suite_create("provider macos");
     TCase *tcase = tcase_create("macos");
 
     tcase_set_timeout(tcase, 120);
@@ -660,10 +660,5 @@ int main(void) {
     tcase_add_test(tcase, macos__deletes_untracked);
     tcase_add_test(tcase, macos__survives_a_restart);
     tcase_add_test(tcase, macos__crashes);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider macos", tcase);
 }

@@ -11,6 +11,7 @@
 #include "provider/monitor/free_memory.h"
 #include "provider/monitor/memory_victims.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define MIB (INT64_C(1) << 20)
 #define GIB (1024 * MIB)
@@ -472,16 +473,10 @@ START_TEST(memory__share_is_of_the_real_memory) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider memory");
     TCase *tcase = tcase_create("memory");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, memory__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
     tcase_add_test(tcase, memory__share_is_of_the_real_memory);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider memory", tcase);
 }

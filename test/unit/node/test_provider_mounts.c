@@ -19,6 +19,7 @@
 #include "support/node/fake_host_internal.h"
 #include "support/node/fake_images.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define CAN_MOUNT "qemu-tcg," CC_TRAIT_MOUNTS
 #define DATA "r/data:latest"
@@ -423,7 +424,6 @@ START_TEST(record__names_only_data_images) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider mounts");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
@@ -431,10 +431,5 @@ int main(void) {
     tcase_add_loop_test(tcase, mounts__refusals, 0, CC_ARRAY_LENGTH(refusals));
     tcase_add_loop_test(tcase, description__adds_the_trait_only_if_the_runtime_mounts, 0, 2);
     tcase_add_test(tcase, record__names_only_data_images);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider mounts", tcase);
 }

@@ -9,6 +9,7 @@
 #include "meta/snapshot_owner.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define OF(uid, token) "," CC_KEY_CLUSTER "=here," CC_KEY_NAMESPACE_UIDS "=" uid "," CC_KEY_OWNER_TOKENS "=" token
 #define OLD OF("old", "secret")
@@ -265,16 +266,10 @@ START_TEST(latest__is_kept_before_it_is_replaced) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider namesakes");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, namesakes__get_nothing, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tcase, latest__is_kept_before_it_is_replaced);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider namesakes", tcase);
 }

@@ -9,6 +9,7 @@
 #include "support/node/provider_bench.h"
 #include "meta/vm_name.h"
 #include "runtime/snapshot_names.h"
+#include "support/runner.h"
 
 #define CLUSTER "," CC_KEY_CLUSTER "=here"
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
@@ -237,15 +238,9 @@ START_TEST(owners__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider owners");
     TCase *tcase = tcase_create("owners");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, owners__holds, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider owners", tcase);
 }

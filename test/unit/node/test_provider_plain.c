@@ -9,6 +9,7 @@
 #include "runtime/guest_calls.h"
 #include "runtime/image_name.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
@@ -118,17 +119,11 @@ static void tear_down(void) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("provider plain");
     TCase *tcase = tcase_create("plain");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, plain__fields_replace_the_images, 0, (int)CC_ARRAY_LENGTH(RULES));
     tcase_add_loop_test(tcase, plain__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider plain", tcase);
 }

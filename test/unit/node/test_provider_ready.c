@@ -10,6 +10,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/tasks.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define POD(os, backend, mode)                                                                                         \
     "vm.cocoonstack.io/name=" N ",cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/image=r/y:1,"         \
@@ -558,7 +559,6 @@ static void lost_lease_ends_ready_at_the_next_probe(struct provider_bench *bench
 BENCH_TEST(lost_lease_ends_ready_at_the_next_probe)
 
 int main(void) {
-    Suite *suite = suite_create("provider ready");
     TCase *tcase = tcase_create("ready");
 
     tcase_set_timeout(tcase, 60);
@@ -591,10 +591,5 @@ int main(void) {
     tcase_add_test(tcase, ready__pod_is_updated_during_a_tcp_probe);
     tcase_add_test(tcase, ready__lost_lease_ends_ready_at_the_next_probe);
     tcase_add_loop_test(tcase, ready__setup_survives_a_crash_at_every_call, 0, 6);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider ready", tcase);
 }

@@ -11,6 +11,7 @@
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define PLAIN_IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
@@ -118,16 +119,10 @@ START_TEST(sync__precedes_the_save_and_is_reported) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider reboot");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, sync__precedes_the_save_and_is_reported, 0, CC_ARRAY_LENGTH(guests));
     tcase_add_loop_test(tcase, slow_save__keeps_the_freeze_or_is_repeated, 0, CC_ARRAY_LENGTH(slow_saves));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider reboot", tcase);
 }

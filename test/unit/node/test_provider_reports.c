@@ -7,6 +7,7 @@
 #include "provider/monitor/last_use.h"
 #include "snapshots/images.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static struct vk_entry *begin_session(struct provider_bench *bench) {
     struct vk_entry *session = NULL;
@@ -137,15 +138,9 @@ START_TEST(reports__stories) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider reports");
     TCase *tcase = tcase_create("reports");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, reports__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider reports", tcase);
 }

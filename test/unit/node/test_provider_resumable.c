@@ -9,6 +9,7 @@
 #include "runtime/cli_records.h"
 #include "runtime/resumable.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define MIB (INT64_C(1) << 20)
 #define POD "demo-0"
@@ -263,7 +264,6 @@ START_TEST(resumable__waits_for_its_runtime) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider resumable");
     TCase *tcase = tcase_create("resumable");
 
     tcase_set_timeout(tcase, 120);
@@ -272,10 +272,5 @@ int main(void) {
     tcase_add_test(tcase, resumable__reads_the_cli);
     tcase_add_loop_test(tcase, resumable__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
     tcase_add_loop_test(tcase, resumable__waits_for_its_runtime, 0, (int)CC_ARRAY_LENGTH(RUNTIMES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider resumable", tcase);
 }

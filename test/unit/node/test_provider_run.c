@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -167,7 +168,6 @@ static void failed_pull_is_not_pulled(struct provider_bench *bench) {
 BENCH_TEST(run__failed_pull_is_not_pulled, failed_pull_is_not_pulled)
 
 int main(void) {
-    Suite *suite = suite_create("provider run");
     TCase *tcase = tcase_create("run");
 
     tcase_add_test(tcase, run__resources);
@@ -176,10 +176,5 @@ int main(void) {
     tcase_add_test(tcase, run__falls_through_to_the_host);
     tcase_add_test(tcase, run__reports_long_pulls);
     tcase_add_test(tcase, run__failed_pull_is_not_pulled);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider run", tcase);
 }

@@ -12,6 +12,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
 #define STATE_LOSS "vm.cocoonstack.io/state-loss"
@@ -682,7 +683,6 @@ START_TEST(saves__fresh_boot_of_a_pod_that_expects_a_snapshot_is_a_loss) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider saves");
     TCase *tcase = tcase_create("saves");
 
     tcase_set_timeout(tcase, 60);
@@ -723,10 +723,5 @@ int main(void) {
     tcase_add_test(tcase, saves__discarded_copy_goes_with_its_pod);
     tcase_add_test(tcase, saves__vm_found_stopped_after_an_inspect_timeout_is_ready_again);
     tcase_add_test(tcase, saves__delete_leaves_no_older_hibernate_tag);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider saves", tcase);
 }

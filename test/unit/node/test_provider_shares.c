@@ -11,6 +11,7 @@
 #include "snapshots/gate.h"
 #include "snapshots/staging.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define TEXT(...) cc_arena_printf(&arena, __VA_ARGS__)
 #define COPY_BYTES 65536
@@ -215,15 +216,9 @@ START_TEST(shares__hold) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider shares");
     TCase *tcase = tcase_create("shares");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, shares__hold, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider shares", tcase);
 }

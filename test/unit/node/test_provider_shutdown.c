@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static void make(struct provider_bench *bench, const char *annotations) {
     fake_host_set_can_hibernate(bench->host, true);
@@ -150,16 +151,10 @@ START_TEST(shutdown__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider shutdown");
     TCase *tcase = tcase_create("shutdown");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, shutdown__holds, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tcase, shutdown__survives_a_crash_at_every_call);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider shutdown", tcase);
 }

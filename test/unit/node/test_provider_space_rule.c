@@ -9,6 +9,7 @@
 #include "provider/host/space_relief.h"
 #include "provider/host/vms.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define MIB (INT64_C(1) << 20)
 #define GIB (1024 * MIB)
@@ -429,15 +430,9 @@ START_TEST(space_rule__stories) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider space rule");
     TCase *tcase = tcase_create("space rule");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_loop_test(tcase, space_rule__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider space rule", tcase);
 }

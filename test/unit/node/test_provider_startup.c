@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "provider/state/names.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define BENCH_TEST(name, body)                                                                                         \
@@ -512,7 +513,6 @@ static void unmanaged(struct provider_bench *bench) {
 BENCH_TEST(startup__unmanaged, unmanaged)
 
 int main(void) {
-    Suite *suite = suite_create("provider startup");
     TCase *tcase = tcase_create("startup");
 
     tcase_add_test(tcase, startup__foreign_class_is_fatal);
@@ -535,10 +535,5 @@ int main(void) {
     tcase_add_test(tcase, startup__failed_start_keeps_the_vm);
     tcase_add_test(tcase, startup__terminating_pod_keeps_its_vm_until_deleted);
     tcase_add_test(tcase, startup__unmanaged);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider startup", tcase);
 }

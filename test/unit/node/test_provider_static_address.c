@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define WINDOWS                                                                                                        \
@@ -197,7 +198,6 @@ START_TEST(static_address__stops_silently) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider static address");
     TCase *tcase = tcase_create("static_address");
 
     tcase_add_test(tcase, static_address__clone_is_fixed_first);
@@ -205,10 +205,5 @@ int main(void) {
     tcase_add_test(tcase, static_address__failures);
     tcase_add_test(tcase, static_address__fresh_runs);
     tcase_add_test(tcase, static_address__stops_silently);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider static address", tcase);
 }

@@ -7,6 +7,7 @@
 #include "provider/ops/tag.h"
 #include "provider/publish/patch.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 static const char *tagged(struct provider_bench *bench) {
     return cc_memory_registry_tag(bench->store, N, "hibernate");
@@ -90,15 +91,9 @@ START_TEST(tag_fence__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider tag fence");
     TCase *tcase = tcase_create("tag fence");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, tag_fence__holds, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider tag fence", tcase);
 }

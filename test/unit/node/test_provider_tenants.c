@@ -12,6 +12,7 @@
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/binding.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define NAMED(name) RUN_POD "," CC_KEY_VM_NAME "=" name
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
@@ -463,15 +464,9 @@ START_TEST(tenants__are_kept_apart) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider tenants");
     TCase *tcase = tcase_create("tenants");
 
     tcase_set_timeout(tcase, 240);
     tcase_add_loop_test(tcase, tenants__are_kept_apart, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider tenants", tcase);
 }

@@ -8,6 +8,7 @@
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define DIGEST "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define PLAIN_IMAGE VK_PLAIN_IMAGE_PREFIX ":" DIGEST
@@ -78,15 +79,9 @@ START_TEST(trim__precedes_a_hibernate) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider trim");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, trim__precedes_a_hibernate, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider trim", tcase);
 }

@@ -13,6 +13,7 @@
 #include "runtime/guest_calls.h"
 #include "runtime/image_name.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define LIST_OF(fields) CC_KEY_EGRESS "={\\'domains\\':[{\\'name\\':\\'api.example.com\\'" fields "}]}"
 #define CREDENTIAL LIST_OF(",\\'credential\\':{\\'secretName\\':\\'key\\'}")
@@ -344,15 +345,9 @@ START_TEST(trust__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider_trust");
     TCase *tcase = tcase_create("trust");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, trust__cases, 0, CC_ARRAY_LENGTH(CASES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider_trust", tcase);
 }

@@ -6,6 +6,7 @@
 #include "meta/keys.h"
 #include "provider/publish/refresh.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define POD "demo-0"
 
@@ -193,15 +194,9 @@ START_TEST(wake_cost__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("provider wake cost");
     TCase *tcase = tcase_create("wake cost");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, wake_cost__holds, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("provider wake cost", tcase);
 }

@@ -7,6 +7,7 @@
 #include "options.h"
 #include "runtime/cli_arguments.h"
 #include "runtime/resources.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -230,7 +231,6 @@ START_TEST(arguments__vector_starts_with_the_program) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_arguments");
     TCase *cases = tcase_create("arguments");
 
     tcase_add_checked_fixture(cases, NULL, tear_down);
@@ -242,11 +242,5 @@ int main(void) {
     tcase_add_test(cases, arguments__snapshot_and_image_calls);
     tcase_add_test(cases, arguments__a_name_never_becomes_an_option);
     tcase_add_test(cases, arguments__vector_starts_with_the_program);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_arguments", cases);
 }

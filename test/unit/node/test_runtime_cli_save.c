@@ -16,6 +16,7 @@
 #include "runtime/cocoon_cli.h"
 #include "support/fiber_test.h"
 #include "support/node/cocoon_script.h"
+#include "support/runner.h"
 
 /* Ends by itself, so that a failed test leaves nothing running. */
 #define HOLD "echo $$ >$D/pid; i=0; until [ -e $D/go ] || [ $i = 3000 ]; do sleep 0.01; i=$((i+1)); done; "
@@ -357,7 +358,6 @@ START_TEST(save__output_is_bounded) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_cli_save");
     TCase *cases = tcase_create("save");
 
     tcase_set_timeout(cases, 60);
@@ -371,11 +371,5 @@ int main(void) {
     tcase_add_test(cases, save__hypervisor_of_a_restore_is_not_waited_for);
     tcase_add_test(cases, save__second_hibernate_keeps_the_snapshot_of_the_first);
     tcase_add_test(cases, save__output_is_bounded);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_cli_save", cases);
 }

@@ -26,6 +26,7 @@
 #include "runtime/save_lock.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static char directory[64], binary[128], log_path[128];
@@ -1013,7 +1014,6 @@ START_TEST(cli__host_namespaces_that_cannot_be_opened) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_cocoon_cli");
     TCase *cases = tcase_create("cli");
 
     tcase_set_timeout(cases, 60);
@@ -1044,11 +1044,5 @@ int main(void) {
     tcase_add_test(cases, cli__watch_is_cancelled);
     tcase_add_test(cases, cli__children_leave_the_container);
     tcase_add_test(cases, cli__host_namespaces_that_cannot_be_opened);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_cocoon_cli", cases);
 }

@@ -12,6 +12,7 @@
 #include "snapshots/disk_usage.h"
 #include "snapshots/staging.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define MIB (INT64_C(1) << 20)
 #define RUN "run/qemu/vm1"
@@ -127,14 +128,8 @@ START_TEST(disk_space__measures) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime disk space");
     TCase *tcase = tcase_create("all");
 
     tcase_add_loop_test(tcase, disk_space__measures, 0, (int)CC_ARRAY_LENGTH(CASES));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("runtime disk space", tcase);
 }

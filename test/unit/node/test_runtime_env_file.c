@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "runtime/env_file.h"
+#include "support/runner.h"
 
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
@@ -191,7 +192,6 @@ START_TEST(env_file__names) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("env file");
     TCase *tcase = tcase_create("env file");
 
     tcase_set_timeout(tcase, 60);
@@ -203,10 +203,5 @@ int main(void) {
     tcase_add_loop_test(tcase, env_file__wrapped_command_keeps_words_input_and_exit_code, 0, CC_ARRAY_LENGTH(SHELLS));
     tcase_add_test(tcase, env_file__has_a_limit_below_that_of_linux);
     tcase_add_test(tcase, env_file__names);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("env file", tcase);
 }

@@ -5,6 +5,7 @@
 
 #include "support/fiber_test.h"
 #include "support/node/fake_host.h"
+#include "support/runner.h"
 
 static struct fake_host *host;
 static struct vk_runtime runtime;
@@ -213,7 +214,6 @@ START_TEST(fake__leases_and_probes) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_fake_host");
     TCase *cases = tcase_create("fake");
 
     tcase_add_checked_fixture(cases, set_up, tear_down);
@@ -222,11 +222,5 @@ int main(void) {
     tcase_add_test(cases, fake__faults);
     tcase_add_test(cases, fake__events);
     tcase_add_test(cases, fake__leases_and_probes);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_fake_host", cases);
 }

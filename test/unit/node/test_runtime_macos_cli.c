@@ -14,6 +14,7 @@
 #include "obs/log.h"
 #include "runtime/macos_cli.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static char directory[64], binary[128], log_path[128];
@@ -250,7 +251,6 @@ START_TEST(macos_cli__ends_gently) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime macos cli");
     TCase *tcase = tcase_create("macos_cli");
 
     tcase_set_timeout(tcase, 60);
@@ -258,10 +258,5 @@ int main(void) {
     tcase_add_test(tcase, macos_cli__records);
     tcase_add_test(tcase, macos_cli__hides_the_password);
     tcase_add_test(tcase, macos_cli__ends_gently);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("runtime macos cli", tcase);
 }

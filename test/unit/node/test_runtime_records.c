@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define ID "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -271,7 +272,6 @@ START_TEST(phrases__holder_of_a_snapshot_name) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_records");
     TCase *cases = tcase_create("records");
 
     tcase_add_test(cases, records__empty_list_in_every_form);
@@ -288,11 +288,5 @@ int main(void) {
     tcase_add_test(cases, records__events);
     tcase_add_test(cases, phrases__only_what_is_positively_said);
     tcase_add_test(cases, phrases__holder_of_a_snapshot_name);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_records", cases);
 }

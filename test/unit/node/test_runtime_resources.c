@@ -11,6 +11,7 @@
 #include "oci/reference.h"
 #include "runtime/cli_arguments.h"
 #include "runtime/resources.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -190,7 +191,6 @@ START_TEST(resources__local_snapshot_names) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_resources");
     TCase *cases = tcase_create("resources");
 
     tcase_add_checked_fixture(cases, NULL, tear_down);
@@ -202,11 +202,5 @@ int main(void) {
     tcase_add_test(cases, resources__pod_without_containers_has_no_flags);
     tcase_add_test(cases, resources__local_snapshot_names);
     tcase_add_loop_test(cases, resources__of_the_pod, 0, CC_ARRAY_LENGTH(POD_LEVEL));
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_resources", cases);
 }

@@ -6,6 +6,7 @@
 #include "runtime/sac.h"
 #include "support/fiber_test.h"
 #include "support/node/fake_console.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 START_TEST(sac__reads_nets) {
@@ -143,7 +144,6 @@ START_TEST(sac__gives_up) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime sac");
     TCase *tcase = tcase_create("sac");
 
     tcase_add_test(tcase, sac__reads_nets);
@@ -151,10 +151,5 @@ int main(void) {
     tcase_add_test(tcase, sac__masks);
     tcase_add_test(tcase, sac__converses);
     tcase_add_test(tcase, sac__gives_up);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("runtime sac", tcase);
 }

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "runtime/save_procedure.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 struct script {
@@ -180,7 +181,6 @@ START_TEST(save__keeps_the_holder_of_a_vm_that_stops_between_two_tries) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("runtime_save_procedure");
     TCase *cases = tcase_create("save");
 
     tcase_add_test(cases, save__taken_name_is_freed_by_id);
@@ -190,11 +190,5 @@ int main(void) {
     tcase_add_test(cases, save__second_refusal_is_final);
     tcase_add_test(cases, save__keeps_the_holder_of_a_vm_that_is_not_seen_running);
     tcase_add_test(cases, save__keeps_the_holder_of_a_vm_that_stops_between_two_tries);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("runtime_save_procedure", cases);
 }

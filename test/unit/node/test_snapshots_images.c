@@ -14,6 +14,7 @@
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/node/fake_host.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static char spool[64];
@@ -259,7 +260,6 @@ START_TEST(images__base_of_a_snapshot) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshots_images");
     TCase *cases = tcase_create("images");
 
     tcase_add_checked_fixture(cases, set_up, tear_down);
@@ -269,11 +269,5 @@ int main(void) {
     tcase_add_test(cases, images__cloud_images_are_imported);
     tcase_add_test(cases, images__one_flight_for_image_and_force);
     tcase_add_test(cases, images__base_of_a_snapshot);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("snapshots_images", cases);
 }

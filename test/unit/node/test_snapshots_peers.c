@@ -26,6 +26,7 @@
 #include "support/fiber_test.h"
 #include "support/layered_fixture.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define MIB ((size_t)1048576)
@@ -609,7 +610,6 @@ SCENE_TEST(peers__a_layered_file_arrives_flat) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("snapshots_peers");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, crc32c__known_sums);
@@ -626,10 +626,5 @@ int main(void) {
     tcase_add_test(tests, peers__a_full_disk_leaves_nothing);
     tcase_add_test(tests, peers__restore_has_the_whole_config_object);
     tcase_add_test(tests, peers__a_layered_file_arrives_flat);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("snapshots_peers", tests);
 }

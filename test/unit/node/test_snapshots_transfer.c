@@ -18,6 +18,7 @@
 #include "support/memory_registry.h"
 #include "support/node/fake_host.h"
 #include "support/node/pushes.h"
+#include "support/runner.h"
 
 #define NAME "vk-ns-demo-0-505043"
 
@@ -840,7 +841,6 @@ START_TEST(transfer__without_a_registry) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshots_transfer");
     TCase *cases = tcase_create("transfer");
 
     tcase_add_checked_fixture(cases, set_up, tear_down);
@@ -865,11 +865,5 @@ int main(void) {
     tcase_add_test(cases, pull__daemon_stops_in_the_middle);
     tcase_add_test(cases, transfer__without_a_registry);
     tcase_add_test(cases, transfer__through_real_processes);
-    suite_add_tcase(suite, cases);
-
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("snapshots_transfer", cases);
 }

@@ -6,6 +6,7 @@
 
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 
 #define TAIL " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 
@@ -103,14 +104,8 @@ START_TEST(health__default_and_metrics) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("health");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, health__answers, 0, (int)CC_ARRAY_LENGTH(health_cases));
     tcase_add_test(tests, health__default_and_metrics);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("health", tests);
 }

@@ -5,6 +5,7 @@
 
 #include "obs/log.h"
 #include "obs/metrics.h"
+#include "support/runner.h"
 
 static const char *const none[] = {NULL};
 
@@ -142,7 +143,6 @@ START_TEST(log__absent_values_are_left_out) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("metrics");
     TCase *tests = tcase_create("metrics");
     tcase_add_test(tests, metrics__label_values_are_escaped);
     tcase_add_test(tests, metrics__histograms_are_cumulative);
@@ -152,10 +152,5 @@ int main(void) {
     tcase_add_test(tests, metrics__process_families);
     tcase_add_test(tests, log__levels_and_formats);
     tcase_add_test(tests, log__absent_values_are_left_out);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("metrics", tests);
 }

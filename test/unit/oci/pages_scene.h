@@ -15,6 +15,7 @@
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/paged_guest.h"
+#include "support/runner.h"
 
 #define VM "vm"
 #define SMALL_PACK_BYTES 200000
@@ -148,14 +149,8 @@ static inline void load_golden(struct scene *scene, const char *artifact) {
 }
 
 static inline int run_suite(const char *name, TCase *tests) {
-    Suite *suite = suite_create(name);
     tcase_set_timeout(tests, 120);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main(name, tests);
 }
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/attributes.h"
+#include "support/runner.h"
 
 static struct cc_arena arena;
 
@@ -76,16 +77,10 @@ START_TEST(challenge__takes_no_more_memory_than_the_header) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("challenge");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, NULL, done);
     tcase_add_test(tests, challenge__parses);
     tcase_add_test(tests, challenge__refuses);
     tcase_add_test(tests, challenge__takes_no_more_memory_than_the_header);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("challenge", tests);
 }

@@ -13,6 +13,7 @@
 #include "oci/tombstone.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define REPO "vk-demo-web-0"
@@ -490,7 +491,6 @@ FIBER_TEST(delete_tag__contract_vectors) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("delete_tag");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 30);
     tcase_add_checked_fixture(tests, setup, teardown);
@@ -513,10 +513,5 @@ int main(void) {
     tcase_add_test(tests, delete_tag__every_single_fault_is_safe);
     tcase_add_test(tests, delete_tag__contract_vectors);
     tcase_add_test(tests, delete_tag__sends_no_needless_write_to_the_tag);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("delete_tag", tests);
 }

@@ -11,6 +11,7 @@
 #include "oci/docker_hub.h"
 #include "oci/http_registry.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define HOST "reg.example:5000"
 #define R "p/r/vm"
@@ -303,7 +304,6 @@ START_TEST(docker_config__docker_hub_as_the_base) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("docker_config");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, docker_config__order_of_sources);
@@ -314,10 +314,5 @@ int main(void) {
     tcase_add_test(tests, docker_config__errors_are_clear);
     tcase_add_test(tests, docker_config__names_of_docker_hub);
     tcase_add_test(tests, docker_config__docker_hub_as_the_base);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("docker_config", tests);
 }

@@ -15,6 +15,7 @@
 #include "oci/http_registry.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 struct scene {
     struct cc_arena arena;
@@ -324,17 +325,11 @@ END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("ecr");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, ecr__logins, 0, (int)CC_ARRAY_LENGTH(scenes));
     tcase_add_test(tests, ecr__signature);
     tcase_add_test(tests, ecr__hosts);
     tcase_add_test(tests, ecr__secrets_do_not_leave_the_machine_in_plain_http);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("ecr", tests);
 }

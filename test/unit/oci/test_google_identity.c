@@ -18,6 +18,7 @@
 #include "oci/google_identity.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 struct world {
@@ -400,7 +401,6 @@ WORLD_TEST(google__gcloud_is_the_last_resort) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("google_identity");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, google__hosts);
@@ -414,10 +414,5 @@ int main(void) {
     tcase_add_test(tests, google__unusable_files_are_no_errors_of_the_call);
     tcase_add_test(tests, google__assertion_refuses_other_keys);
     tcase_add_test(tests, google__gcloud_is_the_last_resort);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("google_identity", tests);
 }

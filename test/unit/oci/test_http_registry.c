@@ -12,6 +12,7 @@
 #include "oci/image_reads.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define N "vk-demo-web-0"
@@ -1167,7 +1168,6 @@ SCENE_TEST(http_registry__a_silent_registry_is_given_up) {
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("http_registry");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, http_registry__manifest_urls);
@@ -1203,10 +1203,5 @@ int main(void) {
     tcase_add_test(tests, http_registry__blobs_are_verified);
     tcase_add_test(tests, http_registry__redirects_lose_the_authorization);
     tcase_add_test(tests, http_registry__a_silent_registry_is_given_up);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("http_registry", tests);
 }

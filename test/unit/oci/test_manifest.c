@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "oci/snapshot.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define COCOON "application/vnd.cocoonstack."
@@ -128,16 +129,10 @@ START_TEST(manifest__an_error_names_the_descriptor) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("manifest");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, manifest__classifies);
     tcase_add_test(tests, manifest__refuses_what_is_none);
     tcase_add_test(tests, manifest__reads_members);
     tcase_add_test(tests, manifest__an_error_names_the_descriptor);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("manifest", tests);
 }

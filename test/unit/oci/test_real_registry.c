@@ -18,6 +18,7 @@
 #include "oci/tombstone.h"
 #include "support/fiber_test.h"
 #include "support/real_registry.h"
+#include "support/runner.h"
 #include "support/snapshot_fixture.h"
 
 #define REPO "vk-demo-web-0"
@@ -216,16 +217,10 @@ END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("real_registry");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, real_registry__push_pull_read_back);
     tcase_add_test(tests, real_registry__deletes_one_tag_only);
     tcase_add_test(tests, real_registry__deletes_disabled);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("real_registry", tests);
 }

@@ -1,4 +1,5 @@
 #include "oci/reference.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -162,7 +163,6 @@ START_TEST(reference__base_as_people_paste_it) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("reference");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, NULL, done);
     tcase_add_test(tests, reference__splits_at_the_first_colon);
@@ -171,10 +171,5 @@ int main(void) {
     tcase_add_test(tests, reference__base);
     tcase_add_test(tests, reference__characters);
     tcase_add_test(tests, reference__base_as_people_paste_it);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("reference", tests);
 }

@@ -12,6 +12,7 @@
 #include "oci/http_registry.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 /* A registry at a local host: slow at first over TLS, and clear text only leads there. A proxy stands for its clear
  * text port. */
@@ -135,15 +136,9 @@ END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("registry_auth");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, registry_auth__clear_text_that_leads_to_https_does_not_win);
     tcase_add_test(tests, registry_auth__concurrent_callers_share_one_ping);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("registry_auth", tests);
 }

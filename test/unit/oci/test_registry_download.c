@@ -11,6 +11,7 @@
 #include "oci/http_registry.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define R "p/r/vm"
 #define BLOB_BYTES ((size_t)12 * 1024 * 1024 + 11)
@@ -185,15 +186,9 @@ START_TEST(registry_download__a_failing_sink) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("registry_download");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, registry_download__broken_connections);
     tcase_add_test(tests, registry_download__a_failing_sink);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("registry_download", tests);
 }

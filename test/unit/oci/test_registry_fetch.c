@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "base/text.h"
 #include "oci/http_registry_internal.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static struct cc_arena arena;
@@ -117,7 +118,6 @@ START_TEST(registry_fetch__private_networks_by_setting) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("registry_fetch");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, NULL, done);
     tcase_add_test(tests, registry_fetch__local_hosts);
@@ -125,10 +125,5 @@ int main(void) {
     tcase_add_test(tests, registry_fetch__locations);
     tcase_add_test(tests, registry_fetch__plain_http_leaves_loopback_only_if_the_base_says_so);
     tcase_add_test(tests, registry_fetch__private_networks_by_setting);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("registry_fetch", tests);
 }

@@ -11,6 +11,7 @@
 #include "oci/http_registry_internal.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 /* Takes the place of the C library's: minutes pass at once. */
 static _Atomic int passed_s;
@@ -134,16 +135,10 @@ END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
-    Suite *suite = suite_create("registry_upload");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, registry_upload__a_registry_may_take_its_time_over_a_whole_blob, 0, 2);
     tcase_add_test(tests, registry_upload__the_time_grows_with_the_blob);
     tcase_add_test(tests, registry_upload__413_is_final_and_names_the_setting);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("registry_upload", tests);
 }

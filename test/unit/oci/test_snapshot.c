@@ -18,6 +18,7 @@
 #include "oci/tombstone.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 #include "support/snapshot_fixture.h"
 #include "support/vectors.h"
 
@@ -635,7 +636,6 @@ FIBER_TEST(snapshot__the_config_object_is_bounded) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("snapshot");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, setup, teardown);
@@ -658,10 +658,5 @@ int main(void) {
     tcase_add_test(tests, snapshot__the_config_object_comes_back_unchanged_but_for_its_name);
     tcase_add_test(tests, snapshot__an_export_that_lacks_a_listed_file_is_not_committed);
     tcase_add_test(tests, snapshot__the_config_object_is_bounded);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("snapshot", tests);
 }

@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "oci/go_json.h"
 #include "oci/media_types.h"
+#include "support/runner.h"
 #include "support/snapshot_fixture.h"
 #include "support/vectors.h"
 
@@ -183,7 +184,6 @@ START_TEST(snapshot_config__media_types) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshot_config");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, NULL, done);
     tcase_add_test(tests, snapshot_config__worked_example);
@@ -192,10 +192,5 @@ int main(void) {
     tcase_add_test(tests, snapshot_config__reads_both_escape_forms_and_ignores_the_unknown);
     tcase_add_test(tests, snapshot_config__refuses);
     tcase_add_test(tests, snapshot_config__media_types);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("snapshot_config", tests);
 }

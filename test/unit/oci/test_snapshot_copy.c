@@ -9,6 +9,7 @@
 #include "oci/snapshot_copy.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 
 #define LARGE_BYTES ((size_t)3 * 256 * 1024 + 17) /* three buffers of the relay, and a rest */
 #define BLOB_COUNT 5
@@ -290,15 +291,9 @@ START_TEST(snapshot_copy__holds) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshot copy");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, snapshot_copy__holds, 0, 3 * CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("snapshot copy", tcase);
 }

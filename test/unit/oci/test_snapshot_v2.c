@@ -18,6 +18,7 @@
 #include "oci/tar.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 #include "support/snapshot_fixture.h"
 #include "support/vectors.h"
 
@@ -916,7 +917,6 @@ FIBER_TEST(snapshot_v2__cloud_image) {
 }
 
 int main(void) {
-    Suite *suite = suite_create("snapshot_v2");
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_set_timeout(tests, 60);
@@ -944,10 +944,5 @@ int main(void) {
     tcase_add_test(tests, snapshot_v2__indexes);
     tcase_add_test(tests, snapshot_v2__the_gate_is_for_v2);
     tcase_add_test(tests, snapshot_v2__cloud_image);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("snapshot_v2", tests);
 }

@@ -14,6 +14,7 @@
 #include "oci/pack_cache.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 
 /* Takes the place of the C library's: which thread closes the spool? */
 static struct {
@@ -194,17 +195,11 @@ START_TEST(outbox__reuses_a_spool_until_the_disk_is_full) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("spool");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, spool__is_closed_by_a_worker);
     tcase_add_test(tests, spool__only_a_cached_one_is_written_out);
     tcase_add_test(tests, outbox__drops_a_large_cached_blob_from_the_page_cache);
     tcase_add_test(tests, outbox__reuses_a_spool_until_the_disk_is_full);
     tcase_set_timeout(tests, 60);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("spool", tests);
 }

@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "oci/tar_format.h"
+#include "support/runner.h"
 #include "support/snapshot_fixture.h"
 
 /* Lists an archive as text: "name mode size [map size] body" per entry; bodies as they are. Fed in pieces. */
@@ -275,7 +276,6 @@ START_TEST(tar__pax_records) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("tar");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, tar__reads_what_it_writes);
@@ -284,10 +284,5 @@ int main(void) {
     tcase_add_test(tests, tar__other_kinds_of_entries);
     tcase_add_test(tests, tar__refuses);
     tcase_add_test(tests, tar__pax_records);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("tar", tests);
 }

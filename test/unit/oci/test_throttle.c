@@ -6,6 +6,7 @@
 #include "http/retry_after.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 
 #define DATE "Sun, 06 Nov 1994 08:49:37 GMT"
 
@@ -130,16 +131,10 @@ START_TEST(throttle__each_write_of_a_manifest_follows_its_own_check) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("throttle");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, throttle__a_date_counts_from_the_servers_own);
     tcase_add_test(tests, throttle__waits_are_spread_and_bounded);
     tcase_add_test(tests, throttle__each_write_of_a_manifest_follows_its_own_check);
     tcase_add_test(tests, throttle__a_shutdown_ends_the_waits); /* last, because it lasts for the process */
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("throttle", tests);
 }

@@ -1,4 +1,5 @@
 #include "oci/transfer_plan.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -95,15 +96,9 @@ START_TEST(transfer_plan__prefetch_window) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("transfer_plan");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, transfer_plan__entries);
     tcase_add_test(tests, transfer_plan__memory_rule);
     tcase_add_test(tests, transfer_plan__prefetch_window);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_main("transfer_plan", tests);
 }

@@ -43,6 +43,7 @@
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define IMG "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"
@@ -432,30 +433,18 @@ CC_UNUSED static void op_swallow_log(void *ctx, enum cc_log_level level, const c
 /* One loop test over an array of fibers. */
 #define OP_LOOP_MAIN(suite_name, test, cases)                                                                          \
     int main(void) {                                                                                                   \
-        Suite *suite = suite_create(suite_name);                                                                       \
         TCase *tests = tcase_create("all");                                                                            \
         tcase_add_loop_test(tests, test, 0, CC_ARRAY_LENGTH(cases));                                                   \
-        suite_add_tcase(suite, tests);                                                                                 \
-        SRunner *runner = srunner_create(suite);                                                                       \
-        srunner_run_all(runner, CK_ENV);                                                                               \
-        int failed = srunner_ntests_failed(runner);                                                                    \
-        srunner_free(runner);                                                                                          \
-        return failed == 0 ? 0 : 1;                                                                                    \
+        return cc_test_main(suite_name, tests);                                                                        \
     }
 
 #define OP_SUITE_MAIN(suite_name, ...)                                                                                 \
     int main(void) {                                                                                                   \
-        Suite *suite = suite_create(suite_name);                                                                       \
         TCase *tests = tcase_create("all");                                                                            \
         const TTest *const list[] = {__VA_ARGS__};                                                                     \
         for (size_t i = 0; i < sizeof list / sizeof *list; i++)                                                        \
             tcase_add_test(tests, list[i]);                                                                            \
-        suite_add_tcase(suite, tests);                                                                                 \
-        SRunner *runner = srunner_create(suite);                                                                       \
-        srunner_run_all(runner, CK_ENV);                                                                               \
-        int failed = srunner_ntests_failed(runner);                                                                    \
-        srunner_free(runner);                                                                                          \
-        return failed == 0 ? 0 : 1;                                                                                    \
+        return cc_test_main(suite_name, tests);                                                                        \
     }
 
 #endif

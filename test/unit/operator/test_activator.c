@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define LARGE (2 * 1024 * 1024) /* more than all buffers on the way */
 
@@ -149,17 +150,11 @@ START_TEST(options__a_bad_flag_is_explained) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator activator");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, relay__cases, 0, CC_ARRAY_LENGTH(relay_cases));
     tcase_add_test(tests, options__both_forms);
     tcase_add_loop_test(tests, options__a_bad_flag_is_explained, 0, CC_ARRAY_LENGTH(bad_flags));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("operator activator", tests);
 }

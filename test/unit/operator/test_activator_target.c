@@ -13,6 +13,7 @@
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define CONNECTIONS 20
 #define PATIENCE_MS 30000
@@ -205,7 +206,6 @@ START_TEST(target__replicas_make_one_request) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator activator target");
     TCase *tests = tcase_create("all");
 
     cc_log_set_level(CC_LOG_ERROR);
@@ -213,10 +213,5 @@ int main(void) {
     tcase_add_loop_test(tests, target__a_cached_address_is_not_trusted, 0, CC_ARRAY_LENGTH(changes));
     tcase_add_test(tests, target__one_wake_and_few_reads);
     tcase_add_test(tests, target__replicas_make_one_request);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("operator activator target", tests);
 }

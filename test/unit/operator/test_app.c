@@ -25,6 +25,7 @@
 #include "http/server.h"
 #include "obs/log.h"
 #include "requirements/crds.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static char folder[64];
@@ -639,7 +640,6 @@ START_TEST(app__leads_and_says_so) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator process");
     TCase *tests = tcase_create("all");
 
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -654,10 +654,5 @@ int main(void) {
     tcase_add_loop_test(tests, app__exits_over_a_missing_right_or_an_outdated_crd, 0, 6);
     tcase_add_test(tests, app__starts_with_newer_crds_and_without_the_rights_of_unused_options);
     tcase_add_test(tests, app__leads_and_says_so);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator process", tests);
 }

@@ -12,6 +12,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define CRD                                                                                                            \
     "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nmetadata: {name: %s}\nspec: {group: g, n: "  \
@@ -223,7 +224,6 @@ START_TEST(apply_crds__called_wrongly) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("apply_crds");
     TCase *tests = tcase_create("apply_crds");
 
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -233,10 +233,5 @@ int main(void) {
     tcase_add_test(tests, apply_crds__refuses_what_is_no_definition_before_anything_of_it_is_sent);
     tcase_add_test(tests, apply_crds__compares_by_what_is_wanted);
     tcase_add_test(tests, apply_crds__called_wrongly);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("apply_crds", tests);
 }

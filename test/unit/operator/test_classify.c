@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define PODS_MAX 8
@@ -149,7 +150,6 @@ START_TEST(classify__of_two_claims_the_later_name_wins) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator classify");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, classify__roles_and_slots);
@@ -157,10 +157,5 @@ int main(void) {
     tcase_add_test(tests, classify__labels_alone_do_not_make_an_owner);
     tcase_add_test(tests, classify__terminating_pods_are_for_the_deletion_only);
     tcase_add_test(tests, classify__of_two_claims_the_later_name_wins);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator classify", tests);
 }

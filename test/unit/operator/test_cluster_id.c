@@ -6,6 +6,7 @@
 
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 struct row {
     struct fake_kube_fault fault;
@@ -50,14 +51,8 @@ START_TEST(cluster_id__every_error_is_retried) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("cluster id");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, cluster_id__every_error_is_retried, 0, (int)CC_ARRAY_LENGTH(rows));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("cluster id", tests);
 }

@@ -4,6 +4,7 @@
 #include "op_harness.h"
 
 #include "meta/records.h"
+#include "support/runner.h"
 
 #define VMS_MAX 4
 
@@ -404,15 +405,9 @@ START_TEST(crash__any_call_may_fail) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator crash");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 120);
     tcase_add_loop_test(tests, crash__any_call_may_fail, 0, CC_ARRAY_LENGTH(scenarios));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator crash", tests);
 }

@@ -4,6 +4,7 @@
 #include "op_harness.h"
 
 #include "meta/records.h"
+#include "support/runner.h"
 
 #define CR_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonhibernations/demo-0"
 
@@ -510,16 +511,10 @@ START_TEST(crash_moves__caches_may_lag) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator crash, moves");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 240);
     tcase_add_loop_test(tests, crash_moves__caches_may_lag, 0, CC_ARRAY_LENGTH(scenarios));
     tcase_add_loop_test(tests, crash_moves__any_call_may_fail, 0, CC_ARRAY_LENGTH(scenarios));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator crash, moves", tests);
 }

@@ -3,6 +3,7 @@
 
 #include "cocoonset/requests/deletion.h"
 #include "oci/media_types.h"
+#include "support/runner.h"
 
 /* A deleted set with that policy, whose status lists the VMs ("slot" of its name, or a toolbox); no pods. */
 static void put_deleted_set(struct op_test *t, const char *policy, const char *const *vms) {
@@ -573,7 +574,6 @@ START_TEST(deletion__drops_the_base_of_a_slot_without_a_pod) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator deletion");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, deletion__drops_the_right_tags, 0, CC_ARRAY_LENGTH(tag_rows));
@@ -591,10 +591,5 @@ int main(void) {
     tcase_add_test(tests, deletion__stale_caches_drop_nothing);
     tcase_add_test(tests, deletion__without_a_registry);
     tcase_add_test(tests, deletion__a_name_that_is_no_label);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator deletion", tests);
 }

@@ -2,6 +2,7 @@
 #include "pods/failures.h"
 
 #include "op_harness.h"
+#include "support/runner.h"
 
 static struct cc_err error_of(enum cc_code code, const char *message) {
     struct cc_err err;
@@ -275,7 +276,6 @@ START_TEST(failures__a_record_of_the_wrong_shape_is_told) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator/failures");
     TCase *tcase = tcase_create("failures");
 
     tcase_add_test(tcase, failures__are_told_when_it_helps);
@@ -287,10 +287,5 @@ int main(void) {
     tcase_add_test(tcase, failures__a_registry_that_fails_is_an_event);
     tcase_add_test(tcase, failures__a_probe_that_fails_is_an_event);
     tcase_add_test(tcase, failures__a_record_of_the_wrong_shape_is_told);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("operator/failures", tcase);
 }

@@ -7,6 +7,7 @@
 #include "fleet/fleet.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 static const struct {
     const char *path, *warning;
@@ -75,14 +76,8 @@ START_TEST(fleet__a_refusal_is_reported_and_soon_retried) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("fleet");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, fleet__a_refusal_is_reported_and_soon_retried, 0, (int)CC_ARRAY_LENGTH(refusals));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("fleet", tests);
 }

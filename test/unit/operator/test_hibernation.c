@@ -5,6 +5,7 @@
 #include "hibernation/pass.h"
 #include "kube/work_queue_internal.h"
 #include "options.h"
+#include "support/runner.h"
 
 #define VM VM_M
 
@@ -1278,15 +1279,9 @@ START_TEST(hibernation__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator hibernation");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, hibernation__cases, 0, CC_ARRAY_LENGTH(cases));
     tcase_add_test(tests, hibernation__needs_a_worker);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator hibernation", tests);
 }

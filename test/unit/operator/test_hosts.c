@@ -16,6 +16,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 
 #define GUARD "cocoon-guard-h"
 #define SENSOR "cocoon-sensor-h"
@@ -687,7 +688,6 @@ START_TEST(hosts__long_names_give_valid_and_distinct_pods) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("hosts");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, hosts__stories, 0, (int)CC_ARRAY_LENGTH(stories));
@@ -695,10 +695,5 @@ int main(void) {
     tcase_add_loop_test(tests, hosts__clouds, 0, (int)CC_ARRAY_LENGTH(clouds));
     tcase_add_loop_test(tests, hosts__removals, 0, 2 * (int)CC_ARRAY_LENGTH(removals));
     tcase_add_test(tests, hosts__long_names_give_valid_and_distinct_pods);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("hosts", tests);
 }

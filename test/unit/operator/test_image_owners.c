@@ -8,6 +8,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "support/runner.h"
 
 #define NAMESPACE(uid) "{'apiVersion':'v1','kind':'Namespace','metadata':{'name':'team','uid':'" uid "'}}"
 
@@ -71,14 +72,8 @@ START_TEST(image_owners__the_first_uid_outlasts_failures) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("image owners");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, image_owners__the_first_uid_outlasts_failures);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("image owners", tests);
 }

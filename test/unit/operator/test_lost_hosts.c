@@ -9,6 +9,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 
 #define READY(status)                                                                                                  \
     "'status':{'conditions':[{'type':'Ready','status':'" status "','lastTransitionTime':'2026-01-01T00:00:00Z'}]}"
@@ -144,14 +145,8 @@ START_TEST(lost_hosts__stories) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("lost hosts");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, lost_hosts__stories, 0, (int)CC_ARRAY_LENGTH(stories));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("lost hosts", tests);
 }

@@ -14,6 +14,7 @@
 #include "meta/pod_network.h"
 #include "plan/predicates.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 
 #define PLAIN "{'agent':{'image':'i','replicas':1}}"
 #define LIST "{'agent':{'image':'i','replicas':1},'egress':{'domains':[{'name':'a.example'}]}}"
@@ -339,7 +340,6 @@ START_TEST(network__a_later_list_is_not_confirmed_early) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("network");
     TCase *tcase = tcase_create("network");
 
     tcase_add_loop_test(tcase, network__condition, 0, CC_ARRAY_LENGTH(ROWS));
@@ -353,10 +353,5 @@ int main(void) {
     tcase_add_loop_test(tcase, network__only_another_list_gets_another_number, 0, CC_ARRAY_LENGTH(NUMBERS));
     tcase_add_loop_test(tcase, network__confirmation, 0, CC_ARRAY_LENGTH(CONFIRMATIONS));
     tcase_add_loop_test(tcase, network__a_later_list_is_not_confirmed_early, 0, 2);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("network", tcase);
 }

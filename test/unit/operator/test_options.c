@@ -1,5 +1,6 @@
 /* Flags, variables, defaults. */
 #include "options.h"
+#include "support/runner.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -261,7 +262,6 @@ START_TEST(options__discard_retention) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator options");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, options__defaults);
@@ -277,10 +277,5 @@ int main(void) {
     tcase_add_test(tests, options__registry);
     tcase_add_test(tests, options__cluster_id_and_guard_namespace);
     tcase_add_test(tests, options__discard_retention);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator options", tests);
 }

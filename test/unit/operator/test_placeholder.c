@@ -10,6 +10,7 @@
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
+#include "support/runner.h"
 
 #define ASKS(requests) "'containers':[{'name':'agent','resources':{'requests':{" requests "}}}]"
 #define SMALL ASKS("'memory':'1Gi'")
@@ -287,15 +288,9 @@ START_TEST(placeholder__fit) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("placeholder");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, placeholder__stories, 0, (int)CC_ARRAY_LENGTH(stories));
     tcase_add_loop_test(tests, placeholder__fit, 0, (int)CC_ARRAY_LENGTH(rows));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("placeholder", tests);
 }

@@ -5,6 +5,7 @@
 
 #include "meta/keys.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static bool set_is_relevant(const char *before, const char *after) {
@@ -129,17 +130,11 @@ START_TEST(predicates__map_a_pod_to_its_set) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator predicates");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, predicates__of_a_set);
     tcase_add_test(tests, predicates__the_record_matters_to_a_set_that_can_go_idle);
     tcase_add_test(tests, predicates__of_a_pod);
     tcase_add_test(tests, predicates__map_a_pod_to_its_set);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator predicates", tests);
 }

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "guest/reclaim.h"
+#include "support/runner.h"
 
 #define OTHER_ONLY "{\"generation\":3,\"vms\":[\"other\"],\"restore\":[\"other\"]}"
 #define BOTH "{\"generation\":3,\"vms\":[\"other\",\"vm\"],"
@@ -52,15 +53,9 @@ START_TEST(reclaim__a_suspend_ends_for_names_that_no_other_list_has) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator reclaim record");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, reclaim__every_change_of_every_state, 0, OP_VM_STATE_COUNT * OP_VM_CHANGE_COUNT);
     tcase_add_test(tests, reclaim__a_suspend_ends_for_names_that_no_other_list_has);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("operator reclaim record", tests);
 }

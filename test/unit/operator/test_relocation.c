@@ -7,6 +7,7 @@
 #include "api/node.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define LABELS "'labels':{'app.kubernetes.io/name':'cocoon-operator','pod-template-hash':'h'}"
@@ -83,15 +84,9 @@ START_TEST(relocation__waits_for_a_rollout_and_for_all_replicas) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("relocation");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, relocation__a_successor_that_never_starts_is_retried_rarely);
     tcase_add_loop_test(tests, relocation__waits_for_a_rollout_and_for_all_replicas, 0, (int)CC_ARRAY_LENGTH(unsteady));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("relocation", tests);
 }

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "service/ledger.h"
 #include "service/objects.h"
+#include "support/runner.h"
 
 #define NOW_TEXT "2026-08-30T12:00:00Z"
 #define NOW ((struct cc_wall){INT64_C(1788091200) * CC_NS_PER_S})
@@ -222,7 +223,6 @@ START_TEST(service__whose_it_is_and_whether_it_needs_a_write) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator service");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 60);
@@ -232,10 +232,5 @@ int main(void) {
     tcase_add_loop_test(tests, endpoints__follow_the_set_and_its_main, 0, CC_ARRAY_LENGTH(decisions));
     tcase_add_loop_test(tests, service__whose_it_is_and_whether_it_needs_a_write, 0, CC_ARRAY_LENGTH(services));
     tcase_add_test(tests, addresses__special_ones_are_not_routable);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("operator service", tests);
 }

@@ -8,6 +8,7 @@
 #include "oci/snapshot_copy.h"
 #include "op_harness.h"
 #include "snapshot/controller.h"
+#include "support/runner.h"
 
 #define TAG "snapshot-u"
 
@@ -346,15 +347,9 @@ START_TEST(forgery__gains_nothing) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("snapshot forgery");
     TCase *tcase = tcase_create("all");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, forgery__gains_nothing, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("snapshot forgery", tcase);
 }

@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "support/api_objects.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define VM_M "vk-ns-demo-0-505043"
@@ -278,7 +279,6 @@ START_TEST(status__summary_has_the_real_size_and_the_newest_use) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator status");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, status__without_a_main_is_pending);
@@ -292,10 +292,5 @@ int main(void) {
     tcase_add_test(tests, status__conditions_of_others_stay);
     tcase_add_test(tests, status__scale_counts_sub_agents);
     tcase_add_test(tests, status__summary_has_the_real_size_and_the_newest_use);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator status", tests);
 }

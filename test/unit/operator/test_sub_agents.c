@@ -3,6 +3,7 @@
 
 #include "cocoonset/pass/pass.h"
 #include "cocoonset/act/create.h"
+#include "support/runner.h"
 
 #define SPEC(replicas) "{'agent':{'image':'" IMG "','replicas':" replicas "}}"
 
@@ -695,7 +696,6 @@ START_TEST(sub_agents__a_scale_down_that_a_restore_of_etcd_undid_deletes_nothing
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator sub-agents");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, sub_agents__scales_up);
@@ -718,10 +718,5 @@ int main(void) {
     tcase_add_test(tests, sub_agents__a_sleeper_that_is_deleted_returns);
     tcase_add_test(tests, sub_agents__a_tag_that_a_hibernation_made_is_not_stale);
     tcase_add_test(tests, sub_agents__a_scale_down_that_a_restore_of_etcd_undid_deletes_nothing);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator sub-agents", tests);
 }

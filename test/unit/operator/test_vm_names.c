@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "meta/vm_name.h"
 #include "store/vm_names.h"
+#include "support/runner.h"
 
 static const struct {
     const char *namespace, *set, *other_namespace, *other_set;
@@ -34,14 +35,8 @@ START_TEST(hash__is_no_toolbox_name) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator VM names");
     TCase *tcase = tcase_create("names");
 
     tcase_add_loop_test(tcase, hash__is_no_toolbox_name, 0, CC_ARRAY_LENGTH(pairs));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("operator VM names", tcase);
 }

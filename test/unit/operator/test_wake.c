@@ -2,6 +2,7 @@
 #include "op_harness.h"
 
 #include "plan/transit.h"
+#include "support/runner.h"
 
 #define AWAKE "{'hibernatePolicy':'release','agent':{'image':'" IMG "'}}"
 #define PREFERRED "spec/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution/0/"
@@ -410,15 +411,9 @@ START_TEST(wake__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("operator wake");
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, wake__states);
     tcase_add_loop_test(tests, wake__cases, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? 0 : 1;
+    return cc_test_main("operator wake", tests);
 }

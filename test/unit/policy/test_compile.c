@@ -9,6 +9,7 @@
 #include "policy/connection.h"
 #include "support/api_objects.h"
 #include "support/policy_objects.h"
+#include "support/runner.h"
 
 #define VM "'vm.cocoonstack.io/name':'n','vm.cocoonstack.io/id':'i'"
 #define MANAGED "'cocoonset.cocoonstack.io/managed':'true'"
@@ -414,7 +415,6 @@ START_TEST(compile__follows_changes_of_labels_and_policies) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("policy compile");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 60);
@@ -434,10 +434,5 @@ int main(void) {
     tcase_add_loop_test(tests, compile__allowances, 0, CC_ARRAY_LENGTH(allowances));
     tcase_add_loop_test(tests, compile__follows_changes_of_labels_and_policies, CC_APPLICABLE_REMEMBERED_MAX - 1,
                         CC_APPLICABLE_REMEMBERED_MAX + 1);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("policy compile", tests);
 }

@@ -11,6 +11,7 @@
 #include "support/api_objects.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define PEER 0x0a000009U
 #define FROM_NAMESPACE "'ingress':[{'from':[{'podSelector':{}}]}]"
@@ -223,15 +224,9 @@ START_TEST(source__cases) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("policy source");
     TCase *tests = tcase_create("all");
 
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, source__cases, 0, CC_ARRAY_LENGTH(cases));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("policy source", tests);
 }

@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "host/files.h"
 #include "machine/agent.h"
+#include "support/runner.h"
 
 #define EXIT_LINE "\n{\"type\":\"exit\",\"exit_code\":3}\n"
 #define STARTED "{\"type\":\"started\",\"pid\":9}\n"
@@ -98,14 +99,8 @@ START_TEST(start__the_first_line_chooses_the_framing) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("qemu agent");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, output__is_the_same_in_any_spelling, 0, CC_ARRAY_LENGTH(SESSIONS));
     tcase_add_loop_test(tests, start__the_first_line_chooses_the_framing, 0, CC_ARRAY_LENGTH(STARTS));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("qemu agent", tests);
 }

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "machine/cpuid.h"
+#include "support/runner.h"
 
 static const struct {
     const char *description, *topology;
@@ -23,13 +24,7 @@ START_TEST(topology__has_cores_only_if_the_description_allows_them) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("qemu cpuid");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, topology__has_cores_only_if_the_description_allows_them, 0, CC_ARRAY_LENGTH(TOPOLOGIES));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("qemu cpuid", tests);
 }

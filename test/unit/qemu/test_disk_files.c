@@ -16,6 +16,7 @@
 #include "machine/overlay.h"
 #include "machine/qcow2.h"
 #include "machine/saved_file.h"
+#include "support/runner.h"
 
 #define CLUSTER ((int64_t)QCOW2_CLUSTER_BYTES)
 #define ENTRIES (CLUSTER / 8)
@@ -297,7 +298,6 @@ START_TEST(overlay__gives_way_to_a_flat_disk) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("qemu disk files");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up, tear_down);
@@ -311,10 +311,5 @@ int main(void) {
     tcase_add_test(tests, overlay__has_a_largest_size);
     tcase_add_loop_test(tests, overlay__is_replaced_as_a_whole, 0, 4);
     tcase_add_test(tests, overlay__gives_way_to_a_flat_disk);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("qemu disk files", tests);
 }

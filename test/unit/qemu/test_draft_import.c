@@ -15,6 +15,7 @@
 #include "oci/snapshot_internal.h"
 #include "store/archive.h"
 #include "store/draft_import.h"
+#include "support/runner.h"
 #include "unit/oci/pages_scene.h"
 
 #define PAGES 600
@@ -313,7 +314,6 @@ START_TEST(test_damaged_draft) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("draft");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, test_only_changes_are_sent, 0, 2);
@@ -321,10 +321,5 @@ int main(void) {
     tcase_add_loop_test(tests, test_stale_draft, 0, SEEDS);
     tcase_add_loop_test(tests, test_damaged_draft, 0, DAMAGES);
     tcase_add_test(tests, test_import_succeeds_only_if_each_file_is_synced);
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
+    return cc_test_main("draft", tests);
 }

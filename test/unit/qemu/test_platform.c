@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "machine/platform.h"
 #include "store/store.h"
+#include "support/runner.h"
 
 static const struct {
     const char *hypervisor;
@@ -30,13 +31,7 @@ END_TEST
 
 int main(void) {
     store_init("qemu");
-    Suite *suite = suite_create("qemu platform");
     TCase *tests = tcase_create("all");
     tcase_add_loop_test(tests, guest__may_nest_only_with_the_whole_cpu_of_its_host, 0, CC_ARRAY_LENGTH(GUESTS));
-    suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_main("qemu platform", tests);
 }

@@ -11,6 +11,7 @@
 #include "meta/guest_network.h"
 #include "meta/local_capture.h"
 #include "meta/platform.h"
+#include "support/runner.h"
 
 #define PREPARED "--guest-range=10.92.0.0/14 VK_GUEST_CIDRS=10.92.0.0/14 "
 #define ELSEWHERE "--guest-range=10.60.0.0/16 VK_GUEST_CIDRS=10.60.0.0/16 "
@@ -164,14 +165,8 @@ START_TEST(decide__refuses_only_what_would_harm_the_fleet) {
 END_TEST
 
 int main(void) {
-    Suite *suite = suite_create("upgrade");
     TCase *tcase = tcase_create("decide");
 
     tcase_add_loop_test(tcase, decide__refuses_only_what_would_harm_the_fleet, 0, CC_ARRAY_LENGTH(rows));
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_main("upgrade", tcase);
 }

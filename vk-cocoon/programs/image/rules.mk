@@ -23,7 +23,7 @@ $(IMAGE_LIB): $(call objects,$(filter-out vk-cocoon/programs/image/main.c,$(IMAG
 	$(archive)
 $(COCOON_IMAGE): $(BUILD)/obj/vk-cocoon/programs/image/main.o $(IMAGE_LIB) $(LIB)
 	$(call link_image)
-$(BUILD)/unit/image/%: $(BUILD)/obj/test/unit/image/%.o $(IMAGE_TEST_INPUTS)
+$(BUILD)/unit/image/%: $(BUILD)/obj/test/unit/image/%.o $(call objects,test/support/runner.c) $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))
 $(BUILD)/unit/fuzz/image_%: $(BUILD)/obj/test/fuzz/fuzz_image_%.o $(FUZZ_DRIVER) $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))

@@ -87,6 +87,25 @@ class Results:
         return int(bool(self.failed) or not (self.passed or self.skipped))
 
 
+def run_on(cluster, cases, set_up=None, are_stages=False):
+    """Starts the servers, runs the cases, stops all, and returns the exit status. set_up(cluster) starts the daemons, and returns
+    the cases' argument. Without it, they get the cluster."""
+    results = Results()
+    try:
+        cluster.start_servers()
+        subject = set_up(cluster) if set_up else cluster.start_daemons() or cluster
+        for case in cases:
+            if not results.run(case, subject, describe=cluster.logs_tail) and are_stages:
+                break
+    except Exception:
+        results.fail("set-up", traceback.format_exc() + cluster.logs_tail())
+    finally:
+        results.check_exits(cluster.stop(remove=not results.failed))
+    if results.failed:
+        say(f"logs: {cluster.dir}")
+    return results.finish()
+
+
 def skip_suite(name, skipped):
     """Returns the exit status."""
     results = Results()

@@ -16,7 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "test/cluster"))
 sys.dont_write_bytecode = True
 from api import ApiCluster  # noqa: E402
-from case_runner import Results, choose  # noqa: E402
+from case_runner import choose, run_on  # noqa: E402
 from cluster import IMAGE, Mismatch, enter_namespace, pin_of, wait  # noqa: E402
 
 PATIENCE = 90
@@ -131,19 +131,11 @@ CASES = [kubectl_scale_and_an_autoscaler, kubectl_waits_for_suspended, helm_wait
 
 
 def main():
-    chosen, results = choose(CASES), Results()
+    chosen = choose(CASES)
     enter_namespace()
     cluster = ApiCluster(tempfile.mkdtemp(prefix="cocoon-conventions-"), os.environ.get("VARIANT") or "release")
     cluster.env["KUBE_CONTROLLER_FLAGS"] = "--horizontal-pod-autoscaler-sync-period=2s"
-    try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        for case in chosen:
-            results.run(case, cluster, describe=cluster.logs_tail)
-    finally:
-        statuses = cluster.stop(remove=not results.failed)
-    results.check_exits(statuses)
-    return results.finish()
+    return run_on(cluster, chosen)
 
 
 if __name__ == "__main__":

@@ -16,21 +16,17 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
+from case_runner import choose, run_on  # noqa: E402
+from cases import PATIENCE, expect  # noqa: E402
 from cluster import IMAGE, REPO, Mismatch, enter_namespace, wait  # noqa: E402
 from example_manifests import for_simulated_hosts, simulated_example  # noqa: E402
 from guest_watch import GuestWatch, ask  # noqa: E402
 from host import write_conflists  # noqa: E402
 from outside_machine import start_machine  # noqa: E402
 
-PATIENCE = int(os.environ.get("PATIENCE", "60"))
 NS = "default"
 ID, VNC, STATE, MESSAGE = (f"vm.cocoonstack.io/{key}" for key in ("id", "vnc-port", "lifecycle-state",
                                                                   "lifecycle-state-message"))
-
-
-def expect(what, have, want):
-    if have != want:
-        raise Mismatch(f"{what}: have {have!r}, want {want!r}")
 
 
 class Test:
@@ -319,44 +315,26 @@ class Test:
                 node.cocoon("snapshot", "save", "--name", spec["agent"]["image"], "template")
                 node.cocoon("vm", "rm", "--force", "template")
 
-    def stop_guests(self):
-        for name in list(self.guests()) if self.cluster.nodes else []:
-            self.macos("vm", "rm", name, check=False)
+
+class MacCluster(ApiCluster):
+    def stop_daemons(self):
+        for name in list(self.test.guests()) if self.nodes else []:
+            self.test.macos("vm", "rm", name, check=False)
+        return super().stop_daemons()
 
 
 def main():
+    chosen = choose([Test.launched_once, Test.repaired, Test.adopted, Test.refuses_to_sleep, Test.deleted, Test.windows_static,
+                     Test.static_fork, Test.guest_agent, Test.fork_of_a_snapshot, Test.reboot_during_the_push, Test.older_cli, Test.manifests])
     enter_namespace()
     directory = tempfile.mkdtemp(prefix="cocoon-guests-")
-    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release")
+    cluster = MacCluster(directory, os.environ.get("VARIANT") or "release")
     # The host's other CLI: the same program under its name.
     binary = pathlib.Path(directory) / "cocoon-macos"
     binary.symlink_to(cluster.build / "cocoon-sim")
     cluster.env.update(VK_COCOON_MACOS_BIN=str(binary), COCOON_MACOS_VNC_PASSWORD="s3cret", VK_ALLOWED_NETWORKS="static0")
-    test, failed, passed = Test(cluster, binary), None, 0
-    try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        for case in (test.launched_once, test.repaired, test.adopted, test.refuses_to_sleep, test.deleted,
-                     test.windows_static, test.static_fork, test.guest_agent, test.fork_of_a_snapshot,
-                     test.reboot_during_the_push, test.older_cli, test.manifests):
-            if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
-                continue
-            print(case.__name__, flush=True)
-            case()
-            passed += 1
-    except (Mismatch, KeyError, OSError, StopIteration) as problem:
-        failed = problem
-        print(f"FAILED: {problem!r}\n{cluster.logs_tail()}", file=sys.stderr)
-    finally:
-        test.stop_guests()
-        statuses = cluster.stop(remove=not failed)
-    if not failed and any(statuses.values()):
-        failed = f"exit statuses {statuses}"
-        print(failed, file=sys.stderr)
-    if failed and os.path.isdir(directory) and not os.environ.get("KEEP"):
-        print(f"logs: {directory}", file=sys.stderr)
-    print(f"{passed} passed, {1 if failed else 0} failed")
-    return 1 if failed else 0
+    cluster.test = Test(cluster, binary)
+    return run_on(cluster, chosen, lambda _: cluster.start_daemons() or cluster.test, are_stages=True)
 
 
 if __name__ == "__main__":

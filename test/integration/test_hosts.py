@@ -11,10 +11,10 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from case_runner import Results, choose  # noqa: E402
-from cluster import IMAGE, Mismatch, Node, enter_namespace, wait  # noqa: E402
+from case_runner import choose, run_on  # noqa: E402
+from cluster import IMAGE, Node, enter_namespace, wait  # noqa: E402
 from host_state import HostState  # noqa: E402
-from scenario import Scenario, describe_failure, expect  # noqa: E402
+from scenario import Scenario, expect  # noqa: E402
 from test_chart import CHART, OPERATOR, USED_FOR_HOSTS, ChartCluster, audit_flags, helm  # noqa: E402
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
@@ -338,28 +338,23 @@ class Suite:
         c.kubectl("drain", host_of(self.home), "--ignore-daemonsets", f"--timeout={PATIENCE}s")
 
 
+def set_up(cluster):
+    cluster.kubectl("create", "namespace", SYSTEM)
+    cluster.kubectl("label", "namespace", SYSTEM, "pod-security.kubernetes.io/enforce=restricted")
+    helm("install", "cocoon", CHART, "-n", SYSTEM, "--skip-crds", "--set", f"registry.url={cluster.oci_registry}", env=cluster.env)
+    cluster.start_daemons()
+    suite = Suite(cluster)
+    suite.set_up()
+    return suite
+
+
 def main():
-    chosen, results = choose([method for name, method in vars(Suite).items() if name.startswith("test_")]), Results()
+    chosen = choose([method for name, method in vars(Suite).items() if name.startswith("test_")])
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-hosts-"))
     os.environ["KUBE_APISERVER_FLAGS"] = audit_flags(directory)
     cluster = HostsCluster(directory, os.environ.get("VARIANT") or "release", nodes=2)
     cluster.env["GUARD_NAMESPACE"] = SYSTEM
-    try:
-        cluster.start_servers()
-        cluster.kubectl("create", "namespace", SYSTEM)
-        cluster.kubectl("label", "namespace", SYSTEM, "pod-security.kubernetes.io/enforce=restricted")
-        helm("install", "cocoon", CHART, "-n", SYSTEM, "--skip-crds", "--set", f"registry.url={cluster.oci_registry}",
-             env=cluster.env)
-        cluster.start_daemons()
-        suite = Suite(cluster)
-        suite.set_up()
-        results.run_stages(chosen, suite, describe=lambda: describe_failure(cluster))
-    except (Mismatch, KeyError, OSError) as problem:
-        results.fail("set-up", f"{problem!r}\n{describe_failure(cluster)}")
-    finally:
-        statuses = cluster.stop(remove=not os.environ.get("KEEP"))
-    results.check_exits(statuses)
-    return results.finish()
+    return run_on(cluster, chosen, set_up, are_stages=True)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ import yaml
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
-from case_runner import Results, choose  # noqa: E402
+from case_runner import choose, run_on  # noqa: E402
 from cases import expect_in  # noqa: E402
 from cluster import REPO, enter_namespace, wait  # noqa: E402
 from imitated_registries import Anonymous, Front, Registry  # noqa: E402
@@ -291,15 +291,8 @@ def main():
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     os.environ["KUBE_CONTROLLER_FLAGS"] = "--controllers=*,-node-lifecycle-controller"  # no kubelet keeps the Nodes Ready
-    fleet, results = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release"), Results()
-    try:
-        fleet.start_servers()
-        fleet.set_up()
-        for case in chosen:
-            results.run(case, fleet)
-    finally:
-        results.check_exits(fleet.stop())
-    return results.finish()
+    fleet = Fleet(tempfile.mkdtemp(prefix="cocoon-upgrade-"), os.environ.get("VARIANT") or "release")
+    return run_on(fleet, chosen, lambda _: fleet.set_up() or fleet)
 
 
 if __name__ == "__main__":

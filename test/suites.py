@@ -129,7 +129,6 @@ SUITES = [
 
     # --- tenants, the harness and the tools
     integration("isolation", CI, Timed(35), f"{ADMISSION} {LIB}meta/"),
-    integration("hibernation", RELEASE, Timed(30), f"{OP}hibernation/ {VK}provider/ops/", ""),
     integration("claims", CI, Timed(25), f"{POOLS} {ADMISSION}"),
     integration("egress", CI, Timed(25), FIREWALL, needs="firewall"),
     integration("tooling", CI, Timed(5), f"hack/preflight hack/python hack/kube hack/deps {MAKE_UP}", prepare=(PACKAGES,), needs=""),
@@ -249,7 +248,7 @@ SUITES = [
     integration("sequences", RELEASE, Timed(110), f"{OP}cocoonset/ {OP}snapshot/"),
     integration("shutdown", RELEASE, Timed(15), f"{VK}shutdown_unit {VK}host_shutdown {VK}provider/ops/shutdown"),
     integration("memory-pressure", RELEASE, Timed(25), f"{OP}hosts/memory_evictions {OP}hosts/evict {OP}fleet/taint {VK}provider/monitor/memory"),
-    integration("snapshots", RELEASE, Timed(60), TRANSFERS, ""),
+    integration("snapshots", RELEASE, Timed(80), f"{TRANSFERS} {OP}hibernation/ {VK}provider/ops/"),
     integration("upgrade-check", RELEASE, Timed(40), f"{LIB}upgrade/ {CHART}templates/crd-upgrade {OP}apply_crds {PLUGIN}doctor/upgrade"),
     integration("tunnel", RELEASE, 190, f"{HOST_SETUP}network/ {VK}firewall/", needs="firewall"),
     integration("bad-input", RELEASE, 300, f"{VK}runtime/ {VK}pods/ {LIB}oci/client/", "$*"),
@@ -268,7 +267,7 @@ SUITES = [
                 samples=ci(80, "retain release migrate hibernation")),
     integration("fleet-upgrade", RELEASE, 120, f"{HOST_SETUP} {CHART}values.yaml", prepare=("hack/deps image", *VMS), needs="firewall"),
     integration("guest-sizes", RELEASE, 120, f"{OP}pods/", samples=ci(50, "quota")),
-    integration("guests", RELEASE, 120, f"{VK}provider/guest/ {VK}runtime/", "$*"),
+    integration("guests", RELEASE, 120, f"{VK}provider/guest/ {VK}runtime/"),
     integration("hosts", RELEASE, 120, HOSTS,
                 samples=ci(110, "test_a_restart_of_the_agent_touches_no_vm test_guests_resume_after_a_reboot "
                                "test_a_drain_waits_for_the_guests_and_their_budget test_a_virtual_node_outlasts_an_outage_of_its_agent")),
@@ -277,7 +276,7 @@ SUITES = [
     integration("lost-hosts", RELEASE, 120, f"{HOSTS} {OP}cocoonset/memory/failover {OP}guest/saved_states",
                 samples=ci(100, "tainted drained_then_lost other_hosts")),
     integration("lost-vms", RELEASE, 90, f"{OP}snapshot/lost {VK}provider/host/set_aside", samples=ci(80, "only_writers_of_sets_get_it")),
-    integration("month", CAMPAIGN, 300, f"{OP}cocoonset/ {POOLS}"),
+    integration("month", CAMPAIGN, 300, f"{OP}cocoonset/ {POOLS}", samples=release(60, "drain upgrade")),
     integration("pre-copy", RELEASE, 90, f"{VK}snapshots/ {VK}provider/ops/",
                 samples=ci(60, "drain_uploads_first killed_node_completes_the_move failed_upload_falls_back")),
     integration("python-env", RELEASE, 30, "hack/python-env hack/python", prepare=(PACKAGES,), needs=""),
@@ -290,8 +289,8 @@ SUITES = [
     Suite("memory-limits", f'{WITH_CLIENT} test/integration/test_memory_limits.py "$@"', CAMPAIGN, 600,
           f"{TRANSFERS} {MERGE} {CLIENT}_copies", (*VMS, CLIENTS), "namespaces", samples=release(150, variables="SHRINK=8")),
     integration("idle-memory", CAMPAIGN, 300, f"{OP}*idle {OP}service/", "", samples=release(60, variables="IDLE_SETS=50")),
-    integration("rolling-drain", CAMPAIGN, 300, HOSTS),
-    integration("soak", CAMPAIGN, 1860, f"{LIB}aio/ {LIB}http/", ""),
+    integration("rolling-drain", CAMPAIGN, 300, HOSTS, samples=release(60, variables="GUESTS=3")),
+    integration("soak", CAMPAIGN, 1860, f"{LIB}aio/ {LIB}http/", "", samples=release(120, variables="MINUTES=0.5")),
     Suite("faults-broken", "test/integration/test_faults.py --all $*", CAMPAIGN, 900, f"{LIB}kube/ {LIB}oci/client/", CLUSTER, "namespaces"),
     Suite("month-all", 'ROWS=all test/integration/test_month.py "$@"', CAMPAIGN, 900, "", CLUSTER, "namespaces"),
     Suite("claim-kills-large", 'CLAIMS=500 test/integration/test_claim_kills.py "$@"', CAMPAIGN, 600, "", CLUSTER, "namespaces"),
@@ -308,7 +307,7 @@ SUITES = [
           (*CLUSTER, f"{MAKE} build/$VARIANT/policy-verdicts"), "firewall", ("CYCLONUS_CASES",)),
     Suite("e2b-all", 'test/e2b/run.py "$@"', CAMPAIGN, 600, f"{E2B} {BUILDER} test/e2b/programs/", E2B_PROGRAMS, "vms"),
     integration("site-browser", RELEASE, 60, "hack/build-site hack/site/", prepare=("hack/deps browser", "hack/build-site"), needs=""),
-    Suite("cells", 'test/e2b/cells.py "$@"', RELEASE, 300, CELLS, VMS, "vms"),
+    Suite("cells", 'test/e2b/cells.py "$@"', RELEASE, 300, CELLS, VMS, "vms", samples=ci(100, "cells_of_the_client")),
     Suite("credentials-stalls", "STALLS=1 hack/run-unit build/$VARIANT node/test_credentials_proxy", CAMPAIGN, 120, f"{VK}credentials/",
           (PACKAGES, UNIT_TESTS), "vms"),
 
@@ -329,7 +328,7 @@ SUITES = [
                            "survives_a_hibernate_that_is_killed")),
     vm("qemu-sharing", 900, QEMU,
        samples=release(160, "saves_a_guest_of_0_5_0_without_a_rebase drafts_and_rebases_a_guest_of_0_6_0 shares_a_base_with_its_forks")),
-    vm("qemu-storage", 900, QEMU, check=CAMPAIGN),
+    vm("qemu-storage", 900, QEMU, samples=release(40, "tells_a_full_disk_from_an_error")),
     vm("qemu-boot", 420, f"{QEMU}machine/create {QEMU}machine/disk {GUEST}init/",
        samples=release(80, "gives_a_guest_of_0_6_more_memory_but_no_more_storage replays_the_journal_of_a_full_disk")),
     Suite("full-size-disks", "FULL_SIZE=1 python3 test/vm/qemu_storage.py rewrites_a_large_file_at_full_size_on_the_{distribution,bundle}",
@@ -337,13 +336,13 @@ SUITES = [
     vm("qemu-mounts", 300, f"{QEMU}machine/mounts {QEMU}machine/layer {GUEST}init/mount",
        samples=release(60, "a_guest_of_0_7_0_gets_no_mounts")),
     vm("mounts", 600, f"{LIB}api/mounts {LIB}meta/mounts", samples=release(100, "an_edit_reboots_with_the_files")),
-    vm("qemu-guard", 180, f"{QEMU} {VK}provider/monitor/", check=CAMPAIGN),
+    vm("qemu-guard", 80, f"{QEMU} {VK}provider/monitor/", check=CI),
     vm("qemu-compact", 300, QEMU, samples=release(60, "survives_a_compaction_that_is_killed")),
     vm("qemu-space", 900, f"{QEMU} {SPACE}", WITH_CLIENT, samples=release(120, "restore_leaves_the_reserve")),
-    vm("qemu-node", 180, f"{QEMU} {VK}firewall/", check=CAMPAIGN),
-    vm("qemu-returns", 300, f"{VK}provider/host/set_aside {OP}snapshot/lost", check=CAMPAIGN),
+    vm("qemu-node", 100, f"{QEMU} {VK}firewall/"),
+    vm("qemu-returns", 160, f"{VK}provider/host/set_aside {OP}snapshot/lost"),
     vm("qemu-images", 600, f"{MERGE} {GUEST}", samples=release(80, "server_under_a_user")),
-    vm("qemu-private-images", 200, f"{VK}images/ {VK}provider/ops/ready_agent", check=CAMPAIGN),
+    vm("qemu-private-images", 100, f"{VK}images/ {VK}provider/ops/ready_agent"),
     vm("qemu-disks", 300, f"{QEMU} {MERGE}", samples=release(200, "guest_of_0_4_0_moves snapshot_of_0_5_0_resumes_on_the_bundle")),
     vm("qemu-placement", 420, f"{QEMU}machine/platform {QEMU}machine/traits {VK}node/ {OP}cocoonset/act/placement",
        samples=release(120, "snapshot_of_0_5_0_is_refused_once")),
@@ -353,23 +352,25 @@ SUITES = [
     vm("exports", 400, f"{GUEST}files/ {CLIENT}_exports {CLIENT}_image {CLIENT}_changes {PLUGIN}images/", WITH_CLIENT,
        samples=release(80, "old_guests_get_a_remedy")),
     vm("qemu-client", 900, CLIENT, WITH_CLIENT, samples=release(160, "bulk_data_with_the_last_release")),
-    vm("qemu-memory", 200, f"{VK}provider/monitor/ {VK}runtime/host_memory", check=CAMPAIGN),
+    vm("qemu-memory", 100, f"{VK}provider/monitor/ {VK}runtime/host_memory"),
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT, samples=release(80, "no_blob_is_sent")),
     vm("discards", 1500, "vk-cocoon/provider/ops/discard cocoon-operator/cocoonset/memory/discards", WITH_CLIENT,
-       samples=release(100, "guest_of_0_7_is_kept")),
+       samples=ci(90, "sub_agent_is_scaled_away") + release(100, "guest_of_0_7_is_kept")),
     vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT,
        samples=release(100, "guest_of_0_6_gets_no_larger_disk")),
     vm("reboot-rows", 2500, f"{VK}provider/ops/reboot {VK}provider/ops/disk_boot {QEMU}machine/frozen_disk {GUEST}system/sync",
        f"SEED=${{SEED:-${{CODE_SEED:-}}}} {WITH_CLIENT}", samples=release(140, "guest_of_0_7_is_saved_again_if_it_has_thawed")),
-    vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}", check=CAMPAIGN),
-    vm("qemu-workspace", 200, f"{PLUGIN}commands/ {PLUGIN}cluster/kubectl", WITH_CLIENT, "workspace", CAMPAIGN),
-    vm("pool-commands", 180, POOLS, check=CAMPAIGN),
+    vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}",
+       samples=release(90, variables="MINUTES=0.25")),
+    vm("qemu-workspace", 80, f"{PLUGIN}commands/ {PLUGIN}cluster/kubectl", WITH_CLIENT, "workspace", CI),
+    vm("pool-commands", 300, f"{POOLS} {VK}runtime/command", samples=release(80, "guests_of_one_template_differ")),
     vm("workloads", 1800, f"{GUEST} hack/boot-layer", '"$(hack/python-client)"', check=CAMPAIGN),
     oracle("oracle", CAMPAIGN, 3200, "", '"$@"',
            slots=VM_SLOTS, samples=release(240, "snapshots_equal_dumps drafts_equal_dumps", "ORACLE_ROUNDS=8")),
     endurance("endurance", CAMPAIGN, 720, "$((${CODE_SEED:-$RANDOM} % 1000000))", "--minutes ${MINUTES:-10}"),
     Suite("endurance-moves", 'SEED=${CODE_SEED:-} MINUTES=${MINUTES:-5} test/endurance/moves.py "$@"', CAMPAIGN, 420,
-          f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms"),
+          f"{QEMU} {TRANSFERS} {VK}provider/*draft {OP}cocoonset/pass/drain_target test/endurance/", VMS, "vms",
+          samples=release(200, variables="MINUTES=0")),
     Suite("kvm", 'test/kvm/kvm_check.py "$@"', CAMPAIGN, 3600, QEMU, (PACKAGES, PROGRAMS, BOOT_LAYER), "namespaces"),
     Suite("stock-kernel", 'test/kvm/stock_kernel_check.py "$@"', CAMPAIGN, 300, f"{VK}kernel/ {VK}firewall/batch {VK}firewall/nft", CLUSTER, "vms"),
     Suite("shutdown-systemd", 'test/kvm/shutdown_check.py "$@"', CAMPAIGN, 1200, f"{VK}shutdown_unit {VK}host_shutdown test/kvm/systemd",
@@ -379,9 +380,9 @@ SUITES = [
     Suite("names-clients", "test/integration/test_names.py real_clients with_a_credential connections_of_the_last_release", RELEASE, 90,
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
-          f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms",
-          samples=ci(80, "requests_are_checked only_its_guest_gets_the_key")
-          + release(200, "moves_and_forks guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key one_git_repository")),
+          f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms", slots=2,
+          samples=ci(260, "requests_are_checked only_its_guest_gets_the_key moves_and_forks one_git_repository")
+          + release(100, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
           '--python-executable "$bin/python" python/cocoon_sandbox python/examples', CAMPAIGN, 1200,
@@ -389,6 +390,8 @@ SUITES = [
           listing="ls test/frameworks | sed -n 's/^test_\\(.*\\)[.]py$/\\1/p'"),
     Suite("e2b-real", 'test/e2b/run.py --real "$@"', CAMPAIGN, 1800, f"{E2B} {BUILDER}", E2B_PROGRAMS, "vms",
           slots=2, samples=release(140, "a_template_has_users_and_a_server")),
+    Suite("e2b-typescript", "test/e2b/run.py --real typescript", CI, 120, E2B, ("hack/deps node", *VMS, CLIENTS, "hack/node-e2b > /dev/null"),
+          "vms", slots=2),
     Suite("e2b-upstream", 'test/e2b/upstream.py "$UPSTREAM_E2B" "${1:-python}"', CAMPAIGN, 5400, E2B, E2B_PROGRAMS, "vms", ("UPSTREAM_E2B",)),
     Suite("cells-real", 'test/e2b/cells.py --real "$@"', CAMPAIGN, 1200, CELLS, VMS, "vms"),
     Suite("real-host", 'ONLY="$*" test/real-host/real_host.py', CAMPAIGN, 3600, f"{VK}runtime/", ("hack/deps real-host", *VMS), "vms",
@@ -398,7 +401,9 @@ SUITES = [
 
     # --- installations
     up("up", CAMPAIGN, 2400, f"{MAKE_UP} docs/*.md", '"$@"'),
-    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}") for minor in (4, 5, 6, 7, 8)),
+    # They share the builds of the releases, so they take turns.
+    *(up(f"up-from-0.{minor}", RELEASE, 300, MAKE_UP, f"from_0_{minor}", VM_SLOTS,
+         after=tuple(f"up-from-0.{earlier}" for earlier in range(4, minor))) for minor in range(4, 9)),
     Suite("first-machine", 'test/first-machine/run.py "$@"', CAMPAIGN, 3600, "hack/deps hack/preflight hack/in-root hack/root/",
           ("hack/deps first-machine",), "vms"),
     e2e("e2e-by-hand", CAMPAIGN, 300, CHART, ""),
@@ -447,6 +452,7 @@ PROMISES = {
         "After a host's crash, guests boot from their disks": "edits:host_crash",
         "No edit, reboot or deleted pod destroys a guest":
             "undo:deleted_pod_comes_back undo:fork_has_the_earlier_program named-snapshots:undo_image_edit story",
+        "A scale-down saves its guests": "discards:sub_agent_is_scaled_away",
         "A wake that fails keeps its snapshot, and is retried": "encryption-faults:missing_key incremental:damaged_snapshot_is_kept",
         "A guest whose tag was deleted can be recovered": "named-snapshots:undo_deleted_tag",
         "Periodic copies and checkpoints limit what a lost host costs": "copies:lost_host named-snapshots:failover",
@@ -466,6 +472,8 @@ PROMISES = {
         "A user cannot boot another namespace's private images": "private-images:second_namespace",
         "The E2B server's keys belong to one namespace": "e2b:other_namespace_is_refused",
         "A host adds a key only for its guest and its names": "credentials:only_its_guest_gets_the_key credentials:requests_are_checked",
+        "A guest's memory and snapshots never hold its key": "credentials:moves_and_forks",
+        "A credential can be limited to one git repository": "credentials:one_git_repository",
         "Secrets reach only their guests, in the listed namespaces": "claims:secrets_follow_their_guests claims:missing_right_secret_and_key",
         "No new guest starts while the registry needs no login": "open-registry:no_login",
         "Snapshots can be encrypted": "encryption:every_tag_is_encrypted encryption:rights_to_keys",
@@ -478,15 +486,21 @@ PROMISES = {
         "Idle guests are suspended": "idle:exec_resumes_a_retained_set idle:traffic_keeps_a_set_awake_without_writes",
         "Sandboxes can be built from a Dockerfile, share read-only data, and be exported": "story",
         "A server supports E2B's Python SDK": "e2b:life_of_a_sandbox story",
+        "A server supports E2B's TypeScript SDK": "e2b-typescript",
+        "Sandboxes run notebook cells": "cells:cells_of_the_client",
     },
 }
-# These promises have no case in CI yet. The named cases run in a later check.
-LATER_PROMISES = {
-    "A scale-down saves its guests": "discards:sub_agent_is_scaled_away",
-    "A guest's memory and snapshots never hold its key": "credentials:moves_and_forks",
-    "A credential can be limited to one git repository": "credentials:one_git_repository",
-    "Sandboxes run notebook cells": "cells:cells_of_the_client",
-    "A server supports E2B's TypeScript SDK": "e2b-real:typescript",
+
+# Every test file runs a case in CI or in the release check, except for these, by the reason.
+ONLY_IN_CAMPAIGNS = {
+    "It needs an outside program": """network-policy/conformance.py real-host/real_host.py real-host/chart.py e2b/upstream.py
+        e2b/cases_build_docker.py e2b/cases_domains.py frameworks/run.py""",
+    "Its guests run outside programs, such as Docker, Java and sshd, whose images take minutes to build": """vm/workloads.py
+        credentials/test_credential_recipes.py credentials/test_manual_recipes.py credentials/test_ssh.py""",
+    "It emulates a whole host": """kvm/kvm_check.py kvm/stock_kernel_check.py kvm/shutdown_check.py first-machine/run.py
+        hardware/rehearsal.py e2e/by_hand.py e2e/plain.py e2e/baseline.py e2e/upgrade.py e2e/upgrade_by_hand.py e2e/fleet.py
+        e2e/rig_cleanup.py e2e/published.py""",
+    "Its cases outwait timeouts of minutes": "credentials/test_credential_waits.py",
 }
 
 # Programs under test/ that are no suites: suites start them, or a person does for another purpose.

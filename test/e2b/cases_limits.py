@@ -149,5 +149,6 @@ def refusals_name_their_cause(case):
     expect("its snapshot outlives it", create(tenant, snapshot).get_info().end_at > end, True)
 
 
-CASES = [slow_readers_get_the_end, memory_has_a_budget, a_full_namespace_can_kill, many_commands_and_an_upload_fit,
-         exit_codes_outlast_their_delivery, visitors_leave_room_for_tokens, refusals_name_their_cause]
+QUICK = [refusals_name_their_cause]
+CASES = [*QUICK, slow_readers_get_the_end, memory_has_a_budget, a_full_namespace_can_kill, many_commands_and_an_upload_fit,
+         exit_codes_outlast_their_delivery, visitors_leave_room_for_tokens]

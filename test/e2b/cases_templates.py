@@ -43,4 +43,5 @@ def the_cli_lists_templates(case):
     expect("its JSON", json.loads(run_program(case, environment, *words, "--format=json")), listed(tenant))
 
 
-CASES = [a_key_lists_only_its_templates, the_cli_lists_templates]
+QUICK = [a_key_lists_only_its_templates]
+CASES = [*QUICK, the_cli_lists_templates]

@@ -32,12 +32,14 @@ def python_with_smolagents():
 
 
 IS_REAL = "--real" in sys.argv
+NAMED = " ".join(word for word in sys.argv[1:] if word != "--real")
 if IS_REAL:
     interpreter.layout()
 else:
     interpreter.packages()
+if not IS_REAL and (not NAMED or "mcp" in NAMED):
     python_with_mcp()
-if not IS_REAL or sys.argv[1:] == ["--real"] or "smolagents" in sys.argv:
+if not NAMED or "smolagents" in NAMED:
     python_with_smolagents()
 harness.enter()
 import cell_reports  # noqa: E402

@@ -33,6 +33,7 @@ CLI_FAULT_PAUSE_S = 8
 CLI_FAULTS = ("vm.hibernate fail", "vm.hibernate lie", "vm.hibernate die 2", "vm.clone fail", "vm.rm fail", "vm.rm lie",
               "vm.inspect garbage", "snapshot.export fail", "snapshot.inspect fail", "snapshot.rm fail")
 SAMPLE_PAUSE_S = 3
+GROWTH_SECONDS_MIN = 120  # a shorter run is all warm-up
 # name -> (metric, summary of a quarter, unit of the metric, what the last quarter may have at most). The slack of the
 # counts is the long-lived set, which may be on a node in one quarter and not in the other.
 MEASURES = {"resident MiB": ("process_resident_memory_bytes", statistics.median, 1 << 20, lambda early: early * 1.1),
@@ -137,7 +138,7 @@ def soak(world, seconds, seed):
     run.done["requests broken"] = sum(sum(verb["broken"].values())
                                       for report in world.reports().values() for verb in report.values())
     print(", ".join(f"{what}: {count}" for what, count in run.done.items()))
-    return problems or run.growth()
+    return problems or (run.growth() if seconds >= GROWTH_SECONDS_MIN else [])
 
 
 def main():

@@ -13,7 +13,7 @@ sys.path += [str(REPO / name) for name in ("hack", "test", "test/cluster")]
 from case_runner import run_unittests  # noqa: E402
 from checks import budget, changes, comment_edits, plan  # noqa: E402
 from checks.suite import Check  # noqa: E402
-from suites import LATER_PROMISES, PROMISES, SUITES, TOOLS  # noqa: E402
+from suites import ONLY_IN_CAMPAIGNS, PROMISES, SUITES, TOOLS  # noqa: E402
 
 os.chdir(REPO)
 FILES = [name for name in subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], text=True)
@@ -106,9 +106,17 @@ class Table(unittest.TestCase):
             for promise, suite, case in guards_of(promises):
                 self.assertTrue(not case or has_case(suite, case), f"{promise}: {suite.name} has no case {case}")
                 self.assertTrue(is_in_ci(suite, case), f"{promise}: CI does not run {suite.name} {case}")
-        for promise, suite, case in guards_of(LATER_PROMISES):
-            self.assertTrue(has_case(suite, case), f"{promise}: {suite.name} has no case {case}")
-            self.assertFalse(is_in_ci(suite, case), f"{promise}: move it to PROMISES")
+
+    def test_each_test_file_runs_before_a_release(self):
+        parts = [part for check in (Check.STATIC, Check.QUICK, Check.CI, Check.RELEASE) for part in plan.suites_of(check, SUITES)]
+        programs = {suite.program() for suite in SUITES if suite.check == Check.CAMPAIGN} & set(TEST_FILES)
+        left = programs - {part.program() for part in parts}
+        # These files have cases that one program collects. The suite e2b runs each list QUICK.
+        named = "|".join(word for part in parts for word in (*part.cases, *part.command.split()) if word.isidentifier())
+        left |= {name for name in TEST_FILES if re.match(r"test/(credentials/test_|e2b/cases_)", name)
+                 and not re.search(rf"^def ({named})\(case|^(CASES = )?QUICK = ", pathlib.Path(name).read_text(), re.M)}
+        self.assertEqual(left, {f"test/{name}" for names in ONLY_IN_CAMPAIGNS.values() for name in names.split()},
+                         "give its suite a sample; ONLY_IN_CAMPAIGNS in test/suites.py lists exactly the files that can have none")
 
     def test_make_bench_runs_the_benchmarks(self):
         self.assertEqual([suite.name for suite in SUITES if suite.name.startswith("bench") != (suite.check == Check.BENCH)], [])

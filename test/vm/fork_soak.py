@@ -4,6 +4,7 @@ No call may fail, each guest keeps a journal in memory and on disk, and nothing 
 MINUTES (20) is its length. FAULT_SEED fixes the choices, but not the timing."""
 import collections
 import concurrent.futures
+import contextlib
 import os
 import pathlib
 import random
@@ -19,7 +20,7 @@ from qemu_client import Cluster
 import plain_images
 from cases import run_suite
 from claims import cocoonpool, fill_pool, pools_of
-from cluster import enter_namespace
+from cluster import Mismatch, enter_namespace
 from plain_guests import agent_of
 
 MINUTES, SEED = float(os.environ.get("MINUTES") or 20), os.environ.get("FAULT_SEED", "1")
@@ -105,9 +106,12 @@ def soak(case):
     fill_pool(case, cocoonpool(case, template={"agent": agent, "snapshotPolicy": "never"}))
     user, is_over = Tenant(case), threading.Event()
     with concurrent.futures.ThreadPoolExecutor(CLIENTS + 1) as threads:
-        work = [threads.submit(Client(user, number, is_over).run) for number in range(CLIENTS)]
+        clients = [Client(user, number, is_over) for number in range(CLIENTS)]
+        work = [threads.submit(client.run) for client in clients]
         work.append(threads.submit(kill_at_random, [case.cluster.operator, node.vk, case.cluster.registry], is_over))
         concurrent.futures.wait(work, 60 * MINUTES, concurrent.futures.FIRST_EXCEPTION)
+        with contextlib.suppress(Mismatch):  # a short run may need longer for its first one
+            wait("a fork", PATIENCE, lambda: any(each.done() for each in work) or any(client.done["forks"] for client in clients))
         is_over.set()
     done = sum((each.result() for each in work), collections.Counter())
     print("     " + ", ".join(f"{count} {what}" for what, count in sorted(done.items())))

@@ -220,7 +220,7 @@ $(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
 	$(say) TAR $@
 	$(QUIET)hack/boot-layer $< $@
 
-# The TLS server alone, for the benches.
+# The TLS server alone, for bench_calls.
 $(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)

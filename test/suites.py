@@ -91,11 +91,8 @@ def oracle(name: str, check: Check, seconds: int, variables: str, words: str, **
                  f"{QEMU} {TRANSFERS} test/vm/*.[ch] test/vm/*.sh", VMS, "vms", **columns)
 
 
-def bench(name: str, seconds: int, words: str = "", folder: str = "bench", runner: str = "python3", targets: str = "",
-          vms: bool = True) -> Suite:
-    builds = [f"{MAKE} build/release/{target} VARIANT=release" for target in targets.split()]
-    return Suite(name, f"{runner} test/{folder}/{name.replace('-', '_')}.py {words}".strip(), Check.BENCH, seconds, "",
-                 (*(VMS if vms else CLUSTER), *builds), "vms" if vms else "namespaces")
+def bench(name: str, seconds: int, words: str = "", folder: str = "bench", runner: str = "python3") -> Suite:
+    return Suite(name, f"{runner} test/{folder}/{name.replace('-', '_')}.py {words}".strip(), Check.BENCH, seconds, "", VMS, "vms")
 
 
 SUITES = [
@@ -428,7 +425,6 @@ SUITES = [
     bench("bench-network", 180),
     bench("bench-credentials", 180),
     bench("bench-drain", 300),
-    bench("bench-kubelet", 180, folder="cluster", targets="tls-bench", vms=False),
     bench("bench-exports", 240, runner=WITH_CLIENT),
 ]
 

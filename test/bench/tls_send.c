@@ -1,5 +1,5 @@
-/* What mbedTLS alone encrypts and sends, for the benches: the kubelet API's TLS settings, a blocking socket and full
- * records from memory. They look like a port-forward over WebSocket, so that the same client reads both.
+/* What mbedTLS alone encrypts and sends, for bench_calls: the kubelet API's TLS settings, a blocking socket and full
+ * records from memory. It begins when the client has sent something.
  *
  *   tls-bench MIB < a connected socket */
 #include <mbedtls/net_sockets.h>
@@ -9,11 +9,6 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "http/tls_internal.h"
-#include "http/websocket.h"
-
-#define FRAME_BYTES 65536
-#define HEAD_BYTES 5 /* with the channel */
-#define PORT_BYTES 2
 
 static void send_all(mbedtls_ssl_context *ssl, const uint8_t *bytes, size_t count) {
     for (size_t done = 0; done < count;) {
@@ -23,21 +18,8 @@ static void send_all(mbedtls_ssl_context *ssl, const uint8_t *bytes, size_t coun
     }
 }
 
-static void send_frames(mbedtls_ssl_context *ssl, size_t left) {
-    static uint8_t frame[FRAME_BYTES];
-
-    while (left > 0) {
-        size_t count = left < FRAME_BYTES - HEAD_BYTES ? left : FRAME_BYTES - HEAD_BYTES;
-        size_t head = cc_websocket_header(CC_WEBSOCKET_BINARY, count + 1, frame);
-
-        frame[head] = 0;
-        send_all(ssl, frame, head + 1 + count);
-        left -= count;
-    }
-}
-
 int main(int argc, char **argv) {
-    static const uint8_t upgraded[] = "HTTP/1.1 101 Switching Protocols\r\n\r\n";
+    static const uint8_t zeros[1 << 20];
     struct cc_tls_server *server = cc_tls_server_new();
     mbedtls_net_context connection = {.fd = STDIN_FILENO};
     mbedtls_ssl_context ssl;
@@ -52,7 +34,7 @@ int main(int argc, char **argv) {
     cc_assert(mbedtls_ssl_setup(&ssl, &cc_tls_server_context(server)->chacha_config) == 0);
     mbedtls_ssl_set_bio(&ssl, &connection, mbedtls_net_send, mbedtls_net_recv, NULL);
     cc_assert(mbedtls_ssl_read(&ssl, request, sizeof request) > 0);
-    send_all(&ssl, upgraded, sizeof upgraded - 1);
-    send_frames(&ssl, ((size_t)mib << 20) + PORT_BYTES);
+    for (int32_t sent = 0; sent < mib; sent++)
+        send_all(&ssl, zeros, sizeof zeros);
     return mbedtls_ssl_close_notify(&ssl) != 0;
 }

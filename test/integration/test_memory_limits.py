@@ -1,10 +1,13 @@
 """The memory of the node agent, the image merger and the Python client does not grow with the data that they move.
-SHRINK=n divides the sizes and the numbers of guests, but not the limits."""
+The agent also needs little for a session. SHRINK=n divides the sizes and the numbers of guests, but not the limits."""
 import contextlib
 import filecmp
 import os
 import pathlib
+import socket
+import ssl
 import sys
+import time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from client_cases import MIB, PATIENCE, expect, prepare, start, wait
@@ -133,7 +136,27 @@ def the_client_moves_a_large_file(case):
     expect_at_most("the growth of the client's memory", int(out) / 1024, 64)
 
 
+def idle_exec_sessions(case):
+    def open_session():
+        session = tls.wrap_socket(socket.create_connection((f"{node.subnet}.1", node.kubelet_port), PATIENCE))
+        session.sendall(f"GET /exec/{case.namespace}/demo-0/agent?input=1&output=1&error=1&command=cat HTTP/1.1\r\nHost: x\r\n"
+                        "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+                        f"Sec-WebSocket-Key: {'A' * 22}==\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n\r\n".encode())
+        expect("the status", session.recv(PAGE).split()[1], b"101")
+        return session
+    node, tls = case.add_node(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    tls.load_cert_chain(*(case.cluster.dir / f"pki/apiserver.{kind}" for kind in ("crt", "key")))
+    case.start(cocoonset())
+    case.stack.enter_context(open_session())  # the first one loads code
+    before = memory(node.vk.pid, "VmRSS")
+    for _ in range(100):
+        case.stack.enter_context(open_session())
+    time.sleep(2)
+    expect_at_most("the agent's growth with 100 sessions", memory(node.vk.pid, "VmRSS") - before, 100 * 192 / 1024)
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [eight_hibernates_at_once, a_full_guest_moves, a_large_guest_moves, many_guests_take_checkpoints,
-                            an_image_of_many_files_is_merged, the_client_moves_a_large_file], prepare, TenantCluster))
+                            an_image_of_many_files_is_merged, the_client_moves_a_large_file, idle_exec_sessions], prepare, TenantCluster))

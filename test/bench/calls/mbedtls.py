@@ -19,5 +19,5 @@ def seconds_for_a_mib() -> float:
         sender = subprocess.Popen([THIS_BUILD / "tls-bench", str(MIB)], stdin=theirs)
     with context.wrap_socket(ours) as connection:
         connection.sendall(b"GET")
-        expect("whether all bytes came", sum(map(len, iter(lambda: connection.recv(1 << 16), b""))) > MIB << 20, True)
+        expect("the bytes", sum(map(len, iter(lambda: connection.recv(1 << 16), b""))), MIB << 20)
     return os.wait4(sender.pid, 0)[2].ru_utime / MIB

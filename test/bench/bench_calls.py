@@ -28,6 +28,7 @@ WHOLE_ROUNDS, ROUNDS_TO_FAIL = int(os.environ.get("BENCH_ROUNDS", "1")), 3
 GROUPS = {"commands": commands.commands, "bytes": data.bytes_, "files": data.files, "lifecycle": lifecycle.lifecycle,
           "claims": lifecycle.claims, "builds": builds.builds, "e2b": e2b_sdks.e2b, "cells": e2b_sdks.cells,
           "large": large.large, "unusual": large.unusual, "moves": lifecycle.moves}
+DOWNLOADS = {"e2b": (harness.base_layout, e2b_sdks.node_modules), "cells": (interpreter.layout,)}
 USUAL_GROUPS = [name for name in GROUPS if name != "unusual"]  # with that one, make bench would exceed its 30 minutes
 
 
@@ -44,14 +45,15 @@ def measure(name: str, hosts: list[Contender], comparison: Comparison) -> None:
 def main() -> None:
     if not set(sys.argv[1:]) <= set(GROUPS):
         sys.exit(f"{__doc__}\nThe groups are: {', '.join(GROUPS)}.")
-    for download in (default_layout, harness.base_layout, interpreter.layout, e2b_sdks.node_modules):  # the namespace has no way out
+    names = sys.argv[1:] or USUAL_GROUPS
+    for download in (default_layout, *(each for name in names for each in DOWNLOADS.get(name, ()))):  # the namespace has no way out
         download()
     folders = [THIS_BUILD, bench.previous_release(RELEASE)]
     enter_namespace()
     comparison = Comparison(seconds_for_a_mib(), ROUNDS_TO_FAIL)
     with builds_of(folders, Host) as hosts:
         try:
-            for name in sys.argv[1:] or USUAL_GROUPS:
+            for name in names:
                 measure(name, hosts, comparison)
         finally:  # a group that fails leaves the figures of those before it
             comparison.report(RELEASE)

@@ -127,7 +127,7 @@ class Table(unittest.TestCase):
         """No check runs them. Those that need the client's environment, or that start when imported, are left out."""
         files = [found[1] for suite in SUITES if (found := re.match(r"python3 (test/\S+/bench\w*\.py)", suite.command))]
         guarded = [file for file in map(pathlib.Path, files) if "\nif __name__ ==" in file.read_text()]
-        self.assertGreater(len(guarded), 5)
+        self.assertLessEqual({"bench", "bench_scale", "bench_network", "bench_credentials", "bench_drain"}, {file.stem for file in guarded})
         for file in guarded:
             done = subprocess.run([sys.executable, "-B", "-c", f"import {file.stem}"], cwd=file.parent, check=False,
                                   capture_output=True, text=True)

@@ -2,7 +2,7 @@
  * and the faults `absent` and `lacks` take entries out of it.
  *
  * The demo and the tests on real servers use `cocoon-sim` (`test/cocoon-sim`) in place of the `cocoon` CLI. A guest
- * is a process with a counter in its memory, or with `COCOON_SIM_GUEST=qemu` a Linux machine. It links the store,
+ * is a process with a counter in its memory. It links the store,
  * the archives and most verbs of `cocoon-qemu`, and adds its own guests, profiles and faults. For real VMs from
  * container images, tests use `QemuCluster` (`test/cluster/cluster.py`) or, without a cluster, `QemuHost`
  * (`host.py`).
@@ -32,15 +32,8 @@
  * guests keep it running.
  *
  * The node copies the real `cocoon-guest` into a process guest, so the client's sessions and terminals work there.
- * The simulator's QEMU guests refuse the copy. With `COCOON_SIM_AGENT=strict`, programs follow the rules of the
- * newest cocoon-agent for signals, lost connections and output.
- *
- * For `make demo GUEST=qemu`, QEMU emulates the machine in software (`-M pc -accel tcg`, 128 MiB, no KVM), with
- * Debian's cloud kernel and one program as process 1 (`test/cocoon-sim/guest-init`). `hack/qemu-guest` installs QEMU
- * where it is missing, fetches the kernel without installing it, builds the initramfs and keeps both in the cache. On
- * another distribution, name a folder with `vmlinuz` and `initramfs` in `COCOON_SIM_QEMU_GUEST`. It has no disk driver
- * and no DHCP client, so the host plays those parts. Only the guest of a pool runs the real setup script. Windows and
- * Firecracker guests are always processes. */
+ * With `COCOON_SIM_AGENT=strict`, programs follow the rules of the
+ * newest cocoon-agent for signals, lost connections and output. */
 #include "sim.h"
 
 #include <errno.h>

@@ -28,12 +28,11 @@
  *
  * `vm exec` responds to a few commands itself, such as `counter` and `boot-id`. Any other runs in namespaces of that
  * guest, without capabilities, with the host's `/usr` read-only and a root directory of its own. A snapshot has
- * those files and none of those processes, so a resumed process guest starts its `agent.command` again. Only QEMU
- * guests keep it running.
+ * those files and none of those processes, so a resumed process guest starts its `agent.command` again.
  *
  * The node copies the real `cocoon-guest` into a process guest, so the client's sessions and terminals work there.
- * With `COCOON_SIM_AGENT=strict`, programs follow the rules of the
- * newest cocoon-agent for signals, lost connections and output. */
+ * With `COCOON_SIM_AGENT=strict`, programs follow the rules of the newest cocoon-agent for signals, lost connections
+ * and output. */
 #include "sim.h"
 
 #include <errno.h>

@@ -59,9 +59,9 @@ UNUSED = {
     (AGENT, "certificatesigningrequests", "create"): "VK_SERVING_CSR: test_kubelet_serving",
     (AGENT, "certificatesigningrequests", "get"): "the same",
     (AGENT, "cocoonsets", "list"): "a local snapshot that has had no tag for 24 hours: test_provider_saves.c",
-    (AGENT, "cocoonsets", "get"): "deleting a sleeping pod without a registry (decision 52): test/sim",
+    (AGENT, "cocoonsets", "get"): "deleting a sleeping pod without a registry: test/sim",
     (AGENT, "cocoonsnapshots", "get"): "a fork's local capture: test_named_snapshots, test/sim",
-    (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
+    (AGENT, "nodes", "list"): "peers",
     (AGENT, "nodes", "watch"): "the same",
 }
 # Only the daemons of 0.8.0 write these. Without their rows, the policies would refuse its agents during a rolling upgrade.

@@ -243,8 +243,7 @@ void vk_cli_transfer_free(void *ctx, struct vk_transfer *transfer) {
     (void)ctx;
     if (!transfer)
         return;
-    /* Before its pipe closes: an importer that sees the end of a cut stream could take it for a whole one (05 9,
-     * hazard). */
+    /* Before its pipe closes: an importer that sees the end of a cut stream could take it for a whole one. */
     if (!transfer->finished)
         cc_process_kill(transfer->process, SIGKILL);
     stop_listening(transfer);

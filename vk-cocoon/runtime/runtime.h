@@ -232,7 +232,7 @@ struct vk_runtime_ops {
     /* The stream went well when finish gives 0: closes the pipe and takes the child's verdict. The transfer is then
      * done but not freed. */
     CC_YIELDS int (*transfer_finish)(void *ctx, struct vk_transfer *transfer, struct cc_err *err);
-    /* Frees it; an unfinished transfer is killed first (the importer before its pipe closes, 05 9). NULL is fine. */
+    /* Frees it; an unfinished transfer is killed first (the importer before its pipe closes). NULL is fine. */
     CC_YIELDS void (*transfer_free)(void *ctx, struct vk_transfer *transfer);
 
     /* Runs one event stream until it ends: CC_OK at end of stream, CANCELED, or the start error. handler may yield:

@@ -1,5 +1,5 @@
 {{- /* The hook checks that an upgrade does not harm the fleet (docs/reference/upgrade.md#during-the-upgrade). It then applies crds/, which Helm
-       itself installs only once (decision 78). Its account exists only as long as the hook. */ -}}
+       itself installs only once. Its account exists only as long as the hook. */ -}}
 {{- $labels := include "cocoon.labels" . }}
 {{- /* An installation over existing virtual Nodes is an upgrade too. Argo CD has no lookup, but runs pre-upgrade hooks at each sync. */}}
 {{- $events := "pre-upgrade" }}

@@ -119,7 +119,7 @@ static bool judge(struct vk_probe *probe, const struct outcome *outcome) {
     } else {
         probe->failures++;
         if (was_ready && !outcome->gone && !outcome->has_no_address && probe->failures < FAILURES_TO_FLIP)
-            return false; /* nobody sees a result that is not confirmed (08 6) */
+            return false; /* nobody sees a result that is not confirmed */
         probe->result = outcome->has_no_address ? VK_PROBE_NO_ADDRESS : VK_PROBE_SILENT;
         probe->interval_ns = was_ready || probe->interval_ns == 0 ? FIRST_INTERVAL_NS : probe->interval_ns * 3 / 2;
         if (probe->interval_ns > LONGEST_INTERVAL_NS)

@@ -33,6 +33,7 @@ if [ -n "$(printf %s "$account" | tr -d 0-9)" ] && ! cut -d : -f 1 /etc/passwd |
     [ ! -d /etc/skel ] || cp -R /etc/skel/. "/home/$account"
     chown -R "$id:$id" "/home/$account" || echo "Warning: $account does not own its home directory"
 fi"""
+# Installs the missing tools with apk or apt. If that fails, the build logs a warning and continues without them.
 _PREPARE = f"""missing=
 for tool in $tools; do command -v "${{tool%%=*}}" >/dev/null || missing="$missing ${{tool#*=}}"; done
 [ -z "$missing" ] || as 0 /bin/sh -c 'if command -v apk >/dev/null; then apk add --no-cache "$@"; else apt-get -q update &&

@@ -23,6 +23,7 @@ from .tokens import Sealer, object_name_of
 
 ID_LABEL, RECORD = "e2b.cocoonstack.io/id", "e2b.cocoonstack.io/record"
 # This is an annotation of its own, because a replica of 0.6.0 would drop it from the record.
+# The list that the pool had when the sandbox was created, or that the source had when its snapshot was taken.
 TEMPLATE_EGRESS = "e2b.cocoonstack.io/template-egress"
 _ITEMS_AT_ONCE = 50
 

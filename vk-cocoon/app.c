@@ -777,8 +777,10 @@ static void watch_signals(void *arg) {
 static void give_memory_back(void *arg) {
     enum { GIVE_BACK_MS = 15000 };
     (void)arg;
-    while (cc_sleep_ms(GIVE_BACK_MS, NULL) == 0)
+    while (cc_sleep_ms(GIVE_BACK_MS, NULL) == 0) {
+        cc_loop_free_idle_stacks(cc_loop_current());
         cc_alloc_give_back();
+    }
 }
 
 static void serve(struct app *app) {

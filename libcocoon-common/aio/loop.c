@@ -231,3 +231,7 @@ uint64_t cc_random_below(uint64_t bound) {
 size_t cc_loop_fiber_count(const struct cc_loop *loop) {
     return loop->fiber_count;
 }
+
+void cc_loop_free_idle_stacks(struct cc_loop *loop) {
+    cc_stack_cache_done(&loop->stacks);
+}

@@ -72,5 +72,7 @@ void cc_timer_stop(struct cc_loop *loop, struct cc_timer *timer); /* not armed i
 
 /* Number of live fibers, for leak checks and a gauge. */
 size_t cc_loop_fiber_count(const struct cc_loop *loop);
+/* Unmaps the stacks that the loop keeps for later fibers. After a burst of fibers they hold up to 1 MiB. */
+void cc_loop_free_idle_stacks(struct cc_loop *loop);
 
 #endif

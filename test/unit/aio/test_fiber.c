@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "support/fiber_test.h"
@@ -455,6 +457,27 @@ START_TEST(fiber__measures_the_deepest_stack) {
 }
 END_TEST
 
+static void notes_its_page(void *arg) {
+    char *frame = __builtin_frame_address(0);
+
+    *(char **)arg = frame - (uintptr_t)frame % (uintptr_t)getpagesize();
+}
+
+START_TEST(fiber__idle_stacks_can_be_freed) {
+    struct cc_loop *loop = cc_test_loop_virtual();
+    unsigned char is_resident;
+    char *page = NULL;
+
+    for (int round = 0; round < 2; round++) {
+        cc_test_run_on(loop, notes_its_page, (void *)&page);
+        ck_assert_int_eq(mincore(page, 1, &is_resident), 0);
+        cc_loop_free_idle_stacks(loop);
+        ck_assert_int_eq(mincore(page, 1, &is_resident), -1);
+    }
+    cc_loop_free(loop);
+}
+END_TEST
+
 static void recurses(void *arg) {
     *(size_t *)arg = use_stack(100000);
 }
@@ -629,6 +652,7 @@ int main(void) {
     tcase_add_test(tests, fiber__handle_outlives_the_fiber);
     tcase_add_test(tests, fiber__five_thousand_at_once);
     tcase_add_test(tests, fiber__measures_the_deepest_stack);
+    tcase_add_test(tests, fiber__idle_stacks_can_be_freed);
     tcase_add_test(tests, fiber__stack_overflow_hits_the_guard_page);
     if (!cc_test_is_slow())
         tcase_add_test(tests, fiber__limit);

@@ -130,7 +130,7 @@ $(LLHTTP_OBJECTS): $(BUILD)/obj/llhttp/llhttp_%.o: $(LLHTTP_SOURCE_DIR)/%.c
 	@mkdir -p $(@D)
 	$(say) CC $<
 	$(QUIET)$(LAUNCHER) $(CC) $(LLHTTP_CPPFLAGS) -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARNINGS) -fcallgraph-info%,$(CFLAGS)) -c -o $@ $<
-$(call objects,libcocoon-common/http/server_parse.c libcocoon-common/base/minimum_versions.c): CPPFLAGS += $(LLHTTP_CPPFLAGS)
+$(call objects,libcocoon-common/http/server_parse.c libcocoon-common/http/client_upgrade.c libcocoon-common/base/minimum_versions.c): CPPFLAGS += $(LLHTTP_CPPFLAGS)
 
 # Each program sees the library and its own folder only: the two daemons never include each other.
 $(BUILD)/obj/libcocoon-common/%.o: EXTRA_CFLAGS = -Wconversion

@@ -10,7 +10,6 @@
 #include "kube/lean_meta.h"
 #include "api/pod_annotations.h"
 
-#define AGENT_CONTAINER "agent"
 #define HOSTNAME_KEY "kubernetes.io/hostname"
 
 const struct cc_kube_resource cc_pod_resource = {
@@ -281,7 +280,7 @@ void cc_pod_unref(const struct cc_pod *pod) {
 
 const struct cc_container *cc_pod_agent_container(const struct cc_pod *pod) {
     for (size_t i = 0; i < pod->container_count; i++) {
-        if (cc_text_equal(pod->containers[i].name, AGENT_CONTAINER))
+        if (cc_text_equal(pod->containers[i].name, CC_AGENT_CONTAINER))
             return &pod->containers[i];
     }
     return pod->container_count > 0 ? &pod->containers[0] : NULL;

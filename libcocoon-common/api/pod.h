@@ -9,6 +9,7 @@
 #include "kube/object.h"
 
 #define CC_POD_CONTAINERS_MAX 64
+#define CC_AGENT_CONTAINER "agent"
 #define CC_POD_CONDITIONS_MAX 64
 
 extern const struct cc_kube_resource cc_pod_resource;

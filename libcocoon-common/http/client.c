@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "http/address_guard.h"
+#include "http/client_upgrade.h"
 #include "http/curl_engine.h"
 #include "http/no_proxy.h"
 #include "http/trust.h"
@@ -82,6 +83,9 @@ struct cc_http_response {
     char *ring;
     size_t ring_start, ring_count;
     bool stream_ended, send_paused;
+
+    bool is_websocket; /* libcurl only connects, and the exchange owns its generation */
+    struct cc_http_upgrade *upgrade;
 };
 
 /* --- client ------------------------------------------------------------------------------------------------------ */
@@ -117,6 +121,15 @@ static void generation_free(struct generation *generation) {
     free(generation->server_name);
     free(generation->pinned_key);
     free(generation);
+}
+
+static struct cc_http_tls tls_of(const struct generation *generation) {
+    return (struct cc_http_tls){.ca_pem = generation->ca.pem,
+                                .certificate_pem = generation->certificate_pem,
+                                .key_pem = generation->key_pem,
+                                .server_name = generation->server_name,
+                                .pinned_key = generation->pinned_key,
+                                .insecure = generation->insecure};
 }
 
 /* Frees older generations that nobody uses any more. */
@@ -408,7 +421,6 @@ static int set_guard(struct cc_http_response *response, const struct cc_url *url
     const struct cc_address_guard *guard = &response->client->guard;
     if (!guard->allows)
         return 0;
-    response->url = *url;
     if (response->is_proxied)
         return guard->allows(guard->ctx, url->host, url->port, url->host) ? 0 : refuse_address(response, err);
     response->transfer.may_connect = may_connect;
@@ -534,6 +546,8 @@ static void set_transport(struct cc_http_response *response, CURL *easy) {
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, response);
     if (client->user_agent)
         curl_easy_setopt(easy, CURLOPT_USERAGENT, client->user_agent);
+    curl_easy_setopt(easy, CURLOPT_CONNECT_ONLY, (long)response->is_websocket);
+    curl_easy_setopt(easy, CURLOPT_HTTPPROXYTUNNEL, (long)response->is_websocket);
     if (client->unix_socket)
         curl_easy_setopt(easy, CURLOPT_UNIX_SOCKET_PATH, client->unix_socket);
 }
@@ -549,6 +563,7 @@ static int set_up(struct cc_http_response *response, const struct cc_http_reques
         return cc_err_set(err, CC_INVALID, "HTTP method \"%s\"", request->method);
     response->target = cc_arena_printf(&response->arena, "%s %s://%s%s", request->method, url.scheme,
                                        cc_url_host_port(url.host, url.port, &response->arena), url.path);
+    response->url = url;
     response->headers = CC_ARENA_ARRAY(&response->arena, struct header, HEADERS_USUAL);
     CURL *easy = curl_easy_init();
     cc_assert(easy != NULL);
@@ -622,7 +637,7 @@ static bool was_sent(const struct cc_http_response *response) {
     /* What was sent before the end of a TLS handshake was for a proxy. */
     if (new_connections > 0 && tls_done_us == 0 && scheme && strcasecmp(scheme, "https") == 0)
         return false;
-    return request_bytes > 0;
+    return request_bytes > 0 && !response->is_websocket;
 }
 
 static CC_YIELDS int wait_for_progress(struct cc_http_response *response, const char *what, struct cc_err *err) {
@@ -678,12 +693,44 @@ static void distrust_kept_connections(const struct cc_http_response *response) {
     curl_easy_getinfo(response->transfer.easy, CURLINFO_NUM_CONNECTS, &new_connections);
     if (new_connections > 0 || !was_sent(response) || generation != response->client->newest)
         return;
-    cc_http_client_set_tls(response->client, &(struct cc_http_tls){.ca_pem = generation->ca.pem,
-                                                                   .certificate_pem = generation->certificate_pem,
-                                                                   .key_pem = generation->key_pem,
-                                                                   .server_name = generation->server_name,
-                                                                   .pinned_key = generation->pinned_key,
-                                                                   .insecure = generation->insecure});
+    struct cc_http_tls tls = tls_of(generation);
+    cc_http_client_set_tls(response->client, &tls);
+}
+
+static bool take_head_line(void *response, char *line, size_t bytes) {
+    return on_header(line, 1, bytes, response) == bytes;
+}
+
+/* Debian 12's libcurl has no WebSocket, so libcurl only makes the connection, with its TLS and its proxy. That has an
+ * engine of its own, because libcurl could close it as idle when another transfer tidies a shared one. */
+static CC_YIELDS int open_websocket(struct cc_http_response *response, const struct cc_http_request *request,
+                                    struct cc_err *err) {
+    struct cc_http_tls tls = tls_of(response->generation);
+    struct cc_http_request connection = *request;
+    size_t query_at = strcspn(request->url, "?");
+
+    response->is_websocket = true;
+    response->generation = generation_new(response->client, &tls);
+    connection.url = cc_arena_strndup(&response->arena, request->url, query_at);
+    int rc = set_up(response, &connection, err);
+    while (rc == 0 && !response->transfer.done)
+        rc = wait_for_progress(response, "connection", err);
+    if (rc)
+        return rc;
+    if (response->transfer.result != CURLE_OK)
+        return head_error(response, err);
+    struct cc_http_upgrade_request upgrade = {
+        .easy = response->transfer.easy,
+        .target = cc_arena_printf(&response->arena, "%s%s", response->url.path, request->url + query_at),
+        .headers = response->request_headers,
+        .user_agent = response->client->user_agent,
+        .protocols = request->websocket_protocols,
+        .take_head_line = take_head_line,
+        .response = response};
+    rc = cc_http_upgrade_open(&upgrade, &response->upgrade, err);
+    if (rc)
+        cc_err_wrap(err, "%s", response->target);
+    return rc;
 }
 
 int cc_http_open(struct cc_http_client *client, const struct cc_http_request *request, struct cc_http_response **ret,
@@ -692,14 +739,14 @@ int cc_http_open(struct cc_http_client *client, const struct cc_http_request *re
     response->client = client;
     response->generation = client->newest;
     cc_buf_init(&response->received, 2 * CC_HTTP_WINDOW_BYTES);
-    int rc = set_up(response, request, err);
+    int rc = request->websocket_protocols ? open_websocket(response, request, err) : set_up(response, request, err);
     while (rc == 0 && !response->head_complete && !response->transfer.done)
         rc = wait_for_progress(response, "http response", err);
     if (rc == CC_TIMEOUT && !request->stream.read)
         distrust_kept_connections(response);
     if (rc)
         return rc;
-    if (!response->head_complete)
+    if (!response->head_complete && !response->upgrade)
         return head_error(response, err);
     *ret = cc_take(response);
     return 0;
@@ -744,6 +791,8 @@ static size_t take_received(struct cc_http_response *response, void *bytes, size
 int cc_http_read(struct cc_http_response *response, void *bytes, size_t capacity, size_t *ret_count,
                  struct cc_err *err) {
     cc_assert(capacity > 0);
+    if (response->upgrade)
+        return cc_http_upgrade_read(response->upgrade, bytes, capacity, ret_count, err);
     while (unread(response) == 0 && !response->transfer.done) {
         int rc = wait_for_progress(response, "http response body", err);
         if (rc)
@@ -779,6 +828,11 @@ int cc_http_read_all(struct cc_http_response *response, struct cc_buf *into, str
     }
 }
 
+int cc_http_write(struct cc_http_response *response, const void *bytes, size_t count, struct cc_err *err) {
+    cc_assert(response->upgrade != NULL);
+    return cc_http_upgrade_write(response->upgrade, bytes, count, err);
+}
+
 void cc_http_response_close(struct cc_http_response *response) {
     if (!response)
         return;
@@ -790,6 +844,9 @@ void cc_http_response_close(struct cc_http_response *response) {
             cc_curl_engine_remove(response->generation->engine, &response->transfer);
         curl_easy_cleanup(response->transfer.easy);
     }
+    cc_http_upgrade_free(response->upgrade);
+    if (response->is_websocket)
+        generation_free(response->generation);
     curl_slist_free_all(response->request_headers);
     curl_slist_free_all(response->connect_to);
     cc_buf_done(&response->received);

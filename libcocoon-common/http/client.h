@@ -64,6 +64,10 @@ struct cc_http_request {
         stream;           /* body as a stream when stream.read != NULL; it runs on the caller's fiber, inside
                            * cc_http_open and, when the server answers early, cc_http_read; its ctx lives until close */
     int64_t stream_bytes; /* its length (Content-Length); -1 = chunked */
+    /* Sec-WebSocket-Protocol, or NULL. The request, a GET, then opens a WebSocket on a connection of its own, and is
+     * never sent twice. CC_URL_BYTES_MAX does not limit its query. After the status 101, cc_http_read and cc_http_write
+     * carry the frames. */
+    const char *websocket_protocols;
 };
 
 struct cc_http_response; /* an open exchange */
@@ -87,6 +91,10 @@ CC_YIELDS CC_MUST_USE int cc_http_read(struct cc_http_response *response, void *
                                        size_t *ret_count, struct cc_err *err);
 /* Reads the rest into `into`, whose limit bounds it (LIMIT). */
 CC_YIELDS CC_MUST_USE int cc_http_read_all(struct cc_http_response *response, struct cc_buf *into, struct cc_err *err);
+/* All bytes, to a WebSocket. One fiber may write while another reads. UNAVAILABLE if the connection has broken. After
+ * any error, a part may have been sent. */
+CC_YIELDS CC_MUST_USE int cc_http_write(struct cc_http_response *response, const void *bytes, size_t count,
+                                        struct cc_err *err);
 /* Ends the exchange; a body that was not read whole closes the connection. NULL is fine. */
 void cc_http_response_close(struct cc_http_response *response);
 CC_DEFINE_CLEANUP(struct cc_http_response, cc_http_response_close)

@@ -15,7 +15,7 @@ static size_t header_length(const struct cc_websocket *socket) {
     if (socket->header_bytes < 2)
         return 2;
     uint8_t length = socket->header[1] & 0x7f;
-    return 2 + (length == 126 ? 2U : length == 127 ? 8U : 0U) + 4;
+    return 2 + (length == 126 ? 2U : length == 127 ? 8U : 0U) + (socket->is_client ? 0U : CC_WEBSOCKET_MASK_BYTES);
 }
 
 static int check_first_bytes(const struct cc_websocket *socket, struct cc_err *err) {
@@ -23,8 +23,9 @@ static int check_first_bytes(const struct cc_websocket *socket, struct cc_err *e
     bool is_final = (socket->header[0] & 0x80) != 0;
     if ((socket->header[0] & 0x70) != 0)
         return cc_err_set(err, CC_PROTOCOL, "WebSocket: reserved bits are set");
-    if ((socket->header[1] & 0x80) == 0)
-        return cc_err_set(err, CC_PROTOCOL, "WebSocket: a client's frame is not masked");
+    if (((socket->header[1] & 0x80) != 0) == socket->is_client)
+        return cc_err_set(err, CC_PROTOCOL, "WebSocket: %s",
+                          socket->is_client ? "a server's frame is masked" : "a client's frame is not masked");
     if (is_control(opcode)) {
         if (opcode > CC_WEBSOCKET_PONG)
             return cc_err_set(err, CC_PROTOCOL, "WebSocket: opcode %u is not known", opcode);
@@ -48,7 +49,8 @@ static int open_frame(struct cc_websocket *socket, struct cc_err *err) {
         left = left << 8 | *at++;
     if ((wide == 2 && left < 126) || (wide == 8 && (left < 65536 || left >> 63 != 0)))
         return cc_err_set(err, CC_PROTOCOL, "WebSocket: the length of a frame is not written as it must be");
-    memcpy(socket->mask, at, sizeof socket->mask);
+    if (!socket->is_client)
+        memcpy(socket->mask, at, sizeof socket->mask);
     socket->mask_at = 0;
     socket->left = left;
     socket->opcode = socket->header[0] & 0x0f;
@@ -84,17 +86,22 @@ static void end_frame(struct cc_websocket *socket) {
         socket->in_message = false;
 }
 
-static void unmask(struct cc_websocket *socket, uint8_t *bytes, size_t count) {
+static void apply_mask(const uint8_t *key, size_t key_at, uint8_t *bytes, size_t count) {
     uint8_t mask[16];
     size_t done = 0;
     for (size_t i = 0; i < sizeof mask; i++)
-        mask[i] = socket->mask[(socket->mask_at + i) & 3];
+        mask[i] = key[(key_at + i) & 3];
     /* The compiler turns the inner loop into one instruction. */
     for (; done + sizeof mask <= count; done += sizeof mask)
         for (size_t i = 0; i < sizeof mask; i++)
             bytes[done + i] ^= mask[i];
     for (size_t i = 0; done + i < count; i++)
         bytes[done + i] ^= mask[i];
+}
+
+static void unmask(struct cc_websocket *socket, uint8_t *bytes, size_t count) {
+    if (!socket->is_client)
+        apply_mask(socket->mask, socket->mask_at, bytes, count);
     socket->mask_at = (socket->mask_at + count) & 3;
 }
 
@@ -166,6 +173,12 @@ size_t cc_websocket_header(enum cc_websocket_opcode opcode, uint64_t count,
     for (size_t i = 0; i < wide; i++)
         ret[2 + i] = (uint8_t)(count >> (8 * (wide - 1 - i)));
     return 2 + wide;
+}
+
+void cc_websocket_mask(uint8_t *frame, size_t header_bytes, size_t count, uint32_t mask) {
+    frame[1] |= 0x80;
+    memcpy(frame + header_bytes, &mask, CC_WEBSOCKET_MASK_BYTES);
+    apply_mask(frame + header_bytes, 0, frame + header_bytes + CC_WEBSOCKET_MASK_BYTES, count);
 }
 
 char *cc_websocket_accept(const char *key) {

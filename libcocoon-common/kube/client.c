@@ -121,7 +121,7 @@ int cc_kube_send_once(const struct cc_kube *kube, const struct cc_kube_call *cal
     count_request(kube, exchange.method, rc ? 0 : answer.status);
     if (rc)
         return rc;
-    if (answer.status >= 200 && answer.status < 300) {
+    if (exchange.websocket_protocols ? answer.status == 101 : answer.status >= 200 && answer.status < 300) {
         *ret = answer;
         return 0;
     }

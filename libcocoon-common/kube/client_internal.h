@@ -26,7 +26,7 @@ const struct cc_kube_unread *cc_kube_unread_of(const struct cc_kube *kube, const
  * closes ret->stream. A refusal is an error. Bounded by the scope's deadline. */
 CC_YIELDS CC_MUST_USE int cc_kube_send(const struct cc_kube *kube, const struct cc_kube_call *call,
                                        struct cc_kube_answer *ret, struct cc_err *err);
-/* As above without any repetition. */
+/* As above without any repetition. For a WebSocket, the status of a success is 101. */
 CC_YIELDS CC_MUST_USE int cc_kube_send_once(const struct cc_kube *kube, const struct cc_kube_call *call,
                                             struct cc_kube_answer *ret, struct cc_err *err);
 /* Prefixes "<verb> <kind> <namespace>/<name>" to a failure; returns rc. */

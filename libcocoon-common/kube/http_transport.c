@@ -140,6 +140,7 @@ static int send_once(struct cc_kube_http_transport *transport, const struct cc_k
         .header_count = headers.count,
         .body = exchange->body,
         .body_bytes = exchange->body_bytes,
+        .websocket_protocols = exchange->websocket_protocols,
     };
     int rc = cc_http_open(transport->client, &request, ret, err);
     if (own_authorization)
@@ -215,7 +216,7 @@ static CC_YIELDS int open_exchange(struct cc_kube_http_transport *transport, con
                                    struct cc_kube_answer *ret, struct cc_err *err) {
     struct cc_http_response *response = NULL;
 
-    if (strlen(transport->config->server) + strlen(exchange->path) > CC_URL_BYTES_MAX)
+    if (!exchange->websocket_protocols && strlen(transport->config->server) + strlen(exchange->path) > CC_URL_BYTES_MAX)
         return cc_err_set(err, CC_LIMIT, "a URL of more than %d bytes", CC_URL_BYTES_MAX);
     int rc = cc_kube_credentials_prepare(transport->credentials, err);
     if (rc)
@@ -231,6 +232,7 @@ static CC_YIELDS int open_exchange(struct cc_kube_http_transport *transport, con
         .status = cc_http_status(response),
         .retry_after_ms = retry_after_ms(response),
         .stream = response,
+        .protocol = cc_http_header(response, "Sec-WebSocket-Protocol"),
     };
     return 0;
 }
@@ -285,19 +287,24 @@ static int transport_read(void *ctx, void *stream, void *bytes, size_t capacity,
     return cc_http_read(stream, bytes, capacity, ret_count, err);
 }
 
+CC_YIELDS static int transport_write(void *ctx CC_UNUSED, void *stream, const void *bytes, size_t count,
+                                     struct cc_err *err) {
+    return cc_http_write(stream, bytes, count, err);
+}
+
 static void transport_close(void *ctx, void *stream) {
     cc_http_response_close(stream);
     end_exchange(ctx);
 }
 
 struct cc_kube_transport cc_kube_http_transport_port(struct cc_kube_http_transport *transport) {
-    static const struct cc_kube_transport_ops ops = {transport_open, transport_read, transport_close};
+    static const struct cc_kube_transport_ops ops = {transport_open, transport_read, transport_close, transport_write};
 
     return (struct cc_kube_transport){&ops, transport};
 }
 
 struct cc_kube_transport cc_kube_http_transport_urgent_port(struct cc_kube_http_transport *transport) {
-    static const struct cc_kube_transport_ops ops = {open_at_once, transport_read, transport_close};
+    static const struct cc_kube_transport_ops ops = {open_at_once, transport_read, transport_close, transport_write};
 
     return (struct cc_kube_transport){.ops = &ops, .ctx = transport};
 }

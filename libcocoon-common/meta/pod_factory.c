@@ -35,7 +35,6 @@
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 
-#define AGENT_CONTAINER "agent"
 /* Shown by kubectl; nobody pulls it. */
 #define PLACEHOLDER_IMAGE "ghcr.io/cocoonstack/placeholder:latest"
 #define EPHEMERAL_STORAGE "ephemeral-storage"
@@ -181,7 +180,7 @@ static int build_container(const struct cc_vm_options *options, const char *stor
 
     if (rc < 0)
         return rc;
-    *ret = object_of_text("name", AGENT_CONTAINER);
+    *ret = object_of_text("name", CC_AGENT_CONTAINER);
     cc_json_set_text(*ret, "image", PLACEHOLDER_IMAGE);
     set_nonempty(*ret, "resources", resources);
     add_list(*ret, "envFrom", env_from);

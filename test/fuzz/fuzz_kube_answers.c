@@ -53,7 +53,8 @@ static void server_close(void *ctx, void *stream) {
     server->is_open = false;
 }
 
-static const struct cc_kube_transport_ops server_ops = {server_open, server_read, server_close};
+static const struct cc_kube_transport_ops server_ops = {
+    .open = server_open, .read = server_read, .close = server_close};
 
 static void check_result(const struct server *server, int rc, const struct cc_err *err) {
     fuzz_require(!server->is_open);

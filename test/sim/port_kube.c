@@ -249,6 +249,6 @@ static void port_close(void *ctx, void *opaque) {
 }
 
 void sim_kube_port(struct sim_daemon *daemon) {
-    static const struct cc_kube_transport_ops ops = {port_open, port_read, port_close};
+    static const struct cc_kube_transport_ops ops = {.open = port_open, .read = port_read, .close = port_close};
     daemon->kube = (struct cc_kube){.transport = {&ops, daemon}};
 }

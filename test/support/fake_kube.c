@@ -544,7 +544,7 @@ static void port_close(void *ctx, void *stream) {
 }
 
 struct cc_kube_transport fake_kube_transport(struct fake_kube *kube) {
-    static const struct cc_kube_transport_ops ops = {port_open, port_read, port_close};
+    static const struct cc_kube_transport_ops ops = {.open = port_open, .read = port_read, .close = port_close};
 
     return (struct cc_kube_transport){&ops, kube};
 }

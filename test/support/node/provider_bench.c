@@ -121,7 +121,8 @@ static void close_exchange(void *ctx, void *stream) {
     bench->inner_transport.ops->close(bench->inner_transport.ctx, stream);
 }
 
-static const struct cc_kube_transport_ops transport_ops = {open_exchange, read_exchange, close_exchange};
+static const struct cc_kube_transport_ops transport_ops = {
+    .open = open_exchange, .read = read_exchange, .close = close_exchange};
 
 /* --- the daemon --------------------------------------------------------------------------------------------------- */
 

@@ -104,7 +104,7 @@ static void server_close(void *ctx, void *stream) {
     (void)stream;
 }
 
-static const struct cc_kube_transport_ops ops = {server_open, server_read, server_close};
+static const struct cc_kube_transport_ops ops = {.open = server_open, .read = server_read, .close = server_close};
 
 struct attempt {
     struct server server;

@@ -35,7 +35,8 @@ static int read_version(void *ctx, void *stream CC_UNUSED, void *bytes, size_t c
 static void close_version(void *ctx CC_UNUSED, void *stream CC_UNUSED) {}
 
 static void versions(void *arg CC_UNUSED) {
-    static const struct cc_kube_transport_ops ops = {open_version, read_version, close_version};
+    static const struct cc_kube_transport_ops ops = {
+        .open = open_version, .read = read_version, .close = close_version};
     static const struct {
         const char *version, *of_pod, *of_container;
     } rows[] = {{"{\"minor\":\"34\"}", "1Gi", NULL},

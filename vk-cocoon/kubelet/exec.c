@@ -296,7 +296,7 @@ static void work(void *arg) {
     struct exec_job *job = arg;
     struct cc_err err = {0};
     int exit_code = -1;
-    if (vk_session_wait_ready(job->session, NULL) != 0)
+    if (vk_session_wait_ready(job->session, NULL) != 0 || vk_session_announce_status(job->session, NULL) != 0)
         return; /* the client never opened its streams: it is closed */
     int rc = run_command(job, &exit_code, &err);
     if (vk_session_is_gone(job->session) || (cc_fiber_is_canceled() && !job->is_stopping))

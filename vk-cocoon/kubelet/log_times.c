@@ -30,7 +30,7 @@ static double line_ms(const char *line) {
     return -1;
 }
 
-size_t vk_log_since(const char *text, double from_ms) {
+bool vk_log_since(const char *text, double from_ms, size_t *ret) {
     const char *found = NULL, *end = text;
     bool has_times = false;
     for (const char *line = text; *line; line = end) {
@@ -43,7 +43,8 @@ size_t vk_log_since(const char *text, double from_ms) {
         else if (ms >= 0 && !found)
             found = line;
     }
-    return has_times ? (size_t)((found ? found : end) - text) : 0;
+    *ret = (size_t)((found ? found : end) - text);
+    return has_times || !*text;
 }
 
 /* Of the VM's process; -1 = not known. */
@@ -58,11 +59,12 @@ static int64_t age_ms_of(const struct vk_vm *vm) {
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / CC_NS_PER_MS - vk_figures_process_start_ms(stat.data);
 }
 
-size_t vk_log_start(const struct vk_log_query *query, const struct vk_vm *vm, const char *text) {
+bool vk_log_start(const struct vk_log_query *query, const struct vk_vm *vm, const char *text, size_t *ret) {
+    *ret = 0;
     if (query->since_seconds <= 0 && !query->has_since_time)
-        return 0;
+        return true;
     int64_t age_ms = age_ms_of(vm);
     double since_ms = query->has_since_time ? (double)(cc_now_wall().ns - query->since_time.ns) / (double)CC_NS_PER_MS
                                             : (double)query->since_seconds * 1000;
-    return age_ms < 0 ? 0 : vk_log_since(text, (double)age_ms - since_ms);
+    return age_ms >= 0 && vk_log_since(text, (double)age_ms - since_ms, ret);
 }

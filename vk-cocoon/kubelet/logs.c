@@ -13,6 +13,8 @@
 #include "meta/keys.h"
 #include "pods/pod_status.h"
 
+#define NO_TIMES "the lines of this log have no times, so --since and --since-time cannot work; use --tail"
+
 /* --- the query ------------------------------------------------------------------------------------------------------
  */
 
@@ -153,10 +155,13 @@ static void serve_hypervisor_log(struct log_stream *stream, const struct vk_vm *
         lines = VK_LOG_LINES_MAX;
     /* What the next look gives must be known by then, or it would be sent as new. */
     int64_t read = query->follow && lines < VK_LOG_FOLLOW_LINES ? VK_LOG_FOLLOW_LINES : lines;
+    size_t since = 0;
     if (read_logs(stream, vm, read, &text, &err)) {
         vk_respond_text(stream->response, 500, err.msg);
+    } else if (!vk_log_start(query, vm, text.data, &since)) {
+        vk_respond_text(stream->response, 400, NO_TIMES);
     } else {
-        size_t start = vk_log_tail(text.data, text.len, lines), since = vk_log_start(query, vm, text.data);
+        size_t start = query->tail_lines == 0 ? text.len : vk_log_tail(text.data, text.len, lines);
         start = since > start ? since : start;
         if (cc_http_server_stream(stream->response, -1, NULL) == 0 &&
             send_bytes(stream, text.data + start, text.len - start, NULL) == 0 && query->follow)
@@ -175,6 +180,8 @@ static void serve_command_log(struct log_stream *stream, const struct vk_vm *vm,
     struct vk_log_cursor cursor = {0};
     struct cc_buf text cc_cleanup(cc_buf_done) = {0};
     struct cc_err err = {0};
+    if (query->since_seconds > 0 || query->has_since_time)
+        return vk_respond_text(stream->response, 400, NO_TIMES);
     if (read_command_log(stream, vm, &cursor, &text, &err) != 0)
         return vk_respond_text(stream->response, 500, err.msg);
     size_t start = query->tail_lines > 0    ? vk_log_tail(text.data, text.len, query->tail_lines)
@@ -207,6 +214,10 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
     struct cc_err err = {0};
     if (vk_log_query_parse(request, &query, &err))
         return vk_respond_text(response, 400, err.msg);
+    if (query.previous)
+        return vk_respond_text(response, 400, "a guest has one log, and no previous one; leave out --previous");
+    if (query.timestamps)
+        return vk_respond_text(response, 400, "a guest's log has no timestamps; leave out --timestamps");
     const struct cc_pod *pod = host->ops->pod(host->ctx, namespace, name);
     if (!pod)
         return vk_respond_format(response, 404, "pod %s/%s is not on this node", namespace, name);

@@ -20,7 +20,7 @@
 #define VK_LOG_FOLLOW_MS 2000                       /* between looks */
 #define VK_LOG_CALL_MS 30000
 
-/* -1 = absent. previous and timestamps are checked and have no effect. */
+/* -1 = absent. */
 struct vk_log_query {
     int64_t tail_lines, limit_bytes, since_seconds;
     bool follow, previous, timestamps, has_since_time;
@@ -35,12 +35,12 @@ size_t vk_log_overlap(const char *before, size_t before_bytes, const char *now, 
 /* Where the last lines start; lines > 0. Pure. */
 size_t vk_log_tail(const char *text, size_t bytes, int64_t lines);
 /* Where the first line starts that was written from_ms after the VMM's own start or later. Lines of cloud-hypervisor
- * begin with that time; one without belongs to the line before. 0 when none has a time. Pure. */
-size_t vk_log_since(const char *text, double from_ms);
-/* The same for sinceSeconds and sinceTime; 0 without them, and when the VMM's start is not known. */
-size_t vk_log_start(const struct vk_log_query *query, const struct vk_vm *vm, const char *text);
+ * begin with that time; one without belongs to the line before. False if there are lines, and none has a time. Pure. */
+bool vk_log_since(const char *text, double from_ms, size_t *ret);
+/* The same for sinceSeconds and sinceTime; 0 without them. Also false if the VMM's start is not known. */
+bool vk_log_start(const struct vk_log_query *query, const struct vk_vm *vm, const char *text, size_t *ret);
 
-/* Answers the request. */
+/* Answers the request. A parameter that this log cannot honour is refused with 400. */
 CC_YIELDS void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, const char *name,
                              const char *container, const struct cc_http_server_request *request,
                              struct cc_http_server_response *response);

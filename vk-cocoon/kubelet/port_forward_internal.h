@@ -13,6 +13,8 @@ struct vk_forward_ops {
     CC_YIELDS int (*send)(struct vk_forward_pair *pair, const void *bytes, size_t count, struct cc_err *err);
     /* The end of both streams, with the text on the one for errors; "" = all went well. */
     CC_YIELDS int (*finish)(struct vk_forward_pair *pair, const char *text, struct cc_err *err);
+    /* Whether a connection that breaks gets a text. Over SPDY, that would make kubectl end the whole session. */
+    bool reports_breaks;
 };
 
 /* One TCP connection of the client: an error and a data stream. */
@@ -45,7 +47,8 @@ struct vk_forward {
     bool is_gone;            /* the client */
 
     /* WebSocket */
-    int channel; /* of the present message; -1 = not known yet */
+    bool has_ends; /* the client can end its half of a connection */
+    int channel;   /* of the present message; -1 = not known yet */
 };
 
 /* Starts its fiber, which waits for `complete`. NULL when the namespace or the daemon has too many. */

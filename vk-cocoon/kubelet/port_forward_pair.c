@@ -156,11 +156,9 @@ static char *connect_and_copy(struct vk_forward_pair *pair) {
     int rc = await_complete(pair, &err);
     if (rc == CC_TIMEOUT)
         return cc_xasprintf("timed out waiting for the other stream of request %s", pair->key);
-    if (rc == 0 && !pair->is_reset && connect_guest(pair, &err) == 0) {
-        /* A connection that the guest broke is the client's to notice; a text here would end the whole session. */
-        cc_ignore(copy(pair, &err), "its end is told by the end of the streams");
+    if (rc == 0 && !pair->is_reset && connect_guest(pair, &err) == 0 &&
+        (copy(pair, &err) == 0 || !pair->forward->ops->reports_breaks))
         return NULL;
-    }
     if (pair->is_reset)
         return NULL;
     return cc_xasprintf("error forwarding port %s to pod %s, uid %s: %s", pair->port, target->pod, target->uid,

@@ -1,11 +1,12 @@
 /* Port-forward over WebSocket: channel 2i carries the data of the i-th port of the query, 2i+1 its error; the first
- * message on each is the port, 16 bits, low byte first. A connection has no half ends here: the
- * session ends when all of them have. */
+ * message on each is the port, 16 bits, low byte first. Only with CC_CHANNELS_OWN can the client end its half of a
+ * connection. The session ends when all connections have. */
 #include <string.h>
 
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "kube/channels.h"
 #include "kubelet/port_forward_internal.h"
 #include "kubelet/respond.h"
 #include "kubelet/websocket_link.h"
@@ -29,7 +30,7 @@ static int finish(struct vk_forward_pair *pair, const char *text, struct cc_err 
     return *text ? send_message(pair->forward, pair->error_stream, text, strlen(text), err) : 0;
 }
 
-static const struct vk_forward_ops websocket_ops = {.send = send_data, .finish = finish};
+static const struct vk_forward_ops websocket_ops = {.send = send_data, .finish = finish, .reports_breaks = true};
 
 /* --- ports ----------------------------------------------------------------------------------------------------------
  */
@@ -82,7 +83,7 @@ static int open_port(struct vk_forward *forward, size_t index, int32_t port, str
 
 bool vk_forward_open_websocket(struct vk_forward *forward, const struct cc_http_server_request *request,
                                struct cc_http_server_response *response) {
-    static const char *const protocols[] = {"v4.channel.k8s.io", NULL};
+    static const char *const protocols[] = {CC_CHANNELS_OWN, CC_CHANNELS_V4, NULL};
     int32_t ports[VK_FORWARD_PORTS_MAX];
     size_t count;
     bool any_offered;
@@ -95,6 +96,7 @@ bool vk_forward_open_websocket(struct vk_forward *forward, const struct cc_http_
         return vk_respond_format(response, 400, "the query must name 1 to %d ports, 1 to 65535", VK_FORWARD_PORTS_MAX),
                false;
     forward->ops = &websocket_ops;
+    forward->has_ends = cc_text_equal(protocol, CC_CHANNELS_OWN);
     if (!vk_websocket_upgrade(&forward->link, request, response, protocol))
         return false;
     for (size_t i = 0; i < count; i++)
@@ -123,9 +125,10 @@ static int take_piece(void *ctx, const struct cc_websocket_event *piece, struct 
         forward->channel = *bytes++;
         count--;
     }
+    bool is_end = forward->has_ends && forward->channel == CC_CHANNEL_END && count > 0;
     /* What comes for an error channel, or for none of ours, says nothing. */
-    struct vk_forward_pair *pair = pair_of(forward, forward->channel);
-    return pair && count > 0 ? vk_forward_take_data(pair, bytes, count, false, err) : 0;
+    struct vk_forward_pair *pair = pair_of(forward, is_end ? *bytes : forward->channel);
+    return pair && count > 0 ? vk_forward_take_data(pair, bytes, is_end ? 0 : count, is_end, err) : 0;
 }
 
 struct receiver {

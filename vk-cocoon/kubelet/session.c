@@ -176,6 +176,12 @@ int vk_session_send(struct vk_session *session, enum vk_channel channel, const v
     return session->ops->send(session, channel, bytes, count, err);
 }
 
+int vk_session_announce_status(struct vk_session *session, struct cc_err *err) {
+    return session->ops == &vk_session_spdy && session->has_json_status
+               ? vk_session_send(session, VK_STATUS, " ", 1, err)
+               : 0;
+}
+
 static void add_cause(json_t *status, const char *reason, const char *message) {
     json_t *cause = json_object(), *causes = json_array(), *details = json_object();
     cc_json_set_text_nonempty(cause, "reason", reason);

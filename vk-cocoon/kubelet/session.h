@@ -1,4 +1,4 @@
-/* The channels of one exec or attach session, over SPDY/3.1 (v2 to v4) or WebSocket (v4 and its elders). */
+/* The channels of one exec or attach session, over SPDY/3.1 (v2 to v4) or WebSocket (up to v4, and CC_CHANNELS_OWN). */
 #ifndef VK_KUBELET_SESSION_H
 #define VK_KUBELET_SESSION_H
 
@@ -46,6 +46,9 @@ void vk_session_tell_gone(struct vk_session *session);
 bool vk_session_is_gone(const struct vk_session *session);
 /* Waits until all streams that the client asked for are there; TIMEOUT after VK_SESSION_STREAMS_MS. */
 CC_YIELDS CC_MUST_USE int vk_session_wait_ready(struct vk_session *session, struct cc_err *err);
+/* Before the work begins. kubectl and the API server take an SPDY status stream that ends empty for a success, as after
+ * a crash of this agent. This writes a blank to it, which is valid JSON only if the status follows. */
+CC_YIELDS CC_MUST_USE int vk_session_announce_status(struct vk_session *session, struct cc_err *err);
 /* Bytes of stdin; *ret_count 0 = end. */
 CC_YIELDS CC_MUST_USE int vk_session_read(struct vk_session *session, void *bytes, size_t capacity, size_t *ret_count,
                                           struct cc_err *err);

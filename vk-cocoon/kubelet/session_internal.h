@@ -30,6 +30,7 @@ struct vk_session {
 
     /* WebSocket */
     bool is_base64;
+    bool has_ends;   /* the client can end stdin */
     int channel;     /* of the present message; -1 = not known yet */
     char quantum[4]; /* base64 characters that are no whole group yet */
     size_t quantum_bytes;

@@ -4,13 +4,16 @@
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/text.h"
+#include "kube/channels.h"
 #include "kubelet/respond.h"
 #include "kubelet/session_internal.h"
 #include "kubelet/upgrade.h"
 #include "kubelet/websocket_link.h"
 
-static const char *const protocols[] = {"v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io",
-                                        "base64.channel.k8s.io", NULL};
+#define UNNAMED_PROTOCOL "channel.k8s.io"
+
+static const char *const protocols[] = {CC_CHANNELS_OWN,  CC_CHANNELS_V4,          "v4.base64.channel.k8s.io",
+                                        UNNAMED_PROTOCOL, "base64.channel.k8s.io", NULL};
 
 /* --- handshake
  * -------------------------------------------------------------------------------------------------------- */
@@ -24,8 +27,9 @@ static bool choose_protocol(struct vk_session *session, const struct cc_http_ser
         vk_respond_text(response, 403, "none of the offered values of Sec-WebSocket-Protocol is supported");
         return false;
     }
-    session->protocol = *ret_named ? *ret_named : protocols[2];
-    session->has_json_status = cc_text_starts_with(session->protocol, "v4.");
+    session->protocol = *ret_named ? *ret_named : UNNAMED_PROTOCOL;
+    session->has_ends = cc_text_equal(session->protocol, CC_CHANNELS_OWN);
+    session->has_json_status = session->has_ends || cc_text_starts_with(session->protocol, "v4.");
     session->is_base64 = cc_text_contains(session->protocol, "base64");
     return true;
 }
@@ -119,6 +123,8 @@ static int take_piece(void *ctx, const struct cc_websocket_event *event, struct 
         bytes++;
         count--;
     }
+    if (session->has_ends && session->channel == CC_CHANNEL_END && count > 0 && *bytes == VK_STDIN)
+        vk_session_end_input(session);
     /* Other channels are read and dropped. */
     if (!(session->channel == VK_STDIN && session->wants.channels[VK_STDIN]) &&
         !(session->channel == VK_RESIZE && session->wants.tty))

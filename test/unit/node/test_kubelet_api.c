@@ -248,11 +248,14 @@ START_TEST(kubelet__log_since) {
         {OLD NEW, NEW, 12345.678},
         {OLD NEW, "", 12346},
         {NEW OLD NEW, NEW, 10}, /* a file that goes on after a restart */
-        {"2026-09-07T10:00:00.1 [x:main] y\n", "2026-09-07T10:00:00.1 [x:main] y\n", 10},
-        {"cloud-hypervisor: vk: line 1\n", "cloud-hypervisor: vk: line 1\n", 10},
+        {"2026-09-07T10:00:00.1 [x:main] y\n", NULL, 10},
+        {"cloud-hypervisor: vk: line 1\n", NULL, 10},
     };
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(cuts); i++)
-        ck_assert_str_eq(cuts[i].text + vk_log_since(cuts[i].text, cuts[i].from_ms), cuts[i].shown);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(cuts); i++) {
+        size_t start = 0;
+        ck_assert_pstr_eq(vk_log_since(cuts[i].text, cuts[i].from_ms, &start) ? cuts[i].text + start : NULL,
+                          cuts[i].shown);
+    }
 }
 END_TEST
 
@@ -271,6 +274,10 @@ static void logs_since(void *arg) {
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?sinceSeconds=9223372036854775807&tailLines=7", AUTHORIZED,
                   200, "old");
     ck_assert_int_eq(scene.world.log_lines, 7);
+    scene.world.log_text = "no time\n";
+    assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?sinceSeconds=1", AUTHORIZED, 400, "use --tail");
+    assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?previous=true", AUTHORIZED, 400, "--previous");
+    assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?timestamps=true", AUTHORIZED, 400, "--timestamps");
     close_scene(&scene);
 }
 START_TEST(kubelet__logs_since) {
@@ -285,7 +292,7 @@ static void logs(void *arg) {
     scene.world.log_text = "one\ntwo\n";
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent", AUTHORIZED, 200, "\r\n8\r\none\ntwo\n\r\n0\r\n\r\n");
     ck_assert_int_eq(scene.world.log_lines, 200);
-    assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?tailLines=0", AUTHORIZED, 200, "two");
+    assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?tailLines=0", AUTHORIZED, 200, "\r\n\r\n0\r\n");
     ck_assert_int_eq(scene.world.log_lines, 200);
     CC_VECTOR("08-10.37");
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?tailLines=5", AUTHORIZED, 200, "two");
@@ -584,7 +591,7 @@ static void exec_slow_reader(void *arg) {
     cc_buf_done(&ping);
     client_read(&client, 1);
     ck_assert_uint_eq(client.data[3].len, 900000);
-    ck_assert_str_eq(client.data[1].data, "{\"metadata\":{},\"status\":\"Success\"}");
+    ck_assert_str_eq(client.data[1].data, " {\"metadata\":{},\"status\":\"Success\"}");
     client_close(&client);
     close_scene(&scene);
 }
@@ -622,7 +629,7 @@ static void exec_spdy(void *arg) {
     client_streams(&client, input_output, "stdin-bytes");
     client_read(&client, 1);
     ck_assert_str_eq(client.data[5].data, "hello\n");
-    ck_assert_str_eq(client.data[1].data, "{\"metadata\":{},\"status\":\"Success\"}");
+    ck_assert_str_eq(client.data[1].data, " {\"metadata\":{},\"status\":\"Success\"}");
     ck_assert(cc_text_ends_with(scene.world.exec_words, "echo|hello|"));
     ck_assert(scene.world.exec_with_stdin);
     CC_VECTOR("08-10.43");

@@ -54,7 +54,8 @@ async def execute(guest: Guest, deadline: Deadline, collector: Collector, words:
     except Unsupported:
         if call.was_sent or user is not None:
             raise
-    prefix = ["env", "--", *_assignments(env), "/bin/sh", "-c", 'exec "$@"', "sh"] if env else []
+    # A shell after env would drop names such as a.b. Without nice, env would take a program named a=b for a variable.
+    prefix = ["env", "--", *_assignments(env), *(["nice", "-n", "0"] if "=" in words[0] else [])] if env else []
     return await execute_alone(guest, deadline, collector, prefix + words, source, cwd)
 
 

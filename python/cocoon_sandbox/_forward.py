@@ -15,7 +15,7 @@ from ._streams import CHUNK_BYTES
 from ._values import integer
 
 CONNECTIONS_MAX = 64
-# The protocol cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
+# A node of 0.8.0 cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
 LINGER_SECONDS = 2
 DATA = 0
 log = logging.getLogger(__package__)
@@ -24,10 +24,12 @@ log = logging.getLogger(__package__)
 def relay(local: socket.socket, session: Session) -> None:
     greeted: set[int] = set()
     is_reading, last_use = True, time.monotonic()
-    while not session.has_ended and (is_reading or time.monotonic() < last_use + LINGER_SECONDS):
+    while not session.has_ended and (is_reading or session.can_end or time.monotonic() < last_use + LINGER_SECONDS):
         if session.wait(PING_SECONDS if is_reading else LINGER_SECONDS, local if is_reading and session.can_send else None):
             if data := local.recv(CHUNK_BYTES):
                 session.send(data)
+            elif session.can_end:
+                session.end()
             is_reading, last_use = bool(data), time.monotonic()
         local.send(b"")  # fails after forward() has ended, also if the guest reads nothing
         for channel, data in session.exchange():

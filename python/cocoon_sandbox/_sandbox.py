@@ -324,7 +324,7 @@ class Sandbox:
         loopback. A connection that fails is reset, and the cause is logged.
 
         Every user of your machine can connect to it, and it serves 64 connections at a time. A pause or a move
-        breaks them. A half-close is not passed on: the connection then ends after 2 s of silence."""
+        breaks them."""
         return forward(self.aio._objects, port, local_port)
 
     def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:

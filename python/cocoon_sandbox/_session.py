@@ -23,7 +23,10 @@ from ._errors import Disturbed
 from ._objects import Objects
 from ._values import object_name
 
-STATUS = 3
+STATUS, END = 3, 255
+# The first adds the channel END, on which the client ends another one. The API server would translate Kubernetes' own
+# v5, and report a node of 0.8.0 that has crashed as a success.
+PROTOCOLS = ("v5.channel.cocoonstack.io", "v4.channel.k8s.io")
 FRAME_BYTES_MAX = 1 << 22
 BYTES_AT_ONCE = 1 << 18
 PING_SECONDS = 20  # load balancers close quiet connections
@@ -36,19 +39,19 @@ def _xor_table(key: int) -> bytes:
     return bytes(byte ^ key for byte in range(256))
 
 
-def _connect(api: Api, url: str, may_renew: bool = True) -> socket.socket:
-    """ws_client.create_websocket() would drop the headers of impersonation."""
+def _connect(api: Api, url: str, may_renew: bool = True) -> tuple[socket.socket, bool]:
+    """Also returns whether the node knows END. ws_client.create_websocket() would drop the headers of impersonation."""
     client = api.client
     settings, headers = client.configuration, [*api.headers().items(), *impersonation_of(client)]
     tls = {"cert_reqs": ssl.CERT_REQUIRED if settings.verify_ssl else ssl.CERT_NONE,
            "check_hostname": bool(settings.verify_ssl) and settings.assert_hostname is not False,
            "ca_certs": client.rest_client.pool_manager.connection_pool_kw.get("ca_certs"),
            "certfile": settings.cert_file, "keyfile": settings.key_file, "server_hostname": settings.tls_server_name}
-    options = {"header": [f"{name}: {value}" for name, value in [*headers, ("sec-websocket-protocol", "v4.channel.k8s.io")]]}
+    options = {"header": [f"{name}: {value}" for name, value in [*headers, ("sec-websocket-protocol", ", ".join(PROTOCOLS))]]}
     try:
         opened = websocket.WebSocket(sslopt={key: value for key, value in tls.items() if value is not None})
         opened.connect(url, **ws_client.websocket_proxycare(options, settings, url, None))  # type: ignore[no-untyped-call]
-        return cast(socket.socket, opened.sock)
+        return cast(socket.socket, opened.sock), (opened.headers or {}).get("sec-websocket-protocol") == PROTOCOLS[0]
     except websocket.WebSocketBadStatusException as error:
         if error.status_code == 401 and may_renew and api.access.renew():
             return _connect(api, url, False)
@@ -64,13 +67,13 @@ class Session:
                + urlencode(query, errors="surrogateescape"))
         opening = in_background(lambda: _connect(api, url))
         try:
-            self._socket: socket.socket = deadline.result(opening)
+            self._socket, self.can_end = deadline.result(opening)
         except websocket.WebSocketBadStatusException as error:
             raise refusal(deadline.what, error.status_code, error.resp_body or b"") from None
         except (websocket.WebSocketException, OSError) as error:
             raise Disturbed(f"{deadline.what}: {error}") from error
         except BaseException:
-            opening.add_done_callback(lambda late: None if late.exception() else late.result().close())
+            opening.add_done_callback(lambda late: None if late.exception() else late.result()[0].close())
             raise
         self._socket.setblocking(False)
         self._what, self._channel, self._sent = deadline.what, 0, time.monotonic()
@@ -88,6 +91,10 @@ class Session:
     def send(self, data: bytes | bytearray) -> None:
         """Sends or queues data for channel 0, which is the input in both protocols."""
         self._send_frame(ABNF.OPCODE_BINARY, bytearray(1) + data)
+
+    def end(self) -> None:
+        """Ends channel 0, if `can_end`."""
+        self._send_frame(ABNF.OPCODE_BINARY, bytearray([END, 0]))
 
     def wait(self, seconds: float, source: socket.socket | None = None) -> bool:
         """Until exchange() has work, or `source` is readable. Returns whether it is."""

@@ -249,7 +249,7 @@ def pings(_case):
     """The peer may have closed once it has sent everything, and a ping would then reset the rest of a download."""
     near, far = socket.socketpair()
     api, deadline = types.SimpleNamespace(server="http://peer", namespace="default"), Deadline("ping", PATIENCE)
-    with near, far, mock.patch.object(_session, "_connect", return_value=near), mock.patch.object(_session, "PING_SECONDS", 0):
+    with near, far, mock.patch.object(_session, "_connect", return_value=(near, True)), mock.patch.object(_session, "PING_SECONDS", 0):
         session = _session.Session(api, "pod", "portforward", [], deadline)
         far.sendall(b"\x82\x02\x00x")
         session.wait(0)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +21,6 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "cluster/connection.h"
-#include "cluster/kubectl_exec.h"
 #include "cluster/requests.h"
 #include "cluster/set_names.h"
 #include "commands/commands.h"
@@ -67,11 +67,12 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_create(app, err);
     case KC_EXEC:
     case KC_SHELL:
-    case KC_PORT_FORWARD:
     case KC_LOGS:
         return kc_session(app, err);
     case KC_CP:
         return kc_copy(app, err);
+    case KC_PORT_FORWARD:
+        return kc_port_forward(app, err);
     case KC_DELETE:
         return kc_delete(app, err);
     case KC_BUILD:
@@ -210,7 +211,7 @@ static int run_script(const struct kc_arguments *arguments, char **argv) {
     return KC_EXIT_FAILED;
 }
 
-int kc_main(int argc, char **argv) {
+static int run_program(int argc, char **argv) {
     struct program program = {.app = {.out = stdout, .progress = stderr, .is_terminal = isatty(STDERR_FILENO)}};
     struct cc_err err = {0};
 
@@ -241,4 +242,17 @@ int kc_main(int argc, char **argv) {
     cc_work_shutdown();
     cc_arena_done(&program.app.arena);
     return program.app.exit_code;
+}
+
+int kc_main(int argc, char **argv) {
+    int exit_code = run_program(argc, argv);
+    struct pollfd output = {.fd = STDOUT_FILENO};
+
+    if (exit_code != 0 || (fflush(stdout) == 0 && !ferror(stdout)))
+        return exit_code;
+    /* A reader that has had enough, such as `grep -q`, does not undo the command's success. */
+    if (poll(&output, 1, 0) > 0 && (output.revents & (POLLERR | POLLHUP)))
+        return 0;
+    fputs("error: standard output could not be written\n", stderr);
+    return KC_EXIT_FAILED;
 }

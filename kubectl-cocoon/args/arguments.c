@@ -242,8 +242,6 @@ static const struct flag flags[] = {
     {"follow", 'f', .is_switch = true, .offset = AT(session.follows), .scope = &of_logs},
     {"tail", .offset = AT(session.tail), .scope = &of_logs},
     {"since", .offset = AT(session.since), .scope = &of_logs},
-    {"timestamps", .is_switch = true, .offset = AT(session.has_timestamps), .scope = &of_logs},
-    {"previous", 'p', .is_switch = true, .offset = AT(session.shows_previous), .scope = &of_logs},
     {"namespace", 'n', .offset = AT(namespace)},
     {"all-namespaces", 'A', .is_switch = true, .offset = AT(all_namespaces)},
     {"selector", 'l', .offset = AT(selector)},
@@ -322,11 +320,24 @@ static bool is_variable(const char *pair) {
     return length > 0 && (pair[length] == '=' || !pair[length]) && strspn(pair, DIGITS) == 0;
 }
 
+/* Whether KEY of KEY[=VALUE] is a name that Kubernetes takes: printable ASCII. */
+static bool is_container_variable(const char *pair) {
+    size_t length = strcspn(pair, "=");
+
+    for (size_t i = 0; i < length; i++) {
+        if (pair[i] < ' ' || pair[i] > '~')
+            return false;
+    }
+    return length > 0;
+}
+
 static int add_value(enum kc_command command, const struct flag *flag, struct kc_values *values, const char *value,
                      struct cc_err *err) {
-    /* As in Docker, that passes on the caller's own variable. */
-    bool is_inherited = kc_command_runs_program(command) && cc_text_equal(flag->name, "env") && is_variable(value);
+    /* As in Docker, a name alone passes on the caller's own variable. */
+    bool is_of_program = kc_command_runs_program(command) && cc_text_equal(flag->name, "env");
 
+    if (is_of_program && !is_container_variable(value))
+        return cc_err_set(err, CC_INVALID, "--env: expected KEY=VALUE or KEY, with a KEY of printable ASCII");
     if (values->count == KC_VALUES_MAX)
         return cc_err_set(err, CC_INVALID, "--%s is given more than %d times", flag->name, KC_VALUES_MAX);
     size_t type_length = strlen(flag->name);
@@ -336,11 +347,12 @@ static int add_value(enum kc_command command, const struct flag *flag, struct kc
         value += type_length + 1;
     else if (cc_text_equal(flag->name, "configmap") && cc_text_starts_with(value, "cm/"))
         value += strlen("cm/");
-    if (cc_text_equal(flag->name, "env") && *value != '=' && strchr(value, '=') && !is_variable(value))
+    if (cc_text_equal(flag->name, "env") && !is_of_program && *value != '=' && strchr(value, '=') &&
+        !is_variable(value))
         return cc_err_set(err, CC_INVALID, "--env: a name has letters, digits and _, and no digit first: MY_KEY=value");
     if (cc_text_equal(flag->name, "pod-label") && strchr(value, ','))
         return cc_err_set(err, CC_INVALID, "--pod-label takes one label; repeat it: --pod-label a=1 --pod-label b=2");
-    if (flag->is_pair && !is_inherited &&
+    if (flag->is_pair && !is_of_program &&
         (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
         return cc_err_set(err, CC_INVALID, "--%s: expected KEY=VALUE in UTF-8, such as --%s mode=test", flag->name,
                           flag->name);

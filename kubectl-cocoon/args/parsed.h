@@ -110,7 +110,7 @@ struct kc_session_arguments {
     struct kc_values ports; /* port-forward */
     const char *address;
     const char *tail, *since; /* logs; kubectl checks them */
-    bool follows, has_timestamps, shows_previous;
+    bool follows;
 };
 
 /* Of create and reboot. cpu is a positive quantity, and kc_size_quantity accepts the others. */

@@ -235,9 +235,9 @@ static const struct {
     {ONLY(KC_PORT_FORWARD),
      "      --address ADDRESSES  port-forward: the local addresses to listen on (default localhost)\n"},
     {ONLY(KC_LOGS),
-     "  -f, --follow, -p, --previous, --tail N, --since DURATION, --timestamps\n"
-     "                           logs: passed to kubectl logs; -p, --since and --timestamps do not affect\n"
-     "                           a program's output\n"},
+     "  -f, --follow             logs: keep printing new output\n"
+     "      --tail N             logs: only the last N lines\n"
+     "      --since DURATION     logs: only newer lines; refused except for Cloud Hypervisor's own log\n"},
     {ONLY(KC_HIBERNATE), "      --wake               hibernate: resume the pods\n"},
     {ONLY(KC_SNAPSHOT), "      --ttl DURATION       snapshot: delete it this long after it is finished, such as 24h or "
                         "7d (default: never)\n"},

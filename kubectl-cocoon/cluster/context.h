@@ -11,6 +11,7 @@
 #include "kube/client.h"
 
 #define KC_CALL_MS 30000 /* of one read or write */
+#define KC_EXIT_SIGNAL_BASE 128
 #define KC_SET_TYPE "cocoonset.cocoonset.cocoonstack.io"
 #define KC_CLAIM_TYPE "cocoonclaim.cocoonset.cocoonstack.io"
 #define KC_SNAPSHOT_TYPE "cocoonsnapshot.cocoonset.cocoonstack.io"

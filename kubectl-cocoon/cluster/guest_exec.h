@@ -7,6 +7,8 @@
 #include "aio/io.h"
 #include "cluster/context.h"
 
+#define KC_COMMAND_BYTES_MAX ((size_t)240 * 1024) /* of the command line in a URL's encoding */
+
 struct kc_input {
     /* Writes the command's whole standard input to the sink, which waits while the guest does not read. The input ends
      * when this returns 0. It must return the sink's error. */
@@ -36,10 +38,10 @@ struct kc_guest_command {
  * code other than 0 is not an error. The writers run on the caller's fiber. The producer runs on a fiber of its own,
  * which has ended when this returns: if the command exits first, it is cancelled, and that is no error.
  *
- * An error of the producer or of a writer is returned as it is. It closes the stream, and the command does not see the
- * end of its input first. Other errors: DENIED, NOT_FOUND, LIMIT (the command line) and UNAVAILABLE when nothing has
- * run; OUTCOME_UNKNOWN when the stream ended without an exit code; PROTOCOL; CANCELED and TIMEOUT (the scope's). The
- * request is bounded by KC_CALL_MS, and the command only by the caller's scope. */
+ * An error of the producer or of a writer is returned as it is. It closes the stream without
+ * ending the input, but some guests cannot tell these apart. Other errors: DENIED, NOT_FOUND, LIMIT (the command line)
+ * and UNAVAILABLE when nothing has run; OUTCOME_UNKNOWN when the stream ended without an exit code; PROTOCOL; CANCELED
+ * and TIMEOUT (the scope's). The request is bounded by KC_CALL_MS, and the command only by the caller's scope. */
 CC_YIELDS CC_MUST_USE int kc_guest_exec(struct kc_app *app, const struct kc_guest_command *command, int *ret_exit_code,
                                         struct cc_err *err);
 

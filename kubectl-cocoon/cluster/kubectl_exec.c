@@ -128,21 +128,3 @@ int kc_kubectl_feed(struct kc_app *app, const char *pod, const char *const *comm
         cc_strlist_add(&words, &app->arena, *command);
     return run(app, "exec", &words, CC_STDIO_INHERIT, input, ret_exit_code, err);
 }
-
-int kc_kubectl_exec(struct kc_app *app, const char *pod, const struct cc_strlist *prefix, int *ret_exit_code,
-                    struct cc_err *err) {
-    const struct kc_claim_arguments *claim = &app->arguments.claim;
-    struct cc_strlist words = {0};
-
-    cc_strlist_add(&words, &app->arena, cc_arena_printf(&app->arena, "pod/%s", pod));
-    if (claim->has_stdin)
-        cc_strlist_add(&words, &app->arena, "--stdin=true");
-    if (claim->has_tty)
-        cc_strlist_add(&words, &app->arena, "--tty=true");
-    cc_strlist_add(&words, &app->arena, "--");
-    for (size_t i = 0; prefix && i < prefix->count; i++)
-        cc_strlist_add(&words, &app->arena, prefix->items[i]);
-    for (int i = 0; i < claim->command_count; i++)
-        cc_strlist_add(&words, &app->arena, claim->command[i]);
-    return kc_kubectl_run(app, "exec", &words, ret_exit_code, err);
-}

@@ -6,15 +6,10 @@
 #include "cluster/context.h"
 #include "cluster/guest_exec.h"
 
-#define KC_EXIT_SIGNAL_BASE 128
-
 /* Runs `kubectl VERB WORD...` on this process's standard streams, with the same connection flags. An exit code other
  * than 0 is not an error. NOT_FOUND when kubectl is not in the PATH; on CANCELED it has been ended. */
 CC_YIELDS CC_MUST_USE int kc_kubectl_run(struct kc_app *app, const char *verb, const struct cc_strlist *words,
                                          int *ret_exit_code, struct cc_err *err);
-/* The same for an exec of the prefix, which may be NULL, followed by app->arguments.claim.command. */
-CC_YIELDS CC_MUST_USE int kc_kubectl_exec(struct kc_app *app, const char *pod, const struct cc_strlist *prefix,
-                                          int *ret_exit_code, struct cc_err *err);
 /* The same for an exec of `test OPERATOR PATH`, but without streams. */
 CC_YIELDS CC_MUST_USE int kc_kubectl_test_path(struct kc_app *app, const char *pod, const char *operator_word,
                                                const char *path, int *ret_exit_code, struct cc_err *err);

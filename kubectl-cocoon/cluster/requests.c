@@ -16,6 +16,7 @@
 struct stream {
     void *inner;
     struct cc_mono deadline; /* one for the head and the body together */
+    bool is_websocket;       /* which has no deadline once it is open */
 };
 
 static int64_t remaining_ms(struct cc_mono deadline) {
@@ -72,7 +73,8 @@ CC_YIELDS static int request_open(void *ctx, const struct cc_kube_exchange *exch
     if (rc != 0)
         return rc;
     struct stream *stream = CC_NEW(struct stream);
-    *stream = (struct stream){.inner = ret->stream, .deadline = cc_mono_add_ms(start, limit_ms)};
+    *stream = (struct stream){
+        .inner = ret->stream, .deadline = cc_mono_add_ms(start, limit_ms), .is_websocket = ret->status == 101};
     ret->stream = stream;
     return 0;
 }
@@ -82,8 +84,16 @@ CC_YIELDS static int request_read(void *ctx, void *handle, void *bytes, size_t c
     struct kc_requests *requests = (struct kc_requests *)ctx;
     struct stream *stream = (struct stream *)handle;
 
+    if (stream->is_websocket)
+        return requests->inner.ops->read(requests->inner.ctx, stream->inner, bytes, capacity, ret_count, err);
     CC_DEADLINE_MS(remaining_ms(stream->deadline));
     return requests->inner.ops->read(requests->inner.ctx, stream->inner, bytes, capacity, ret_count, err);
+}
+
+CC_YIELDS static int request_write(void *ctx, void *handle, const void *bytes, size_t count, struct cc_err *err) {
+    struct kc_requests *requests = ctx;
+
+    return requests->inner.ops->write(requests->inner.ctx, ((struct stream *)handle)->inner, bytes, count, err);
 }
 
 static void request_close(void *ctx, void *handle) {
@@ -95,7 +105,7 @@ static void request_close(void *ctx, void *handle) {
 }
 
 struct cc_kube_transport kc_requests_port(struct kc_requests *requests) {
-    static const struct cc_kube_transport_ops ops = {request_open, request_read, request_close};
+    static const struct cc_kube_transport_ops ops = {request_open, request_read, request_close, request_write};
 
     return (struct cc_kube_transport){&ops, requests};
 }

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
-#include "cluster/kubectl_exec.h"
+#include "cluster/local_exec.h"
 #include "cluster/new_sandbox.h"
 #include "cluster/set_progress.h"
 #include "commands/own_values.h"
@@ -95,7 +95,7 @@ int kc_claim(struct kc_app *app, struct cc_err *err) {
         app->out = app->progress;
     int rc = kc_apply(app, &kind, &state->sandbox.name, 1, err);
     if (rc == 0 && runs_command)
-        rc = kc_kubectl_exec(app, state->pod, NULL, &app->exit_code, err);
+        rc = kc_local_exec(app, state->pod, NULL, err);
     if (rc != 0 || runs_command)
         kc_new_sandbox_discard(app, &state->sandbox, rc == CC_CANCELED || rc == CC_TIMEOUT || is_create);
     return rc;

@@ -18,7 +18,8 @@ CC_YIELDS CC_MUST_USE int kc_claim(struct kc_app *app, struct cc_err *err); /* s
 CC_YIELDS CC_MUST_USE int kc_create(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_delete(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_copy(struct kc_app *app, struct cc_err *err);
-/* exec, shell, port-forward and logs. Sets app->exit_code. */
+CC_YIELDS CC_MUST_USE int kc_port_forward(struct kc_app *app, struct cc_err *err);
+/* exec, shell and logs. Sets app->exit_code. */
 CC_YIELDS CC_MUST_USE int kc_session(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_credential(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_snapshots(struct kc_app *app, struct cc_err *err);

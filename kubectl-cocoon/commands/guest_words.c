@@ -4,29 +4,19 @@
 #include <string.h>
 
 #define GUEST_PROGRAM "/.cocoon/cocoon-guest"
+/* A node gives no terminal to the program under its usual name. The guest's `terminal` knows this one, and starts the
+ * command as the user. One of 0.8.0 runs it as any program, and so with the rights of the image's user. */
+#define GUEST_PROGRAM_ON_TERMINAL "/.cocoon/./cocoon-guest"
 
-/* Arguments: a directory or "", variables, --, the command. The shell gives 126 and 127 as Docker does. */
-static const char PREPARE[] = "[ -z \"$1\" ] || CDPATH= cd -- \"$1\" || exit 126; shift; "
-                              "while [ \"$1\" != -- ]; do export \"$1\"; shift; done; shift; exec \"$@\"";
-/* Not a login shell, whose /etc/profile would replace the image's PATH. */
-static const char SHELL[] = "if command -v bash > /dev/null; then exec bash; fi; exec sh";
+/* Arguments: the directory, and the command. The shell gives 126 and 127 as Docker does. */
+static const char ENTER[] = "CDPATH= cd -- \"$1\" || exit 126; shift; exec \"$@\"";
+/* Arguments: the words before the shell's name. Not a login shell, whose /etc/profile would replace the image's PATH.
+ */
+static const char SHELL[] = "exec \"$@\" \"$(command -v bash || command -v sh)\"";
 
-static void add_script(struct cc_strlist *words, struct cc_arena *arena, const char *script) {
-    const char *const head[] = {"sh", "-c", script, "sh"};
-
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(head); i++)
-        cc_strlist_add(words, arena, head[i]);
-}
-
-/* The guest serves its own program as root, but without a terminal. On one, it has the rights of the image's user. */
-static void add_user(struct cc_strlist *words, struct cc_arena *arena, const char *user, bool has_terminal) {
-    if (has_terminal)
-        add_script(words, arena, "exec \"$@\"");
-    cc_strlist_add(words, arena, GUEST_PROGRAM);
-    if (has_terminal)
-        cc_strlist_add(words, arena, "hosted");
-    cc_strlist_add(words, arena, "run");
-    cc_strlist_add(words, arena, user);
+static void add_words(struct cc_strlist *words, struct cc_arena *arena, const char *const *added) {
+    for (; *added; added++)
+        cc_strlist_add(words, arena, *added);
 }
 
 static void add_variable(struct cc_strlist *words, struct cc_arena *arena, const char *given) {
@@ -38,21 +28,29 @@ static void add_variable(struct cc_strlist *words, struct cc_arena *arena, const
         cc_strlist_add(words, arena, cc_arena_printf(arena, "%s=%s", given, own));
 }
 
+/* No shell may follow, because it would drop names such as a.b, and reset others such as UID. */
+static void add_variables(struct cc_strlist *words, struct cc_arena *arena, const struct kc_claim_arguments *claim) {
+    add_words(words, arena, (const char *[]){"env", "--", nullptr});
+    for (int i = 0; i < claim->env.count; i++)
+        add_variable(words, arena, claim->env.items[i]);
+    /* env would take such a program for one more variable. */
+    if (claim->command_count > 0 && strchr(claim->command[0], '='))
+        add_words(words, arena, (const char *[]){"nice", "-n", "0", nullptr});
+}
+
 struct cc_strlist kc_guest_words(const struct kc_arguments *arguments, struct cc_arena *arena) {
     const struct kc_session_arguments *session = &arguments->session;
-    const struct kc_values *env = &arguments->claim.env;
     struct cc_strlist words = {0};
 
-    if (session->user)
-        add_user(&words, arena, session->user, arguments->claim.has_tty);
-    if (session->workdir || env->count > 0) {
-        add_script(&words, arena, PREPARE);
-        cc_strlist_add(&words, arena, session->workdir ? session->workdir : "");
-        for (int i = 0; i < env->count; i++)
-            add_variable(&words, arena, env->items[i]);
-        cc_strlist_add(&words, arena, "--");
-    }
+    if (session->user && arguments->claim.has_tty)
+        add_words(&words, arena, (const char *[]){GUEST_PROGRAM_ON_TERMINAL, "hosted", "run", session->user, nullptr});
+    else if (session->user)
+        add_words(&words, arena, (const char *[]){GUEST_PROGRAM, "run", session->user, nullptr});
+    if (session->workdir && *session->workdir)
+        add_words(&words, arena, (const char *[]){"sh", "-c", ENTER, "sh", session->workdir, nullptr});
     if (arguments->command == KC_SHELL)
-        add_script(&words, arena, SHELL);
+        add_words(&words, arena, (const char *[]){"sh", "-c", SHELL, "sh", nullptr});
+    if (arguments->claim.env.count > 0)
+        add_variables(&words, arena, &arguments->claim);
     return words;
 }

@@ -144,3 +144,66 @@ int kc_main_pod_check_exec(struct kc_app *app, const char *pod, struct cc_err *e
         return cc_err_set(err, CC_DENIED, "you may not run commands in pod %s; that needs the role `edit`", pod);
     return rc;
 }
+
+int kc_main_pod_check_forward(struct kc_app *app, const char *pod, struct cc_err *err) {
+    static const struct cc_kube_resource reviews = {.api_version = "authorization.k8s.io/v1",
+                                                    .kind = "SelfSubjectAccessReview",
+                                                    .plural = "selfsubjectaccessreviews"};
+    json_t *review cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:{s:{s:s, s:s, s:s, s:s, s:s}}}", "apiVersion", reviews.api_version, "kind",
+                  reviews.kind, "spec", "resourceAttributes", "verb", "get", "resource", "pods", "subresource",
+                  "portforward", "namespace", app->namespace, "name", pod);
+    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_kube_create(&app->kube, &(struct cc_kube_ref){.resource = &reviews}, review, &response, err);
+
+    if (rc == 0 && !cc_json_bool(cc_json_member(response, "status"), "allowed"))
+        return cc_err_set(err, CC_DENIED,
+                          "you may not forward ports of pod %s; that needs the role `edit`, or `get` and `create` on "
+                          "pods/portforward",
+                          pod);
+    return rc;
+}
+
+int kc_main_pod_await_first(struct kc_app *app, const char *set_name, struct kc_main_pod *ret, struct cc_err *err) {
+    const struct cc_cocoonset *set = NULL;
+    int rc = get_sandbox(app, set_name, &set, err);
+
+    if (rc != 0)
+        return rc;
+    *ret = (struct kc_main_pod){.set_name = set_name,
+                                .set_uid = cc_arena_strdup(&app->arena, set->base.meta.uid),
+                                .pod = cc_agent_pod_name(set_name, 0, &app->arena)};
+    cc_object_unref(&set->base);
+    return kc_main_pod_await(app, set_name, err);
+}
+
+CC_YIELDS static int check_again(struct kc_app *app, const struct kc_main_pod *sandbox, bool *ret_runs,
+                                 struct cc_err *err) {
+    const struct cc_cocoonset *set = NULL;
+    int rc = get_sandbox(app, sandbox->set_name, &set, err);
+
+    if (rc != 0)
+        return rc;
+    if (!cc_text_equal(set->base.meta.uid, sandbox->set_uid))
+        rc = cc_err_set(err, CC_NOT_FOUND, "sandbox %s was deleted, and another one has its name", sandbox->set_name);
+    else if (set->suspend)
+        rc = cc_err_set(err, CC_INVALID, "CocoonSet %s is suspended; run `kubectl cocoon wake -n %s %s`",
+                        sandbox->set_name, app->namespace, sandbox->set_name);
+    else if (is_awake(&(struct kc_change){0}, set))
+        rc = guest_runs(app, sandbox->pod, ret_runs, err);
+    cc_object_unref(&set->base);
+    return rc;
+}
+
+int kc_main_pod_await_again(struct kc_app *app, struct kc_main_pod *sandbox, struct cc_err *err) {
+    bool runs = false;
+    int rc = check_again(app, sandbox, &runs, err);
+
+    if (rc != 0 || runs || (rc = cc_mutex_lock(&sandbox->waiting, err)) != 0)
+        return rc;
+    rc = check_again(app, sandbox, &runs, err);
+    if (rc == 0 && !runs)
+        rc = kc_main_pod_await(app, sandbox->set_name, err);
+    cc_mutex_unlock(&sandbox->waiting);
+    return rc;
+}

@@ -1,17 +1,16 @@
-/* `kubectl cocoon exec`, `shell`, `port-forward` and `logs`: finds the sandbox's pod, and runs kubectl on it. */
+/* `kubectl cocoon exec`, `shell` and `logs`: finds the sandbox's pod, and runs the command or kubectl on it. */
 #include "commands/commands.h"
 
 #include <unistd.h>
 
 #include "args/sandbox_commands.h"
 #include "cluster/kubectl_exec.h"
+#include "cluster/local_exec.h"
 #include "commands/guest_words.h"
 #include "commands/main_pod.h"
 #include "meta/vm_name.h"
 
-#define KUBECTL_FAILED 1
-
-/* kubectl asks for a terminal only together with standard input, and only if that is one. */
+/* A terminal is used only if standard input is one, and then that is passed on. */
 static int choose_streams(struct kc_arguments *arguments, struct cc_err *err) {
     struct kc_claim_arguments *streams = &arguments->claim;
     bool is_shell = arguments->command == KC_SHELL, has_terminal = isatty(STDIN_FILENO);
@@ -23,43 +22,34 @@ static int choose_streams(struct kc_arguments *arguments, struct cc_err *err) {
     return 0;
 }
 
-CC_YIELDS static int run_program(struct kc_app *app, const char *pod, struct cc_err *err) {
-    struct cc_strlist prefix = kc_guest_words(&app->arguments, &app->arena);
-    int rc = kc_kubectl_exec(app, pod, &prefix, &app->exit_code, err);
+CC_YIELDS static int run_program(struct kc_app *app, const char *set, const char *pod, struct cc_err *err) {
+    int rc = choose_streams(&app->arguments, err);
 
-    return rc == 0 && app->exit_code == KUBECTL_FAILED ? kc_main_pod_check_exec(app, pod, err) : rc;
+    if (rc == 0)
+        rc = kc_main_pod_await(app, set, err);
+    if (rc != 0)
+        return rc;
+    struct cc_strlist prefix = kc_guest_words(&app->arguments, &app->arena);
+
+    return kc_local_exec(app, pod, &prefix, err);
 }
 
-/* For port-forward and logs. The parser has refused the flags of the other one. */
-CC_YIELDS static int run_on_pod(struct kc_app *app, const char *verb, const char *pod, struct cc_err *err) {
+CC_YIELDS static int show_logs(struct kc_app *app, const char *set, const char *pod, struct cc_err *err) {
     const struct kc_session_arguments *session = &app->arguments.session;
-    const struct cc_pair flags[] = {{"address", session->address},
-                                    {"follow", session->follows ? "true" : NULL},
-                                    {"tail", session->tail},
-                                    {"since", session->since},
-                                    {"timestamps", session->has_timestamps ? "true" : NULL},
-                                    {"previous", session->shows_previous ? "true" : NULL}};
+    const struct cc_pair flags[] = {
+        {"follow", session->follows ? "true" : NULL}, {"tail", session->tail}, {"since", session->since}};
     struct cc_strlist words = {0};
+    int rc = kc_main_pod_check_awake(app, set, err);
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++)
         if (flags[i].value)
             cc_strlist_add(&words, &app->arena, cc_arena_printf(&app->arena, "--%s=%s", flags[i].key, flags[i].value));
     cc_strlist_add(&words, &app->arena, cc_arena_printf(&app->arena, "pod/%s", pod));
-    for (int i = 0; i < session->ports.count; i++)
-        cc_strlist_add(&words, &app->arena, session->ports.items[i]);
-    return kc_kubectl_run(app, verb, &words, &app->exit_code, err);
+    return rc != 0 ? rc : kc_kubectl_run(app, "logs", &words, &app->exit_code, err);
 }
 
 int kc_session(struct kc_app *app, struct cc_err *err) {
-    enum kc_command command = app->arguments.command;
     const char *set = app->arguments.names[0], *pod = cc_agent_pod_name(set, 0, &app->arena);
-    int rc = kc_command_runs_program(command) ? choose_streams(&app->arguments, err) : 0;
 
-    if (rc == 0)
-        rc = command == KC_LOGS ? kc_main_pod_check_awake(app, set, err) : kc_main_pod_await(app, set, err);
-    if (rc != 0)
-        return rc;
-    if (kc_command_runs_program(command))
-        return run_program(app, pod, err);
-    return run_on_pod(app, command == KC_LOGS ? "logs" : "port-forward", pod, err);
+    return app->arguments.command == KC_LOGS ? show_logs(app, set, pod, err) : run_program(app, set, pod, err);
 }

@@ -24,6 +24,7 @@ def exit_codes_and_options(user):
     for code, words in ((1, ["false"]), (127, ["none"]), (126, ["/tmp"]), (127, ["-eA=1", "none"]), (126, ["-w/none", "true"]),
                         (126, ["-unobody-at-all", "true"]), (128 + signal.SIGKILL, ["sh", "-c", "kill -9 $$"])):
         plugin(user, "exec", "dev", *words, code=code)
+    expect("a name that no shell takes", plugin(user, "exec", "-ea.b=1", "-w/tmp", "dev", "env").splitlines().count("a.b=1"), 1)
     script = 'echo "$(id -u):$(id -g) $PWD $A $B"; cat'
     expect("the options", plugin(user, "exec", "-i", "-u", "12:34", "-w", "/tmp", "-e", "B=$b `c`", "dev", "sh", "-c", script, stdin="42"),
            "12:34 /tmp own $b `c`\n42")
@@ -54,6 +55,17 @@ def terminals(user):
         ("$ ", 'echo "=$(id -u) $PWD $A $(tty | cut -c1-8)="\n'), ("=12 /tmp own /dev/pts=", "exit 3\n")]), 3)
     expect("Ctrl-C in a command", on_terminal(user, ["exec", "-it", "dev", "sh", "-c", "echo begun; exec sleep 999"], [("begun", "\x03")]),
            128 + signal.SIGINT)
+
+
+def root_in_an_image_of_another_user(user):
+    def image(folder):
+        accounts = [plain_images.entry("etc/"), plain_images.entry("etc/passwd", b"root:x:0:0::/root:\nweb:x:1234:4321::/srv:\n")]
+        return plain_images.write_layout(folder, [plain_images.tar_of(plain_images.busybox_entries() + accounts)], {"Cmd": ["sh"], "User": "web"})
+    plugin(user, "create", "app", "--image", user.cluster.image_of(image), "--cpu=1", "--memory=512Mi")
+    for flags, seen in ((["-uroot"], "=root /root /dev/pts="), ([], "=web /srv /dev/pts=")):
+        expect(f"a terminal with {flags}", on_terminal(user, ["exec", "-it", *flags, "app", "sh", "-c",
+                                                              'echo "=$(whoami) $HOME $(tty | cut -c1-8)="; exit 3'], [(seen, "")]), 3)
+    plugin(user, "delete", "app")
 
 
 def begin_exec(user):
@@ -146,9 +158,10 @@ def sessions_of_the_plugin(case):
     plugin(user, "exec", "dev", "sh", "-c", "rm -rf $(which tar) /odd /tmp/*; ! which tar")
     uploads_keep_names_modes_and_links(user, case.cluster.dir / "without-tar")
     forwarded_port(user)
-    plugin(user, "logs", "dev", "--timestamps", "--tail=1")
+    plugin(user, "logs", "dev", "--tail=1")
     expect("losses", case.losses(), {})
     plugin(user, "delete", "dev")
+    root_in_an_image_of_another_user(user)
     expect_in("an image that does not exist", "CocoonSet lost is deleted",
               plugin(user, "create", "lost", "--image", case.cluster.image_of(plain_images.busybox) + "-none", "--timeout=1m", code=1))
 

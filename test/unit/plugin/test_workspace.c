@@ -185,10 +185,21 @@ START_TEST(guest_words__values_are_only_arguments) {
     ck_assert_uint_eq(kc_guest_words(&the.arguments, arena).count, 0);
     ck_assert_int_eq(setenv("OWN", "mine", true), 0);
     ck_assert_int_eq(unsetenv("ABSENT"), 0);
-    ck_assert_int_eq(parse("exec -u app -w $(a) -e A=`b` -e OWN -e ABSENT dev ls"), 0);
+    ck_assert_int_eq(parse("exec -u app -w $(a) -e A=`b` -e OWN -e ABSENT -e 1a.b=1 dev ls"), 0);
     struct cc_strlist words = kc_guest_words(&the.arguments, arena);
-    const char *const wanted[] = {
-        "/.cocoon/cocoon-guest", "run", "app", "sh", "-c", NULL, "sh", "$(a)", "A=`b`", "OWN=mine", "--"};
+    const char *const wanted[] = {"/.cocoon/cocoon-guest",
+                                  "run",
+                                  "app",
+                                  "sh",
+                                  "-c",
+                                  NULL,
+                                  "sh",
+                                  "$(a)",
+                                  "env",
+                                  "--",
+                                  "A=`b`",
+                                  "OWN=mine",
+                                  "1a.b=1"};
 
     ck_assert_uint_eq(words.count, CC_ARRAY_LENGTH(wanted));
     for (size_t i = 0; i < words.count; i++)

@@ -9,6 +9,7 @@
 #include "process/streams.h"
 #include "system/buffer.h"
 #include "system/io.h"
+#include "system/text.h"
 
 #define CHUNK_BYTES 4096
 #define TYPED_BYTES_MAX ((size_t)1 << 20)
@@ -60,9 +61,20 @@ static int relay(int terminal, struct cg_child *child, struct cg_buffer *typed) 
     return cg_child_wait(child);
 }
 
+/* As a process of the image's user, `run` could not become another one. */
+static struct cg_spawn spawn_of(size_t count, char **words) {
+    bool names_user = count > 4 && cg_equal(words[0], CG_TERMINAL_PROGRAM_PATH) && cg_equal(words[1], "hosted") &&
+                      cg_equal(words[2], "run");
+
+    return (struct cg_spawn){.argv = names_user ? words + 4 : words,
+                             .user = names_user && words[3][0] ? words[3] : NULL,
+                             .is_terminal = true,
+                             .streams = {-1, -1, -1}};
+}
+
 /* The command's end of the terminal stays open here too, so that a command may close it and open /dev/tty later. */
 int cg_terminal(const struct cg_guest *guest, size_t count, char **words) {
-    struct cg_spawn spawn = {.argv = words, .is_terminal = true, .streams = {-1, -1, -1}};
+    struct cg_spawn spawn = spawn_of(count, words);
     int ours[3] = {-1, -1, -1}, code = CG_EXIT_CANNOT_RUN;
     struct cg_buffer typed = {0};
     struct cg_spawn_error error;

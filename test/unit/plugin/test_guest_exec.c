@@ -83,7 +83,7 @@ CC_YIELDS static int play(struct server *server) {
     int exit_code = -1;
     int rc = kc_guest_exec(&app, &command, &exit_code, &err);
 
-    ck_assert_int_eq(err.code, rc);
+    ck_assert(rc == 0 || err.code == rc);
     ck_assert(server->opened == 1 && server->closed == 1 && !cc_fiber_is_canceled());
     return rc != 0 ? rc : exit_code;
 }

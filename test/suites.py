@@ -378,6 +378,8 @@ SUITES = [
           (*VMS, UNIT_TESTS), "vms"),
     Suite("baseline-upgrade", "test/integration/test_baseline.py a_warm_guest_of_the_last_release", RELEASE, 40, f"{OP}pool/", CLUSTER,
           "firewall"),
+    Suite("egress-addresses", "test/integration/test_egress.py addresses_follow_their_guest addresses_of_forks addresses_without_their_names "
+          "addresses_and_the_last_release", RELEASE, 60, f"{VK}firewall/*domains {VK}*open_addresses", CLUSTER, "firewall"),
     Suite("names-clients", "test/integration/test_names.py real_clients with_a_credential connections_of_the_last_release", RELEASE, 90,
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,

@@ -352,6 +352,7 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .registry = app->http_registry ? &app->registry : NULL,
         .node_name = app->options.node_name,
         .spool_directory = spool_directory(app),
+        .addresses_directory = cc_arena_printf(&app->arena, "%s/vk-cocoon.addresses", app->options.root_directory),
         .chunk_mib = app->options.chunk_size_mib,
         .pull_concurrency = app->options.transfer_concurrency,
         .pull_budget_mib = app->options.pull_budget_mib,

@@ -57,6 +57,9 @@ struct cc_snapshot_push_options {
     struct cc_transfer_knobs knobs;      /* zeroed: a plain v1 artifact */
     const struct cc_push_fence *fence;   /* NULL = none */
     const struct cc_strmap *annotations; /* further ones of the manifest; NULL = none */
+    /* The node's document about the guest's domain list; NULL = none. It is stored in the config, because the
+     * manifest is never encrypted. */
+    const char *open_addresses;
 };
 struct cc_snapshot_push_result {
     char digest[CC_DIGEST_BYTES]; /* of the manifest that was put */

@@ -42,7 +42,8 @@ struct cc_snapshot_config {
     bool windows;
     struct cc_snapshot_file *files; /* sorted by name; the config blob's only */
     size_t file_count;
-    const char *created_at; /* the config blob's only */
+    const char *created_at;     /* the config blob's only */
+    const char *open_addresses; /* likewise; as in cc_snapshot_push_options */
     /* The envelope's whole config object as compact JSON; NULL when the fields above reproduce it. When set, it is what
      * an envelope gets, with `name` replaced. Numbers keep their value as 64-bit integers or doubles. */
     const char *engine;

@@ -2,6 +2,7 @@
 """Egress by name and cluster DNS, with real packets and nftables. All servers are the test's own (network_lab.py)."""
 import concurrent.futures
 import contextlib
+import json
 import os
 import pathlib
 import signal
@@ -14,10 +15,11 @@ import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import lab_dns as dns  # noqa: E402
-from cases import PATIENCE, VM, cocoonset, run_suite  # noqa: E402
+from cases import PATIENCE, VM, cocoonset, cocoonsnapshot, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from lab_machine import RESOLVER  # noqa: E402
 from network_lab import METADATA, LabCluster, add_machine  # noqa: E402
+from old_releases import OLDEST_SUPPORTED, run_by  # noqa: E402
 from scenario import expect  # noqa: E402
 
 API, DOCS, OTHER = "203.0.113.10", "203.0.113.11", "203.0.113.12"
@@ -173,6 +175,113 @@ def changes_and_restarts(case):
     case.expect_kept(guests)
 
 
+def wildcards(*domains):
+    return {"domains": [{"name": f"*.{domain}", "ports": [80]} for domain in domains]}
+
+
+def resolve_once(case, upstream):
+    """Opens DOCS and OTHER. The names are then gone, so that no host can open them by resolving again."""
+    upstream.zone = dict(ZONE)
+    guest = case.cluster.guest(case.namespace)
+    expect("both names", [guest.fetch(name, 80) for name in ("a.docs.example.org", "other.example.com")], ["hello"] * 2)
+    upstream.zone = {}
+
+
+def expect_open(case, when, wanted, pod="demo-0"):
+    guest = case.cluster.guest(case.namespace, pod)
+    expect(f"open addresses {when}", [to for to in (DOCS, OTHER, API) if guest.reaches(to, 80, timeout=15 if to in wanted else 0.5)], wanted)
+
+
+def resume(case, **spec):
+    case.edit(suspend=False, **spec)
+    case.await_running()
+
+
+def addresses_follow_their_guest(case):
+    first, upstream = add_host(case, 5306)
+    guests = case.start(cocoonset(egress=wildcards("example.org", "example.com", "example.net"), hibernatePolicy="release"))
+    resolve_once(case, upstream)
+    case.edit(egress=wildcards("example.org", "example.com"), confirmEgress=True)
+    case.kubectl("wait", "cocoonset/demo", "--for=condition=EgressConfirmed", f"--timeout={PATIENCE}s")
+    expect_open(case, "after the removal of another name", [DOCS, OTHER])
+    case.suspend()
+    first.vk.kill()
+    first.vk.start()
+    resume(case)
+    expect_open(case, "after a pause and a restart of the agent", [DOCS, OTHER])
+    second = case.add_node(VK_GUEST_DNS_UPSTREAMS=f"{RESOLVER}:5306")
+    case.drain(first)
+    case.await_running_on(second)
+    expect_open(case, "on another host", [DOCS, OTHER])
+    case.suspend()
+    resume(case, egress=wildcards("docs.example.org"))
+    expect_open(case, "after an edit during a pause", [DOCS])
+    case.expect_kept(guests)
+
+
+def addresses_of_forks(case):
+    """A user chooses a fork's list, and the snapshot that a clone uses as its image."""
+    first, upstream = add_host(case, 5307)
+    both = wildcards("example.org", "example.com")
+    case.start(cocoonset(egress=both))
+    resolve_once(case, upstream)
+    case.edit(agent={"replicas": 1})
+    case.await_running()
+    expect_open(case, "of a sub-agent", [DOCS, OTHER], "demo-1")
+    second = case.add_node(VK_GUEST_DNS_UPSTREAMS=f"{RESOLVER}:5307")
+    case.apply(cocoonsnapshot("template"))
+    wait("the snapshot", PATIENCE, lambda: case.api.get(f"{case.snapshots}/template").get("status", {}).get("readyToUse"))
+    case.suspend()
+    case.start(cocoonset("near", fromSnapshot="template", egress=both, nodeName=first.name),
+               cocoonset("far", fromSnapshot="template", egress=wildcards("example.com", "example.net"), nodeName=second.name),
+               cocoonset("clone", egress=both, agent={"mode": "clone", "image": f"{case.vm_name()}:hibernate"}))
+    for name, wanted in (("near", [DOCS, OTHER]), ("far", [OTHER]), ("clone", [])):
+        expect_open(case, f"of the set {name}", wanted, f"{name}-0")
+
+
+def addresses_without_their_names(case):
+    """A new agent finds only the addresses. Then root on the host adds some that no response could open."""
+    host, upstream = add_host(case, 5308)
+    case.start(cocoonset(egress=wildcards("example.org", "example.com")))
+    resolve_once(case, upstream)
+    standby = await_new_standby(host)
+    host.vk.kill()
+    host.vk.start()
+    await_new_standby(host, standby)
+    case.suspend()
+    pod = case.cluster.add_pod(case.namespace, "inside")
+    pod.listen(80)
+    stored = host.root / "vk-cocoon.addresses" / case.vm_name()
+    document, inward = json.loads(stored.read_text()), [pod.address, host.address]
+    expect("who may read them", (stored.stat().st_mode & 0o777, stored.parent.stat().st_mode & 0o777), (0o600, 0o700))
+    document["open"] += [[int.from_bytes(socket.inet_aton(address)), 80, 300] for address in inward]
+    stored.write_text(json.dumps(document))
+    resume(case)
+    expect_open(case, "after a restart of the agent and a pause", [DOCS, OTHER])
+    with host.machine.listen(80):
+        expect("the pod and the host", [case.cluster.guest(case.namespace).reaches(address, 80) for address in inward], [False, False])
+    case.delete()
+    wait("the file goes with its snapshot", PATIENCE, lambda: not stored.exists())
+
+
+def addresses_and_the_last_release(case):
+    """It resumes what this release has saved, and the other way round, without the addresses."""
+    first, upstream = add_host(case, 5309)
+    guests = case.start(cocoonset(egress=wildcards("example.org", "example.com"), hibernatePolicy="release"))
+    resolve_once(case, upstream)
+    case.suspend()
+    case.kubectl("cordon", first.name)
+    second = case.add_node(VK_GUEST_DNS_UPSTREAMS=f"{RESOLVER}:5309")
+    with run_by(case, second, OLDEST_SUPPORTED):
+        resume(case)
+        expect_open(case, "with that release", [])
+        resolve_once(case, upstream)
+        case.suspend()
+    resume(case)
+    expect_open(case, "after its snapshot", [])
+    case.expect_kept(guests)
+
+
 def cluster_names(case):
     web = case.cluster.add_pod(case.namespace, "web", {"app": "web"})
     web.listen(80)
@@ -301,5 +410,7 @@ def failures(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([listed_names_only, dns_is_no_way_out, changes_and_restarts, cluster_names, names_while_the_agent_restarts], [failures],
-                       cluster_class=LabCluster))
+    ADDRESSES = [addresses_follow_their_guest, addresses_of_forks, addresses_without_their_names]
+    sys.exit(run_suite([listed_names_only, dns_is_no_way_out, changes_and_restarts, cluster_names, names_while_the_agent_restarts, *ADDRESSES],
+                       [failures, addresses_and_the_last_release], cluster_class=LabCluster,
+                       on_request=[*ADDRESSES, addresses_and_the_last_release]))

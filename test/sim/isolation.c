@@ -134,6 +134,15 @@ static enum vk_enforcement_state confirmation(void *ctx, const char *name, const
 static void expect(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {}
 static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED const char *ip) {}
 
+static char *save_addresses(UNUSED void *ctx, UNUSED const char *name, UNUSED struct cc_mono when) {
+    return NULL;
+}
+
+static int restore_addresses(UNUSED void *ctx, UNUSED const char *name, UNUSED const char *document,
+                             UNUSED struct cc_err *err) {
+    return 0;
+}
+
 struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
     static const struct vk_isolation_ops ops = {start,
                                                 stop,
@@ -150,7 +159,9 @@ struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
                                                 disconnect,
                                                 begin_disconnected,
                                                 confirmation,
-                                                disconnect_pod};
+                                                disconnect_pod,
+                                                save_addresses,
+                                                restore_addresses};
 
     return (struct vk_isolation){&ops, daemon};
 }

@@ -8,7 +8,7 @@
 struct vk_dns_guests_ops {
     CC_NO_YIELD bool (*find)(void *ctx, uint32_t source, struct vk_firewall_client *ret);
     CC_NO_YIELD bool (*is_public)(void *ctx, uint32_t address);
-    CC_YIELDS int (*allow)(void *ctx, uint32_t source, uint64_t serial, const struct vk_resolved *items, size_t count,
+    CC_YIELDS int (*allow)(void *ctx, uint32_t source, uint64_t serial, struct vk_resolution resolution,
                            struct cc_err *err);
 };
 struct vk_dns_guests {

@@ -108,7 +108,8 @@ CC_YIELDS static int open_addresses(struct lookup *lookup, struct cc_err *err) {
     for (size_t i = 0; i < response->count; i++)
         for (size_t j = 0; j < port_count; j++)
             items[count++] = (struct vk_resolved){vk_dns_record_address(&response->records[i]), ports[j]};
-    return guests.ops->allow(guests.ctx, lookup->source, lookup->serial, items, count, err);
+    return guests.ops->allow(guests.ctx, lookup->source, lookup->serial,
+                             (struct vk_resolution){lookup->query->name, items, count}, err);
 }
 
 /* The cluster's DNS may know the name better than the host's servers do, or alone. So they stand in only while it does

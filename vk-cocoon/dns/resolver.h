@@ -6,7 +6,7 @@
 #include "dns/servers.h"
 #include "dns/upstream.h"
 
-/* Short, because a resume or a changed list closes the addresses that a guest has cached for a wildcard. */
+/* Short, because a guest's cache must not outlast the addresses that its response has opened. */
 #define VK_DNS_TTL_S 10
 #define VK_DNS_ADDRESSES_MAX 32 /* opened by one response; the guest is not told the others */
 

@@ -28,9 +28,9 @@ CC_NO_YIELD static bool is_public(void *firewall, uint32_t address) {
     return !cc_addresses_contain(vk_firewall_private_addresses(firewall), address);
 }
 
-CC_YIELDS static int allow(void *firewall, uint32_t source, uint64_t serial, const struct vk_resolved *items,
-                           size_t count, struct cc_err *err) {
-    return vk_firewall_allow_resolved(firewall, source, serial, items, count, err);
+CC_YIELDS static int allow(void *firewall, uint32_t source, uint64_t serial, struct vk_resolution resolution,
+                           struct cc_err *err) {
+    return vk_firewall_allow_resolved(firewall, source, serial, resolution, err);
 }
 
 int vk_dns_service_open(const struct vk_dns_service_options *options, struct vk_dns_service **ret, struct cc_err *err) {

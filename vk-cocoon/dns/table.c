@@ -176,14 +176,14 @@ CC_NO_YIELD static bool is_public(void *ctx, uint32_t address) {
 
 /* The next agent finds these addresses in the set, as it finds those of the last agent. */
 CC_YIELDS static int allow(void *ctx, uint32_t source, [[maybe_unused]] uint64_t serial,
-                           const struct vk_resolved *items, size_t count, struct cc_err *err) {
+                           struct vk_resolution resolution, struct cc_err *err) {
     const struct vk_dns_table *table = ctx;
     struct guest *guest = guest_at(table, source);
     struct vk_domains *domains = &guest->domains;
 
     if (vk_domains_set_list(domains, guest->client.vm_name, guest->client.domains) != VK_DOMAINS_SAME)
         vk_recover_domains(table->nft_fd, domains);
-    int rc = vk_domains_add_response(domains, items, count, cc_now_mono(), err);
+    int rc = vk_domains_add_response(domains, resolution, cc_now_mono(), err);
 
     if (rc != 0 || domains->version == guest->installed_version)
         return rc;

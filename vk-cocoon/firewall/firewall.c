@@ -8,6 +8,7 @@
 #include "firewall/name_checks.h"
 #include "firewall/ports.h"
 #include "firewall/report.h"
+#include "firewall/saved_domains.h"
 #include "firewall/update.h"
 #include "meta/guest_network.h"
 #include "network/file_watch.h"
@@ -206,6 +207,23 @@ CC_NO_YIELD static enum vk_enforcement_state confirmation(void *ctx, const char 
     return vk_report_confirmation(firewall, vk_model_find(&firewall->model, name), pod);
 }
 
+CC_NO_YIELD static char *save_addresses(void *ctx, const char *name, struct cc_mono when) {
+    const struct vk_firewall *firewall = ctx;
+    const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
+
+    return guest ? vk_domains_save(&guest->domains, when) : NULL;
+}
+
+CC_NO_YIELD static int restore_addresses(void *ctx, const char *name, const char *document, struct cc_err *err) {
+    struct vk_firewall *firewall = ctx;
+    struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
+
+    if (!guest)
+        return 0;
+    vk_firewall_touch(firewall);
+    return vk_domains_restore(&guest->domains, document, firewall->model.private, cc_now_mono(), err);
+}
+
 struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
     static const struct vk_isolation_ops ops = {
         .start = start,
@@ -224,6 +242,8 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .begin_disconnected = vk_launches_begin_disconnected,
         .confirmation = confirmation,
         .disconnect_pod = vk_launches_disconnect_pod,
+        .save_addresses = save_addresses,
+        .restore_addresses = restore_addresses,
     };
 
     return (struct vk_isolation){&ops, firewall};

@@ -92,12 +92,12 @@ const struct cc_addresses *vk_firewall_private_addresses(const struct vk_firewal
 }
 
 int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
-                               const struct vk_resolved *items, size_t count, struct cc_err *err) {
+                               struct vk_resolution resolution, struct cc_err *err) {
     struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
 
     if (!guest || guest->serial != serial || !guest->domains.list)
         return cc_err_set(err, CC_CONFLICT, "the guest or its domain list has changed");
-    int rc = vk_domains_add_response(&guest->domains, items, count, cc_now_mono(), err);
+    int rc = vk_domains_add_response(&guest->domains, resolution, cc_now_mono(), err);
 
     if (rc != 0 || guest->domains.version == guest->installed_version)
         return rc;

@@ -39,11 +39,17 @@ struct vk_resolved {
     uint32_t address;
     uint16_t port; /* TCP and UDP */
 };
+/* What one response opens. All is borrowed. */
+struct vk_resolution {
+    const char *name; /* one that the list allows */
+    const struct vk_resolved *items;
+    size_t count;
+};
 /* Returns once the kernel lets the guest at `source` connect to these. Private addresses and those of hosts stay
- * closed. A domain list that loses an entry discards all of them. CONFLICT: the serial is outdated. LIMIT:
+ * closed. They close early when the list no longer allows the name. CONFLICT: the serial is outdated. LIMIT:
  * count is above VK_RESOLVED_MAX. Otherwise the error of nft. */
 CC_YIELDS CC_MUST_USE int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
-                                                     const struct vk_resolved *items, size_t count, struct cc_err *err);
+                                                     struct vk_resolution resolution, struct cc_err *err);
 
 /* What no domain list opens: private, link-local, multicast and metadata addresses, and the hosts'. Borrowed until the
  * next yield. */

@@ -65,6 +65,13 @@ struct vk_isolation_ops {
     /* `disconnect` for the guest that was last attached or launched for that pod, if any. It also reaches a VM that
      * is still starting, or that a failed launch has left. */
     CC_NO_YIELD void (*disconnect_pod)(void *ctx, const char *pod_uid);
+
+    /* The addresses that the guest's domain list had open at `when`, as a document for its snapshot. NULL = none. The
+     * caller frees it. */
+    CC_NO_YIELD char *(*save_addresses)(void *ctx, const char *name, struct cc_mono when);
+    /* After `begin`: opens those that the present list allows, for the time that they had left. An error is about the
+     * document. */
+    CC_NO_YIELD int (*restore_addresses)(void *ctx, const char *name, const char *document, struct cc_err *err);
 };
 struct vk_isolation {
     const struct vk_isolation_ops *ops; /* NULL = guests have no rules */

@@ -9,6 +9,7 @@
 #include "oci/late_write.h"
 #include "oci/pack_check.h"
 #include "oci/reference.h"
+#include "snapshots/open_addresses.h"
 #include "snapshots/snapshots_internal.h"
 
 #define SMALL_PACK_MIB 16
@@ -247,8 +248,12 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
 int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,
                             struct cc_page_table *take_pages, struct vk_base *own_base, struct cc_err *err) {
     const char *vm_name = target->vm_name;
-    struct cc_snapshot_push_options options = {
-        .repository = vm_name, .tag = target->tag, .base_image = target->base_image, .fence = target->fence};
+    char *open_addresses cc_cleanup(cc_free_p) = vk_open_addresses_load(snapshots, target->snapshot);
+    struct cc_snapshot_push_options options = {.repository = vm_name,
+                                               .tag = target->tag,
+                                               .base_image = target->base_image,
+                                               .fence = target->fence,
+                                               .open_addresses = open_addresses};
     struct push push = {.content = {.snapshot = target->snapshot,
                                     .annotations = target->annotations,
                                     .vm_name = vm_name,

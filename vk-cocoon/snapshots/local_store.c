@@ -1,6 +1,7 @@
 #include "snapshots/local_store.h"
 
 #include "base/text.h"
+#include "snapshots/open_addresses.h"
 #include "snapshots/snapshots_internal.h"
 
 void vk_snapshot_lease_take(struct vk_snapshots *snapshots, const char *name, struct vk_snapshot_lease *ret) {
@@ -40,7 +41,11 @@ int vk_local_snapshot_remove(struct vk_snapshots *snapshots, const char *name, s
 
     if (need)
         return cc_err_set(err, CC_UNAVAILABLE, "local snapshot %s is kept for %s", name, need);
-    return snapshots->runtime.ops->snapshot_remove(snapshots->runtime.ctx, name, err);
+    int rc = snapshots->runtime.ops->snapshot_remove(snapshots->runtime.ctx, name, err);
+
+    if (rc == 0)
+        vk_open_addresses_remove(snapshots, name);
+    return rc;
 }
 
 int vk_failed_import_remove(const struct vk_runtime *runtime, const char *name, struct cc_err *err) {

@@ -138,6 +138,7 @@ int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namesp
     if (rc != 0)
         return cc_err_wrap(err, "restore %s from node %s", vm_name, restore.node), rc;
     ret->node = restore.node;
+    ret->open_addresses = restore.config.open_addresses;
     ret->record = record_of(&restore.config, vm_name);
     return 0;
 }

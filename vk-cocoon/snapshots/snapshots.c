@@ -15,6 +15,7 @@
 #include "oci/reference.h"
 #include "oci/snapshot_internal.h"
 #include "oci/spool.h"
+#include "snapshots/open_addresses.h"
 #include "snapshots/snapshots_internal.h"
 
 #define PULL_BUDGET_MIB 2048 /* the library's own default is larger */
@@ -43,6 +44,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->spool_directory = cc_xstrdup(options->spool_directory);
     snapshots->staging_directory = cc_xstrdup(cc_text_or(options->staging_directory, ""));
     snapshots->store_directory = options->store_directory ? cc_xstrdup(options->store_directory) : NULL;
+    snapshots->addresses_directory = options->addresses_directory ? cc_xstrdup(options->addresses_directory) : NULL;
     snapshots->chunk_mib = options->chunk_mib;
     snapshots->pull_concurrency = options->pull_concurrency;
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
@@ -80,6 +82,7 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
     free(snapshots->node_name);
     free(snapshots->spool_directory);
     free(snapshots->store_directory);
+    free(snapshots->addresses_directory);
     free(snapshots->staging_directory);
     free(snapshots->cache_directory);
     free(snapshots);
@@ -117,6 +120,7 @@ struct vk_pull {
     char digest[CC_DIGEST_BYTES]; /* of the manifest that is pulled; "" until it is known */
     void *ticket;                 /* set by the download guard, which gets it back at the end */
     struct vk_draft *draft;       /* the draft that this pull patches; NULL = it pulls everything */
+    char *open_addresses;         /* of its config; NULL until that is read */
     struct vk_pull *next;
 };
 
@@ -139,6 +143,8 @@ CC_YIELDS static int admit_pull(void *ctx, const struct cc_manifest *manifest, c
 
     if (pull->draft && vk_draft_check(pull->draft, manifest, err) != 0)
         return CC_CONFLICT;
+    free(pull->open_addresses);
+    pull->open_addresses = cc_xstrdup(config->open_addresses);
     return guard->begin ? guard->begin(guard->ctx, &download, &pull->ticket, err) : 0;
 }
 
@@ -150,6 +156,7 @@ static void free_pull(void *arg) {
     free(pull->namespace);
     free(pull->local);
     free(pull->flight);
+    free(pull->open_addresses);
     free(pull);
 }
 
@@ -206,6 +213,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     vk_meter_count(pull->snapshots->moved_bytes, "cached", meter.counts.cached_bytes);
     if (rc != 0)
         return cc_err_wrap(err, "import as %s", pull->local), rc;
+    vk_open_addresses_store(pull->snapshots, pull->local, pull->open_addresses);
     cc_log_info("snapshot pulled", CC_KV("repository", pull->repository), CC_KV("tag", pull->tag),
                 CC_KV("snapshot", pull->local));
     return 0;

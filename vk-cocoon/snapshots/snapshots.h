@@ -20,13 +20,14 @@ struct vk_snapshots_options {
     const char *spool_directory;        /* created 0700 and swept here */
     /* Of this node at once, the others wait; 0 = the defaults below. */
     size_t pushes_at_once, pulls_at_once, peer_restores_at_once;
-    int64_t spare_push_bytes;      /* one more push may begin while the spool has so much space; 0 = never */
-    int64_t chunk_mib;             /* the largest blob that a push uploads; 0 = no limit */
-    int64_t pull_concurrency;      /* chunks of a v2 snapshot that a pull fetches at once; <= 0 = 8 */
-    int64_t pull_budget_mib;       /* <= 0 = 2048 */
-    const char *staging_directory; /* of peer restores, which are swept here; "" or NULL = none */
-    const char *store_directory;   /* the runtime's snapshots, for pushes; NULL = they read the export */
-    struct vk_peer_port peers;     /* zeroed = none */
+    int64_t spare_push_bytes;        /* one more push may begin while the spool has so much space; 0 = never */
+    int64_t chunk_mib;               /* the largest blob that a push uploads; 0 = no limit */
+    int64_t pull_concurrency;        /* chunks of a v2 snapshot that a pull fetches at once; <= 0 = 8 */
+    int64_t pull_budget_mib;         /* <= 0 = 2048 */
+    const char *staging_directory;   /* of peer restores, which are swept here; "" or NULL = none */
+    const char *store_directory;     /* the runtime's snapshots, for pushes; NULL = they read the export */
+    const char *addresses_directory; /* of snapshots/open_addresses.h; NULL = none are kept */
+    struct vk_peer_port peers;       /* zeroed = none */
     enum cc_base_check base_check;
     int64_t pack_trust_ms;       /* between two read-backs of a reused pack; 0 = CC_PACK_TRUST_MS */
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
@@ -122,6 +123,7 @@ struct vk_peer_source {
     bool is_skipped;                   /* a peer sends whole files, and this node has a draft or most of the packs */
     const char *directory, *node;      /* in the arena; the directory ends with vk_snapshots_drop_staged */
     struct vk_snapshot_record *record; /* the caller's */
+    const char *open_addresses;        /* in the arena; as in snapshots/open_addresses.h */
 };
 CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace,
                                                     const char *vm_name, struct cc_arena *arena,

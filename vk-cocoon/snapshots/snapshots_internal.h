@@ -25,7 +25,7 @@ struct vk_snapshots {
     struct vk_keys keys;
     struct cc_key_source key_source;
     char *node_name, *spool_directory, *staging_directory;
-    char *store_directory; /* NULL = none */
+    char *store_directory, *addresses_directory; /* NULL = none */
     int64_t chunk_mib, pull_concurrency, pull_budget_mib;
     struct vk_peer_port peers;
     struct vk_gate push_gate, pull_gate, peer_gate, prefetch_gate;

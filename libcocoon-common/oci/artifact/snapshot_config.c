@@ -379,6 +379,7 @@ int cc_snapshot_config_parse(const char *bytes, size_t count, struct cc_arena *a
     }
     config.schema_version = cc_json_text_dup(root, "schemaVersion", arena);
     config.created_at = cc_json_text_dup(root, "createdAt", arena);
+    config.open_addresses = cc_json_text_dup(root, "openAddresses", arena);
     config.encrypted = cc_json_text_dup(root, "encrypted", arena);
     *ret = config;
     return 0;
@@ -417,6 +418,7 @@ void cc_snapshot_config_encode(struct cc_snapshot_config *config, struct cc_buf 
             put_file(&json, &config->files[i]);
         cc_go_json_close(&json, '}');
     }
+    cc_go_json_text_nonempty(&json, "openAddresses", config->open_addresses);
     cc_go_json_text_nonempty(&json, "createdAt", config->created_at);
     cc_go_json_close(&json, '}');
 }

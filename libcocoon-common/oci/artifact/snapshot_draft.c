@@ -155,6 +155,7 @@ static int make_config(struct cc_snapshot_draft *draft, const char *schema_versi
     draft->config.file_count = file_count;
     draft->config.layer_keys = layer_keys;
     draft->config.schema_version = schema_version;
+    draft->config.open_addresses = draft->options->open_addresses;
     draft->config.created_at = cc_rfc3339_nanos(now, created);
     cc_snapshot_config_encode(&draft->config, into);
     rc = cc_buf_check(into, "snapshot config", err);

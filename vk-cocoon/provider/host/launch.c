@@ -1,5 +1,7 @@
 #include "provider/host/launch.h"
 
+#include "provider/host/open_addresses.h"
+
 void vk_launch_expect(struct vk_entry *entry) {
     const struct vk_isolation *isolation = &entry->provider->options.isolation;
 
@@ -50,6 +52,8 @@ int vk_launch_stopped_for(struct vk_provider *provider, const struct cc_pod *pod
 
     if (rc != 0)
         return rc;
+    if (snapshot)
+        vk_addresses_restore(provider, vm->name, snapshot);
     rc = snapshot ? runtime->ops->restore(runtime->ctx, vm->id, snapshot, err)
                   : runtime->ops->start(runtime->ctx, vm->id, err);
     vk_launch_end(provider, pod, NULL);

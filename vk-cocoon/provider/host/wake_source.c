@@ -137,6 +137,7 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
     vk_observe_since(provider->metrics.peer_seconds, start, namespace);
     ret->directory = source->directory;
     ret->record = source->record;
+    ret->open_addresses = source->open_addresses;
     ret->label = cc_arena_printf(arena, "peer %s", source->node);
     ret->release = true;
     return true;

@@ -5,9 +5,10 @@
 #include "provider/host/copy_age.h"
 
 struct vk_wake_source {
-    const char *snapshot;  /* local name to clone from; "" when there is a directory */
-    const char *directory; /* of a peer restore; "" = none */
-    const char *label;     /* for the Woken event */
+    const char *snapshot;       /* local name to clone from; "" when there is a directory */
+    const char *directory;      /* of a peer restore; "" = none */
+    const char *label;          /* for the Woken event */
+    const char *open_addresses; /* of a peer restore, as in snapshots/open_addresses.h; NULL = none */
     struct vk_snapshot_record *record;
     struct vk_cached *cached; /* held until the release; NULL = the snapshot is not in the cache */
     bool is_cache_hit;        /* it was not imported for this pod */

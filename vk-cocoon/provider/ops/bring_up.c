@@ -12,6 +12,7 @@
 #include "provider/guest/guest.h"
 #include "provider/host/launch.h"
 #include "provider/host/local_snapshots.h"
+#include "provider/host/open_addresses.h"
 #include "provider/host/pending_checks.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/space_pauses.h"
@@ -153,6 +154,17 @@ static int admit_clone(struct vk_op *op, struct vk_bring_up *work, const struct 
     return vk_memory_admit_clone(op->entry, record, options->from_dir, guest.kind != VK_SPACE_RESUME, err);
 }
 
+/* Only for a guest's own memory, or that of its source in a fork. Nodes have written those snapshots, whereas a user
+ * chooses an image. */
+static void restore_addresses(const struct vk_op *op, const struct vk_bring_up *work, const char *snapshot) {
+    if (work->boots || (work->path != VK_PATH_RESTORE && work->path != VK_PATH_FORK))
+        return;
+    if (cc_text_is_empty(snapshot))
+        vk_addresses_restore_from(op->provider, op->spec.vm_name, work->open_addresses);
+    else
+        vk_addresses_restore(op->provider, op->spec.vm_name, snapshot);
+}
+
 /* record: of the snapshot; NULL = unknown. */
 static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_snapshot_record *record,
                     const char *snapshot, const char *dir, bool pull, struct cc_err *err) {
@@ -182,6 +194,7 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const struct vk_
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
         return err->code;
+    restore_addresses(op, work, snapshot);
     if (isolation->ops && cc_text_is_empty(options.network))
         options.network = isolation->ops->network_of_clone(isolation->ctx, spec->vm_name, &op->arena);
     rc = runtime->ops->clone(runtime->ctx, &options, &work->vm, err);
@@ -280,6 +293,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         return rc;
     }
     work->label = source.label;
+    work->open_addresses = source.open_addresses;
     work->is_fork = source.is_fork;
     work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
     vk_environment_inherit(op, source.record->description);
@@ -373,10 +387,15 @@ static int save_if_admitted(const struct fork_flight *flight, const struct vk_vm
     const struct vk_runtime *runtime = &flight->provider->options.runtime;
     struct vk_space_claim claim cc_cleanup(vk_space_release) = {0};
     int rc = vk_space_admit_save(flight->provider, vm, VK_SPACE_LOCAL_CAPTURE, &claim, err);
+    struct cc_mono began = cc_now_mono();
 
     if (rc == 0 && claim.allows_base)
-        return runtime->ops->snapshot_save_for_forks(runtime->ctx, flight->snapshot, vm->id, description, err);
-    return rc != 0 ? rc : runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, description, err);
+        rc = runtime->ops->snapshot_save_for_forks(runtime->ctx, flight->snapshot, vm->id, description, err);
+    else if (rc == 0)
+        rc = runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, description, err);
+    if (rc == 0)
+        vk_addresses_save(flight->provider, flight->source, flight->snapshot, began);
+    return rc;
 }
 
 /* One baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is

@@ -20,6 +20,7 @@ struct vk_bring_up {
     bool is_of_capture;           /* the snapshot was taken of a guest that kept running, and its NIC */
     const char *source_image;     /* of the snapshot, "" = unknown */
     const char *mounts;           /* that replace those of the snapshot in such a boot; NULL or "" = it keeps them */
+    const char *open_addresses;   /* of a restore from a peer, which has no local snapshot */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */
     const struct vk_vm *vm;
     struct vk_space_claim space; /* held until the reserve counts that VM */

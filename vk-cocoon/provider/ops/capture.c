@@ -14,6 +14,7 @@
 #include "oci/late_write.h"
 #include "oci/reference.h"
 #include "provider/host/fork_captures.h"
+#include "provider/host/open_addresses.h"
 #include "provider/host/snapshot_cache.h"
 #include "provider/host/space.h"
 #include "provider/host/vms.h"
@@ -310,6 +311,7 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     if (rc != 0)
         return cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name);
     vk_observe_since(op->provider->metrics.capture_pause_seconds, start, NULL);
+    vk_addresses_save(op->provider, op->spec.vm_name, name, start);
     const char *leftover = cc_arena_strdup(&op->arena, record ? record->id : "");
 
     vk_snapshot_record_free(cc_take(record));

@@ -5,6 +5,7 @@
 #include "meta/move.h"
 #include "obs/log.h"
 #include "provider/host/launch.h"
+#include "provider/host/open_addresses.h"
 #include "provider/host/pending_checks.h"
 #include "provider/host/space.h"
 #include "provider/host/vms.h"
@@ -84,10 +85,15 @@ static int take(struct vk_op *op, struct vk_freeze *freeze, bool *ret_has_thawed
     if (vk_reboot_sync_again(op, guest.vm, freeze, err) != 0)
         return err->code;
     rc = vk_snapshot_inspect(op->provider, name, &before, err);
+    struct cc_mono began = cc_now_mono();
+
     if (rc == 0)
         rc = capture(op, guest.vm, err);
     vk_freeze_end(freeze);
     vk_space_note_saved(&op->space);
+    /* A save that reports an error may have stopped the guest all the same. */
+    if (rc == 0 || op->entry->state.vm == VK_VM_SAVED)
+        vk_addresses_save(op->provider, name, name, began);
     if (rc == 0)
         rc = vk_snapshot_inspect(op->provider, name, &after, err);
     if (rc != 0)

@@ -28,6 +28,7 @@
 #include "provider/state/names.h"
 #include "snapshots/incremental.h"
 #include "provider/state/access.h"
+#include "snapshots/open_addresses.h"
 
 #define OWN_PREFIX "vk-"
 #define UNTAGGED_MS ((int64_t)24 * 3600 * 1000)
@@ -256,6 +257,7 @@ void vk_snapshot_gc_once(struct vk_provider *provider) {
             cc_log_warn("local snapshots not listed, nothing reclaimed", CC_KV("error", err.msg));
         return;
     }
+    vk_open_addresses_sweep(provider->options.snapshots, &list);
     for (size_t i = 0; i < list.count && !cc_fiber_is_canceled(); i++)
         vk_snapshot_gc_one(provider, list.items[i].id, list.items[i].name, list.items[i].created_unix_s);
     vk_snapshot_list_done(&list);

@@ -52,6 +52,18 @@ class Echo(http.server.BaseHTTPRequestHandler):
         self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s"
                          % (b"close" if self.close_connection else b"keep-alive", len(body), body))
 
+    do_LIST = do_OPTIONS = do_GET
+
+    def do_PATCH(self):
+        """Responds with the target."""
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(self.path), self.path.encode()))
+
+    def do_DELETE(self):
+        """Reads a chunked body up to its empty line."""
+        while self.rfile.readline().strip():
+            pass
+        self.do_PATCH()
+
     def do_POST(self):
         """Responds without reading the body."""
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (FLOOD_BYTES, bytes(FLOOD_BYTES)))
@@ -103,6 +115,13 @@ def request(*headers, on=None, host=API, line="GET /"):
 def get(*headers, **options):
     status, body = request(*headers, **options)
     return body if status == 200 else status
+
+
+def successes(stream):
+    """How many of the stream's requests succeed. The last one must close the connection."""
+    connection = connect()
+    connection.sendall(stream.replace("\n", "\r\n").replace("HOST", f"Host: {API}").encode())
+    return connection.makefile("rb").read().count(b" 200 OK")
 
 
 def refusal(**options):

@@ -192,7 +192,21 @@ static void check_requests(void) {
         {"get(line='TRACE /'), get(line='trace /'), get('X-HTTP-Method-Override: TRACE')", "(405, 405, 405)"},
         {"get(line=f'CONNECT {API}:443', host=API + ':443')", "405"},
         {"get(on=connect('other.test'), host='other.test')", "503"},
-        {"'Percent-encode' in refusal(line=f'GET https://{API}/')", "True"},
+        {"get(line='LIST /')", WITH_KEY},
+        {"get(line='\\r\\nGET /')", WITH_KEY},
+        {"get(line='PATCH /100%?%zz{|}')", "/100%?%zz{|}"},
+        {"get('Expect: other', line='PATCH /')", "/"},
+        {"successes('PATCH / HTTP/1.1\\nHOST\\n\\n\\nPATCH / HTTP/1.0\\nHOST\\n\\n')", "2"},
+        {"successes('DELETE / HTTP/1.1\\nHOST\\nTransfer-Encoding: chunked\\nConnection: close\\n\\n'"
+         " '2 ;a=' + 1000 * 'b' + '\\n{}\\n0\\nSum: 1\\n\\n')",
+         "1"},
+        {"get(line='OPTIONS *')", WITH_KEY},
+        {"get(line='GET *')", "400"},
+        {"get(line=f'GET https://{API}/')", WITH_KEY},
+        {"get(line=f'PATCH https://{API}/a?b=/c'), get(line=f'PATCH HTTPS://{API}:443/', host=API + ':443')",
+         "('/a?b=/c', '/')"},
+        {"{get(line=f'GET https://{API}{rest}/') for rest in ('@other.test', '.other.test', ':80', '?')}", "{400}"},
+        {"'Percent-encode' in refusal(line=f'GET http://{API}/')", "True"},
         {"all('credential proxy' in text for text in (refusal(line='TRACE /'), refusal(host='a')))", "True"},
         {"get(line='GET /?q=München'), get(line='GET /a b')", "(400, 400)"},
         {"'Percent-encode' in refusal(line='GET /?q=München') or haproxy_version() < (3, 2)", "True"},
@@ -254,7 +268,9 @@ static void check_listed_paths(void) {
     expect("get('Authorization: own', 'Forwarded: a', on=kept)", "[authorization=own][forwarded=a][host=" API "]");
     expect("get('Authorization: own', 'Forwarded: a', on=kept, line='GET /token')",
            "[authorization=key][host=" API "]");
-    expect("get(line=f'GET https://{API}/token'), get(line='TRACE /token')", "(400, 405)");
+    expect("get(line='OPTIONS *'), get(line='TRACE /token')", "('[host=" API "]', 405)");
+    expect_key_for("https://" API "/token https://" API "/other https://" API "//token https://" API "/v1/../a",
+                   "https://" API "/token");
     expect("[name for name in PATH_HEADERS if with_key(kept, '/token', name + ': /a')]", "[]");
 }
 

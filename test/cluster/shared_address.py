@@ -14,7 +14,11 @@ class HostHandler(Handler):
         self.server.hosts.append(self.headers["Host"])
         super().serve()
 
-    do_GET = do_POST = do_PUT = serve
+    do_GET = do_POST = do_PUT = do_LIST = serve
+
+    def parse_request(self):
+        """Python's server would close the connection at an empty line."""
+        return self.raw_requestline != b"\r\n" and super().parse_request()
 
     def serve_page(self, _):
         self.respond(f"<p>page of {self.headers['Host']}</p>".encode(), Content_Type="text/html")

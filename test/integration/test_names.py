@@ -161,6 +161,9 @@ def requests(case):
         for headers, content in ((f"Content-Length: {len(body)}", body), ("Transfer-Encoding: chunked", f"{len(body):x}\r\n{body}\r\n0\r\n\r\n")):
             kept.sendall(f"POST /upload HTTP/1.1\r\nHost: {API}\r\n{headers}\r\n\r\n{content}".encode())
             expect_in(f"an upload with {headers}", f"none {len(body)}", kept.recv(4096).decode())
+        for line in ("LIST /v1/keys", "\r\nGET /", "GET /100%#a"):
+            expect(repr(line), exchange(kept, line, API), OK)
+        expect("a long head", exchange(kept, f"GET /{'a' * 60000}", API, f"Cookie: {'a' * 60000}\r\n"), OK)
         expect("a further request for the neighbour", exchange(kept, host=UNLISTED), "closed")
     for head in (f"GET http://{UNLISTED}/ HTTP/1.1\r\nHost: {API}", f"CONNECT {UNLISTED}:443 HTTP/1.1\r\nHost: {API}",
                  f"GET / HTTP/1.1\r\nHost: {lab.shared}", "GET / HTTP/1.0"):

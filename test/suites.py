@@ -364,7 +364,7 @@ SUITES = [
     vm("fork-soak", 360, f"{QEMU} {OP}snapshot/", f"MINUTES=${{MINUTES:-5}} {WITH_CLIENT}",
        samples=release(90, variables="MINUTES=0.25")),
     vm("qemu-workspace", 80, f"{PLUGIN}commands/ {PLUGIN}cluster/guest {PLUGIN}cluster/local", WITH_CLIENT, "workspace", CI),
-    vm("pool-commands", 300, f"{POOLS} {VK}runtime/command", samples=release(80, "guests_of_one_template_differ")),
+    vm("pool-commands", 300, f"{POOLS} {VK}runtime/command", samples=ci(80, "guests_of_one_template_differ")),
     vm("workloads", 1800, f"{GUEST} hack/boot-layer", '"$(hack/python-client)"', check=CAMPAIGN),
     oracle("oracle", CAMPAIGN, 3200, "", '"$@"',
            slots=VM_SLOTS, samples=release(240, "snapshots_equal_dumps drafts_equal_dumps", "ORACLE_ROUNDS=8")),

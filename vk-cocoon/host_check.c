@@ -76,6 +76,8 @@ static bool has_data(const struct vk_host_check *check, const char *pattern, str
 }
 
 static struct vk_node_condition finding(bool stops_all, const char *reason, const char *message) {
+    /* Reason Degraded (VMHostReady, True): A missing program or kernel option affects only some guests, forwarding is
+     * off, or an upgrade of the host's programs has failed. */
     return (struct vk_node_condition){stops_all ? "False" : "True", stops_all ? reason : "Degraded", message};
 }
 
@@ -89,6 +91,9 @@ CC_YIELDS static struct vk_node_condition check_programs(struct vk_host_check *c
     const char *erofs = find_program(check, "mkfs.erofs", arena);
     struct utsname system = {0};
 
+    /* Reason NoHypervisor (VMHostReady, False): The hypervisor is missing, or the runtime could not be checked. */
+    /* Reason MissingProgram (VMHostReady, False): The host lacks a program that container images need. */
+    /* Reason NoFirmware (VMHostReady, False): The host has arm64, which is not supported, and lacks its firmware. */
     if (!has_firecracker && !find_program(check, check->hypervisor, arena))
         return finding(!has_macos, "NoHypervisor", cc_arena_printf(arena, "%s is missing" REMEDY, check->hypervisor));
     check->has_erofs = erofs && (check->has_erofs || !is_erofs_old(check, erofs));
@@ -132,6 +137,8 @@ CC_YIELDS static struct vk_node_condition check_kernel(struct vk_host_check *che
     }
     if (!check->kernel.unmet)
         return (struct vk_node_condition){0};
+    /* Reason MissingKernelFeature (VMHostReady, False): The kernel lacks an option for `guests` in the mode `Audit` or
+     * `Enforce`, or for `firewall` in `Enforce`. */
     return finding(check->kernel.unmet & required_uses(check->network), "MissingKernelFeature", check->kernel.message);
 }
 
@@ -148,6 +155,9 @@ static struct vk_node_condition with_kernel(struct vk_node_condition found, stru
 }
 
 CC_YIELDS static struct vk_node_condition examine(struct vk_host_check *check, struct cc_arena *arena) {
+    /* Reason HostReady (VMHostReady, True): No problem is known. */
+    /* Reason NetworkNotReady (VMHostReady, False): `cocoon-network` reports a problem. */
+    /* Reason NoKVM (VMHostReady, False): KVM does not work, and the host may not emulate guests. */
     const struct vk_node_condition ready = {"True", "HostReady", "nothing is known to keep guests from running"};
     const char *problem_file = cc_arena_printf(arena, "%s/" CC_NETWORK_PROBLEM_FILE, check->cni_directory);
     char *text = cc_arena_alloc(arena, VK_NODE_PROBLEM_BYTES);

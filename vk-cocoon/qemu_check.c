@@ -52,6 +52,10 @@ CC_YIELDS static struct vk_node_condition examine(struct vk_qemu_check *check, c
     bool may_emulate = !check->requires_kvm || has_label(check);
     const char *model = find_unusable_model(vk_cli_platform(cli->cli), arena);
 
+    /* Reason NoCPUModel (VMHostReady, False): The host cannot provide `node.cpuModel`, or QEMU refuses the CPU that
+     * guests would get. */
+    /* Reason Emulated (VMHostReady, True): cocoon-qemu emulates new guests. */
+    /* Reason OldQEMU (VMHostReady, True): Some guests run on the QEMU of an earlier host image. */
     vk_cli_platform_allow_emulation(cli->cli, may_emulate);
     if (!cli->has_result)
         return (struct vk_node_condition){

@@ -14,6 +14,8 @@ struct finding {
     const char *reason, *message;
 };
 
+/* Reason NotReported (EnvironmentDelivered, False): The node has not reported a delivery, or has not applied
+ * `expandEnv`. */
 static struct finding judge_report(const struct cc_pod *pod, struct cc_arena *arena) {
     struct cc_env_report report;
 
@@ -32,6 +34,8 @@ static struct finding judge_report(const struct cc_pod *pod, struct cc_arena *ar
                             report.message};
 }
 
+/* Reason UnsupportedGuest (EnvironmentDelivered, False): Only Linux guests get variables. Remove `env` and
+ * `envFrom`. */
 static struct finding judge(const struct cc_cocoonset *set, const struct op_owned_pod *owned, struct cc_arena *arena) {
     const struct cc_pod *pod = owned->pod;
     const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
@@ -48,6 +52,7 @@ static struct finding judge(const struct cc_cocoonset *set, const struct op_owne
     return judge_report(pod, arena);
 }
 
+/* Reason NotRunning (EnvironmentDelivered, Unknown): No agent is running. */
 static struct finding judge_all(const struct cc_cocoonset *set, const struct op_pods *pods, struct cc_arena *arena) {
     struct finding worst = {NOT_RUNNING, "NotRunning", "no agent is running"};
     size_t sub_agents = cc_env_is_declared(set->agent.env_from, set->agent.env) ? pods->sub_agent_count : 0;
@@ -68,6 +73,7 @@ static struct finding judge_all(const struct cc_cocoonset *set, const struct op_
     return worst;
 }
 
+/* Condition EnvironmentDelivered (Feature): Every running agent has the variables of `env` and `envFrom`. */
 void op_environment_put_condition(const struct cc_cocoonset *set, const struct op_pods *pods, struct cc_wall now,
                                   struct cc_arena *arena, struct cc_cocoonset_status *status) {
     static const char *const STATUSES[] = {

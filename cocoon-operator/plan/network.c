@@ -9,6 +9,7 @@
 #include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
 
+/* Reason Pending (NetworkPolicyEnforced, Unknown): A guest is starting, or its node is still installing the rules. */
 #define REASON_PENDING "Pending"
 
 /* In ascending severity. */
@@ -24,6 +25,10 @@ struct subject {
     const char *true_reason, *true_message, *false_reason;
     const char *unconfirmed; /* follows "node NAME has not confirmed " */
 };
+/* Condition NetworkPolicyEnforced (Feature): The NetworkPolicies and `egress` of every running guest are in force. */
+/* Reason Enforced (NetworkPolicyEnforced, True): The rules are in force. */
+/* Reason NotEnforced (NetworkPolicyEnforced, False): A node cannot enforce the rules, and the message has the
+ * remedy. */
 static const struct subject RULES = {
     .pod_condition = CC_POD_CONDITION_NETWORK_POLICY,
     .set_condition = CC_SET_CONDITION_NETWORK_POLICY,
@@ -32,6 +37,7 @@ static const struct subject RULES = {
     .false_reason = "NotEnforced",
     .unconfirmed = "spec.egress",
 };
+/* Condition CredentialsReady (Feature): The credentials of every running guest are in force. */
 static const struct subject CREDENTIALS = {
     .pod_condition = CC_POD_CONDITION_CREDENTIALS,
     .set_condition = CC_SET_CONDITION_CREDENTIALS,
@@ -40,6 +46,8 @@ static const struct subject CREDENTIALS = {
     .false_reason = CC_CREDENTIALS_UNAVAILABLE,
     .unconfirmed = "its credentials",
 };
+/* Reason NotRunning (NetworkPolicyEnforced, Unknown): No guest is running. */
+/* Reason NotRunning (CredentialsReady, Unknown): No guest is running. */
 static const struct finding NOT_RUNNING = {NOTHING_TO_ENFORCE, "NotRunning", "no guest is running"};
 
 static const struct cc_condition *report_of(const struct subject *subject, const struct cc_pod *pod) {
@@ -50,6 +58,10 @@ bool op_network_is_unreported(const struct cc_pod *pod) {
     return *cc_pod_annotation(pod, CC_KEY_EGRESS) && cc_pod_vm_is_live(pod) && !report_of(&RULES, pod);
 }
 
+/* Reason NotReported (NetworkPolicyEnforced, Unknown): A node has not confirmed `spec.egress`. If this lasts, that node
+ * ignores the list. */
+/* Reason NotReported (CredentialsReady, Unknown): A node has not confirmed the credentials. If this lasts, upgrade the
+ * node or move the guest. */
 static struct finding judge_report(const struct subject *subject, const struct cc_cocoonset *set,
                                    const struct cc_pod *pod, struct cc_arena *arena) {
     const struct cc_condition *report = report_of(subject, pod);
@@ -71,6 +83,7 @@ static struct finding judge_report(const struct subject *subject, const struct c
         cc_arena_printf(arena, "node %s has not confirmed %s", pod->node_name, subject->unconfirmed)};
 }
 
+/* Reason StaticToolbox (NetworkPolicyEnforced, False): `spec.egress` does not cover the set's static toolbox. */
 static struct finding judge_rules(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     bool has_list = !cc_text_is_empty(set->egress);
 
@@ -80,6 +93,8 @@ static struct finding judge_rules(const struct cc_cocoonset *set, const struct c
     return has_list || report_of(&RULES, pod) ? judge_report(&RULES, set, pod, arena) : NOT_RUNNING;
 }
 
+/* Reason Unschedulable (CredentialsReady, Unknown): No host meets the requirements for credentials. If you remove the
+ * credential instead, delete the waiting pod. */
 static struct finding judge_credentials(const struct cc_cocoonset *set, const struct cc_pod *pod,
                                         struct cc_arena *arena) {
     if (cc_pod_unschedulable(pod) && cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS))

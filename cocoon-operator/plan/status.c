@@ -122,6 +122,8 @@ bool op_status_omits_ready(const struct cc_cocoonset *set) {
            cc_strmap_has(&meta->labels, "kustomize.toolkit.fluxcd.io/name");
 }
 
+/* Condition Suspended (CocoonSet): It is True when every VM is hibernated. Its reason is then `Suspended` (for
+ * `spec.suspend` or during a rollback), `Idle` or `Expired`, and otherwise `Suspending` or `NotRequested`. */
 static void put_suspended(const struct writer *to) {
     bool was_reached = cc_text_equal(to->status->phase, OP_PHASE_SUSPENDED);
     if (!cc_cocoonset_is_suspended(to->set))
@@ -137,6 +139,8 @@ static void put_suspended(const struct writer *to) {
         put(to, "Suspended", false, "Suspending", "not every VM of the set is hibernated yet");
 }
 
+/* Condition Restored (Feature): The latest rollback, or else `fromSnapshot`, is `Completed`, and no guest has booted
+ * fresh since. */
 static void put_restored(const struct writer *to) {
     const struct cc_cocoonset *set = to->set;
     const struct cc_restore_status *status =
@@ -161,6 +165,8 @@ static bool has_exhausted_rebuilds(const struct cc_cocoonset *set, const struct 
     return false;
 }
 
+/* Condition Stalled (CocoonSet): It replaces `Reconciling` if the phase is `Failed`, or a failed pod has used up its
+ * rebuilds. Its reason is what the set waits for, or else `SuspendTimedOut` or `RebuildsExhausted`. */
 static void put_stalled(const struct writer *to, const struct op_pods *pods, struct op_wait wait) {
     if (wait.kind >= OP_WAIT_UNSCHEDULABLE)
         put(to, OP_CONDITION_STALLED, true, op_wait_reason(wait.kind), wait.message);
@@ -171,6 +177,8 @@ static void put_stalled(const struct writer *to, const struct op_pods *pods, str
             "the main agent has used up its rebuilds; see the set's events, and edit the set to try again");
 }
 
+/* Condition Reconciling (CocoonSet): It is present while the set has not reached its spec. Its reason is what the set
+ * waits for. */
 static void put_reconciling(const struct writer *to, struct op_wait wait) {
     const struct cc_condition *present =
         cc_condition_find(to->status->conditions, to->status->condition_count, OP_CONDITION_RECONCILING);
@@ -206,10 +214,14 @@ static void put_conditions(const struct writer *to, const struct op_pods *pods) 
     /* Each put copies the list, so that of the cached set is never changed. */
     status->conditions = set->status.conditions;
     status->condition_count = set->status.condition_count;
+    /* Condition Ready (CocoonSet): It is True when all pods are Ready, with the reason `AllAgentsReady`, and otherwise
+     * has `AgentsNotReady`. */
     if (is_suspended && op_status_omits_ready(set))
         drop(to, "Ready");
     else
         put(to, "Ready", ready, ready ? "AllAgentsReady" : "AgentsNotReady", ready_message(status, wait, to->arena));
+    /* Condition Progressing (CocoonSet): It is True in the phases `Pending` and `Scaling`. Its reason is `Reconciling`,
+     * `Stable`, `RegistryRequired`, or a cause that holds up the operator. */
     put(to, "Progressing", progressing, progressing ? "Reconciling" : "Stable", status->phase);
     put_suspended(to);
     put_restored(to);

@@ -1,4 +1,4 @@
-"""The tables of events, metrics, reasons, variables and annotations, from the descriptions beside their definitions.
+"""The tables of events, metrics, conditions, reasons, variables and annotations, from the descriptions beside their definitions.
 
 A page is handwritten, except between `<!-- generated: KIND GROUP -->` and `<!-- end -->`. FORMS has each kind's source."""
 import functools
@@ -10,7 +10,8 @@ from .markdown import ROOT, TABLE, prose
 
 FORMS = {
     "Event": "above its macro or its call, write /* Event NAME (Warning, Pod): When it is recorded. */",
-    "Reason": "above its macro or its first use, write /* Reason NAME (GROUP[, COLUMN]): What it means. */, with a group of conditions.md",
+    "Condition": "above the code that sets it, write /* Condition TYPE (GROUP): What it means. */, with a group of conditions.md",
+    "Reason": "above its macro or its first use, write /* Reason NAME (GROUP[, COLUMN]): What it means. */, with the group of its table",
     "Variable": "above the code that reads it, write /* Variable NAME (DEFAULT): What it does. */",
     "Metric": "declare it with a literal name, a help string that lists the values of its labels, and an array of labels in that file",
     "Flag": "give it a line in op_options_usage(): --NAME VALUE, two spaces, what it does, and (VARIABLE, default VALUE)",
@@ -21,6 +22,17 @@ EVENT_CALLS = {"cocoon-operator": r"\b(?:cc_event_record|op_snapshot_event)\(",
 NAME = r'"([A-Z]\w*[a-z][A-Z]\w*|[A-Z]{2,}[a-z]\w*)"'
 STRING = r'((?:\s*"[^"]*")+)'
 METRIC = (r'(?i)(?:_(counter|gauge|histogram)\([^"();]*|METRIC_(gauge), |\b(COUNTER|HISTOGRAM)\()\s*"(\w+)",' + STRING + r",\s*(\w+)")
+# Where the reasons of one condition are defined. Other conditions have reasons of the same names, so these are checked apart.
+REASONS_OF_GROUPS = {
+    "EnvironmentDelivered": {"libcocoon-common/meta/env_report.h": r'#define CC_ENV_\w+ "(\w+)"',
+                             "cocoon-operator/plan/environment.c": r'\{\s*[A-Z_]+, "(\w+)"'},
+    "NetworkPolicyEnforced": {"vk-cocoon/provider/publish/enforcement.c": r'\] = "(\w+)"',
+                              "cocoon-operator/plan/network.c": r'\{\s*[A-Z_]+, "(?!Unschedulable)(\w+)"'},
+    "CredentialsReady": {"libcocoon-common/meta/credentials.h": r'#define CC_CREDENTIALS_\w+ "(\w+)"',
+                         "cocoon-operator/plan/network.c": r'\{\s*[A-Z_]+, "(?!StaticToolbox)(\w+)"'},
+    "VMHostReady": {"libcocoon-common/meta/host_fitness.h": r'#define CC_HOST_REASON_\w+ "(\w+)"',
+                    "vk-cocoon/host_check.c": NAME, "vk-cocoon/qemu_check.c": NAME},
+}
 Rows = Iterator[list[str]]
 
 
@@ -62,8 +74,18 @@ def events(daemon: str) -> Rows:
     return iter(rows)
 
 
+def conditions(group: str) -> Rows:
+    rows = list(comments("Condition", "cocoon-operator"))
+    types = re.findall(r'(?:#define (?:CC_SET|OP)_CONDITION_\w+\s+|\bput\(to, )"(\w+)"', code("cocoon-operator", "libcocoon-common"))
+    require("Condition", set(types), {row[0] for row in rows})
+    return ([row[0], *row[2:]] for row in rows if row[1] == group)
+
+
 def reasons(group: str) -> Rows:
-    rows = list(comments("Reason", "cocoon-operator", "libcocoon-common"))
+    rows = list(comments("Reason", *FOLDERS))
+    for name, pattern in REASONS_OF_GROUPS.get(group, {}).items():
+        found = re.findall(pattern, sources(name.partition("/")[0])[name])
+        require("Reason", set(found), {row[0] for row in rows if row[1] == group})
     macros = re.findall(r'#define (?:\w*REASON_\w+|CC_(?:POOL|CLAIM)_\w+)\s+"([A-Z]\w+)"', code("cocoon-operator", "libcocoon-common/api"))
     literals = re.findall(NAME, "".join(sources("cocoon-operator")[f"cocoon-operator/{name}.c"] for name in (
         "plan/waiting", "cocoonset/memory/seed", "cocoonset/requests/restore", "snapshot/capture", "snapshot/local_capture")))
@@ -111,7 +133,8 @@ def keys(writer: str) -> Rows:
 
 
 FOLDERS = ("libcocoon-common", "cocoon-operator", "vk-cocoon")
-KINDS = {"events": events, "reasons": reasons, "metrics": metrics, "variables": variables, "flags": flags, "keys": keys}
+KINDS = {"events": events, "conditions": conditions, "reasons": reasons, "metrics": metrics, "variables": variables,
+         "flags": flags, "keys": keys}
 
 
 def generate(page: str) -> str:

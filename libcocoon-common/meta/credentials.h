@@ -16,14 +16,26 @@
 #define CC_POD_CONDITION_CREDENTIALS "vm.cocoonstack.io/CredentialsReady"
 #define CC_SET_CONDITION_CREDENTIALS "CredentialsReady"
 
-#define CC_CREDENTIALS_READY "Ready" /* the only reason with the status True */
+/* Reason Ready (CredentialsReady, True): The requests of every running guest get their keys. */
+#define CC_CREDENTIALS_READY "Ready"
+/* Reason Pending (CredentialsReady, Unknown): A guest is starting. */
 #define CC_CREDENTIALS_PENDING "Pending"
-#define CC_CREDENTIALS_FORBIDDEN "Forbidden" /* the node may not read the namespace's Secrets */
+/* Reason Forbidden (CredentialsReady, False): The node may not read the namespace's Secrets. Add it to
+ * `node.environmentNamespaces`. */
+#define CC_CREDENTIALS_FORBIDDEN "Forbidden"
+/* Reason SecretNotFound (CredentialsReady, False): Create the Secret. */
 #define CC_CREDENTIALS_SECRET_NOT_FOUND "SecretNotFound"
-#define CC_CREDENTIALS_INVALID_SECRET "InvalidSecret" /* its type, fields, header or domains */
-#define CC_CREDENTIALS_UNAVAILABLE "Unavailable"      /* the API server, the CA or the proxy; the node retries */
-#define CC_CREDENTIALS_UNSUPPORTED "Unsupported"      /* by this node, or for this guest or its network */
-#define CC_CREDENTIALS_NOT_TRUSTED "CANotInstalled"   /* in the guest */
+/* Reason InvalidSecret (CredentialsReady, False): Correct the Secret's type, keys, header, domains or paths. */
+#define CC_CREDENTIALS_INVALID_SECRET "InvalidSecret"
+/* Reason Unavailable (CredentialsReady, False): The API server, the CA or the proxy has failed, as the message says.
+ * The node retries. */
+#define CC_CREDENTIALS_UNAVAILABLE "Unavailable"
+/* Reason Unsupported (CredentialsReady, False): The host or the guest does not meet the requirements for credentials,
+ * or the firewall cannot verify the guest's address or install its tables. */
+#define CC_CREDENTIALS_UNSUPPORTED "Unsupported"
+/* Reason CANotInstalled (CredentialsReady, False): The node could not write the CA into the guest. Make the guest's
+ * `/etc` writable. */
+#define CC_CREDENTIALS_NOT_TRUSTED "CANotInstalled"
 
 /* The reason in the environment report of a claimed pod, and so of its claim, while any of the above holds. */
 /* Reason CredentialsNotReady (CocoonClaim, wait): A credential is not in force. */

@@ -12,18 +12,28 @@
 #define CC_ENV_MESSAGE_BYTES 1024
 
 /* Reasons. They become those of the set's condition. */
+/* Reason Delivered (EnvironmentDelivered, True): Every running agent has its variables. */
 #define CC_ENV_DELIVERED "Delivered"
+/* Reason Pending (EnvironmentDelivered, Unknown): An agent is starting or being replaced. */
 #define CC_ENV_PENDING "Pending"
 /* Reason Forbidden (CocoonClaim, fail): The node may not read a Secret or ConfigMap. */
+/* Reason Forbidden (EnvironmentDelivered, False): Add the namespace to `node.environmentNamespaces`. Or remove a source
+ * that is a credential or its CA, even an optional one. */
 #define CC_ENV_FORBIDDEN "Forbidden"
 /* Reason SourceNotFound (CocoonClaim, fail): A Secret, ConfigMap or key is missing. */
+/* Reason SourceNotFound (EnvironmentDelivered, False): Create the source or its key, or mark it `optional`. */
 #define CC_ENV_SOURCE_NOT_FOUND "SourceNotFound"
 /* Reason SourceUnavailable (CocoonClaim, wait): A Secret or ConfigMap could not be read, and the node retries. */
+/* Reason SourceUnavailable (EnvironmentDelivered, False): The node could not read from the API server, or
+ * `status.podIP` is not known yet. */
 #define CC_ENV_SOURCE_UNAVAILABLE "SourceUnavailable"
 /* Reason TooLarge (CocoonClaim, fail): The variables are too large. */
+/* Reason TooLarge (EnvironmentDelivered, False): The variables exceed a limit. */
 #define CC_ENV_TOO_LARGE "TooLarge"
 /* Reason GuestCommandFailed (CocoonClaim, wait): The variables could not be written in the guest, and the node
  * retries. */
+/* Reason GuestCommandFailed (EnvironmentDelivered, False): The variables could not be written in the guest. It may lack
+ * its agent, a shell or a tmpfs. */
 #define CC_ENV_GUEST_FAILED "GuestCommandFailed"
 
 /* Whose values the guest's file may hold. */

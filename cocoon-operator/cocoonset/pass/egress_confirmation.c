@@ -10,6 +10,8 @@
 #include "plan/network.h"
 #include "plan/status.h"
 
+/* Condition EgressConfirmed (Feature): With `confirmEgress`, the present `egress` is in force for every guest. The
+ * reason is `Confirmed`, or else `Pending` (Unknown) or `NotEnforced` (False). */
 static struct cc_condition condition_of(const char *status, const char *reason, const char *message) {
     return (struct cc_condition){
         .type = CC_SET_CONDITION_EGRESS_CONFIRMED, .status = status, .reason = reason, .message = message};

@@ -3,6 +3,8 @@
 #include "meta/guest_network.h"
 #include "provider/publish/condition.h"
 
+/* Reason Audit (NetworkPolicyEnforced, False): A node is in the mode `Audit`, so it only counts what a NetworkPolicy
+ * denies. */
 static const char *const reasons[] = {[VK_ENFORCEMENT_ON] = "Enforced",
                                       [VK_ENFORCEMENT_AUDIT] = CC_GUEST_NETWORK_AUDIT,
                                       [VK_ENFORCEMENT_PENDING] = "Pending",

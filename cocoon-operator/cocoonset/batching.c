@@ -1,7 +1,8 @@
-/* A user may create a set with the operator's records, such as `hibernate-reclaim`, as a restore from a backup does.
- * Those records have at most 256 KiB, and names are looked up in them through an index. After about 128 writes of a
- * set, a reconcile leaves its remaining sub-agents to the next one. An edit or deletion of a set takes effect after
- * its copy of a snapshot has ended. A reconcile that the registry throttles fails, and waits in the queue. */
+/* These bounds keep one set from occupying a worker. A user may create a set with the operator's records, such as
+ * `hibernate-reclaim`, as a restore from a backup does. Those records have at most 256 KiB, and names are looked up in
+ * them through an index. After about 128 writes of a set, a reconcile leaves its remaining sub-agents to the next one.
+ * An edit or deletion of a set takes effect after its copy of a snapshot has ended. A reconcile that the registry
+ * throttles fails, and waits in the queue. */
 #include "cocoonset/batching.h"
 
 #include "base/text.h"

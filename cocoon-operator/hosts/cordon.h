@@ -1,7 +1,7 @@
 /* Cordons the virtual Nodes of a host while that is cordoned or out of service.
  *
- * The operator cordons and uncordons the virtual Node together with its host, unless a user had cordoned the virtual
- * Node first. The taints of both autoscalers, and a deletion timestamp on the host's Node, count as a cordon. */
+ * A virtual Node that a user had cordoned first is not uncordoned with its host. The taints of both autoscalers, and a
+ * deletion timestamp on the host's Node, count as a cordon. */
 #ifndef OP_HOSTS_CORDON_H
 #define OP_HOSTS_CORDON_H
 

@@ -1,11 +1,9 @@
 /* Deletes unclaimed sets for a set that waits for quota or for a host.
  *
- * Only the pools of that set's namespace give way, since anybody can create a set that never fits. They keep sets
- * whose room could not be enough (pool/room.h). Beyond that, nothing tells whether a deletion will help. So an attempt
+ * Only the pools of that set's namespace give way, since anybody can create a set that never fits. They keep sets whose
+ * room could not be enough (pool/room.h). Beyond that, nothing tells whether a deletion will help. So an attempt
  * deletes running guests one by one, up to a limit, while the pools create none, and the pause before the next attempt
- * doubles.
- *
- * The pause begins at a minute, and ends at an hour. */
+ * doubles, from a minute to an hour. */
 #ifndef OP_POOL_GIVE_WAY_H
 #define OP_POOL_GIVE_WAY_H
 

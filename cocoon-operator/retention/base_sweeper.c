@@ -1,8 +1,8 @@
 /* The operator lists a VM's tags two to four minutes after the deletion of its set or of one of its CocoonSnapshots,
  * and those of all VMs once after it has become the leader. It deletes this cluster's bases whose set or template is
- * gone, in up to five attempts. If the host is lost and the operator restarts in that time too, a late base stays
- * unless a pod has waited for it. No pod waits that is deleted by force or before its set, nor for a write of its
- * own deletion. */
+ * gone, in up to five attempts. A late base stays in the registry if its host is lost, the operator restarts in that
+ * time too, and no pod has waited for the write. A pod does not wait if it is deleted by force or before its set, or if
+ * its own deletion has caused the write. */
 #include "retention/base_sweeper.h"
 
 #include <string.h>

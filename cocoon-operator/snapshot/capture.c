@@ -1,15 +1,14 @@
-/* A write that has timed out can arrive for another 60 s, with other memory than the next attempt has. So a member
- * becomes `Ready` only when nothing else can still reach its tag:
- * - a node's write times out, or the node starts and finds a request: that pod's captures, for 60 s.
- * - a `Requested` member loses its VM without a tag, or a copy has an unknown outcome: the operator *abandons* the
- *   write. It asks no node and completes no member for 60 s, or for 105 s if the write may only just have begun.
- * - a new leader finds `status.withdrawalTime`: the same, for 105 s by its own clock.
- * - a node's upload completes a tag that lacked a blob: nothing: the node keeps that manifest and does not write its
- *   own.
+/* A write of a member's tag that has timed out can still take effect for 60 s, and may hold other memory than the next
+ * attempt does. So a member becomes `Ready` only when no earlier write can still arrive.
  *
- * To abandon a write, the operator removes the request, stores the member as `Pending` and sets
- * `status.withdrawalTime`. It still makes its own copies at once. After the wait, it accepts the snapshot that the
- * tag has.
+ * A node waits 60 s before it captures a pod again, if its own write has timed out or if it finds a request at its
+ * start. If its upload only completes a tag that lacked a blob, it keeps that tag's manifest and writes no other.
+ *
+ * The operator *abandons* a write if a `Requested` member loses its VM before the tag exists, or if the outcome of a
+ * copy is unknown. It removes the request, stores the member as `Pending` and sets `status.withdrawalTime`. For 60 s it
+ * then asks no node for a capture and completes no member, although it still makes its own copies. The wait is 105 s if
+ * the write may only just have begun, and for a new leader that finds `status.withdrawalTime`, by that leader's own
+ * clock. Afterwards the operator accepts the snapshot that the tag has.
  *
  * A member with a `sourceDigest` does not wait, since all of its writes are equal. */
 #include "snapshot/capture.h"

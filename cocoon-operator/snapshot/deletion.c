@@ -1,7 +1,7 @@
-/* The operator abandons the open requests and copies, and deletes the tags. If a write was ever abandoned, it
- * deletes them again until that wait is over. Then it removes the finalizer. A deletion also waits while a set is
- * `Replacing` from that snapshot. A checkpoint whose create arrives after its set was deleted is deleted before it
- * begins. */
+/* To delete a CocoonSnapshot, the operator abandons its open requests and copies (capture.c), and deletes its tags. If
+ * a write was ever abandoned, it deletes the tags again until that write can no longer arrive. Then it removes the
+ * finalizer. A deletion also waits while a set is `Replacing` from that snapshot. A checkpoint whose create arrives
+ * after its set was deleted is deleted before it begins. */
 #include "snapshot/deletion.h"
 
 #include "base/text.h"

@@ -1,18 +1,16 @@
-/* The steps of a capture, and what happens after a crash or a lost response:
+/* A local capture takes these steps. After a crash or a lost response, the unfinished step is repeated.
  * 1. The operator stores the member's pod and VM, and annotates the pod. The member stays `Pending`, since no tag is
- *    written: repeated.
- * 2. The node reads the CocoonSnapshot, checks key and space, and saves the guest: repeated; the snapshot GC removes
- *    a save without a record.
- * 3. It records the capture in `<COCOON_ROOT_DIR>/vk-cocoon.captures`, with the annotations of its future manifest:
- *    it is not saved again.
- * 4. It lists it on the Node, in one patch with `cocoonstack.io/only-copy`, which keeps the host from being removed:
- *    repeated.
- * 5. The operator removes the request, then sets `status.localCapture`. It never requests a capture again: repeated
- *    from step 4's list.
+ *    written.
+ * 2. The node reads the CocoonSnapshot, checks the key and the free space, and saves the guest. The snapshot GC removes
+ *    a save that has no record.
+ * 3. The node records the capture in `<COCOON_ROOT_DIR>/vk-cocoon.captures`, with the annotations of its future
+ *    manifest. From then on, it does not save the guest again.
+ * 4. The node lists the capture on its Node. The same patch sets `cocoonstack.io/only-copy`, which keeps the host from
+ *    being removed.
+ * 5. The operator removes the request, and then sets `status.localCapture` from that list.
  *
- * If the node reports an error before step 5, or the guest stops running, an ordinary capture follows. No fork has
- * seen the local one by then. A deletion or failure clears `uploadRequested`, and then waits as for any abandoned
- * write. */
+ * If the node reports an error before step 5, or the guest stops running, an ordinary capture follows. No fork has seen
+ * the local one by then. A deletion or failure clears `uploadRequested`, and then waits as for any abandoned write. */
 #include "snapshot/local_capture.h"
 
 #include "api/conditions.h"

@@ -1,10 +1,10 @@
-/* The operator treats a host whose Node has `cocoonstack.io/pending-checks` as one with guests. It reads a `:hibernate`
- * whose read-back was deferred back itself before it copies it to `:latest`, or to a CocoonSnapshot that is not a
- * fork's. If it finds damage, such a CocoonSnapshot waits up to 30 minutes for the repair. One that keeps a replaced or
- * discarded guest waits only while the pushing Node has the annotation, and then copies the damaged manifest, with the
- * Warning `SnapshotDamaged`. So does the tag that keeps a discarded guest whose CocoonSnapshot is refused, with
- * `SnapshotNotKept`. A first checkpoint is copied unread. `:latest` keeps the mark, which shows that it already
- * holds a damaged manifest's save. */
+/* The operator treats a host whose Node has `cocoonstack.io/pending-checks` as one with guests. If the node has
+ * deferred the read-back of a `:hibernate`, the operator does that read-back before it copies the tag to `:latest`, or
+ * to a CocoonSnapshot that is not a fork's. If it finds damage, such a CocoonSnapshot waits up to 30 minutes for the
+ * repair. One that keeps a replaced or discarded guest waits only while the pushing Node has the annotation, and then
+ * copies the damaged manifest, with the Warning `SnapshotDamaged`. So does the tag that keeps a discarded guest whose
+ * CocoonSnapshot is refused, with `SnapshotNotKept`. A first checkpoint is copied unread. `:latest` keeps the mark,
+ * which shows that it already holds a damaged manifest's save. */
 #include "store/repairs.h"
 
 #include "api/node.h"

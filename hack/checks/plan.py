@@ -9,7 +9,7 @@ PARTS = {"static": Check.STATIC, "quick": Check.QUICK, "ci": Check.CI, "release"
 BUILDS = (PROGRAMS, SIMULATOR, UNIT_TESTS)
 SHARED = (PACKAGES, *BUILDS, BOOT_LAYER, SERVERS, CLIENTS, SANITIZERS)
 PREPARATION_SECONDS = 90 * 60  # it may build Kubernetes from source
-VECTORS = 702  # those of the contract, without the ones in test/vectors.skip
+VECTORS = 702  # examples of the Go implementation's behaviour, without those in test/vectors.skip
 
 
 @dataclasses.dataclass

@@ -1,9 +1,8 @@
 /* The check `drain` of `kubectl cocoon doctor`: for each host in turn, the guests that would not run again if it were
  * drained now. It is an estimate, since the scheduler may pack guests differently, so it only warns.
  *
- * It leaves out suspended sets, quotas with scopes, admission policies, extended
- * resources, and the machine type of a guest that has not moved yet. It does not count on autoscalers, or on pools
- * that give way. */
+ * It leaves out suspended sets, admission policies, extended resources, and the machine type of a guest that has not
+ * moved yet. It does not count on autoscalers, or on pools that give way. */
 #include "doctor/checks.h"
 
 #include <string.h>

@@ -22,8 +22,9 @@ void cc_kube_path_selection(struct cc_buf *into, bool *first, const struct cc_ku
 /* The fields that this client leaves out of objects of that kind; NULL = none. */
 const struct cc_kube_unread *cc_kube_unread_of(const struct cc_kube *kube, const char *kind);
 
-/* Sends the call, repeating it as the contract allows, until the head of a 2xx answer is there: the caller reads and
- * closes ret->stream. A refusal is an error. Bounded by the scope's deadline. */
+/* Sends the call until the head of a 2xx answer is there: the caller reads and closes ret->stream. It is repeated after
+ * 429 or 5xx with Retry-After, and a GET also after a lost connection. A refusal is an error. Bounded by the scope's
+ * deadline. */
 CC_YIELDS CC_MUST_USE int cc_kube_send(const struct cc_kube *kube, const struct cc_kube_call *call,
                                        struct cc_kube_answer *ret, struct cc_err *err);
 /* As above without any repetition. For a WebSocket, the status of a success is 101. */

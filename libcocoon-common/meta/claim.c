@@ -1,13 +1,12 @@
 /* The order of a hand-over:
- * 1. The operator hands a set out only if its main pod is Ready, `ready` and `confirmed`. Go and 0.2.0 nodes never
- *    write `confirmed`.
- * 2. The operator puts the record, its labels and the domain list on the pod in one patch, and on each later pod at
- *    its creation. With `Ahead`, a record that has only `uid` is not copied.
- * 3. The node installs the network rules for the labels, writes the variables, and then reports. It does so again
- *    for each run of a VM. Besides those of a delivery, the reasons are `NetworkRulesFailed`, `InvalidClaimRecord`
- *    and, once the variables are written, `CredentialsNotReady`.
- * 4. The operator accepts a report whose `reason` is `Delivered`, whose `claim` is the record's `uid`, and whose
- *    `vmID` is the pod's. A pod with a credential also needs the condition `vm.cocoonstack.io/CredentialsReady`. */
+ * 1. The operator hands a set out only if its main pod is Ready, `ready` and `confirmed`.
+ * 2. The operator puts the record, its labels and the domain list on the pod in one patch, and on each later pod at its
+ *    creation. With `Ahead`, a record that has only `uid` is not copied.
+ * 3. The node installs the network rules for the labels, writes the variables, and then reports. It does so again for
+ *    each run of a VM. Besides those of a delivery, the reasons are `NetworkRulesFailed`, `InvalidClaimRecord` and,
+ *    once the variables are written, `CredentialsNotReady`.
+ * 4. The operator accepts a report whose `reason` is `Delivered`, whose `claim` is the record's `uid`, and whose `vmID`
+ *    is the pod's. A pod with a credential also needs the condition `vm.cocoonstack.io/CredentialsReady`. */
 #include "meta/claim.h"
 
 #include <string.h>

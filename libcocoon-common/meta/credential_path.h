@@ -1,7 +1,7 @@
 /* The paths to which a credential may be limited. Pure.
  *
- * A comma separates items, so only a wildcard covers a path with one. A path gets no key if it has percent-encoding,
- * except of a space and `!+,:=@`. */
+ * Commas separate the items of a Secret, so only a wildcard can cover a path that contains a comma. A path gets no key
+ * if it has percent-encoding, except of a space and `!+,:=@`. */
 #ifndef CC_META_CREDENTIAL_PATH_H
 #define CC_META_CREDENTIAL_PATH_H
 

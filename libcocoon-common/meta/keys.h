@@ -1,4 +1,4 @@
-/* Every label, annotation, finalizer and fixed name of the contract. */
+/* Every label, annotation, finalizer and fixed name that the daemons share (docs/internals/objects.md). */
 #ifndef CC_META_KEYS_H
 #define CC_META_KEYS_H
 

@@ -1,23 +1,21 @@
-/* Every pod of a set has its labels, the keys of `spec.podMetadata`, the annotations of docs/internals/objects.md,
- * and:
+/* Every pod of a set has its labels, the keys of `spec.podMetadata`, the annotations of docs/internals/objects.md, and:
  * - one controlling owner reference with `blockOwnerDeletion`, and a grace period of 1 s;
- * - three tolerations: the provider's key with any effect, and then `not-ready` and `unreachable` with `NoExecute`,
- *   for ever;
+ * - three tolerations: the provider's key with any effect, and then `not-ready` and `unreachable` with `NoExecute`, for
+ *   ever;
  * - a node selector for its node pool and, if the set has one, its CPU class;
  * - one container, `agent`, with a security context that meets the Pod Security level `restricted`. Its image,
  *   `ghcr.io/cocoonstack/placeholder:latest`, is never pulled.
  *
  * Only a sub-agent has `fork-from` and the `nodeName` of the main. Only agents have envFrom and a service account. A
- * storage size other than zero is also the request and the limit of `ephemeral-storage`. A sub-agent that resumes
- * after an eviction only prefers the main's node. Without a registry, a sub-agent or toolbox that is to resume
- * requires the node of its snapshot.
+ * storage size other than zero is also the request and the limit of `ephemeral-storage`. A sub-agent that resumes after
+ * an eviction only prefers the main's node. Without a registry, a sub-agent or toolbox that is to resume requires the
+ * node of its snapshot.
  *
- * `spec.nodeName` becomes the required node affinity `kubernetes.io/hostname In [node]`, which uses the field
- * `metadata.name` for a name beyond 63 characters. Otherwise a released main agent prefers the node in
+ * `spec.nodeName` becomes a required node affinity. Otherwise a released main agent prefers the node in
  * `hibernated-on-node`, with the weight 100.
  *
- * A pod is always marked for a restore in a move and in the wake of a released set, which both begin only when the
- * tag exists. Any other pod is marked if the tag exists and the pod is a sub-agent, the record lists its VM, or its
+ * A pod is always marked for a restore in a move and in the wake of a released set, which both begin only when the tag
+ * exists. Any other pod is marked if the tag exists and the pod is a sub-agent, the record lists its VM, or its
  * CocoonHibernation is `Hibernated` or `Waking`. */
 #include "meta/pod_factory.h"
 

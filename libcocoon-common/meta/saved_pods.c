@@ -1,8 +1,7 @@
-/* Without a registry, a node lists a saved pod on its Node before it clears the VM id. The VM stays stopped until
- * then, unless the Node is absent or the write is forbidden. A full list drops the oldest entry of the namespace
- * that has the most. If a running guest's pod is gone, the operator reads the Node that ran it, and treats a listed
- * guest as hibernated there. It also reads the Node of a pod that is evicted or gone before any status has listed
- * its guest. */
+/* Without a registry, a node lists a saved pod on its Node before it clears the VM id. The VM stays stopped until then,
+ * unless the Node is absent or the write is forbidden. If a running guest's pod is gone, the operator reads the Node
+ * that ran it, and treats a listed guest as hibernated there. It also reads the Node of a pod that is evicted or gone
+ * before any status has listed its guest. */
 #include "meta/saved_pods.h"
 
 #include <string.h>

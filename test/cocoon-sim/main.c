@@ -1,38 +1,36 @@
 /* The verbs and flags that cocoon-qemu does not share. The table has only what the real CLI has too; the older profile
  * and the faults `absent` and `lacks` take entries out of it.
  *
- * The demo and the tests on real servers use `cocoon-sim` (`test/cocoon-sim`) in place of the `cocoon` CLI. A guest
- * is a process with a counter in its memory. It links the store,
- * the archives and most verbs of `cocoon-qemu`, and adds its own guests, profiles and faults. For real VMs from
- * container images, tests use `QemuCluster` (`test/cluster/cluster.py`) or, without a cluster, `QemuHost`
- * (`host.py`).
+ * The demo and the tests on real servers use `cocoon-sim` (`test/cocoon-sim`) in place of the `cocoon` CLI. A guest is
+ * a process with a counter in its memory. It links the store, the archives and most verbs of `cocoon-qemu`, and adds
+ * its own guests, profiles and faults. For real VMs from container images, tests use `QemuCluster`
+ * (`test/cluster/cluster.py`) or, without a cluster, `QemuHost` (`host.py`).
  *
- * The profiles of COCOON_SIM_PROFILE, what each follows, and its differences:
+ * COCOON_SIM_PROFILE chooses the CLI that is simulated:
  * - `newer` (default): the source of releases around v0.7.7, which have not been run.
  * - `older`: v0.4.1, as recorded on a real host; no `vm hibernate`, `vm reconcile-stale-create`, CPU flags, restore
- *   modes, `vm exec -i` or `console_path`; no `:` or `/` in snapshot names; `vm list` shows a dead VM as `running`.
- *   It keeps the operation lock, which the real one lacks.
+ *   modes, `vm exec -i` or `console_path`; no `:` or `/` in snapshot names; `vm list` shows a dead VM as `running`. It
+ *   keeps the operation lock, which the real one lacks.
  * - `cocoon-qemu`: the newer release; it introduces itself as cocoon-qemu, so that the agent makes periodic copies.
  *
- * `test/cluster/cli_conformance.py` runs one list of cases on any CLI and prints exit codes, error phrases, fields
- * and events. `cli_v0.4.1.json` beside it is its output for cocoon 7d9b3dc (v0.4.1 and one commit) with Cloud
- * Hypervisor v53.0, and `cli_compare.py` gives the reason for each accepted difference. CI compares both profiles
- * with the recording, and `test/run real-host` the real CLI. The cases use one Linux guest of an OCI image;
- * Firecracker, Windows, cloud images and `vm hibernate` follow the source only. After adding a case, record again on
- * a VM host:
+ * `test/cluster/cli_conformance.py` runs one list of cases on any CLI and prints exit codes, error phrases, fields and
+ * events. `cli_v0.4.1.json` beside it is its output for cocoon 7d9b3dc (v0.4.1 and one commit) with Cloud Hypervisor
+ * v53.0, and `cli_compare.py` gives the reason for each accepted difference. CI compares both profiles with the
+ * recording, and `test/run real-host` the real CLI. The cases use one Linux guest of an OCI image; Firecracker,
+ * Windows, cloud images and `vm hibernate` follow the source only. After adding a case, record again on a VM host:
  *
- *   test/cluster/cli_conformance.py --image IMAGE --network cocoon-bridge -- cocoon > test/cluster/cli_v0.4.1.json
+ * test/cluster/cli_conformance.py --image IMAGE --network cocoon-bridge -- cocoon > test/cluster/cli_v0.4.1.json
  *
  * The simulator enforces the CLI's limits on sizes, names and flags, its operation lock, and its rules for images,
  * networks and addresses. `test/integration/test_host_cli.py` has the cases.
  *
  * `vm exec` responds to a few commands itself, such as `counter` and `boot-id`. Any other runs in namespaces of that
- * guest, without capabilities, with the host's `/usr` read-only and a root directory of its own. A snapshot has
- * those files and none of those processes, so a resumed process guest starts its `agent.command` again.
+ * guest, without capabilities, with the host's `/usr` read-only and a root directory of its own. A snapshot has those
+ * files and none of those processes, so a resumed process guest starts its `agent.command` again.
  *
- * The node copies the real `cocoon-guest` into a process guest, so the client's sessions and terminals work there.
- * With `COCOON_SIM_AGENT=strict`, programs follow the rules of the newest cocoon-agent for signals, lost connections
- * and output. */
+ * The node copies the real `cocoon-guest` into a process guest, so the client's sessions and terminals work there. With
+ * `COCOON_SIM_AGENT=strict`, programs follow the rules of the newest cocoon-agent for signals, lost connections and
+ * output. */
 #include "sim.h"
 
 #include <errno.h>

@@ -22,7 +22,7 @@ POD = "demo-0"
 
 
 def vector(name, test):
-    """Records a test vector of the contract that was proved, after its assertions."""
+    """Records a test vector that was proved, after its assertions."""
     log = pathlib.Path(os.environ.get("CC_VECTORS_LOG") or REPO / "build/vectors.log")
     log.parent.mkdir(parents=True, exist_ok=True)
     with open(log, "a", encoding="utf-8") as file:

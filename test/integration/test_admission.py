@@ -4,7 +4,7 @@
 usage: test/integration/test_admission.py [-k NAME]       (from the root of the repository)
 
 The CRDs are installed without their enums and bounds, so that the policies are what denies. Users are impersonated. Each
-case appends the contract's test vectors that it has proved to $CC_VECTORS_LOG (default build/vectors.log).
+case appends the test vectors that it has proved to $CC_VECTORS_LOG (default build/vectors.log).
 """
 import copy, http.client, json, os, pathlib, shutil, ssl, subprocess, sys, tempfile, time, traceback
 

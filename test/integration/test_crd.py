@@ -4,7 +4,7 @@ operator would create, through admission and back.
 
 usage: test/integration/test_crd.py [-k NAME]       (from the root of the repository; hack/kube provides the servers)
 
-BUILD and VARIANT choose the build of the C part (default: build/release). Each case appends the contract's test vectors
+BUILD and VARIANT choose the build of the C part (default: build/release). Each case appends the test vectors
 that it has proved to $CC_VECTORS_LOG (default build/vectors.log).
 """
 import copy, http.client, json, os, pathlib, shutil, ssl, subprocess, sys, tempfile, traceback

@@ -1,41 +1,43 @@
 /* Invariants (c), (e) and (h), at the moment of the call, and how a violation ends the run.
  *
- * Invariant (j) also covers local captures and deletions. A local capture stays until it is uploaded or unwanted,
- * and its forks either start with exactly its memory or fail. The operator never deletes a Node that leads to a
- * guest, or a running guest's pod by force unless its partitioned host was tainted.
+ * Invariant (j) also covers local captures and deletions. A local capture stays until it is uploaded or unwanted, and
+ * its forks either start with exactly its memory or fail. The operator never deletes a Node that leads to a guest, or a
+ * running guest's pod by force unless its partitioned host was tainted.
  *
- * Under invariant (n), the local copy counts as the tag's memory while the check is pending. After convergence no
- * check is pending, and no host caches a deleted snapshot.
+ * Under invariant (n), the local copy counts as the tag's memory while the check is pending. After convergence no check
+ * is pending, and no host caches a deleted snapshot.
  *
- * The simulated firewall holds each guest's list, but no packets or connections. `test_sandbox_terms.py` covers
- * those with the real one.
+ * The simulated firewall holds each guest's list, but no packets or connections. `test_sandbox_terms.py` covers those
+ * with the real one.
  *
  * Backups of claims, finalizers on them, and foreground deletions are not simulated. A node's snapshot cache has two
  * entries here, a deferred read-back begins after one minute, and the daily one follows two periodic copies. Random
  * runs damage bases only where users take no CocoonSnapshots, and not amid a push or a failover; the `v3-deferred-*`
  * scenarios combine these.
  *
- * What each invariant excuses, and why:
- * - a: Any loss after a crash, a deleted or forced pod, an edit of `image`, a discard or a removed slot, until the
- *   guest next starts or hibernates; The ledger does not know which daemon will act on it. Invariant (s) still
+ * The invariants excuse these cases:
+ * - (a) excuses any loss after a crash, a deleted or forced pod, an edit of `image`, a discard or a removed slot, until
+ *   the guest next starts or hibernates. The ledger does not know which daemon will act on it. Invariant (s) still
  *   applies.
- * - a: A first boot that was reported as failed; without a registry, a sub-agent or toolbox that gets another node;
- *   No user has reached the first, and only the main agent returns to its snapshot.
- * - a: No report for a cold boot, or for a guest that no status has listed. A false `OlderSnapshot`, or
- *   `PodReplaced` without a registry, after a pod has gone that was not evicted while hibernated. A false
- *   `SnapshotGone` in a set from a backup; Nothing that outlives the pod shows whether the guest ran after its
- *   snapshot, or at all, and a possible loss is reported.
- * - a, b, d: Strays, and a force-deleted pod's last write; A forced deletion does not wait for the node.
- * - c: The order of a deposed leader's writes, and of its successor's for 20 s; Their caches may lag.
- * - f: In random runs, a set with a parked or unschedulable pod, or with a lost guest that was to hibernate, wake or
- *   move; The status shows it, and only a user can continue.
- * - f: An old VM that is `Saved` and whose namespace was deleted; Its tag stays for an administrator.
- * - p: The `stray*` scenarios; Their VMs are from a release without a journal of owners.
- * - q: In random runs, a boot before a CocoonSnapshot has the memory. A second boot of a disk whose first VM was
- *   lost; Their users delete snapshots and fill quotas. The loss has its own report.
- * - s: The rule's exemptions, also if one is taken back while the pod terminates; a VM that no pod has shown; a save
- *   that a user has deleted; The node decides before it removes the VM, and no user has reached that VM.
- * - t: Encrypted packs; The checker does not decrypt them. */
+ * - (a) excuses a first boot that was reported as failed, since no user has reached it. Without a registry, it excuses
+ *   a sub-agent or toolbox that gets another node, since only the main agent returns to its snapshot.
+ * - (a) needs no report for a cold boot, or for a guest that no status has listed. It accepts a false `OlderSnapshot`,
+ *   or `PodReplaced` without a registry, after a pod has gone that was not evicted while hibernated, and a false
+ *   `SnapshotGone` in a set from a backup. Nothing that outlives the pod shows whether the guest ran after its
+ *   snapshot, or at all, so a possible loss is reported.
+ * - (a), (b) and (d) excuse strays and a force-deleted pod's last write, because a forced deletion does not wait for
+ *   the node.
+ * - (c) excuses the order of a deposed leader's writes, and of its successor's for 20 s, because their caches may lag.
+ * - In random runs, (f) excuses a set with a parked or unschedulable pod, or with a lost guest that was to hibernate,
+ *   wake or move. The status shows it, and only a user can continue.
+ * - (f) excuses an old VM that is `Saved` and whose namespace was deleted. Its tag stays for an administrator.
+ * - (p) excuses the `stray*` scenarios, whose VMs are from a release without a journal of owners.
+ * - In random runs, (q) excuses a boot before a CocoonSnapshot has the memory, because their users delete snapshots and
+ *   fill quotas. It also excuses a second boot of a disk whose first VM was lost, since that loss has its own report.
+ * - (s) excuses the rule's exemptions, also one that is cancelled while the pod terminates, because the node decides
+ *   before it removes the VM. It also excuses a VM that no pod has shown, which no user has reached, and a save that a
+ *   user has deleted.
+ * - (t) excuses encrypted packs, which the checker does not decrypt. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

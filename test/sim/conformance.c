@@ -1,9 +1,8 @@
 /* One run of the conformance operations: requests, watches, records.
  *
  * `make sim-conformance` plays about 500 operations against the simulated and a real API server: defaults and CEL
- * rules, patches, preconditions, finalizers, deletion, paging, watches, garbage collection and scheduling. Status
- * codes, messages, objects and watch frames must be equal, after a normalisation that is printed. `TRACE=1` prints
- * each real response. Expired continue tokens and the choice among several fitting nodes are not compared. */
+ * rules, patches, preconditions, finalizers, deletion, paging, watches, garbage collection and scheduling. `TRACE=1`
+ * prints each real response. Expired continue tokens and the choice among several fitting nodes are not compared. */
 #include "conformance.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
-/* Records that a test vector of the contract was proved. Call it AFTER the assertions on that row passed:
+/* Records that a test vector, an example of the Go implementation's behaviour, was proved. Call it AFTER the assertions
+ * on that row passed:
  *     CC_VECTOR("02-21.1.3");
  * appends "02-21.1.3 <test file>:<function>" to $CC_VECTORS_LOG (default build/vectors.log). */
 #ifndef CC_TEST_VECTORS_H

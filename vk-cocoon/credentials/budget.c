@@ -1,18 +1,18 @@
 /* Names with a credential use HTTP/1.1, because the streams of HTTP/2 would multiply each connection's buffers and
- * server connections. The kernel's buffers have fixed sizes. If they grew, another guest's fast transfer could be
- * the fullest connection to a server, and be reset. In HAProxy 2.6, an idle connection takes 57 KiB, and one that is
+ * server connections. The kernel's buffers have fixed sizes. If they grew, another guest's fast transfer could be the
+ * fullest connection to a server, and be reset. In HAProxy 2.6, an idle connection takes 57 KiB, and one that is
  * stalled in both directions about 1 MiB, including the kernel's buffers.
  *
- * A stalled connection can outlive both peers: HAProxy acts on the failure of a socket only after it has forwarded
- * what it read from that socket, and here each side waits for the other. In 2.6, `shutdown session` waits too, so
- * only the timeouts above end it, within about ten minutes. A server that is still connected can keep it longer: by
- * reading the remaining data slowly, or for an hour by not responding to a guest that has sent more than one
- * request. Until then it counts against its pod and namespace, also after the pod has a new ticket or is deleted.
- * The kernel does not list sockets that were reset, so the limit on waiting data misses their buffers. The proxy's
- * memory limit allows for both.
+ * A stalled connection can outlive both peers: HAProxy acts on the failure of a socket only after it has forwarded what
+ * it read from that socket, and here each side waits for the other. In 2.6, `shutdown session` waits too, so only the
+ * proxy's timeouts end it, within about ten minutes. A server that is still connected can keep it longer: by reading
+ * the remaining data slowly, or for an hour by not responding to a guest that has sent more than one request. Until
+ * then it counts against its pod and namespace, also after the pod has a new ticket or is deleted. The kernel does not
+ * list sockets that were reset, so the limit on waiting data misses their buffers. The proxy's memory limit allows for
+ * both.
  *
- * `STALLS=1 make unit ONLY=node/test_credentials_proxy`, as root, also tests the limit on waiting data, these
- * timeouts, and the namespaces' shares at their full size. */
+ * `STALLS=1 make unit ONLY=node/test_credentials_proxy`, as root, also tests the limit on waiting data, these timeouts,
+ * and the namespaces' shares at their full size. */
 #include "credentials/budget.h"
 
 #include <stdlib.h>

@@ -2,8 +2,8 @@
  * modules may be missing. Trying a feature loads its module, except br_netfilter, which never loads on demand.
  *
  * The chart and `make up` load `br_netfilter`. `install` refuses a new host that lacks an option for `guests`,
- * `masquerading` or `tunnel`. The agent reports the first four uses in its condition, and checks again every minute
- * while an option is missing. */
+ * `masquerading` or `tunnel`. The agent reports `guests`, `firewall`, `domains` and `credentials` in its condition, and
+ * checks again every minute while an option is missing. */
 #ifndef VK_KERNEL_PROBE_H
 #define VK_KERNEL_PROBE_H
 

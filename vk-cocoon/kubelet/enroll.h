@@ -1,10 +1,9 @@
 /* The serving certificate by request: a CertificateSigningRequest for the signer kubernetes.io/kubelet-serving, which
- * an administrator or an approving controller has to approve. Certificate and key, and a request that
- * is not answered yet with its key, are kept in two files, so that a restart neither asks anew nor leaves requests
- * behind.
+ * an administrator or an approving controller has to approve. Certificate and key, and a request that is not answered
+ * yet with its key, are kept in two files, so that a restart neither asks anew nor leaves requests behind.
  *
- * The certificate is renewed with a new key after 70 to 90 % of its lifetime, which needs another approval. It is
- * stored as `vk-cocoon-serving.*` in `COCOON_ROOT_DIR`, and those files may be deleted. */
+ * The certificate is renewed with a new key after 70 to 90 % of its lifetime, which needs another approval. Its files
+ * may be deleted. */
 #ifndef VK_KUBELET_ENROLL_H
 #define VK_KUBELET_ENROLL_H
 

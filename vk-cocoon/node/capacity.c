@@ -1,7 +1,7 @@
-/* Allocatable is the capacity less VK_RESERVE_PERCENT, computed exactly and then rounded down: `3100m` with 20 % is
- * 2 cores. For storage, the allocated size of the VMs' overlays is added back to the free space, because the
- * scheduler subtracts the pods' storage requests. The storage is refreshed every 60 s, and a failed `statfs` is
- * logged and skipped. Huge pages have the host's default size, or `2Mi` if it names none. */
+/* Allocatable is the capacity less VK_RESERVE_PERCENT, computed exactly and then rounded down: `3100m` with 20 % is 2
+ * cores. For storage, the allocated size of the VMs' overlays is added back to the free space, because the scheduler
+ * subtracts the pods' storage requests. The storage is refreshed every 60 s, and a failed `statfs` is logged and
+ * skipped. Huge pages have the size `2Mi` if the host names no default. */
 #include "node/capacity.h"
 
 #include <errno.h>

@@ -1,8 +1,5 @@
-/* What this host offers: capacity and allocatable. Parsing and arithmetic are pure; only
- * vk_host_facts_read asks the system.
- *
- * If `VK_NODE_CPU` or `VK_NODE_MEM` is below the host's size, other pods use the difference first too. If it is
- * above, it counts as the host's size. */
+/* What this host offers: capacity and allocatable. Parsing and arithmetic are pure; only vk_host_facts_read asks the
+ * system. */
 #ifndef VK_NODE_CAPACITY_H
 #define VK_NODE_CAPACITY_H
 

@@ -3,8 +3,8 @@
  * Each line is a JSON object, `{"event":"ADDED|MODIFIED|DELETED","vm":{...}}`. A new stream announces every VM as
  * ADDED, and never reports those that went away before it. A listing that fails inside cocoon looks like DELETED for
  * all VMs. So vk-cocoon follows these rules:
- * 1. A line of more than 1 MiB ends the stream. Malformed lines, and records without an id and a name, are skipped
- *    and logged.
+ * 1. A line of more than 1 MiB ends the stream. Malformed lines, and records without an id and a name, are skipped and
+ *    logged.
  * 2. `DELETED`, and `MODIFIED` that is not running, prompt an inspect. Everything else is ignored.
  * 3. A stream that ends is restarted after 2 s. One that cannot start is retried after 1 s, doubling to 60 s.
  * 4. Events are handled one at a time, in order.

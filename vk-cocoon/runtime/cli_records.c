@@ -1,8 +1,7 @@
-/* vk-cocoon reads `id`, `hypervisor`, `state`, `pid`, `config.name`, `console_path`, `config.image`,
- * `config.windows` and `network_configs[]`. Each NIC there has `tap`, `mac` and, for a static address, a `network`
- * with `ip`, `gateway` and `prefix`. A NIC is static only if `network.ip` is not empty. The VM's MAC is that of NIC
- * 0, and so is its address if that NIC is static. A list is an array. `No VMs found.` and an empty output both mean
- * that there is no VM. Elements without `id` are skipped. */
+/* vk-cocoon reads `id`, `hypervisor`, `state`, `pid`, `config.name`, `console_path`, `config.image`, `config.windows`
+ * and `network_configs[]`. Each NIC there has `tap`, `mac` and, for a static address, a `network` with `ip`, `gateway`
+ * and `prefix`. A NIC is static only if `network.ip` is not empty. The VM's MAC is that of NIC 0, and so is its address
+ * if that NIC is static. A list is an array, or else the sentence `No VMs found.` */
 #include "runtime/cli_records.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* The calls of cocoon-macos. The text of a failure is its stdout and stderr, and VNC passwords are not logged.
+/* The calls of cocoon-macos. VNC passwords are not logged.
  * - inspect: `vm inspect <vm>`.
  * - image: `image inspect <image>`; `image pull <image>`, then inspect must succeed.
  * - first boot: `vm run --name <vm> --cpus <N> --memory <MiB> [VNC] [--storage <bytes>] --exit-on-reboot
@@ -6,10 +6,10 @@
  * - restart: `vm start [VNC] <vm>`.
  * - remove: `vm rm <vm>`.
  *
- * `[VNC]` is `--vnc <port-5900> --vnc-password <pw>`, and is given only with both a port and a password. The CPUs
- * are the limit, or else the request, rounded up to an even number, and 4 by default. The memory is the request, or
- * else the limit, in whole MiB, and 8192 by default. `run` and `start` are detached, and may take 5 minutes. They
- * and `rm` are cancelled by SIGTERM, and then get 90 s.
+ * `[VNC]` is `--vnc <port-5900> --vnc-password <pw>`, and is given only with both a port and a password. The CPUs are
+ * the limit, or else the request, rounded up to an even number, and 4 by default. The memory is the request, or else
+ * the limit, in whole MiB, and 8192 by default. `run` and `start` are detached, and may take 5 minutes. They and `rm`
+ * are cancelled by SIGTERM, and then get 90 s.
  *
  * A record has `name`, `pid`, `mac`, `tap`, `disk` and `vnc`, which is the display, or -1 for none. After a failed
  * call, malformed JSON or an empty name, it is unknown whether a record exists. The record is missing only if the

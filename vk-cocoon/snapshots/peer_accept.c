@@ -1,5 +1,4 @@
-/* A handshake may take 5 s, and 250 may begin each second. Beyond 128 unauthenticated connections, the address that
- * has the most loses its oldest. */
+/* A handshake may take 5 s, and 250 may begin each second. */
 #include "snapshots/peer_accept.h"
 
 #include <arpa/inet.h>

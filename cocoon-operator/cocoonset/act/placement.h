@@ -2,13 +2,11 @@
  * the platform. For one that does not, the first node that refuses the snapshot does, and the set records that. A pod
  * that a host refuses for lack of memory tries the other hosts in turn (docs/reference/capacity.md#memory-pressure).
  *
- * If a host has every trait but its QEMU does not load the snapshot, the node retries. Once a host of another kind
- * is available for that platform, the operator moves the pod there, or lets it wait if that host is full. The set's
- * record is the annotation `cocoonset.cocoonstack.io/platform-refusals`, which has at most 16 KiB and stays until
- * the guest runs. Users who remove or restore it affect only that set's pods. A Node without
- * `platform.cocoonstack.io/runtime` is eligible for every snapshot, though Nodes that are known to fit are
- * preferred. Each fork of a snapshot that names no platform may be refused before it is placed. A host states its
- * own traits, so they are no security boundary. */
+ * If a host has every trait but its QEMU does not load the snapshot, the node retries. Once a host of another kind is
+ * available for that platform, the operator moves the pod there, or lets it wait if that host is full. The set's record
+ * has at most 16 KiB, and stays until the guest runs. A Node without `platform.cocoonstack.io/runtime` is eligible for
+ * every snapshot, though Nodes that are known to fit are preferred. Each fork of a snapshot that names no platform may
+ * be refused before it is placed. A host states its own traits, so they are no security boundary. */
 #ifndef OP_COCOONSET_ACT_PLACEMENT_H
 #define OP_COCOONSET_ACT_PLACEMENT_H
 

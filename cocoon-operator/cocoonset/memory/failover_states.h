@@ -1,13 +1,10 @@
 /* Reads a guest's saved states for its failover: its checkpoints, the CocoonSnapshots that users took, and its base.
  *
- * A guest resumes from the newest intact state that the registry has of its lost VM: a periodic copy, the pre-copy
- * of a move or drain, a checkpoint, or the capture for a CocoonSnapshot or fork, even one from before a cold boot.
- * If there is none, it resumes from the snapshot that the VM started from, as in a resume, reboot, rollback or fork
- * through the registry, and then from its older checkpoints. Otherwise it boots fresh. Only checkpoints count once a
- * user has deleted the pod or an edit has rebuilt it. The operator downloads a state before it uses it, and the
- * guest waits while the registry does not respond. A damaged state is skipped, with the Warning `SavedStateDamaged`.
- * A damaged checkpoint becomes a discarded snapshot, and a damaged copy gets a kept tag unless one of its blobs is
- * missing. */
+ * docs/reference/failures.md#the-state-that-a-guest-resumes has the order of those states. A state from before a cold
+ * boot counts too, and older checkpoints come after the snapshot that the VM started from. Only checkpoints count once
+ * a user has deleted the pod or an edit has rebuilt it. The operator downloads a state before it uses it, and the guest
+ * waits while the registry does not respond. A damaged checkpoint becomes a discarded snapshot, and a damaged copy gets
+ * a kept tag unless one of its blobs is missing. */
 #ifndef OP_COCOONSET_MEMORY_FAILOVER_STATES_H
 #define OP_COCOONSET_MEMORY_FAILOVER_STATES_H
 

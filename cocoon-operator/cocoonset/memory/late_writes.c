@@ -1,23 +1,21 @@
-/* No epoch orders the removal of `:hibernate` by its name (a DELETE by tag, or a tombstone), nor a change of
- * `:latest`. Before such a request the operator sets `cocoonset.cocoonstack.io/pending-tag-write` on the set, and it
- * removes that annotation after the response. If it stays, after a timeout or a crash, the set and its
- * CocoonHibernations wait 60 seconds (`LATE_WRITE_WAIT`). The operator then puts back the tag of each guest that is
- * hibernated on a recorded snapshot. A CocoonHibernation gets the same annotation for its own removal; if that
- * stays, it waits, and the set of its VM is annotated too. Users can set the annotation only when they create an
- * object, which delays that object.
+/* No epoch orders the removal of `:hibernate` by its name (a DELETE by tag, or a tombstone), nor a change of `:latest`.
+ * Before such a request the operator sets `cocoonset.cocoonstack.io/pending-tag-write` on the set, and it removes that
+ * annotation after the response. If it stays, after a timeout or a crash, the set and its CocoonHibernations wait 60
+ * seconds (`LATE_WRITE_WAIT`). The operator then puts back the tag of each guest that is hibernated on a recorded
+ * snapshot. A CocoonHibernation gets the same annotation for its own removal; if that stays, it waits, and the set of
+ * its VM is annotated too. Users can set the annotation only when they create an object, which delays that object.
  *
- * A late DELETE by digest removes `:hibernate` too if a late write has pointed that at the old manifest again. So
- * for 60 seconds after the clean-up of a resume has timed out, the operator puts back a missing tag, without
- * waiting. After a restart it takes that for a user's discard.
+ * For 60 seconds after the clean-up of a resume has timed out, the operator puts back a missing tag, without waiting.
+ * After a restart, it takes a missing tag for a user's discard.
  *
- * After any other write of a manifest has timed out, only the clean-up after a resume, the fresh boot of a guest
- * that was to have a snapshot, and the end of the set's deletion wait. A running pod that has left the spec is
- * deleted after its clean-up. These waits also last for a new leader's first 60 seconds, if the set has
- * `fromSnapshot`, a rollback or checkpoints.
+ * After any other write of a manifest has timed out, only three steps wait: the clean-up after a resume, the fresh boot
+ * of a guest that was to have a snapshot, and the end of the set's deletion. A running pod that has left the spec is
+ * deleted after its clean-up. These waits also last for a new leader's first 60 seconds, if the set has `fromSnapshot`,
+ * a rollback or checkpoints.
  *
- * 60 seconds after such a timeout, and after it has become the leader, the operator lists the tags of each guest
- * that has a record. It deletes the pins of a running guest, and the other pins of one that is hibernated on a
- * pinned snapshot. */
+ * 60 seconds after such a timeout, and after it has become the leader, the operator lists the tags of each guest that
+ * has a record. It deletes the pins of a running guest, and the other pins of one that is hibernated on a pinned
+ * snapshot. */
 #include "cocoonset/memory/late_writes.h"
 
 #include "api/cocoonhibernation.h"

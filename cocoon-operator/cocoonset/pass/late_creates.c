@@ -1,16 +1,16 @@
-/* A late create fails while a pod of that name exists. So the operator keeps such a pod for those 60 seconds if its
- * guest has no registry or is kept as `:latest`. A new leader cannot know of earlier creates. It creates a missing
- * pod at once, marks it `create-may-be-repeated`, and applies the other waits during its own first 60 seconds.
- * Without a registry, or with checkpoints, a live read precedes each create. A node that resumes a higher epoch than
- * its pod's first writes that epoch to `vm.cocoonstack.io/snapshot`.
+/* A late create fails while a pod of that name exists. So for 60 seconds after a create has timed out, the operator
+ * keeps the pod of that name if its guest has no registry or is kept as `:latest`. A new leader marks each missing pod
+ * that it creates with `create-may-be-repeated`, and applies the other waits during its own first 60 seconds. Without a
+ * registry, or with checkpoints, a live read precedes each create. Before a node resumes a higher epoch than its pod
+ * names, it writes that epoch to `vm.cocoonstack.io/snapshot`.
  *
  * After a conflict, a patch of a set or its pods is repeated for the newer version, unless an annotation of the set
  * that it writes has changed. A new leader's outdated cache therefore cannot overwrite a record.
  *
- * A late pod can still boot if an eviction or a foreground deletion has freed its name. So a `:latest` gets a kept
- * tag before the guest of another pod replaces it, in these cases:
- * - Both pods are of one set, and the replacing one was created for an earlier generation, or for the same one
- *   without a higher number.
+ * A late pod can still boot if an eviction or a foreground deletion has freed its name. So a `:latest` gets a kept tag
+ * before the guest of another pod replaces it, in these cases:
+ * - Both pods are of one set, and the replacing one was created for an earlier generation, or for the same one without
+ *   a higher number.
  * - Its set is gone, cannot be read, or was already being deleted when that pod was created. */
 #include "cocoonset/pass/late_creates.h"
 

@@ -1,26 +1,26 @@
-/* `status.fromSnapshot` is `Replacing` from before the first pod until the guest is ready. So the snapshot outlasts
- * its deletion, and no other step of the set's reconcile creates a pod.
+/* `status.fromSnapshot` has the phase `Replacing` from before the first pod until the guest is ready.
  *
- * Each observation has a reason and an action:
- * - no pod; the spec and the Node allow it: `Cloning`; create the main pod with a required affinity for that node,
- *   `from-capture`, and `restore-from-hibernate`, with which an older agent boots nothing.
- * - no pod; `spec.suspend` is true, and the capture is less than 30 seconds old: `Cloning`; wait. The E2B server
- *   creates each fork suspended, and resumes it once it has read `status.fork`.
- * - no pod otherwise: `Uploading`; wait. The snapshot's controller sees this reason and sets `uploadRequested`.
- * - the pod is unschedulable or `Failed`, its VM has vanished, or its node has failed without a VM: `Uploading`;
- *   store that, then delete that version of the pod. The node writes to the pod before each attempt, so none is
- *   interrupted.
- * - the node reports `VMUnknown` or `SnapshotUnknown`; the pod is terminating; its create may still arrive:
- *   unchanged; wait.
- * - no pod, and the snapshot is `Ready`: `Copying`; copy the snapshot, as for any fork.
- * - no pod, and the snapshot has failed: `SnapshotFailed`; the phase is `Failed`.
- * - the guest is ready, has a VM that is to be hibernated, or has a `:hibernate` of its own: `Restored`; the phase
- *   is `Completed`.
+ * While the set has no pod, the snapshot and the spec decide:
+ * - If the spec and the Node allow it, the operator creates the main pod (`Cloning`). The pod has a required affinity
+ *   for that node, `from-capture`, and `restore-from-hibernate`, so that an agent which ignores `from-capture` boots
+ *   nothing.
+ * - If `spec.suspend` is true and the capture is less than 30 seconds old, it waits (`Cloning`).
+ * - If the snapshot is `Ready`, it copies the snapshot as for any fork (`Copying`).
+ * - If the snapshot has failed, the phase becomes `Failed` (`SnapshotFailed`).
+ * - Otherwise it waits with the reason `Uploading`, for which the snapshot's controller sets `uploadRequested`.
+ *
+ * Once the set has a pod, that decides:
+ * - If the pod is unschedulable or `Failed`, its VM has vanished, or its node has failed without a VM, the operator
+ *   stores the reason `Uploading`, and then deletes that version of the pod.
+ * - It waits while the node reports `VMUnknown` or `SnapshotUnknown`, the pod is terminating, or its create may still
+ *   arrive.
+ * - The phase becomes `Completed` (`Restored`) when the guest is ready, has a VM that is to be hibernated, or has a
+ *   `:hibernate` of its own.
  *
  * The node uses `from-capture` only for a pod that has never had a VM, and whose VM name has no `:hibernate`. Such a
- * pod never boots, with or without the mark for a restore. The set's record has no entry for the guest until its
- * first hibernate, as for a guest that has booted. Its first push uses the `:base` of the source that the annotation
- * names, if that belongs to the pod's namespace. */
+ * pod never boots, with or without the mark for a restore. The set's record has no entry for the guest until its first
+ * hibernate, as for a guest that has booted. Its first push uses the `:base` of the source that the annotation names,
+ * if that belongs to the pod's namespace. */
 #include "cocoonset/requests/local_fork.h"
 
 #include "base/text.h"

@@ -1,16 +1,14 @@
-/* The record's `history` outlasts a reboot. It has the decision about the last edited size, and the pod number of
- * the last boot, by which a failover to an earlier state is recognised. The stage Syncing is skipped if no host has
- * resumed the guest for 30 seconds and none is available that could. The result `old` of a sync ends a reboot that
- * would extend the disk.
+/* The record's `history` outlasts a reboot. It has the decision about the last edited size, and the pod number of the
+ * last boot, by which a failover to an earlier state is recognised. The stage Syncing is skipped if no host has resumed
+ * the guest for 30 seconds and none is available that could. If the sync reports a guest that cannot extend its file
+ * system (`old`), a reboot with more storage fails.
  *
- * The reboot ends if a stage still fails 3 minutes after its first failure, and at once after `NotBooted`. The
- * operator counts that time in memory, so its restart only makes it wait longer. A suspend, a rollback, a
- * CocoonHibernation or a revert of the edit ends it at once.
+ * The reboot ends if a stage still fails 3 minutes after its first failure, and at once after `NotBooted`. The operator
+ * counts that time in memory, so its restart only makes it wait longer. A suspend, a rollback, a CocoonHibernation or a
+ * revert of the edit ends it at once.
  *
- * To end a reboot, the operator first deletes a pod that has `boot-from`, and only while its node is between two
- * attempts. Its error is stored before that, with the reason `GivingUp`. The reboot is called `Failed` once no
- * create of such a pod can arrive late. The guest then resumes from its snapshot with its memory. A request's sizes
- * are removed from the spec again. After an edit the spec is the user's, so the guest's pods get the size in
+ * To end a reboot, the operator stores the reason `GivingUp`, and deletes the pod that has `boot-from`. The guest then
+ * resumes from its snapshot with its memory. After an edit the spec is the user's, so the guest's pods get the size in
  * `status.guests`.
  *
  * If a node hibernates the guest without `sync-result`, or runs it without `booted-from`, the reboot fails and the

@@ -1,7 +1,7 @@
 /* Before it accepts a reboot, the operator compares the sizes with the runtime's limits and each Node's allocatable
- * resources, and creates the new pod as a dry run. A ResourceQuota would count that pod beside the present one. So
- * in a namespace with a quota, the operator computes the result from the quotas without scopes and from the maxima
- * and ratios of the LimitRanges. Any other refusal there is found only in the stage Booting, and the guest resumes. */
+ * resources, and creates the new pod as a dry run. In a namespace with a ResourceQuota, the operator computes the
+ * result from the quotas without scopes and from the maxima and ratios of the LimitRanges. Any other refusal there is
+ * found only in the stage Booting, and the guest resumes. */
 #include "cocoonset/requests/reboot_checks.h"
 
 #include "api/node.h"

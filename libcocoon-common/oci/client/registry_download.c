@@ -1,9 +1,7 @@
 /* Reading blobs: received, hashed and handed on side by side. A connection that breaks in the middle of a body is made
  * again, from where it broke when the registry serves ranges, else from the start, without giving the sink anything
- * twice. Digest and size hold for the whole, however many answers it came in.
- *
- * A broken connection continues with an HTTP range request, or from the start where the registry has none, at most
- * three times without progress. */
+ * twice, and at most three times without progress. Digest and size hold for the whole, however many answers it came
+ * in. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,36 +1,33 @@
-/* By digest, else by tag, else with a tombstone. No response to a DELETE is trusted, and
- * no other tag is removed.
+/* By digest, else by tag, else with a tombstone. No response to a DELETE is trusted, and no other tag is removed.
  *
- * Afterwards the tag reads as absent, every other tag is unchanged, and the manifest is deleted unless another tag
- * needs it.
+ * Afterwards the tag reads as absent, and the manifest is deleted unless another tag needs it.
  *
- * A DELETE is *unsupported* when the response is 400 or 405 (with `DIGEST_INVALID`, `UNSUPPORTED`,
- * `MANIFEST_INVALID` or no code); when it is 200, 202 or 404 and a HEAD still finds the same digest on the tag; or
- * when it is 403 while the DELETE of a digest that names nothing is accepted. Any other failure is an error.
+ * A DELETE is *unsupported* when the response is 400 or 405 (with `DIGEST_INVALID`, `UNSUPPORTED`, `MANIFEST_INVALID`
+ * or no code); when it is 200, 202 or 404 and a HEAD still finds the same digest on the tag; or when it is 403 while
+ * the DELETE of a digest that names nothing is accepted. Any other failure is an error.
  *
  * 1. HEAD the tag and note its digest D. If it is absent, HEAD it again, because a replica may lag; absent again is
  *    success.
- * 2. Read every page of `/v2/<repo>/tags/list`, which must contain the tag, and GET each other tag. If there were
- *    any besides `hibernate` and `latest`, list again: a new tag means that the result is unknown. Read those two
- *    last, listed or not. D is *shared* if one of these manifests has or mentions digest D. A tombstone on
- *    `snapshot-<uid>` or `checkpoint-<uid>` is deleted by its digest. If it stays, the registry deletes no tagged
- *    manifest, and the remaining tags of that form are not read.
+ * 2. Read every page of `/v2/<repo>/tags/list`, which must contain the tag, and GET each other tag. If there were any
+ *    besides `hibernate` and `latest`, list again: a new tag means that the result is unknown. Read those two last,
+ *    listed or not. D is *shared* if one of these manifests has or mentions digest D. A tombstone on `snapshot-<uid>`
+ *    or `checkpoint-<uid>` is deleted by its digest. If it stays, the registry deletes no tagged manifest, and the
+ *    remaining tags of that form are not read.
  * 3. If D is known not to be shared, DELETE D. If the tag no longer names D, the deletion is complete.
- * 4. If step 2 or 3 timed out, lost its response or got 429 or 502 to 504, fail: a write to the tag that arrives
- *    late would remove the next push. Otherwise DELETE the tag. If that is unsupported and step 2 or 3 ended in an
- *    error, fail with that error.
+ * 4. If step 2 or 3 timed out, lost its response or got 429 or 502 to 504, fail: a write to the tag that arrives late
+ *    would remove the next push. Otherwise DELETE the tag. If that is unsupported and step 2 or 3 ended in an error,
+ *    fail with that error.
  * 5. If it is unsupported, upload the blob `{}` and PUT a tombstone onto the tag: a manifest of artifactType
- *    `application/vnd.cocoonstack.tombstone.v1+json` with a random annotation, hence a digest of its own.
- *    - D is shared: DELETE the tombstone's digest. If that is refused, PUT the original manifest back and fail.
- *      After a 401 or a transient error, fail and leave the tombstone to its next reader.
- *    - D is not shared, or that DELETE is unsupported: the tombstone stays, with the annotation
- *      `cocoonstack.tombstone.permanent: "true"`. Readers do not try to delete such a tombstone.
- * 6. If D was not shared, repeat step 2, DELETE D and HEAD D. A failure here is a warning that storage was not
- *    freed.
+ *    `application/vnd.cocoonstack.tombstone.v1+json` with a random annotation, hence a digest of its own. - D is
+ *    shared: DELETE the tombstone's digest. If that is refused, PUT the original manifest back and fail. After a 401 or
+ *    a transient error, fail and leave the tombstone to its next reader. - D is not shared, or that DELETE is
+ *    unsupported: the tombstone stays, with the annotation `cocoonstack.tombstone.permanent: "true"`. Readers do not
+ *    try to delete such a tombstone.
+ * 6. If D was not shared, repeat step 2, DELETE D and HEAD D. A failure here is a warning that storage was not freed.
  *
  * The tag is read again before each write to it. A digest other than D is a newer push: it stays, and the deletion
- * counts as done. Registries have no conditional writes, so a write that arrives between the last read and the
- * DELETE or PUT is not protected. */
+ * counts as done. Registries have no conditional writes, so a write that arrives between the last read and the DELETE
+ * or PUT is not protected. */
 #include "oci/delete_tag.h"
 
 #include <stdio.h>

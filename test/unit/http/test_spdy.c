@@ -1,4 +1,4 @@
-/* SPDY/3.1 frames. The bytes are the contract's vectors. */
+/* SPDY/3.1 frames. The bytes are test vectors (support/vectors.h). */
 #include "http/spdy.h"
 
 #include <check.h>

@@ -1,4 +1,4 @@
-/* The reference rules that the annotation contract shares with the registry. */
+/* The rules for image references, which annotations and the registry share. */
 #include <check.h>
 #include <stdio.h>
 #include <string.h>

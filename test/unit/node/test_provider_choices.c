@@ -1,4 +1,4 @@
-/* Goal: every choice that decides over a guest is a table, and the tables are the contract's. */
+/* Goal: every choice that decides over a guest is a table, and each row gives the expected choice. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

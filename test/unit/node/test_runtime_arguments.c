@@ -1,5 +1,4 @@
-/* Goal: every cocoon call has exactly the words. Method: the pure builders against the contract's
- * vectors. */
+/* Goal: every cocoon call has exactly the expected words. Method: the pure builders against test vectors. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Goal: the CLI adapter calls exactly what cli_arguments.h says, and takes nothing for granted that cocoon did not
- * positively say. Method: a shell script written by each test plays cocoon; it logs its arguments. Rows of the contract
- * that need waiting are in test_runtime_save_procedure. */
+ * positively say. Method: a shell script written by each test plays cocoon; it logs its arguments. Cases that need
+ * waiting are in test_runtime_save_procedure. */
 #include <check.h>
 #include <fcntl.h>
 #include <sched.h>
@@ -408,7 +408,7 @@ static void executes(void *arg) {
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &code, &err), 0);
     ck_assert_int_eq(code, 7);
 
-    /* 128 + signal, not the -1 of the contract. */
+    /* A signal gives 128 + its number, where the Go implementation gives -1. */
     write_script("kill -15 $$");
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &code, &err), 0);
     ck_assert_int_eq(code, 143);

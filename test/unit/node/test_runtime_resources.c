@@ -1,5 +1,4 @@
-/* Goal: pod resources become the CLI values. Method: small pods, tables of the contract's vectors.
- */
+/* Goal: pod resources become the CLI values. Method: small pods, tables of test vectors. */
 #include <check.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -472,7 +472,7 @@ FIBER_TEST(delete_tag__every_single_fault_is_safe) {
                     run_fault(run / 2, run & 1, (enum cc_registry_op)op, k, codes[variant / 2], variant % 2 == 1);
 }
 
-/* Contract/04 vectors 63 and 64; their errors are replaced by tombstones. */
+/* Where the Go implementation fails in these two vectors, a tombstone replaces the tag. */
 FIBER_TEST(delete_tag__contract_vectors) {
     put("hibernate", "A");
     cc_memory_registry_manner(memory)->refuse_tag_delete = true;

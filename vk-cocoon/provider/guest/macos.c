@@ -1,10 +1,9 @@
 /* A guest that is tracked or alive is adopted, one whose process has ended is started, at most every 10 s, and one
- * without a record is run. Nothing is created while it is unknown whether a record exists. A failed `run` is never
- * followed by `rm`. A deletion first stops the probe, and releases the leases last. If `rm` fails for another reason
- * than a missing record, the pod stays.
+ * without a record is run. A failed `run` is never followed by `rm`. A deletion first stops the probe, and releases the
+ * leases last. If `rm` fails for another reason than a missing record, the pod stays.
  *
- * A hibernate is refused with `HibernateUnsupported` and the lifecycle `failed`; the guest keeps running, and the
- * pod is Ready again once the request is cancelled. A delete removes the guest and its disk, whatever the policy. */
+ * A hibernate is refused with `HibernateUnsupported` and the lifecycle `failed`; the guest keeps running, and the pod
+ * is Ready again once the request is cancelled. A delete removes the guest and its disk, whatever the policy. */
 #include "provider/guest/macos.h"
 
 #include "base/alloc.h"

@@ -1,8 +1,7 @@
-/* A base can arrive after the operator has deleted its set or template. So a node records each base that it may
- * write in `<COCOON_ROOT_DIR>/vk-cocoon.bases`, 4,096 at most. About two minutes after the push, or after a restart,
- * it reads that set or template once, and deletes the base if its owner is gone, replaced or terminating. A failure
- * is retried for a day. For 60 seconds after a write has timed out, or after a restart, the node also keeps the pods
- * of that set if it is being deleted. */
+/* The journal is `<COCOON_ROOT_DIR>/vk-cocoon.bases`, with at most 4,096 bases. About two minutes after the push, or
+ * after a restart, the node reads the base's set or template once, and deletes the base if its owner is gone, replaced
+ * or terminating. A failure is retried for a day. For 60 seconds after a write has timed out, or after a restart, the
+ * node also keeps the pods of that set if it is being deleted. */
 #include "provider/host/base_writes.h"
 
 #include <string.h>

@@ -1,11 +1,11 @@
 /* Whether a VM name belongs to a pod's namespace: the rules of state/access.h, and the other namespaces' claims where
  * those leave it open. Nothing here calls the cocoon CLI or the registry.
  *
- * `vk-<namespace>-<pod>` or `vk-<namespace>.<pod>` without a hash belongs to that pod. It is refused if it could
- * also be another pod's name with a hash, or if a started pod or an earlier set of another namespace has it. Only
- * old names without a hash can collide, as those of `a/b-c` and `a-b/c` do. The operator then opens the repository
- * only to the namespace whose pod has the condition `Managed`. A guest without such a pod cannot resume until an
- * administrator removes the other claim. */
+ * `vk-<namespace>-<pod>` or `vk-<namespace>.<pod>` without a hash belongs to that pod. It is refused if it could also
+ * be another pod's name with a hash, or if a started pod or an earlier set of another namespace has it. Only old names
+ * without a hash can collide, as those of `a/b-c` and `a-b/c` do. The operator then opens the repository only to the
+ * namespace whose pod has the condition `Managed`. A guest without such a pod cannot resume until an administrator
+ * removes the other claim. */
 #ifndef VK_PROVIDER_HOST_NAME_OWNER_H
 #define VK_PROVIDER_HOST_NAME_OWNER_H
 

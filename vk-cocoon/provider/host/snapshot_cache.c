@@ -1,10 +1,10 @@
-/* The local snapshot of a checkpoint is removed after its push. That of a named snapshot enters the snapshot cache,
- * as does a fork's import:
+/* The local snapshot of a checkpoint is removed after its push. That of a named snapshot enters the snapshot cache, as
+ * does a fork's import:
  * - An entry's key is a digest of the namespace, the name of the encryption key and the manifest without its
  *   annotations, which all copies of a snapshot share. A pod computes it from the manifest of its own `:hibernate`,
  *   after the check of the owner, and then reads the key.
  * - The index is only in memory, and an entry serves clones only after its push or import has succeeded. So a crash
- *   leaves only a local snapshot `vk-pulled-...` that the collection below removes.
+ *   leaves only a local snapshot `vk-pulled-...`, which recovery/snapshot_gc.c removes.
  * - Pods that need the same import share one download. If it fails, the others pull from their own repositories. */
 #include "provider/host/snapshot_cache.h"
 

@@ -1,5 +1,5 @@
-/* If a checkpoint has the space that a shutdown's saves need, they are repeated after it. vk-cocoon records the
- * space that each suspend left in `<COCOON_ROOT_DIR>/vk-cocoon.pauses`. */
+/* The journal is `<COCOON_ROOT_DIR>/vk-cocoon.pauses`. If a checkpoint occupies the space that a shutdown needs to save
+ * the guests, those saves are repeated after the checkpoint. */
 #include "provider/host/space_pauses.h"
 
 #include "base/json.h"

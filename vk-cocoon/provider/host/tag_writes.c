@@ -1,16 +1,16 @@
 /* A node records each write or delete of `:hibernate`, `:latest` and `:previous` in
  * `<COCOON_ROOT_DIR>/vk-cocoon.writes` before it sends it. One that has timed out may take effect for another 60
  * seconds (`VK_LATE_WRITE_SECONDS`), counted again from a restart. During that time:
- * - hibernate: pushes at once and keeps the stopped VM. Afterwards it reads the tag, pushes again if that has
+ * - A hibernate pushes at once, and keeps the stopped VM. Afterwards it reads the tag, pushes again if that has
  *   changed, and commits.
- * - deletion of the pod: waits, so that the request cannot replace this pod's save or a later pod's.
- * - resume: does not wait.
+ * - The deletion of the pod waits, so that the request cannot replace this pod's save or a later pod's.
+ * - A resume does not wait.
  *
  * A forced deletion does not wait, so the next writer of `:latest` does, whether that is a node or the operator. It
  * waits while the set's last loss for that guest is `PodReplaced`, `OlderSnapshot` or `ResumedFromCheckpoint`, and
- * `:latest` is not of that VM (`cocoonstack.snapshot.vm-id`). The wait ends after 120 seconds, twice the setting:
- * the earlier node starts no write once a later pod is terminating or has hibernated, nor while it cannot find that
- * out. If the set lists another guest and would not wait, the earlier node writes `:previous` instead.
+ * `:latest` is not of that VM (`cocoonstack.snapshot.vm-id`). The wait ends after 120 seconds, twice the setting: the
+ * earlier node starts no write once a later pod is terminating or has hibernated, nor while it cannot find that out. If
+ * the set lists another guest and would not wait, the earlier node writes `:previous` instead.
  *
  * The set can change after that check. So a node also reads `:latest` again 105 seconds after writing it, or after a
  * restart in that time. If an earlier pod's write has arrived meanwhile, the node gives it a kept tag and writes its

@@ -1,12 +1,11 @@
-/* The pod's annotation `last-copy` and the VM's creation time are all the state that a restarted agent needs. Both
- * come from the host's own clock. Until a claimed guest has a state, the annotation holds the time of its claim. If
- * that is missing, the claim counts from the agent's start.
+/* The pod's annotation `last-copy` and the VM's creation time are all the state that a restarted agent needs. Both come
+ * from the host's own clock. Until a claimed guest has a state, the annotation holds the time of its claim. If that is
+ * missing, the claim counts from the agent's start.
  *
- * A host runs one copy at a time, or up to three that are late, of which one namespace gets two. Namespaces with a
- * due guest take turns. A failed copy is retried after 2 to 15 minutes, and an interrupted one after 1 to 15; those
- * delays scale with the interval. An interrupted save gets `SIGWINCH`, at which cocoon-qemu discards its drafts
- * unless it has stopped the guest already. So other operations wait only for that stop, or for the write and check
- * of the manifest.
+ * A host runs one copy at a time, or up to three that are late, of which one namespace gets two. Namespaces with a due
+ * guest take turns. A failed copy is retried after 2 to 15 minutes, and an interrupted one after 1 to 15; those delays
+ * scale with the interval. An interrupted save gets `SIGWINCH`, at which cocoon-qemu discards its drafts unless it has
+ * stopped the guest already. So other operations wait only for that stop, or for the write and check of the manifest.
  *
  * The guest continues on the copy's files, so that later copies read only its changes. If that takes more space than
  * its own bases do now, a quarter of the disk must remain beside the reserve. */

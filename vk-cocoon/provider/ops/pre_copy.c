@@ -1,6 +1,5 @@
 /* The hibernate begins at the latest `VK_PRE_COPY_SECONDS` after the request, and an unfinished upload is then
- * discarded. The wait for a push slot counts, so raise the limit for large guests or full hosts. The node reports
- * `hibernating` only after its pre-copy. */
+ * discarded. The node reports `hibernating` only after its pre-copy. */
 #include "provider/ops/pre_copy.h"
 
 #include "meta/drain_target.h"

@@ -1,5 +1,4 @@
-/* The sync runs `cocoon-guest sync`, or else the image's `sync`. A guest has 20 seconds to respond, and then 2
- * minutes for the sync. It precedes the push queue, so that it delays no other guest. */
+/* The sync precedes the wait for a push slot, so that it delays no other guest. */
 #include "provider/ops/reboot.h"
 
 #include <string.h>

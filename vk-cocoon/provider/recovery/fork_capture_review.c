@@ -1,12 +1,15 @@
-/* The node reads the CocoonSnapshot every second, and every 5 seconds after the first 30. By the state of that
- * object, it does this with the capture:
- * - cannot be read, or names this capture: keeps it.
- * - also has `uploadRequested`: uploads it, one at a time, against the source's `:base`, which it does not replace.
- *   It reads the object again before the manifest, and lists the capture as `uploaded`.
- * - is `Ready`: removes it after 60 seconds. A pod that comes later is refused.
- * - is gone, has failed, has another capture, or has recorded none after 10 minutes: removes it.
+/* The node reads the CocoonSnapshot every second, and every 5 seconds after the first 30. That object decides what
+ * becomes of the capture:
+ * - If it cannot be read, or names this capture, the node keeps the capture.
+ * - If it also has `uploadRequested`, the node uploads the capture against the source's `:base`, which it does not
+ *   replace. It uploads one capture at a time, reads the object again before it writes the manifest, and lists the
+ *   capture as `uploaded`.
+ * - If it is `Ready`, the node removes the capture after 60 seconds, and refuses a pod that comes later.
+ * - If it is gone, has failed, names another capture, or has recorded none after 10 minutes, the node removes the
+ *   capture.
  *
- * It waits 60 seconds after a write of the manifest that has timed out, and after a restart if it may have sent one. */
+ * The node waits 60 seconds after a write of the manifest that has timed out, and after a restart if it may have sent
+ * one. */
 #include "provider/recovery/fork_capture_review.h"
 
 #include "obs/log.h"

@@ -1,18 +1,18 @@
 /* A pod has at most three more fibers: its probe, its `readinessProbe`, and a refresh that writes its status, also
  * during a long push.
  *
- * These waits can be interrupted, by what follows the colon. Other actions run to their end, as does the hibernate
- * of a terminating pod, whose successor needs that snapshot.
- * - a step towards ready, or the check of its command: any request, or an exit of the VM.
- * - the push of a hibernate, until its manifest is written: a cancelled hibernate, or a pod that has left the API
- *   server.
- * - the push of a capture, until its manifest is written: any request, an exit of the VM, or its withdrawal; for a
- *   checkpoint also another pod's push.
- * - a periodic copy, until its manifest is written: any request, a capture or an edit for its pod, or an operation
- *   that needs its space.
- * - the transfers of a pre-copy: its time limit, a pod that no longer moves, or a daemon that stops.
- * - an image: a pod that is terminating or has left the API server, or a daemon that stops.
- * - the download of a wake: a pod that is terminating or has left the API server. */
+ * An action runs to its end, as does the hibernate of a terminating pod, whose successor needs that snapshot. These are
+ * the exceptions:
+ * - Any request or an exit of the VM interrupts a step towards ready, or the check of the pod's command.
+ * - The push of a hibernate ends if the hibernate is cancelled, or the pod has left the API server.
+ * - The push of a capture ends at any request, an exit of the VM, or its withdrawal. That of a checkpoint also yields
+ *   to another pod's push.
+ * - A periodic copy ends at any request, a capture or an edit for its pod, or if an operation needs its space.
+ * - The transfers of a pre-copy end at its time limit, if the pod no longer moves, or if the daemon stops.
+ * - The wait for an image or for the download of a wake ends if the pod is terminating or has left the API server. That
+ *   for an image also ends if the daemon stops.
+ *
+ * A hibernate, capture or periodic copy can be interrupted only until its manifest is written. */
 #include "provider/worker/worker.h"
 
 #include "base/alloc.h"

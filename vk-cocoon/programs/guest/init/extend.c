@@ -1,7 +1,5 @@
-/* If the disk is larger than its file system, as after a boot with more storage, the boot extends the file system.
- * After a power cut, it first replays the journal through a read-only mount, because a writable mount refuses a
- * half-extended ext4. If the extension fails, the guest boots with its old size, prints the cause on its console and
- * in `dmesg`, and tries again at its next boot. */
+/* If the extension fails, the guest boots with its old size, prints the cause on its console and in `dmesg`, and tries
+ * again at its next boot. */
 #include "init/extend.h"
 
 #include <endian.h>

@@ -1,7 +1,7 @@
 /* What becomes of the guest's connections when it continues in another VM, or with another address.
  *
- * Connections within the guest keep working, also through its host name or its former IPv4 address. Those through a
- * translated address, such as a Service of a cluster in the guest, are aborted. */
+ * A connection counts as within the guest also if it uses the guest's host name or its former IPv4 address. Those
+ * through a translated address, such as a Service of a cluster in the guest, are aborted. */
 #ifndef CG_NETWORK_CONNECTIONS_H
 #define CG_NETWORK_CONNECTIONS_H
 

@@ -1,5 +1,4 @@
-/* The files in `/etc` are bind mounts from the top of the writable disk. They are rewritten within their blocks,
- * which works on a full disk. Eight empty files there hold the inodes that the overlay needs for its next mount. */
+/* Eight empty files at the top of the writable disk hold the inodes that the overlay needs for its next mount. */
 #include "setup/etc.h"
 
 #include <arpa/inet.h>

@@ -1,6 +1,5 @@
-/* During a rebase, the guest stays paused until the rest of the snapshot is synced. A guest that 0.5.0 started is
- * not rebased. A guest whose `cocoon-relay` process has just ended keeps its own copy of its memory. After a kill
- * during a rebase, QEMU's socket is named `monitor.held` until `vm start` has run. */
+/* A guest that 0.5.0 started is not rebased. A guest whose `cocoon-relay` process has just ended keeps its own copy of
+ * its memory. After a kill during a rebase, QEMU's socket is named `monitor.held` until `vm start` has run. */
 #include "machine/capture.h"
 
 #include <fcntl.h>

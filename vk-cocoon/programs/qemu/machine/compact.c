@@ -1,13 +1,8 @@
-/* When a host is short, `vm compact` punches holes into a base wherever its last guest has overwritten or freed it.
- * A killed call leaves a base with some of those holes, which is just as valid.
+/* When a host is short, `vm compact` punches holes into a base wherever its last guest has overwritten or freed it. A
+ * killed call leaves a base with some of those holes, which is just as valid.
  *
- * - Nothing else may read the base: it must have one link, no other VM may map it, and no process may hold it under
- *   a removed name. The VM's lock keeps a save from linking it meanwhile.
- * - The kernel may report a page as written that is not, so only pages that differ from the base, or that no longer
- *   map it, count.
- * - Linux keeps the guest's private copy of a page under a hole. Each call first tests that on an empty file.
- * - In case the host loses power, the overlay is synced after its tables were read, and before the first hole. The
- *   base's hashes are removed before that too. */
+ * Nothing else may read the base: it must have one link, no other VM may map it, and no process may hold it under a
+ * removed name. */
 #include "machine/compact.h"
 
 #include <fcntl.h>

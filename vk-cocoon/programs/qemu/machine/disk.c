@@ -1,6 +1,5 @@
-/* A shutdown needs space only for the memory, because `vm hibernate` shares the disk with its snapshot as a hard
- * link. `vm restore` needs none. It takes over an overlay of more than 64 MiB, and any disk whose copy would not
- * leave the reserve, and then removes the snapshot once the guest is loaded. */
+/* `vm restore` needs no free space, because it takes over an overlay of more than 64 MiB, and any disk whose copy would
+ * not leave the reserve, and then removes the snapshot once the guest is loaded. */
 #include "machine/disk.h"
 
 #include <errno.h>

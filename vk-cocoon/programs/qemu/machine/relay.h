@@ -1,5 +1,6 @@
 /* One jailed process beside each QEMU, which ends with it. It multiplexes exec sessions onto the serial port, serves
- * the console and writes the log. It holds no state of the guest, and is started again when it is missing. */
+ * the console and writes the log. It holds no state of the guest, and is started again when it is missing. The console
+ * has one client, and a new one replaces it. */
 #ifndef CQ_MACHINE_RELAY_H
 #define CQ_MACHINE_RELAY_H
 

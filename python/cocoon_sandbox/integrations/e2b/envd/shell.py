@@ -17,7 +17,7 @@ BASH = "/bin/bash"
 STANDARD_PATH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 PATH_BYTES = 4096
 RESTORE = 'eval "$COCOON_LOGIN"; unset COCOON_LOGIN'
-HANDOVER_SECONDS = 1  # a command that ends sooner costs no timer
+HANDOVER_SECONDS = 1  # a command that ends sooner costs no timer; if the replica dies in that time, the command has no time limit
 # Arguments: a pid, the first wait, and how many waits of 2 s follow. It ends soon after the process, whose pid may be reused.
 TIMER = """(sleep "$2" || exit; left=$3
 while kill -0 "$1" || exit; [ $((left -= 1)) -ge 0 ]; do sleep 2 || exit; done

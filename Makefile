@@ -96,13 +96,15 @@ COCOON_SIM    := $(BUILD)/cocoon-sim
 OPERATOR_LIB  := $(BUILD)/liboperator.a
 NODE_LIB      := $(BUILD)/libnode.a
 PLUGIN_LIB    := $(BUILD)/libplugin.a
+# The shared libarchive would bring libxml2 and ICU into what is shipped. Its tar reader needs neither.
+LIBARCHIVE    := $(or $(wildcard $(shell pkg-config --variable=libdir libarchive 2>/dev/null)/libarchive.a),-larchive)
 SUPPORT_LIB   := $(BUILD)/libsupport.a
 NODE_SUPPORT_LIB := $(BUILD)/libnodesupport.a
 SIMULATOR     := $(BUILD)/sim
 UNIT_FOLDERS  := $(sort $(patsubst test/unit/%/,%,$(dir $(UNIT_SOURCES))))
 # fuzz_<name>.c sees the library, fuzz_node_<name>.c and fuzz_operator_<name>.c a daemon as well.
 FUZZ_NAMES    := $(patsubst test/fuzz/fuzz_%.c,%,$(sort $(wildcard test/fuzz/fuzz_*.c)))
-FUZZ_PREFIXES := node_ operator_ guest_ image_ qemu_
+FUZZ_PREFIXES := node_ operator_ guest_ image_ qemu_ cp_
 UNIT_PROGRAMS := $(UNIT_FOLDERS:%=$(BUILD)/unit/%/all) $(patsubst %,$(BUILD)/unit/fuzz/%,all $(FUZZ_PREFIXES:=all))
 FUZZERS       := $(FUZZ_NAMES:%=$(BUILD)/fuzz/%)
 
@@ -152,6 +154,7 @@ $(BUILD)/obj/test/unit/%.o: CFLAGS += -O0 -U_FORTIFY_SOURCE
 $(BUILD)/obj/test/fuzz/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/fuzz/fuzz_node_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon
 $(BUILD)/obj/test/fuzz/fuzz_plugin_%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
+$(BUILD)/obj/test/fuzz/fuzz_cp_%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
 $(BUILD)/obj/test/fuzz/fuzz_operator_%.o: EXTRA_CFLAGS = -Itest -Icocoon-operator
 
 # The assembler embeds the script, so the compiler does not list it as a dependency.
@@ -204,6 +207,8 @@ $(OPERATOR): $(BUILD)/obj/cocoon-operator/main.o $(OPERATOR_LIB) $(LIB)
 $(NODE_AGENT): $(BUILD)/obj/vk-cocoon/main.o $(NODE_LIB) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+$(PLUGIN): private LDLIBS := $(LIBARCHIVE) $(LDLIBS)
+$(BUILD)/unit/plugin/% $(BUILD)/unit/fuzz/cp_% $(BUILD)/fuzz/cp_%: private LDLIBS := $(LIBARCHIVE) $(LDLIBS)
 $(PLUGIN): $(BUILD)/obj/kubectl-cocoon/main.o $(PLUGIN_LIB) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
@@ -273,11 +278,15 @@ $(BUILD)/unit/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_DRIVER) $
 	$(link_fuzz)
 $(BUILD)/unit/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_DRIVER) $(OPERATOR_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
+$(BUILD)/unit/fuzz/cp_%: $(BUILD)/obj/test/fuzz/fuzz_cp_%.o $(FUZZ_DRIVER) $(PLUGIN_LIB) $(SUPPORT_LIB) $(TEST_LIB)
+	$(link_fuzz)
 $(BUILD)/unit/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_DRIVER) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
 $(BUILD)/fuzz/node_%: $(BUILD)/obj/test/fuzz/fuzz_node_%.o $(FUZZ_SHARED) $(NODE_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
 $(BUILD)/fuzz/operator_%: $(BUILD)/obj/test/fuzz/fuzz_operator_%.o $(FUZZ_SHARED) $(OPERATOR_LIB) $(SUPPORT_LIB) $(TEST_LIB)
+	$(link_fuzz)
+$(BUILD)/fuzz/cp_%: $(BUILD)/obj/test/fuzz/fuzz_cp_%.o $(FUZZ_SHARED) $(PLUGIN_LIB) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)
 $(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $(TEST_LIB)
 	$(link_fuzz)

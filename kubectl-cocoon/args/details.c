@@ -40,9 +40,17 @@ static const char *const details[KC_HELP + 1] = {
         "the guest, and wakes it if it is idle, but not after `suspend`. Only open connections keep it\n"
         "awake. Up to 256 are forwarded at once. If the sandbox is deleted, the next one ends the command.\n",
     [KC_CP] = "If the destination is a directory, the source is copied into it. A source of the form DIRECTORY/.\n"
-              "copies only the directory's contents. An upload keeps symbolic links and the permissions of\n"
-              "files, but not their owners. If it is interrupted, it may leave a partial file. A download runs\n"
-              "`kubectl cp`, which keeps neither links nor permissions. A local path cannot contain a colon.\n",
+              "copies only the directory's contents. Begin a local path that has a colon with ./ or /.\n"
+              "\n"
+              "Hard links, symbolic links and permissions are kept, but not owners, times and set-id bits.\n"
+              "Existing files and directories keep their permissions and owners. Sockets, pipes and devices are\n"
+              "skipped with a warning. If anything else cannot be copied, the command copies the rest, names what\n"
+              "is missing, and fails.\n"
+              "\n"
+              "A download follows a source that is a symbolic link. It writes only inside its destination, and\n"
+              "skips links that could lead outside the copy with a warning.\n"
+              "\n"
+              "A guest that cannot run cocoon-guest needs `tar`, which gives existing files the source's permissions.\n",
     [KC_DELETE] = "A sandbox from `create` or from a pool is not saved, so only the snapshots that you have taken\n"
                   "remain. A set whose snapshotPolicy is `always` or `main-only` is saved first, and `restore SET\n"
                   "latest` brings it back.\n"

@@ -20,18 +20,22 @@ bool kc_command_is_session(enum kc_command command) {
     return kc_command_runs_program(command) || command == KC_CP || command == KC_PORT_FORWARD || command == KC_LOGS;
 }
 
+/* As in Docker, a path that begins with / or . is local, whatever follows. */
+static bool is_remote(const char *word) {
+    return strchr(word, ':') && *word != '/' && *word != '.';
+}
+
 static int split_copy(struct kc_arguments *arguments, struct cc_err *err) {
     struct kc_session_arguments *session = &arguments->session;
 
     if (arguments->name_count != 2)
         return cc_err_set(err, CC_INVALID, COPY_SYNTAX);
-    session->is_upload = !strchr(arguments->names[0], ':');
+    session->is_upload = !is_remote(arguments->names[0]);
     const char *remote = arguments->names[session->is_upload], *colon = strchr(remote, ':');
 
     session->local_path = arguments->names[!session->is_upload];
-    /* kubectl takes each word with a colon for a path in a pod. */
-    if (!colon || strchr(session->local_path, ':'))
-        return cc_err_set(err, CC_INVALID, COPY_SYNTAX "; the local path cannot contain a colon");
+    if (!colon || !is_remote(remote) || is_remote(session->local_path))
+        return cc_err_set(err, CC_INVALID, COPY_SYNTAX "; begin a local path that has a colon with ./ or /");
     if (!colon[1] || !*session->local_path || cc_text_equal(session->local_path, "-"))
         return cc_err_set(err, CC_INVALID, "cp needs a path on each side; for a stream, run tar with `exec -i`");
     session->remote = remote;

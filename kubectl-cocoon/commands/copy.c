@@ -1,61 +1,39 @@
 /* `kubectl cocoon cp`. */
 #include "commands/commands.h"
 
-#include <libgen.h>
 #include <string.h>
-#include <sys/stat.h>
 
-#include "base/text.h"
-#include "cluster/kubectl_exec.h"
+#include "cluster/cluster.h"
 #include "commands/main_pod.h"
+#include "files/download.h"
 #include "files/upload.h"
 #include "meta/vm_name.h"
 
-#define KUBECTL_FAILED 1
-
-/* As in Docker, a download goes into an existing directory. kubectl does not do that. */
-static const char *download_target(const char *remote_path, const char *local_path, struct cc_arena *arena) {
-    const char *name = basename(cc_arena_strdup(arena, remote_path));
-    struct stat status;
-
-    if (stat(local_path, &status) != 0 || !S_ISDIR(status.st_mode) || cc_text_equal(name, ".."))
-        return local_path;
-    return cc_arena_printf(arena, "%s/%s", local_path, name);
-}
-
-/* kubectl reports success for the download of a missing path. A guest without `test` passes. */
-CC_YIELDS static int check_source(struct kc_app *app, const char *pod, const char *path, struct cc_err *err) {
-    int exit_code = 0;
-    int rc = kc_kubectl_test_path(app, pod, "-e", path, &exit_code, err);
-
-    if (rc != 0 || exit_code != KUBECTL_FAILED)
-        return rc;
-    rc = kc_main_pod_check_exec(app, pod, err);
-    return rc != 0 ? rc
-                   : cc_err_set(err, CC_NOT_FOUND, "cannot copy %s: the guest has no such path, or did not respond",
-                                app->arguments.session.remote);
-}
-
-CC_YIELDS static int copy(struct kc_app *app, const char *pod, struct cc_err *err) {
+CC_YIELDS static int copy(struct kc_app *app, struct kc_guest_files *guest, struct cc_err *err) {
     const struct kc_session_arguments *session = &app->arguments.session;
-    const char *path = strchr(session->remote, ':') + 1;
+    const char *remote_path = strchr(session->remote, ':') + 1;
+    struct kc_omissions omissions = {.out = app->progress};
+    int rc = session->is_upload ? kc_upload(guest, session->local_path, remote_path, &omissions, err)
+                                : kc_download(guest, remote_path, session->local_path, &omissions, err);
 
-    if (session->is_upload)
-        return kc_upload(app, pod, session->local_path, path, err);
-    struct cc_strlist words = {0};
-    int rc = check_source(app, pod, path, err);
-
-    if (rc != 0)
-        return rc;
-    cc_strlist_add(&words, &app->arena, "--");
-    cc_strlist_add(&words, &app->arena, cc_arena_printf(&app->arena, "%s:%s", pod, path));
-    cc_strlist_add(&words, &app->arena, download_target(path, session->local_path, &app->arena));
-    return kc_kubectl_run(app, "cp", &words, &app->exit_code, err);
+    if (rc == 0 && omissions.failures > 0)
+        return cc_err_set(err, CC_IO, "not everything was copied: %zu %s failed", omissions.failures,
+                          omissions.failures == 1 ? "path has" : "paths have");
+    return rc;
 }
 
 int kc_copy(struct kc_app *app, struct cc_err *err) {
-    const char *set = app->arguments.names[0];
-    int rc = kc_main_pod_await(app, set, err);
+    const char *name = app->arguments.names[0];
+    const struct cc_cocoonset *set = nullptr;
+    struct kc_guest_files *guest = nullptr;
+    int rc = kc_main_pod_await(app, name, err);
 
-    return rc != 0 ? rc : copy(app, cc_agent_pod_name(set, 0, &app->arena), err);
+    if (rc != 0 || (rc = kc_get_set(app, name, &set, err)) != 0)
+        return rc;
+    rc = kc_guest_files_open(app, cc_agent_pod_name(name, 0, &app->arena), set->base.meta.uid, &guest, err);
+    if (rc == 0)
+        rc = copy(app, guest, err);
+    kc_guest_files_free(guest);
+    cc_object_unref(&set->base);
+    return rc;
 }

@@ -1,127 +1,99 @@
 #include "files/upload.h"
 
 #include <errno.h>
-#include <libgen.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "cluster/kubectl_exec.h"
-#include "files/tar_entry.h"
+#include "files/pack.h"
+#include "files/place.h"
+#include "files/source_file.h"
 
-struct upload {
-    const char *source;
-    const char *name; /* of the source in the archive; "." = only its contents */
-    struct cc_buf header;
-    char *chunk;
-};
+CC_YIELDS static int choose_place(struct kc_guest_files *guest, const char *local_path, bool is_directory,
+                                  const char *path, struct cc_arena *arena, struct kc_place *ret, struct cc_err *err) {
+    enum kc_guest_kind kind = KC_GUEST_UNKNOWN;
+    int rc = kc_guest_files_inspect(guest, path, &kind, err);
 
-/* Only an empty directory has an entry. With one, tar would replace a file or link of that name, such as /lib, and
- * change the mode and owner of a directory that exists. fts_number is 1 for a directory that has content. */
-static bool is_sent(const struct upload *upload, const FTSENT *entry) {
-    if (entry->fts_info == FTS_DP)
-        return entry->fts_number == 0 && (entry->fts_level > 0 || !cc_text_equal(upload->name, "."));
-    if (!kc_entry_is_ordinary(entry))
-        fprintf(stderr, "warning: %s is left out, because it is not a file, directory or symbolic link\n",
-                entry->fts_path);
-    return kc_entry_is_ordinary(entry) && entry->fts_info != FTS_D;
+    *ret = kind == KC_GUEST_DIRECTORY ? kc_place_inside(path, local_path, arena) : kc_place_at(path, arena);
+    if (rc != 0 || kind == KC_GUEST_DIRECTORY)
+        return rc;
+    if (kind == KC_GUEST_FILE && is_directory)
+        return cc_err_set(err, CC_INVALID, "cannot copy a directory to %s: that is a file; choose another path", path);
+    if (!is_directory && cc_text_ends_with(path, "/"))
+        *ret = kc_place_inside(path, local_path, arena);
+    if (kind == KC_GUEST_MISSING && (rc = kc_guest_files_inspect(guest, ret->directory, &kind, err)) == 0 &&
+        kind == KC_GUEST_MISSING)
+        return cc_err_set(err, CC_INVALID, "cannot copy to %s: the guest has no directory %s; create it first", path,
+                          ret->directory);
+    return rc;
 }
 
-CC_YIELDS static int add_entry(struct upload *upload, const FTSENT *entry, const struct cc_writer *sink,
+/* A guest that has stopped reading says why. */
+CC_YIELDS static int finish(struct kc_guest_files *guest, int rc, struct cc_err *err) {
+    if (rc != 0 && rc != CC_GONE)
+        return rc;
+    int outcome = kc_guest_files_finish(guest, err);
+
+    return outcome == 0 && rc != 0 ? cc_err_set(err, CC_IO, "the guest has not read all files") : outcome;
+}
+
+CC_YIELDS static int send_file(struct kc_guest_files *guest, const char *local_path, const struct kc_place *place,
                                struct cc_err *err) {
-    const char *below = entry->fts_path + strlen(upload->source);
-    char *name cc_cleanup(cc_free_p) =
-        cc_xasprintf("%s%s%s", upload->name, entry->fts_level > 0 ? "/" : "", below + strspn(below, "/"));
-    char target[PATH_MAX];
-    int rc = kc_entry_make_header(entry, name, entry->fts_statp->st_mode & ACCESSPERMS, &upload->header, target, err);
-
-    if (rc == 0)
-        rc = sink->write(sink->ctx, upload->header.data, upload->header.len, err);
-    return rc != 0 ? rc : kc_entry_write_content(entry, sink, upload->chunk, err);
-}
-
-CC_YIELDS static int write_archive(void *ctx, const struct cc_writer *sink, struct cc_err *err) {
-    struct upload *upload = ctx;
-    FTS *tree = fts_open((char *[]){(char *)upload->source, nullptr}, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
+    char *path cc_cleanup(cc_free_p) = kc_place_path(place);
+    struct kc_source_file file cc_cleanup(kc_source_file_close);
+    struct cc_writer sink;
     int rc = 0;
 
-    for (FTSENT *entry; tree && rc == 0 && (entry = fts_read(tree));) {
-        rc = kc_entry_check_readable(entry, err);
-        if (rc != 0 || !is_sent(upload, entry))
-            continue;
-        for (FTSENT *above = entry->fts_parent; above->fts_level >= 0; above = above->fts_parent)
-            above->fts_number = 1;
-        rc = add_entry(upload, entry, sink, err);
+    if (kc_source_file_open(&file, local_path) &&
+        (rc = kc_guest_files_write(guest, path, file.bytes, file.mode, &sink, err)) == 0)
+        rc = kc_source_file_send(&file, &sink, err);
+    return file.failure ? cc_err_set(err, CC_IO, "cannot copy %s: %s", local_path, file.failure)
+                        : finish(guest, rc, err);
+}
+
+CC_YIELDS static int send_tree(struct kc_guest_files *guest, struct kc_pack *pack, struct cc_err *err) {
+    for (;;) {
+        struct cc_writer sink;
+        bool is_complete = false;
+        int rc = kc_guest_files_unpack(guest, pack->destination, &sink, err);
+
+        if (rc == 0)
+            rc = kc_pack(pack, &sink, &is_complete, err);
+        if (rc != 0 || is_complete)
+            return finish(guest, rc, err);
+        if ((rc = kc_guest_files_abandon(guest, err)) != 0)
+            return rc;
     }
-    /* At the end of the walk, fts_read sets errno to 0. */
-    if (rc == 0 && errno != 0)
-        rc = cc_err_set(err, CC_IO, "read %s: %s", upload->source, strerror(errno));
-    if (tree)
-        fts_close(tree);
-    cc_buf_clear(&upload->header);
-    cc_tar_write_end(&upload->header);
-    return rc != 0 ? rc : sink->write(sink->ctx, upload->header.data, upload->header.len, err);
 }
 
-/* "." for a path that names no entry of a directory. */
-static const char *last_name(const char *path, struct cc_arena *arena) {
-    const char *name = basename(cc_arena_strdup(arena, path));
-
-    return cc_text_equal(name, "..") || cc_text_equal(name, "/") ? "." : name;
-}
-
-static int check_source(const char *path, bool *ret_is_directory, struct cc_err *err) {
+int kc_upload(struct kc_guest_files *guest, const char *local_path, const char *remote_path,
+              struct kc_omissions *omissions, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    bool has_tools = kc_guest_files_has_tools(guest);
+    struct kc_place place;
     struct stat status;
 
-    if (lstat(path, &status) != 0)
-        return cc_err_set(err, CC_IO, "cannot copy %s: %s", path, strerror(errno));
-    *ret_is_directory = S_ISDIR(status.st_mode);
-    if (stat(path, &status) == 0 && !S_ISDIR(status.st_mode) && !S_ISREG(status.st_mode))
+    if (lstat(local_path, &status) != 0)
+        return cc_err_set(err, CC_IO, "cannot copy %s: %s", local_path, strerror(errno));
+    mode_t type = status.st_mode;
+
+    if (stat(local_path, &status) == 0 && !S_ISDIR(status.st_mode) && !S_ISREG(status.st_mode))
         return cc_err_set(err, CC_INVALID, "cannot copy %s: it is not a file or directory; for a stream, use `exec -i`",
-                          path);
-    return 0;
-}
+                          local_path);
+    int rc = choose_place(guest, local_path, S_ISDIR(type), remote_path, &arena, &place, err);
 
-/* *ret_is_directory: whether the guest has a directory there. A guest without `test -e` refuses a clash itself. */
-CC_YIELDS static int check_destination(struct kc_app *app, const char *pod, const char *path, bool copies_directory,
-                                       bool *ret_is_directory, struct cc_err *err) {
-    int code = 0;
-    int rc = kc_kubectl_test_path(app, pod, "-d", path, &code, err);
-
-    *ret_is_directory = code == 0;
-    if (rc != 0 || *ret_is_directory)
-        return rc;
-    if (!copies_directory)
-        return cc_text_ends_with(path, "/")
-                   ? cc_err_set(err, CC_INVALID, "cannot copy to %s: the guest has no such directory; create it first",
-                                path)
-                   : 0;
-    rc = kc_kubectl_test_path(app, pod, "-e", path, &code, err);
-    return rc == 0 && code == 0
-               ? cc_err_set(err, CC_INVALID, "cannot copy a directory to %s: that is a file; choose another path", path)
-               : rc;
-}
-
-int kc_upload(struct kc_app *app, const char *pod, const char *local_path, const char *remote_path,
-              struct cc_err *err) {
-    struct cc_arena *arena = &app->arena;
-    bool copies_directory = false, goes_inside = false;
-    int rc = check_source(local_path, &copies_directory, err);
-
-    if (rc == 0)
-        rc = check_destination(app, pod, remote_path, copies_directory, &goes_inside, err);
     if (rc != 0)
         return rc;
-    const char *directory = goes_inside ? remote_path : dirname(cc_arena_strdup(arena, remote_path));
-    const char *const command[] = {"tar", "-xmf", "-", "-C", directory, nullptr};
-    struct upload upload = {.source = local_path,
-                            .name = last_name(goes_inside ? local_path : remote_path, arena),
-                            .chunk = CC_ARENA_ARRAY(arena, char, KC_ENTRY_CHUNK_BYTES)};
+    if (S_ISREG(type) && has_tools)
+        return send_file(guest, local_path, &place, err);
+    struct kc_pack pack = {.source = local_path,
+                           .name = place.name,
+                           .guest = has_tools ? nullptr : guest,
+                           .destination = place.directory,
+                           .omissions = omissions};
 
-    cc_buf_init(&upload.header, CC_TAR_PAX_BYTES_MAX);
-    rc = kc_kubectl_feed(app, pod, command, &(struct kc_input){write_archive, &upload}, &app->exit_code, err);
-    cc_buf_done(&upload.header);
+    rc = send_tree(guest, &pack, err);
+    kc_name_set_done(&pack.left_out);
     return rc;
 }

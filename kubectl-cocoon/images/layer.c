@@ -12,7 +12,7 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
-#include "files/tar_entry.h"
+#include "images/tar_entry.h"
 
 /* The directory is walked twice: first without `out`, so that a refusal costs no copy. */
 struct walk {

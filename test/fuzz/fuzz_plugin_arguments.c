@@ -29,7 +29,8 @@ static void check_copy(const struct kc_session_arguments *session) {
     const char *start = session->remote + session->name_offset;
     char *name cc_cleanup(cc_free_p) = cc_xstrndup(start, strcspn(start, ":"));
 
-    fuzz_require(cc_name_is_dns1123_subdomain(name) && start[strlen(name)] == ':' && !strchr(session->local_path, ':'));
+    fuzz_require(cc_name_is_dns1123_subdomain(name) && start[strlen(name)] == ':');
+    fuzz_require(!strchr(session->local_path, ':') || strchr("./", session->local_path[0]));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

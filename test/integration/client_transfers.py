@@ -164,17 +164,20 @@ def mount_points_are_written(user, box):
 
 
 def downloads_keep_owners_and_mounts(user, box):
-    top = local(user, "owned", file=("old", 0o600), behind=("old", 0o644), mounted=("", 0o644))
-    os.chown(top / "file", NOBODY, NOBODY)
+    def by_plugin(source, target):
+        expect("the plugin's result", user.run("kubectl", "cocoon", "cp", f"{box.name}:{source}", target), (0, "", ""))
     box.write("/fresh", "new")
-    box.download("/fresh", top / "file")
-    expect("the owner", ((top / "file").stat().st_uid, (top / "file").stat().st_gid), (NOBODY, NOBODY))
-    subprocess.run(["mount", "--bind", top / "behind", top / "mounted"], check=True)
-    try:
-        box.download("/fresh", top / "mounted")
-    finally:
-        subprocess.run(["umount", top / "mounted"], check=True)
-    expect("the mounted file", ((top / "behind").read_text(), len(list(top.iterdir()))), ("new", 3))
+    for download in (box.download, by_plugin):
+        top = local(user, f"owned-{download.__name__}", file=("old", 0o600), behind=("old", 0o644), mounted=("", 0o644))
+        os.chown(top / "file", NOBODY, NOBODY)
+        download("/fresh", top / "file")
+        expect("the owner", ((top / "file").stat().st_uid, (top / "file").stat().st_gid), (NOBODY, NOBODY))
+        subprocess.run(["mount", "--bind", top / "behind", top / "mounted"], check=True)
+        try:
+            download("/fresh", top / "mounted")
+        finally:
+            subprocess.run(["umount", top / "mounted"], check=True)
+        expect("the mounted file", ((top / "behind").read_text(), len(list(top.iterdir()))), ("new", 3))
 
 
 def existing_files_keep_their_owner(user, box):

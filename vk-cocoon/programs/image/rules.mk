@@ -1,8 +1,6 @@
 IMAGE_SOURCES := $(sort $(wildcard vk-cocoon/programs/image/*.c))
 COCOON_IMAGE  := $(BUILD)/cocoon-image
 IMAGE_LIB     := $(BUILD)/libimage.a
-# The shared libarchive would bring libxml2 and ICU into the node's container image. Its tar reader needs neither.
-LIBARCHIVE    := $(or $(wildcard $(shell pkg-config --variable=libdir libarchive 2>/dev/null)/libarchive.a),-larchive)
 
 IMAGE_SUPPORT_SOURCES := test/support/image/fixture.c
 IMAGE_TEST_INPUTS     := $(call objects,$(IMAGE_SUPPORT_SOURCES)) $(IMAGE_LIB) $(TEST_LIB)

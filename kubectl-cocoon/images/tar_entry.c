@@ -1,4 +1,4 @@
-#include "files/tar_entry.h"
+#include "images/tar_entry.h"
 
 #include <errno.h>
 #include <fcntl.h>

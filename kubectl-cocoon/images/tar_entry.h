@@ -1,6 +1,6 @@
 /* A local file, directory or symbolic link, from a physical walk with fts(3), as an entry of a tar archive. */
-#ifndef KC_FILES_TAR_ENTRY_H
-#define KC_FILES_TAR_ENTRY_H
+#ifndef KC_IMAGES_TAR_ENTRY_H
+#define KC_IMAGES_TAR_ENTRY_H
 
 #include <fts.h>
 #include <limits.h>

@@ -1,0 +1,282 @@
+#include "files/extract.h"
+
+#include <archive.h>
+#include <archive_entry.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "base/text.h"
+#include "files/link_guard.h"
+#include "files/local_tree.h"
+#include "files/name_set.h"
+
+#define CHUNK_BYTES ((size_t)256 << 10)
+
+/* A path is relative to the place's directory, and begins with the place's name. */
+struct extractor {
+    struct kc_extraction *extraction;
+    const struct cc_reader *reader;
+    struct cc_err read_error;
+    struct archive *archive;
+    char *chunk;
+
+    char *top_name; /* in the archive */
+    const struct kc_place *place;
+    struct kc_local_tree *tree;
+    struct kc_link_guard guard;
+    struct kc_name_set written; /* only these files can get further names, so that none of the user's own does */
+    size_t name_bytes;
+    char *pending; /* the path of a complete draft, which the next entry may withdraw */
+    char *blocked; /* the last directory that has failed, with a final slash */
+};
+
+CC_YIELDS static la_ssize_t on_read(struct archive *archive CC_UNUSED, void *ctx, const void **ret) {
+    struct extractor *extractor = ctx;
+    struct cc_err err = {0};
+    size_t count = 0;
+
+    if (extractor->read_error.code != 0)
+        return -1;
+    if (extractor->reader->read(extractor->reader->ctx, extractor->chunk, CHUNK_BYTES, &count, &err) != 0) {
+        extractor->read_error = err;
+        return -1;
+    }
+    extractor->extraction->has_ended |= count == 0;
+    *ret = extractor->chunk;
+    return (la_ssize_t)count;
+}
+
+static int refuse(const char *cause, const char *name, struct cc_err *err) {
+    return cc_err_set(err, CC_PROTOCOL, "the guest's archive is refused: %s%s%.300s", cause, *name ? ": " : "", name);
+}
+
+static int read_failure(const struct extractor *extractor, struct cc_err *err) {
+    if (extractor->read_error.code == 0)
+        return refuse("it is damaged", cc_text_or(archive_error_string(extractor->archive), ""), err);
+    if (err)
+        *err = extractor->read_error;
+    return extractor->read_error.code;
+}
+
+/* As the user would write it. The caller frees it. */
+static char *shown_path(const struct extractor *extractor, const char *path) {
+    return kc_place_path(
+        &(struct kc_place){extractor->place->directory, cc_text_starts_with(path, "./") ? path + 2 : path});
+}
+
+static int skip(const struct extractor *extractor, const char *path, const char *reason) {
+    char *shown cc_cleanup(cc_free_p) = shown_path(extractor, path);
+
+    kc_omissions_skip(extractor->extraction->omissions, shown, reason);
+    return 0;
+}
+
+static int omit(const struct extractor *extractor, const char *path, const char *cause) {
+    char *shown cc_cleanup(cc_free_p) = shown_path(extractor, path);
+
+    kc_omissions_fail(extractor->extraction->omissions, shown, cause);
+    return 0;
+}
+
+/* For the errno of a call of the local tree. */
+static int fail(const struct extractor *extractor, const char *path, struct cc_err *err) {
+    int cause = errno;
+
+    omit(extractor, path, cause == EEXIST ? "a socket, pipe or device is in its place" : strerror(cause));
+    return cause == ENOSPC || cause == EDQUOT ? cc_err_set(err, CC_IO, "the copy has stopped, because the disk is full")
+                                              : 0;
+}
+
+/* Without the ./ at its start and the slash at its end. "" for ".". The caller frees it. */
+static char *plain_name(const char *name) {
+    name += cc_text_starts_with(name, "./") ? 2 : cc_text_equal(name, ".");
+    return cc_xstrndup(name, strlen(name) - cc_text_ends_with(name, "/"));
+}
+
+/* NULL unless the name is below the first entry's. The caller frees it. */
+static char *path_of(const struct extractor *extractor, const char *archived_name) {
+    char *name cc_cleanup(cc_free_p) = plain_name(archived_name);
+    size_t top_bytes = strlen(extractor->top_name);
+
+    if (strncmp(name, extractor->top_name, top_bytes) != 0 || (top_bytes > 0 && name[top_bytes] != '/'))
+        return nullptr;
+    const char *below = name + top_bytes + (top_bytes > 0);
+    char *enclosed cc_cleanup(cc_free_p) = cc_xasprintf("/%s/", below);
+
+    if (strstr(enclosed, "//") || strstr(enclosed, "/./") || strstr(enclosed, "/../"))
+        return nullptr;
+    return cc_xasprintf("%s/%s", extractor->place->name, below);
+}
+
+CC_YIELDS static int receive_file(struct extractor *extractor, const char *path, mode_t mode, struct cc_err *err) {
+    const void *bytes;
+    size_t count;
+    int status;
+
+    if (!kc_local_tree_begin_file(extractor->tree, path, mode))
+        return fail(extractor, path, err);
+    while ((status = archive_read_data_block(extractor->archive, &bytes, &count, &(la_int64_t){0})) == ARCHIVE_OK) {
+        if (!kc_local_tree_append(extractor->tree, bytes, count))
+            return fail(extractor, path, err);
+    }
+    if (status != ARCHIVE_EOF)
+        return read_failure(extractor, err);
+    extractor->pending = cc_xstrdup(path);
+    return 0;
+}
+
+static int install_pending(struct extractor *extractor, struct cc_err *err) {
+    char *path cc_cleanup(cc_free_p) = cc_take(extractor->pending);
+
+    if (!path)
+        return 0;
+    if (!kc_local_tree_install_file(extractor->tree))
+        return fail(extractor, path, err);
+    kc_name_set_add(&extractor->written, path);
+    return 0;
+}
+
+static int make_directory(struct extractor *extractor, const char *path, mode_t mode, struct cc_err *err) {
+    if (kc_local_tree_make_directory(extractor->tree, path, mode))
+        return 0;
+    int rc = fail(extractor, path, err);
+
+    free(extractor->blocked);
+    extractor->blocked = cc_xasprintf("%s/", path);
+    return rc;
+}
+
+static int make_symlink(struct extractor *extractor, const char *path, const char *target, struct cc_err *err) {
+    if (kc_local_tree_has_symlink(extractor->tree, path, target))
+        return 0;
+    if (!kc_link_guard_admits(&extractor->guard, path, target))
+        return skip(extractor, path, KC_SKIPPED_OUTWARD);
+    return kc_local_tree_make_symlink(extractor->tree, path, target) ? 0 : fail(extractor, path, err);
+}
+
+static int make_hard_link(struct extractor *extractor, const char *path, const char *first_name, mode_t mode,
+                          struct cc_err *err) {
+    char *first cc_cleanup(cc_free_p) = path_of(extractor, first_name);
+
+    if (!first || !kc_name_set_has(&extractor->written, first))
+        return omit(extractor, path, "it is a hard link to a file that was not copied");
+    return kc_local_tree_make_hard_link(extractor->tree, path, first, mode) ? 0 : fail(extractor, path, err);
+}
+
+CC_YIELDS static int create(struct extractor *extractor, struct archive_entry *entry, const char *path,
+                            struct cc_err *err) {
+    mode_t mode = archive_entry_perm(entry) & ACCESSPERMS;
+
+    if (extractor->blocked && cc_text_starts_with(path, extractor->blocked))
+        return 0;
+    if (strlen(path) >= PATH_MAX)
+        return omit(extractor, path, strerror(ENAMETOOLONG));
+    if (archive_entry_hardlink(entry))
+        return make_hard_link(extractor, path, archive_entry_hardlink(entry), mode, err);
+    switch (archive_entry_filetype(entry)) {
+    case AE_IFREG:
+        /* No honest guest sends one, and its blocks would not be its content. */
+        if (archive_entry_sparse_count(entry) > 0)
+            return refuse("a file is in a sparse format", path, err);
+        return receive_file(extractor, path, mode, err);
+    case AE_IFDIR:
+        return make_directory(extractor, path, mode | (archive_entry_perm(entry) & S_ISVTX), err);
+    case AE_IFLNK:
+        return make_symlink(extractor, path, cc_text_or(archive_entry_symlink(entry), ""), err);
+    case AE_IFIFO:
+    case AE_IFCHR:
+    case AE_IFBLK:
+        return skip(extractor, path, KC_SKIPPED_SPECIAL);
+    default:
+        return omit(extractor, path, "its type is unknown");
+    }
+}
+
+CC_YIELDS static int extract_top(struct extractor *extractor, struct archive_entry *entry, const char *name,
+                                 struct cc_err *err) {
+    mode_t type = archive_entry_hardlink(entry) ? 0 : archive_entry_filetype(entry);
+    const struct kc_extraction *extraction = extractor->extraction;
+
+    if (type != AE_IFREG && type != AE_IFDIR)
+        return refuse("the source is not a file or directory", "", err);
+    extractor->place = type == AE_IFDIR ? &extraction->for_directory : &extraction->for_file;
+    extractor->top_name = plain_name(name);
+    if (!(extractor->tree = kc_local_tree_open(extractor->place->directory)))
+        return cc_err_set(err, CC_IO, "cannot copy to %s: %s", extractor->place->directory, strerror(errno));
+    extractor->guard.directory = kc_local_tree_fd(extractor->tree);
+    return create(extractor, entry, extractor->place->name, err);
+}
+
+/* A pipe with the name of the file before it withdraws that file; the guest's message says why. */
+static bool withdraws_pending(const struct extractor *extractor, struct archive_entry *entry, const char *path) {
+    return extractor->pending && archive_entry_filetype(entry) == AE_IFIFO &&
+           cc_text_equal(extractor->pending, path ? path : extractor->place->name);
+}
+
+CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_entry *entry, struct cc_err *err) {
+    const char *name = cc_text_or(archive_entry_pathname(entry), "");
+
+    extractor->name_bytes += strlen(name) + KC_EXTRACT_ENTRY_BYTES;
+    if (extractor->name_bytes > KC_EXTRACT_NAME_BYTES_MAX)
+        return cc_err_set(err, CC_LIMIT, "the names of the files exceed %zu MiB; copy the directory in parts",
+                          KC_EXTRACT_NAME_BYTES_MAX >> 20);
+    if (!extractor->place)
+        return extract_top(extractor, entry, name, err);
+    char *path cc_cleanup(cc_free_p) = path_of(extractor, name);
+
+    if (withdraws_pending(extractor, entry, path)) {
+        char *withdrawn cc_cleanup(cc_free_p) = cc_take(extractor->pending);
+
+        kc_local_tree_discard_file(extractor->tree);
+        return omit(extractor, withdrawn, "the guest could not read all of it");
+    }
+    int rc = install_pending(extractor, err);
+
+    if (rc != 0)
+        return rc;
+    if (!path || extractor->place == &extractor->extraction->for_file)
+        return refuse("a name could lead outside the target", name, err);
+    return create(extractor, entry, path, err);
+}
+
+CC_YIELDS static int extract_all(struct extractor *extractor, struct cc_err *err) {
+    int status = archive_read_open(extractor->archive, extractor, nullptr, on_read, nullptr);
+
+    /* A warning is about a name that is not in the locale's encoding. */
+    for (struct archive_entry *entry; status == ARCHIVE_OK || status == ARCHIVE_WARN;) {
+        status = archive_read_next_header(extractor->archive, &entry);
+        int rc = status == ARCHIVE_OK || status == ARCHIVE_WARN ? extract_entry(extractor, entry, err) : 0;
+
+        if (rc != 0)
+            return rc;
+    }
+    if (status != ARCHIVE_EOF || extractor->read_error.code != 0)
+        return read_failure(extractor, err);
+    extractor->extraction->has_ended = true;
+    return extractor->place ? install_pending(extractor, err) : refuse("it is empty", "", err);
+}
+
+int kc_extract(struct kc_extraction *extraction, const struct cc_reader *archive, struct cc_err *err) {
+    struct extractor extractor = {
+        .extraction = extraction, .reader = archive, .archive = archive_read_new(), .chunk = cc_xmalloc(CHUNK_BYTES)};
+
+    cc_assert(extractor.archive);
+    archive_read_support_format_tar(extractor.archive);
+    int rc = extract_all(&extractor, err);
+
+    for (const char *path; extractor.tree && (path = kc_local_tree_set_modes(extractor.tree));)
+        omit(&extractor, path, "its mode could not be set");
+    kc_local_tree_close(extractor.tree);
+    kc_link_guard_done(&extractor.guard);
+    kc_name_set_done(&extractor.written);
+    archive_read_free(extractor.archive);
+    free(extractor.chunk);
+    free(extractor.top_name);
+    free(extractor.pending);
+    free(extractor.blocked);
+    return rc;
+}

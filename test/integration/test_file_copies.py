@@ -404,10 +404,10 @@ def random_trees(case):
 
 
 def real_projects(case):
-    """This repository, and the target/ of a small crate."""
+    """This repository, and the target/ of a small Rust program."""
     with (user := start(case)).claim() as box:
         trees = Side(user)
-        trees.run('git clone -q --no-local --depth=20 "$1" repository; cargo new -q --vcs=none crate; cd crate; cargo build -q --offline', REPO)
+        trees.run('git clone -q --no-local --depth=20 "$1" repository; cargo new -q --vcs=none hello; cd hello; cargo build -q --offline', REPO)
         before = trees.describe()
         assert any(text.startswith("= ") for text in before.values()), "Cargo has made no hard link"
         for copy in (by_plugin, by_client):
@@ -417,7 +417,7 @@ def real_projects(case):
             expect("the download", copy(user, box, False, f"{far.path}/t", f"{near.path}/t", False), (True, ""))
             for side in (far, near):
                 expect("the differences", sorted(side.describe("t").items() ^ before.items()), [])
-                expect("git status, and the program", side.run("git -C t/repository status --short; t/crate/target/debug/crate"), "Hello, world!\n")
+                expect("git status, and the program", side.run("git -C t/repository status --short; t/hello/target/debug/hello"), "Hello, world!\n")
         print(f"     {len(before)} entries went in and out unchanged, by both clients", flush=True)
 
 

@@ -5,10 +5,10 @@
 #include "api/pod.h"
 #include "cluster/context.h"
 
-#define KC_WAIT_POLL_MS 1000              /* the longest interval */
-#define KC_WAIT_LOST_MAX 30               /* probes in a row that may fail: an API server that restarts is waited for */
-#define KC_WAIT_STAGE_MS INT64_C(3600000) /* a node prepares an image for this long, and some stages have no figures   \
-                                           */
+#define KC_WAIT_POLL_MS 1000 /* the longest interval */
+#define KC_WAIT_LOST_MAX 30  /* probes in a row that may fail: an API server that restarts is waited for */
+/* A node prepares an image for this long, and some stages have no figures. */
+#define KC_WAIT_STAGE_MS INT64_C(3600000)
 
 struct kc_progress {
     bool is_done;

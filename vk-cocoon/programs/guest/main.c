@@ -11,6 +11,7 @@
 #include "agent/session.h"
 #include "init/init.h"
 #include "system/sync.h"
+#include "init/renew.h"
 #include "init/trim.h"
 #include "modules/modprobe.h"
 #include "process/mounted.h"
@@ -22,7 +23,6 @@
 #include "setup/setup.h"
 #include "stream/connect.h"
 #include "stream/terminal.h"
-#include "supervise/ensure.h"
 #include "supervise/log.h"
 #include "supervise/probe.h"
 
@@ -47,11 +47,12 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
                  {"clock", cg_clock, true},
                  {"env-write", cg_env_write, true},
                  {"env-remove", cg_env_remove, true},
-                 {"ensure", cg_ensure, true},
+                 {"ensure", cg_ensure_unless_idle, true},
                  {"logs", cg_logs, true},
                  {"probe", cg_probe, true},
                  {"sync", cg_sync, true},
                  {"trim", cg_trim, true},
+                 {"renew", cg_renew, true},
                  {"trust", cg_trust, true},
                  {"run", cg_run, false},
                  {"run-mounted", cg_run_mounted, false}};

@@ -93,7 +93,7 @@ void cg_init(cg_verb *built_in) {
     guest.initramfs = open("/", O_PATH | O_CLOEXEC);
     if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest) ||
         !cg_mounts_attach(&guest, &line) || !cg_output_open(&guest))
-        cg_shut_down(RB_POWER_OFF);
+        cg_shut_down(NULL, RB_POWER_OFF);
     /* Container engines and FUSE volumes expect mounts to propagate, as they do under systemd. */
     if (mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL) < 0)
         cg_fail("share the mounts");

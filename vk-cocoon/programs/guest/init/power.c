@@ -6,6 +6,7 @@
 #include <sys/reboot.h>
 #include <sys/wait.h>
 
+#include "init/renew.h"
 #include "process/leader.h"
 #include "system/io.h"
 #include "system/text.h"
@@ -54,9 +55,11 @@ static void end_processes(int signal_number, int limit_ms) {
     }
 }
 
-void cg_shut_down(int how) {
+void cg_shut_down(const struct cg_guest *guest, int how) {
     end_processes(SIGTERM, TERMINATE_MS);
     end_processes(SIGKILL, KILL_MS);
+    if (guest)
+        cg_renew_finish(guest);
     sync();
     reboot(how);
     _exit(1);

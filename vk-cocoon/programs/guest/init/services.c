@@ -115,7 +115,7 @@ _Noreturn static void shut_down(const struct cg_guest *guest, int how) {
             kill(service->pid, SIGKILL);
     }
     cg_stop_command(guest);
-    cg_shut_down(how);
+    cg_shut_down(guest, how);
 }
 
 /* The signals are those of busybox's reboot, halt and poweroff. */

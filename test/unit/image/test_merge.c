@@ -81,6 +81,8 @@ static const struct {
      ":env=A=1,env=B=\n,entrypoint=e,entrypoint=,cmd=c,workdir=/w,user=u:g,"},
     {"{\"config\":{\"Volumes\":{\"/a\":{},\"b\":null},\"StopSignal\":\"SIGINT\"}}",
      ":volume=/a,volume=b,stopsignal=SIGINT,"},
+    {"{\"config\":{\"ExposedPorts\":{\"80/tcp\":{}},\"Labels\":{\"a\":\"b=c\",\"d\":null,\"e\":\"\"}}}",
+     ":port=80/tcp,label=a=b=c,label=e=,"},
     {"{\"config\":{\"Shell\":[\"bash\",\"-c\"],\"OnBuild\":[\"RUN a\"]}}", ":shell=bash,shell=-c,onbuild=RUN a,"},
     {"{\"config\":{\"Volumes\":null,\"Env\":null,\"Entrypoint\":[\"\"],\"Cmd\":[],\"User\":\"\"}}", ""},
 };

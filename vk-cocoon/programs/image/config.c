@@ -66,6 +66,19 @@ static bool add_keys(struct cc_buf *records, const char *key, const json_t *set)
     return json_is_object(set);
 }
 
+/* Only exports read labels, so one that a record cannot hold is left out, and does not keep the image from booting. */
+static bool add_labels(struct cc_buf *records, const char *key, const json_t *labels) {
+    const char *name;
+    json_t *value;
+    json_object_foreach ((json_t *)labels, name, value) {
+        if (is_c_string(value) && !strchr(name, '=')) {
+            cc_buf_printf(records, "%s=%s=%s", key, name, json_string_value(value));
+            cc_buf_putc(records, '\0');
+        }
+    }
+    return true;
+}
+
 static int add_records(const json_t *config, struct cc_buf *records, struct cc_err *err) {
     static const struct {
         const char *field, *key, *type;
@@ -78,6 +91,8 @@ static int add_records(const json_t *config, struct cc_buf *records, struct cc_e
         {"User", "user", "string", add_string},
         {"Volumes", "volume", "map of paths", add_keys},
         {"StopSignal", "stopsignal", "string", add_string},
+        {"ExposedPorts", "port", "map of ports", add_keys},
+        {"Labels", "label", "map of strings", add_labels},
         {"Shell", "shell", "list of strings", add_words},
         {"OnBuild", "onbuild", "list of strings", add_words},
     };

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/apply.h"
+#include "cluster/builds.h"
 #include "cluster/cluster.h"
 #include "cluster/new_sandbox.h"
 #include "cluster/start_progress.h"
@@ -15,6 +16,7 @@
 #include "commands/fork_source.h"
 #include "commands/fork_template.h"
 #include "commands/own_values.h"
+#include "commands/sandbox_spec.h"
 #include "meta/credential_replace.h"
 #include "meta/fork.h"
 
@@ -104,7 +106,9 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
     if (rc == 0 && !origin.source.temporary)
         cc_fork_template_drop_deadline(origin.template);
     if (rc == 0)
-        rc = replace_credentials(app, origin.template, err);
+        rc = kc_is_build(&origin.source.snapshot.object->base.meta)
+                 ? kc_copy_credentials_add(&app->arguments.credential, cc_json_member(origin.template, "spec"), err)
+                 : replace_credentials(app, origin.template, err);
     if (rc == 0)
         rc = kc_own_values_add_to_fork(&app->arguments.claim, origin.template, err);
     if (rc == 0)

@@ -3,6 +3,7 @@
 #include "aio/fiber.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/builds.h"
 #include "cluster/cluster.h"
 #include "commands/latest.h"
 #include "meta/fork.h"
@@ -143,6 +144,29 @@ static void derive_closed(struct kc_app *app, const struct cc_cocoonsnapshot *sn
     *ret = cc_fork_template(&source, cc_now_wall());
 }
 
+static void drop_secret_variables(json_t *agent, const char *key) {
+    json_t *list = cc_json_member(agent, key);
+
+    for (size_t i = json_array_size(list); i-- > 0;) {
+        const json_t *item = json_array_get(list, i);
+
+        if (cc_json_member(item, "secretRef") || cc_json_path(item, "valueFrom", "secretKeyRef", NULL))
+            json_array_remove(list, i);
+    }
+    if (json_array_size(list) == 0)
+        json_object_del(agent, key);
+}
+
+/* The specs of kept steps, and of builds up to 0.8.0, name the build's own Secrets. */
+static void drop_secrets(json_t *spec) {
+    const json_t *domains = cc_json_path(spec, "egress", "domains", NULL);
+
+    for (size_t i = 0; i < json_array_size(domains); i++)
+        json_object_del(json_array_get(domains, i), "credential");
+    drop_secret_variables(cc_json_member(spec, "agent"), "env");
+    drop_secret_variables(cc_json_member(spec, "agent"), "envFrom");
+}
+
 int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapshot, json_t **ret, struct cc_err *err) {
     const char *name = snapshot->object->base.meta.name;
     json_t *recorded = cc_json_path(snapshot->json, "status", "forkTemplate", NULL);
@@ -162,5 +186,8 @@ int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapsho
     if (!*ret && (kc_snapshot_is_of_latest(snapshot->object) || is_discarded(snapshot->object)) &&
         !is_set_spec(cc_json_path(snapshot->json, "status", "setSpec", NULL)))
         derive_closed(app, snapshot->object, ret);
-    return *ret ? 0 : derive(app, snapshot, ret, err);
+    rc = *ret ? 0 : derive(app, snapshot, ret, err);
+    if (rc == 0 && kc_is_build(&snapshot->object->base.meta))
+        drop_secrets(cc_json_member(*ret, "spec"));
+    return rc;
 }

@@ -170,17 +170,24 @@ static int check_reachable(const json_t *egress, const struct kc_credential_argu
     return 0;
 }
 
+int kc_copy_credentials_add(const struct kc_credential_arguments *given, json_t *spec, struct cc_err *err) {
+    const json_t *egress = cc_json_member(spec, "egress");
+    int rc = egress ? check_reachable(egress, given, err) : 0;
+
+    if (rc == 0)
+        add_credentials(spec, given);
+    return rc;
+}
+
 int kc_copy_template_edit(const struct kc_arguments *arguments, struct cc_wall now, json_t *template,
                           struct cc_err *err) {
     json_t *spec = cc_json_member(template, "spec");
 
     set_egress(spec, arguments);
-    const json_t *egress = cc_json_member(spec, "egress");
-    int rc = egress ? check_reachable(egress, &arguments->credential, err) : 0;
+    int rc = kc_copy_credentials_add(&arguments->credential, spec, err);
 
     if (rc != 0)
         return rc;
-    add_credentials(spec, &arguments->credential);
     set_idle(spec, arguments->create.idle_s);
     set_lifecycle(spec, arguments->ttl_s, now, "Delete");
     return kc_own_values_add_to_fork(&arguments->claim, template, err);

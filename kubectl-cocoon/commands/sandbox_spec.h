@@ -16,5 +16,7 @@ json_t *kc_boot_spec(const struct kc_arguments *arguments, struct cc_wall now);
  * cannot reach, and as for kc_own_values_add_to_fork. */
 CC_MUST_USE int kc_copy_template_edit(const struct kc_arguments *arguments, struct cc_wall now, json_t *template,
                                       struct cc_err *err);
+/* Adds those of --credential to the spec of a copy. INVALID if it has a domain list that does not allow one of them. */
+CC_MUST_USE int kc_copy_credentials_add(const struct kc_credential_arguments *given, json_t *spec, struct cc_err *err);
 
 #endif

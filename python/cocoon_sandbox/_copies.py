@@ -6,6 +6,7 @@ import json
 from . import _limits, _specs
 from ._api import GROUP, Object
 from ._errors import ConditionError, FieldValueError
+from ._snapshots import BUILD_DIGEST, BUILD_STEP
 
 CLAIM_RECORD = f"{GROUP}/claim-record"  # CC_KEY_CLAIM_RECORD
 
@@ -56,6 +57,9 @@ def manifest_of(snapshot: Object, added: Additions) -> tuple[Object, Object]:
         raise ConditionError(f"CocoonSnapshot {name} is not ready, or has no status.forkTemplate; wait for it, or take "
                              "a new one", "SourceNotReady")
     spec, annotations = status["forkTemplate"]["spec"], dict(status["forkTemplate"]["metadata"].get("annotations", {}))
+    # The specs of kept steps, and of builds up to 0.8.0, name the build's own Secrets.
+    if snapshot["metadata"].get("labels", {}).keys() & {BUILD_DIGEST, BUILD_STEP}:
+        spec = _specs.without_secrets(spec)
     record = json.loads(annotations.get(CLAIM_RECORD, "{}"))
     # The variables of the source's claim override the spec's, so the new ones go there too.
     if record and added.variables:

@@ -14,6 +14,7 @@ RECORD_BYTES_MAX = 1 << 20  # CG_IMAGE_BYTES_MAX
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")  # a node skips other variables
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _LISTS = {"entrypoint": "Entrypoint", "cmd": "Cmd", "shell": "Shell"}
+_SETS = {"volume": "Volumes", "port": "ExposedPorts"}
 _STRINGS = {"workdir": "WorkingDir", "user": "User", "stopsignal": "StopSignal"}
 log = logging.getLogger(__package__)
 
@@ -79,8 +80,10 @@ def image_settings(record: bytes, variables: dict[str, str]) -> Object:
         key, _, value = item.partition("=")
         if key == "env" and value.find("=") > 0:
             env[value.partition("=")[0]] = value.partition("=")[2]
-        elif key == "volume":
-            settings.setdefault("Volumes", {})[value] = {}
+        elif key == "label":
+            settings.setdefault("Labels", {})[value.partition("=")[0]] = value.partition("=")[2]
+        elif key in _SETS:
+            settings.setdefault(_SETS[key], {})[value] = {}
         elif key in _LISTS:
             settings.setdefault(_LISTS[key], []).append(value)
         elif key in _STRINGS:

@@ -466,7 +466,7 @@ def create(image: str | None = None, *, name: str | None = None, labels: Variabl
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. See docs/reference/snapshots.md#what-a-fork-inherits.
+    credentials. A build passes on no credential or Secret. See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/guests.md#images."""
@@ -497,8 +497,12 @@ def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: Variabl
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
     `target` names the stage to build. The processes of a RUN end with it, as in Docker.
-    `timeout` includes planning. The other options are those of create(), and apply to the build and to its
-    sandboxes. See docs/reference/builds.md."""
+    `timeout` includes planning.
+
+    Each sandbox starts the Dockerfile's ENTRYPOINT and CMD, unless the build has `command` or `systemd`. After the steps,
+    the guest erases its free blocks and reboots, so a sandbox has only their files. The other options are those of
+    create(), and apply to the build and to its sandboxes, except that those get neither `credentials` nor variables from
+    Secrets. See docs/reference/builds.md."""
     return run_blocking(aio.build(context, dockerfile=dockerfile, args=args, cpu=cpu, memory=memory, spec=spec,
                                   storage=storage, mounts=mounts, pod_labels=pod_labels, credentials=credentials,
                                   domains=domains, command=command, ready=ready, force=force, on_log=on_log,

@@ -11,6 +11,7 @@ from ._errors import ApiError, NameTaken
 from ._specs import time_of
 
 BUILD_NAME = "name.build.cocoonstack.io/"  # with a build's name, the key of a label whose value is a decimal number
+BUILD_DIGEST = "build.cocoonstack.io/digest"  # a label of finished builds, by which an equal build finds one
 BUILD_STEP = "build.cocoonstack.io/step"  # a label of the steps that builds keep
 _KIND, _SET_NAME = f"{GROUP}/snapshot-kind", f"{GROUP}/name"  # CC_KEY_SNAPSHOT_KIND and CC_KEY_SET_NAME
 DNS_LABEL = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")

@@ -141,6 +141,26 @@ def names_credentials(spec: Object) -> bool:
     return bool(spec.get("credentials")) or any(entry.get("credential") for entry in domains)
 
 
+def _is_from_secret(item: Object) -> bool:
+    """For an entry of env or envFrom."""
+    return "secretRef" in item or "secretKeyRef" in (item.get("valueFrom") or {})
+
+
+def has_secret_variables(spec: Object) -> bool:
+    """For a set's spec. Credentials do not count, because the host keeps their keys to itself."""
+    return any(_is_from_secret(item) for name in ("env", "envFrom") for item in spec["agent"].get(name) or ())
+
+
+def without_secrets(spec: Object) -> Object:
+    """What the sandboxes of a build get of its spec: the domain list without credentials, and no variable from a Secret."""
+    lists = {name: [item for item in spec["agent"].get(name) or () if not _is_from_secret(item)] for name in ("env", "envFrom")}
+    result = {**spec, "agent": {name: value for name, value in spec["agent"].items() if name not in lists} | without_empty(lists)}
+    if domains := (spec.get("egress") or {}).get("domains"):
+        result["egress"] = {**spec["egress"], "domains": [
+            {name: value for name, value in entry.items() if name != "credential"} for entry in domains]}
+    return result
+
+
 def without_empty(fields: Object) -> Object:
     return {key: value for key, value in fields.items() if value}
 

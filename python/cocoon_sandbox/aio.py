@@ -345,7 +345,7 @@ async def create(image: str | None = None, *, name: str | None = None, labels: V
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. See docs/reference/snapshots.md#what-a-fork-inherits.
+    credentials. A build passes on no credential or Secret. See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/guests.md#images."""
@@ -394,18 +394,23 @@ async def build(context: Path = ".", *, dockerfile: Path = "Dockerfile", args: V
     log, which otherwise goes to standard error. After the steps, the script `command` is started and keeps running, and
     the script `ready` is repeated until it succeeds. With `systemd`, the image's systemd becomes the init before them.
     `target` names the stage to build. The processes of a RUN end with it, as in Docker.
-    `timeout` includes planning. The other options are those of create(), and apply to the build and to its
-    sandboxes. See docs/reference/builds.md."""
+    `timeout` includes planning.
+
+    Each sandbox starts the Dockerfile's ENTRYPOINT and CMD, unless the build has `command` or `systemd`. After the steps,
+    the guest erases its free blocks and reboots, so a sandbox has only their files. The other options are those of
+    create(), and apply to the build and to its sandboxes, except that those get neither `credentials` nor variables from
+    Secrets. See docs/reference/builds.md."""
     directory, values = pathlib.Path(local_path(context)), _values.strings("args", args)
     choices = Choices([name] if isinstance(name, str) else list(name or ()), force, keep_failed, on_log)
     deadline = Deadline(f"build {directory}", timeout)
-    job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, target=target, command=command,
-                                    ready=ready, has_systemd=systemd, deadline=deadline), deadline)
 
     def spec_for(image: str) -> Object:
         settings = {**agent_settings(cpu is not None), **_specs.disk(storage), **_specs.mounts(mounts)}
         return _specs.booting(image, cpu, memory, settings, _specs.labels(pod_labels), spec, credentials, domains)
-    spec_for(job.image)  # bad options are refused before the cluster is contacted
+    spec_for("image")  # bad options are refused before the cluster is contacted
+    has_pod_command = bool(_specs.with_fields({"agent": {}}, spec)["agent"].get("command"))
+    job = await offload(lambda: Job(directory, directory / local_path(dockerfile), values, target=target, command=command,
+                                    ready=ready, has_systemd=systemd, has_pod_command=has_pod_command, deadline=deadline), deadline)
     return await job.run(await _connect(api_client, namespace), spec_for, choices)
 
 

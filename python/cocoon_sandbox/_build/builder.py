@@ -1,5 +1,6 @@
 """The guest in which a build runs. Several clients may make the same calls at the same time, and the steps run once."""
 import contextlib
+import copy
 import dataclasses
 import functools
 import re
@@ -21,10 +22,10 @@ from .._relay import NarrowCall
 from .._streams import Collector
 from .._tar_gauge import TarGauge
 from .._waiting import offload, wait
-from .plan import Image
+from .plan import SETTINGS, Image, Settings
 from .prefixes import Inputs
 from .script import FILE_LINES, IMAGE_RECORD, LINE_BYTES, LOG_FILES, PATH, PROGRESS
-from .steps import Step, heading, script
+from .steps import Step, heading
 
 # A pod annotation, which copies inherit. Commands of such a guest have the USER of its build.
 BUILT = "cocoon-build"
@@ -61,7 +62,7 @@ class Progress:
 
 
 def agent_settings(has_cpu_limit: bool) -> Object:
-    """For the set of a build. The image's own program does not run, and the CPUs are a limit, not a reservation."""
+    """For the set of a build. The image's own program does not run there, and the CPUs are a limit, not a reservation."""
     return {"command": ["sleep", "infinity"], **({"resources": {"requests": {"cpu": "100m"}}} if has_cpu_limit else {})}
 
 
@@ -96,6 +97,12 @@ class Builder(Programs, Files):
         self.script, self._directory, self._memory = script, f"/.cocoon/builds/{script}", f"/dev/.cocoon-{script}"
         self._step: int | None = None  # the last that was seen, once the guest has had the script
 
+    def for_script(self, script: str) -> "Builder":
+        """It shares this one's connection."""
+        other = copy.copy(self)
+        other.turn_to(script)
+        return other
+
     def close(self) -> None:
         self._guest.disconnect()
 
@@ -104,23 +111,33 @@ class Builder(Programs, Files):
         found: Object = next((agent.get("inputs", {}) for agent in status.get("agents", []) if agent["slot"] == 0), {})
         return Inputs(found.get("images", ""), found.get("variables", ""))
 
+    async def _records(self) -> list[tuple[str, str]]:
+        text = (await self.read(IMAGE_RECORD, user=0, limit=1 << 20)).decode(errors="surrogateescape")
+        return [item.partition("=")[::2] for item in text.split("\0")[:-1]]
+
+    async def replace_settings(self, settings: Settings) -> None:
+        """They apply from the next boot on, and to exports."""
+        records = [*((key, value) for key, value in await self._records() if key not in SETTINGS),
+                   *((key, value) for key, values in settings.items() for value in values)]
+        text = "".join(f"{key}={value}\0" for key, value in records)
+        await self.write(IMAGE_RECORD, text.encode(errors="surrogateescape"), user=0)
+
     async def image(self) -> Image:
         try:
-            text = (await self.read(IMAGE_RECORD, user=0, limit=1 << 20)).decode(errors="surrogateescape")
+            records = await self._records()
         except FileNotFoundError:  # an image with its own agent
             return Image()
-        records = [item.partition("=")[::2] for item in text.split("\0")]
         last = dict(records)
         found = (re.fullmatch("([^=]+)=(.*)", value, re.DOTALL) for key, value in records if key == "env")
         return Image({"PATH": PATH, **{each[1]: each[2] for each in found if each}},
-                     [value for key, value in records if key == "shell"], "onbuild" in last, last.get("user", ""),
-                     "/" + last.get("workdir", "").lstrip("/"))
+                     {name: [value for key, value in records if key == name] for name in SETTINGS},
+                     "onbuild" in last, last.get("user", ""), "/" + last.get("workdir", "").lstrip("/"))
 
-    async def begin(self, steps: Sequence[Step], content_of: Callable[[str], Chunks], deadline: Deadline) -> None:
-        """Sends each archive, and starts the steps unless they have started."""
+    async def begin(self, steps: Sequence[Step], text: bytes, content_of: Callable[[str], Chunks], deadline: Deadline) -> None:
+        """Sends each archive of the steps, and starts the script `text` unless it has started."""
         for name in dict.fromkeys(name for step in steps for name in step.archives):
             await self.send_archive(name, content_of(name), deadline)
-        await self.launch(script(steps), deadline)
+        await self.launch(text, deadline)
 
     async def send_archive(self, name: str, content: Chunks, deadline: Deadline) -> None:
         await write_stream(self._guest, deadline, f"{self._directory}/archives/{name}", content)

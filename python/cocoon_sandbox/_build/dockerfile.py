@@ -11,7 +11,7 @@ from e2b_dockerfile_utils import (DockerfileInstruction, ShellLex, chomp_heredoc
                                   parse_heredoc)
 
 from .._errors import BuildError
-from . import budget, steps
+from . import budget, settings, steps
 from .context import Context, has_wildcard, matcher
 from .plan import Archive, Image, Stage
 from .script import RECORD_BYTES
@@ -24,7 +24,7 @@ _FLAGS = {"FROM": ["platform"], "COPY": ["chown", "chmod", "link", "from"], "ADD
 _MOUNT_ALIASES = {"src": "source", "dst": "target", "destination": "target", "readonly": "ro", "readwrite": "rw"}
 _MOUNT_OPTIONS = {"bind": "from source", "cache": "from source id sharing mode uid gid", "tmpfs": "size",
                   "secret": "source id required mode uid gid env", "ssh": "id required mode uid gid"}
-_WITHOUT_EFFECT = ("CMD", "ENTRYPOINT", "EXPOSE", "HEALTHCHECK", "LABEL", "MAINTAINER", "ONBUILD", "STOPSIGNAL", "VOLUME")
+_WITHOUT_EFFECT = ("HEALTHCHECK", "MAINTAINER", "ONBUILD", "VOLUME")
 _PLATFORM = {side + name: value for side in ("BUILD", "TARGET") for name, value in (
     ("PLATFORM", "linux/amd64"), ("OS", "linux"), ("OSVERSION", ""), ("ARCH", "amd64"), ("VARIANT", ""))}
 _AMD64 = re.compile(r"linux|(linux/)?(amd64|x86[-_]64)(/v[1-4])?", re.IGNORECASE)
@@ -109,7 +109,7 @@ class Recipe:
         if name == "scratch" or len(name.split()) != 1:
             raise ValueError(f"this needs the name of an image that has a shell, not {name!r}")
         image = self._images.get(name, Image())
-        return Stage(key, name, shell=image.shell or ["/bin/sh", "-c"], variables=dict(image.variables), user=image.user,
+        return Stage(key, name, settings=image.settings, variables=dict(image.variables), user=image.user,
                      workdir=image.workdir)
 
     def _stage(self, number: int) -> Stage:
@@ -125,7 +125,8 @@ class Recipe:
                 if parent.has_triggers:
                     raise ValueError(f"the ONBUILD of {name} is not supported; write its instructions here")
                 kept = {each: value for each, value in parent.arguments.items() if each not in parent.variables}
-                stage = dataclasses.replace(parent, key=key, parent=parent, steps=[], variables=dict(parent.variables), arguments=kept)
+                stage = dataclasses.replace(parent, key=key, parent=parent, steps=[], variables=dict(parent.variables),
+                                            arguments=kept, has_own_cmd=False)
             elif _AMD64.fullmatch(platform := self._flags(self._global, first).get("platform", "linux")):
                 stage = self._booting(key, name)
                 if self._images.get(name, Image()).has_triggers:
@@ -157,6 +158,11 @@ class Recipe:
         return str(ShellLex("\\" if is_document else self._escape, env=variables, skip_unset_env=False,
                             skip_process_quotes=is_document).process_word(word))
 
+    def _pairs(self, stage: Stage, words: list[str]) -> dict[str, str]:
+        """Of ENV or LABEL."""
+        return {_name(self._expand(stage, key)): self._expand(stage, value)
+                for key, value in zip(words[::3], words[1::3], strict=True)}
+
     def _flags(self, stage: Stage, instruction: DockerfileInstruction) -> dict[str, str]:
         flags = dict(flag[2:].partition("=")[::2] for flag in instruction.flags)
         if unknown := [key for key in flags if key not in _FLAGS.get(instruction.name, ())]:
@@ -171,16 +177,25 @@ class Recipe:
         flags = self._flags(stage, instruction)
         title = f"line {instruction.start_line}: {instruction.original}"
         archives: list[str] = []
+        code = steps.NOTHING
         match name, words:
             case "ARG", [_, *_]:
                 return self._declare(stage, words)
             case "SHELL", [_, *_] if instruction.json:
-                stage.shell, code = words, steps.NOTHING
+                settings.replace(stage, shell=words)
+            case "CMD" | "ENTRYPOINT", _:
+                settings.set_program(stage, name, words if instruction.json else [*stage.shell, " ".join(words)])
+            case "EXPOSE", [_, *_]:
+                known = [word for word in words if "$" not in word or stage.image in self._images]
+                settings.add_ports(stage, [port for word in known for port in self._expand(stage, word).split()])
+            case "LABEL", [_, _, _, *_]:
+                settings.add_labels(stage, self._pairs(stage, words))
+            case "STOPSIGNAL", [signal]:
+                settings.replace(stage, stopsignal=[self._expand(stage, signal)])
             case "RUN", [_, *_]:
                 return stage.steps.append(self._run(stage, instruction, flags, title))
             case "ENV", [_, _, _, *_]:
-                code = self._set(stage, {_name(self._expand(stage, key)): self._expand(stage, value)
-                                         for key, value in zip(words[::3], words[1::3], strict=True)})
+                code = self._set(stage, self._pairs(stage, words))
             case "USER", [account]:
                 stage.user = self._expand(stage, account)
                 code = steps.user(literal(stage.user))
@@ -189,7 +204,7 @@ class Recipe:
                 stage.workdir, code = path if path.startswith("/") else "", steps.workdir(literal(path), _owner(stage.user))
             case "COPY" | "ADD", [_, _, *_]:
                 code = self._copy(stage, instruction, flags, archives)
-            case "ARG" | "SHELL" | "RUN" | "ENV" | "USER" | "WORKDIR" | "COPY" | "ADD", _:
+            case "ARG" | "SHELL" | "RUN" | "ENV" | "USER" | "WORKDIR" | "COPY" | "ADD" | "EXPOSE" | "LABEL" | "STOPSIGNAL", _:
                 raise ValueError("its arguments are missing or malformed")
             case _:
                 raise ValueError(f"this instruction is not supported; {_INSTEAD}")
@@ -313,7 +328,7 @@ def _owner(account: str) -> Word:
 
 def _name(text: str) -> str:
     if not text or "=" in text:
-        raise ValueError(f"{text!r} is not the name of a variable")
+        raise ValueError(f"{text!r} is not the name of a variable or label")
     return text
 
 

@@ -8,16 +8,17 @@ import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 
+from .. import _specs
 from .._api import Api, Object
 from .._deadline import Deadline
 from .._errors import BuildError, Error, Unsupported
 from .._objects import random_name
+from .._snapshots import BUILD_DIGEST as DIGEST
 from .._waiting import complete, offload
 from . import kept, names, steps
 from .builder import BUILT, Builder, is_capture_of
 from .prefixes import Prefix, build_key
 
-DIGEST = "build.cocoonstack.io/digest"  # a label of the snapshot, by which an equal build finds it
 _FORMAT = 4  # raise it when equal inputs give a different result
 LogSink = Callable[[str], object]
 
@@ -48,7 +49,8 @@ class Job:
     """Reads the Dockerfile, and raises BuildError for what it does not support. Nothing starts before run()."""
 
     def __init__(self, directory: pathlib.Path, dockerfile: pathlib.Path, arguments: Mapping[str, str], *,
-                 target: str | None, has_systemd: bool, command: str | None, ready: str | None, deadline: Deadline) -> None:
+                 target: str | None, has_systemd: bool, command: str | None, ready: str | None, has_pod_command: bool,
+                 deadline: Deadline) -> None:
         try:
             from .planner import Planner
         except ModuleNotFoundError as error:
@@ -57,7 +59,8 @@ class Job:
         self._draft = self._planner.plan({})
         self._last_steps = lambda stage: [*([steps.systemd(is_required=True)] if has_systemd else []),
                                           *([steps.start(stage.shell, command, ready)] if command or ready else [])]
-        self._inputs = [_FORMAT, self._planner.text, dict(arguments), target, has_systemd, command, ready]
+        self._has_command = has_systemd or bool(command) or has_pod_command
+        self._inputs = [_FORMAT, self._planner.text, dict(arguments), target, has_systemd, command, ready, has_pod_command]
         self.image = self._draft.stages[-1].image
 
     async def run(self, api: Api, spec_for: Callable[[str], Object], choices: Choices) -> str:
@@ -80,18 +83,21 @@ class Job:
                      digests: dict[str, str]) -> tuple[str, bool]:
         """Returns the snapshot, and whether an earlier build has taken it."""
         from .guests import Guests  # they need the extra, as the planner does
+        from .handover import Handover
         from .stages import Stages
         deadline = self._deadline
         guests = Guests(api, spec_for, choices.log, deadline)
-        earlier = kept.KeptSteps(api, choices.force, _has_secrets(spec_for(self.image)), deadline)
+        earlier = kept.KeptSteps(api, choices.force, _specs.has_secret_variables(spec_for(self.image)), deadline)
+        handover = Handover(spec_for(self.image), self._has_command, choices.log, deadline)
         try:
             stages = Stages(guests, earlier, spec_for, self._planner.plan, self._draft, folder, digests, choices.log, deadline)
             await stages.read_images()
             digest = build_key(stages.key, self._inputs)
             if not choices.force and (found := await offload(lambda: _find(api, digest, deadline), deadline)):
                 return found, True
-            builder, prefix = await stages.run(self._last_steps)
+            builder, prefix = await stages.run(self._last_steps, handover)
             await complete(earlier.drop_temporary)
+            await offload(lambda: handover.before_snapshot(builder.objects), deadline)
             await offload(earlier.make_room, deadline)
             return await _finish(builder, build_key(stages.key, self._inputs), prefix, deadline), False
         except BuildError as error:
@@ -106,12 +112,6 @@ class Job:
                 await guests.delete()
             finally:
                 await complete(earlier.drop_temporary)
-
-
-def _has_secrets(spec: Object) -> bool:
-    """Whether the guest gets variables from Secrets. The host keeps the keys of credentials to itself."""
-    sources = [*(spec["agent"].get("envFrom") or ()), *(each.get("valueFrom") or {} for each in spec["agent"].get("env") or ())]
-    return any("secretRef" in source or "secretKeyRef" in source for source in sources)
 
 
 def _proof(digest: str, name: str) -> str:

@@ -1,10 +1,13 @@
 """What a Dockerfile comes to. Pure data, which passes between the client and the planner's process."""
 import dataclasses
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from .script import PATH
 from .steps import Step
 
+# What a Dockerfile sets without a step, as the values of these keys in the guest's record of its image.
+SETTINGS = ("entrypoint", "cmd", "port", "label", "stopsignal", "shell")
+Settings = Mapping[str, Sequence[str]]
 Omit = Callable[[str, bool], None]  # Omissions.add
 
 
@@ -12,7 +15,7 @@ Omit = Callable[[str, bool], None]  # Omissions.add
 class Image:
     """What an image sets. As in Docker, a Dockerfile can expand its variables and PATH, but not HOME."""
     variables: dict[str, str] = dataclasses.field(default_factory=lambda: {"PATH": PATH})
-    shell: Sequence[str] = ()
+    settings: Settings = dataclasses.field(default_factory=dict)
     has_triggers: bool = False  # the image has ONBUILD instructions
     user: str = ""
     workdir: str = ""  # absolute, or empty if only the guest knows it
@@ -27,13 +30,18 @@ class Stage:
     image: str
     parent: "Stage | None" = None
     steps: list[Step] = dataclasses.field(default_factory=list)
-    shell: Sequence[str] = ()
+    settings: Settings = dataclasses.field(default_factory=dict)
+    has_own_cmd: bool = False
     variables: dict[str, str] = dataclasses.field(default_factory=dict)
     arguments: dict[str, str] = dataclasses.field(default_factory=dict)
     recorded_bytes: int = 0
     has_triggers: bool = False
     user: str = ""
     workdir: str = ""  # as in Image
+
+    @property
+    def shell(self) -> Sequence[str]:
+        return self.settings.get("shell") or ["/bin/sh", "-c"]
 
     @property
     def all_steps(self) -> list[Step]:

@@ -14,6 +14,7 @@ from .._waiting import offload
 from .builder import Builder
 from .export import export
 from .guests import Guests
+from .handover import Handover
 from .kept import BY_CONTENT, BY_DEFINITION, Kept, KeptSteps
 from .parts import Log, Parts
 from .plan import Image, Omissions, Plan, Stage
@@ -50,7 +51,7 @@ class Stages:
     _variables: dict[str, str] = dataclasses.field(default_factory=dict)  # likewise, their digest at the last boot
     _unused: dict[str, Builder] = dataclasses.field(default_factory=dict)  # the present guest by its image, if it is untouched
 
-    async def run(self, last_steps: Callable[[Stage], Sequence[Step]]) -> tuple[Builder, Prefix | None]:
+    async def run(self, last_steps: Callable[[Stage], Sequence[Step]], handover: Handover) -> tuple[Builder, Prefix | None]:
         """After read_images(). Returns the target's guest, and its state if a later build can continue from that."""
         target = self.plan.stages[-1]
         steps, last = target.all_steps, last_steps(target)
@@ -61,8 +62,12 @@ class Stages:
         is_prefix = not last and not any(step.has_cache_mount for step in steps)  # the end of a build empties its caches
         parts, prefix = await self._perform(target, start, last, Ending.FINAL if is_prefix else Ending.MORE)
         if not is_prefix:
+            await parts.perform(range(0), Ending.FINAL)
+        is_prefix = is_prefix and not self.kept.has_secrets and await start.builder.has_workdir()
+        await handover.after_steps(start.builder, target)
+        if last:
             await parts.perform(range(len(steps), len(steps) + len(last)), Ending.FINAL)
-        return start.builder, prefix if is_prefix and not self.kept.has_secrets and await start.builder.has_workdir() else None
+        return start.builder, prefix if is_prefix else None
 
     @property
     def key(self) -> str:

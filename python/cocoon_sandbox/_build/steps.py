@@ -16,6 +16,7 @@ KEPT_OWNER, USER_AS_OWNER = Word(":"), Word("''")
 NOTHING = ":"
 END_PROCESSES = "end_processes"  # follows each RUN. It spares those that ran before the first step
 LINKS = "links"
+PAUSED = "75"  # EX_TEMPFAIL
 _TITLE_MAX = 200
 
 
@@ -165,8 +166,10 @@ def _code_of(steps: Sequence[Step], indices: range) -> str:
                    f"{shlex.quote(steps[index].short_title.partition(':')[0])}\n{steps[index].code}\n" for index in indices)
 
 
-def script(steps: Sequence[Step]) -> bytes:
-    return around(f"{{\n{_code_of(steps, range(len(steps)))}tidy\n}} 3<&- 4>&-")
+def script(steps: Sequence[Step], first: int = 0, end: int | None = None) -> bytes:
+    """For steps[first:end]. With `end`, it stops at that step with the exit code PAUSED."""
+    pause = "" if end is None else f'echo {end + 1} >"$state/step"; exit {PAUSED}\n'
+    return around(f"{{\n{_code_of(steps, range(len(steps))[first:end])}tidy\n{pause}}} 3<&- 4>&-")
 
 
 def script_for_parts(variables: Iterable[str]) -> bytes:

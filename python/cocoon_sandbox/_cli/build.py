@@ -31,11 +31,11 @@ def _parser() -> argparse.ArgumentParser:
     add("--mount", action="append", default=[], type=pair, metavar="PATH=IMAGE", help="they mount that image read-only; may be repeated")
     add("--domain", action="append", metavar="NAME[:PORT]", help="they reach only these names; may be repeated")
     add("--credential", action="append", default=[], type=pair, metavar="DOMAIN=SECRET",
-        help="the host adds this Secret's key to their HTTPS requests; may be repeated")
+        help="the host adds this Secret's key to the build's HTTPS requests, but not to its sandboxes'; may be repeated")
     add("--pod-label", action="append", default=[], type=pair, metavar="KEY=VALUE", help="a label of their pods; may be repeated")
-    add("--command", metavar="SCRIPT", help="start this after the steps; it keeps running in each sandbox")
+    add("--command", metavar="SCRIPT", help="start this after the steps, instead of CMD; it keeps running in each sandbox")
     add("--ready", metavar="SCRIPT", help="then repeat this until it succeeds")
-    add("--systemd", action="store_true", help="start the image's systemd after the steps")
+    add("--systemd", action="store_true", help="start the image's systemd after the steps, instead of CMD")
     return parser
 
 

@@ -15,6 +15,7 @@ from pydantic import BaseModel, ConfigDict
 from .. import OutputTooLarge, Paused, Timeout, aio
 from ._output import with_memory_note
 
+_WITHOUT_PROGRAM = {"agent": {"command": ["sleep", "infinity"]}}  # as Inspect's own Docker sandbox replaces CMD
 log = logging.getLogger(__name__)
 
 
@@ -56,7 +57,7 @@ async def _build(config: CocoonConfig, dockerfile: pathlib.Path) -> str:
     async with _builds.setdefault(config, asyncio.Lock()):
         if (key := (config, dockerfile.absolute())) not in _snapshots:
             _snapshots[key] = await aio.build(dockerfile.parent, dockerfile=dockerfile.name, cpu=config.cpu, memory=config.memory,
-                                              namespace=config.namespace, on_log=_log_build)
+                                              spec=_WITHOUT_PROGRAM, namespace=config.namespace, on_log=_log_build)
         return _snapshots[key]
 
 

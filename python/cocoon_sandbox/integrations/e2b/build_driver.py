@@ -4,6 +4,7 @@ The guest runs the steps by itself, and all else is in the build's record. So an
 several can drive it at once: the steps start once, and the first outcome that is written counts."""
 import asyncio
 import contextlib
+import dataclasses
 import itertools
 import logging
 import threading
@@ -12,8 +13,10 @@ from collections.abc import AsyncIterator
 
 from ... import _specs
 from ..._api import Api, Object
+from ..._build import renewal
 from ..._build.builder import Builder, Progress
 from ..._build.prefixes import build_key
+from ..._build.steps import PAUSED, Step, literal, script
 from ..._deadline import Deadline
 from ..._errors import ApiError, BuildError, Disturbed, Error, SandboxGone
 from ..._execute import check_tool
@@ -97,11 +100,12 @@ def _is_passing(error: Exception) -> bool:
 
 
 class Driver:
-    """run() has a thread and an event loop of its own. `builder` is for the log, once the guest is Ready."""
+    """run() has a thread and an event loop of its own."""
 
     def __init__(self, store: Store, stored: Stored[Build]) -> None:
         self._store, self._stored, self._build = store, stored, stored.content
         self.builder: Builder | None = None
+        self._second: tuple[Builder, Log] | None = None  # for the script after the reboot, with the log before that
         self._log: Log | None = None
         self._progress, self._snapshot = Progress("new", 0, 0, []), random_name("built")
 
@@ -115,6 +119,14 @@ class Driver:
         now = self._store.build(self._build.id)
         if now and (outcome := now.content.outcome) and not (outcome.snapshot and outcome.snapshot.name == self._snapshot):
             Objects(self._store.api, SET, self._snapshot).discard(f"cocoonsnapshots/{self._snapshot}")
+
+    async def read_log(self, first: int, count: int) -> Log:
+        """What the guest has of the log after `first` lines. Any thread may call it."""
+        builder, before = self._second or (self.builder, Log())
+        if not builder or first < before.end:
+            return Log(first=first)
+        progress = await builder.progress(first - before.end, count, limits.LOG_SECONDS)
+        return Log(first=before.end + progress.first, lines=progress.lines)
 
     def _outcome(self) -> Outcome:
         assert self._build.plan
@@ -133,9 +145,11 @@ class Driver:
         return outcome
 
     def _end_of_log(self) -> Log:
-        sizes = itertools.accumulate(len(ascii(line)) for line in reversed(self._progress.lines))
-        lines = self._progress.lines[sum(size > limits.KEPT_LOG_BYTES for size in sizes):]
-        return Log(first=self._progress.first + len(self._progress.lines) - len(lines), lines=lines)
+        before, progress = self._second[1] if self._second else Log(), self._progress
+        lines = [*([] if progress.first else before.lines), *progress.lines][-_KEPT_LINES:]
+        sizes = itertools.accumulate(len(ascii(line)) for line in reversed(lines))
+        lines = lines[sum(size > limits.KEPT_LOG_BYTES for size in sizes):]
+        return Log(first=before.end + progress.first + len(progress.lines) - len(lines), lines=lines)
 
     def _await_builder(self) -> Builder:
         build, store = self._build, self._store
@@ -161,6 +175,7 @@ class Driver:
 
     async def _drive(self, plan: build_plan.Plan) -> Reference:
         steps, what = build_plan.steps_of(plan, bool(self._build.parent)), f"build of {self._build.name}"
+        cut = build_plan.steps_before_reboot(plan, bool(self._build.parent))
         self.builder = builder = self._await_builder()
         deadline = Deadline(what, limits.BUILD_SECONDS, is_announced=False)
         if (await builder.progress(0, 0)).state == "new":
@@ -172,11 +187,27 @@ class Driver:
                     if any(step.archives for step in steps):
                         holder = holder_guest(self._store, self._build, deadline)
                         stack.callback(holder.disconnect)
-                    await builder.begin(steps, lambda name: evened(_upload_from(holder, name, deadline)), deadline)
+                    await builder.begin(steps, script(steps, end=cut), lambda name: evened(_upload_from(holder, name, deadline)), deadline)
             except (Error, Refusal):
                 if (await builder.progress(0, 0)).state == "new":  # or another replica was faster, and deleted the holder
                     raise
         self._store.delete("cocoonclaims", self._build.holder)
+        await self._follow(builder, deadline)
+        if cut and (self._progress.state, self._progress.step) == (PAUSED, cut + 1):
+            builder = await self._reboot(builder, steps, cut, deadline)
+            await self._follow(builder, deadline)
+        self._progress.check(what, steps)
+        # The capture removes the log, which another replica may not have read yet.
+        self._log = self._store.update(self._stored.reference, self._build, lambda now: None if now.outcome or (
+            now.log and now.log.end > now.lines_before_reboot) else {"log": self._end_of_log()}).content.log
+        await self.builder.remove_log()
+        taken = await builder.capture(self._snapshot, Deadline(f"{what}: take the snapshot", limits.START_SECONDS))
+        if not self._build.builder or not self._store.get("cocoonsets", self._build.builder):
+            raise SandboxGone("the snapshot may be of another set with that name")
+        return reference_to(taken)
+
+    async def _follow(self, builder: Builder, deadline: Deadline) -> None:
+        """Until its script has ended."""
         while True:
             self._progress = await builder.progress(None, _POLLED_LINES)
             if self._progress.has_ended:
@@ -187,14 +218,28 @@ class Driver:
             # The session would outlast a revoked key.
             if not self._store.get(Build.plural, self._stored.reference):
                 delete_guests(self._store, self._build)
-        self._progress.check(what, steps)
-        # The capture removes the log, which another replica may not have read yet.
-        self._log = self._store.update(self._stored.reference, self._build,
-                                       lambda now: None if now.log or now.outcome else {"log": self._end_of_log()}).content.log
-        taken = await builder.capture(self._snapshot, Deadline(f"{what}: take the snapshot", limits.START_SECONDS))
-        if not self._build.builder or not self._store.get("cocoonsets", self._build.builder):
-            raise SandboxGone("the snapshot may be of another set with that name")
-        return reference_to(taken)
+
+    async def _reboot(self, builder: Builder, steps: list[Step], cut: int, deadline: Deadline) -> Builder:
+        """Returns the builder of the other steps, which have started. Their script is below the first one's directory,
+        which it therefore leaves for replicas that come late."""
+        ended = self._end_of_log()
+        build = self._store.update(self._stored.reference, self._build, lambda now: None if now.log or now.outcome else {
+            "log": ended, "lines_before_reboot": ended.end}).content
+        self._log = build.log
+        second = builder.for_script(f"{builder.script}/rebooted/{builder.script}")
+        if (await second.progress(0, 0)).state == "new":
+            warning = "" if await renewal.is_plain(builder) else renewal.OWN_KERNEL
+            if not warning and not await renewal.renew(builder, False, deadline):
+                warning = renewal.OLD_GUEST  # the server is upgraded before the nodes, and builds must work meanwhile
+                self._store.update(self._stored.reference, self._build, lambda _: {"digest": ""})
+            if (await builder.progress(0, 0)).state != PAUSED:
+                raise BuildError(f"{deadline.what}: the guest was lost during its reboot; build again")
+            code = f"say Warning: {literal(warning)}\n{steps[cut].code}" if warning else steps[cut].code
+            await second.launch(script([*steps[:cut], dataclasses.replace(steps[cut], code=code), *steps[cut + 1:]], cut), deadline)
+        is_complete = build.log and build.log.end > build.lines_before_reboot
+        self._second = second, build.log if build.log and not is_complete else Log(first=build.lines_before_reboot)
+        self._log, self._progress = build.log if is_complete else None, Progress("running", cut + 1, 0, [])
+        return second
 
 
 class Drivers:

@@ -145,6 +145,11 @@ def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
     return found
 
 
+def steps_before_reboot(plan: Plan, is_from_build: bool) -> int | None:
+    """Of steps_of(). None for a build that continues the guest of another, whose programs must keep running."""
+    return None if is_from_build else 1 + len(plan.steps)
+
+
 def step_name(plan: Plan, number: int) -> str:
     """As the SDKs name a step of steps_of(), which count from 1."""
     return "base" if number <= 1 else str(number - 1) if number - 1 <= len(plan.steps) else "finalize"

@@ -181,14 +181,14 @@ def _page(first: int, lines: list[str], query: build_plan.LogQuery) -> list[str]
 def _new_lines(call: Call, stored: Stored[Build], query: build_plan.LogQuery) -> list[str]:
     """Of a build that has started and is not over. The SDKs ask five times a second, so a lack of news takes longer."""
     lines: list[str] = []
-    builder = call.drivers.ensure(call.grant, call.api, stored).builder
+    driver = call.drivers.ensure(call.grant, call.api, stored)
     if kept := stored.content.log or stored.content.outcome:
         lines = _page(kept.first, kept.lines, query)
-    elif builder:
+    if not lines and not stored.content.outcome:
         call.allowance.need("log", limits.BUILD_BYTES)
         with contextlib.suppress(Error):  # the driver finds out why
-            progress = run_blocking(builder.progress(query.logs_offset, query.limit, limits.LOG_SECONDS))
-            lines = _page(progress.first, progress.lines, query)
+            found = run_blocking(driver.read_log(query.logs_offset, query.limit))
+            lines = _page(found.first, found.lines, query)
     if not lines:
         time.sleep(build_driver.POLL_SECONDS)
     return lines

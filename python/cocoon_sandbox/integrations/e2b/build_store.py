@@ -48,6 +48,10 @@ class Log(BaseModel):
     first: int = 0
     lines: list[str] = []
 
+    @property
+    def end(self) -> int:
+        return self.first + len(self.lines)
+
 
 class Outcome(Log):
     snapshot: Reference | None = None
@@ -67,7 +71,8 @@ class Build(Content):
     builder: Reference | None = None
     parent: Reference | None = None  # the snapshot from which the builder starts
     plan: Plan | None = None
-    log: Log | None = None  # the log's last lines, kept from the guest's capture until there is an outcome
+    log: Log | None = None  # the log's last lines, kept from the guest's reboot or capture until there is an outcome
+    lines_before_reboot: int = 0  # of the log; 0 until the guest may be rebooted
     outcome: Outcome | None = None
     is_over: bool = False
 

@@ -10,6 +10,7 @@ import sys
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path += [str(REPO / name) for name in ("python", "test/cluster", "test/integration", "test/local", "test/vm")]
 import guest_image  # noqa: E402
+import test_build_secrets  # noqa: E402
 import test_credential_claims  # noqa: E402
 import test_credential_limits  # noqa: E402
 import test_credential_paths  # noqa: E402
@@ -26,7 +27,8 @@ from credential_lab import CredentialCluster  # noqa: E402
 
 if os.geteuid():
     sys.exit("credentials-check needs root")
-guest_image.base_layout()  # may download, which the namespace cannot
+if sys.argv[1:] != [test_build_secrets.builds_keep_their_secrets.__name__]:
+    guest_image.base_layout()  # may download, which the namespace cannot
 if not sys.argv[1:] or test_credential_recipes.programs_trust_the_ca.__name__ in sys.argv:
     guest_image.programs_layout()
 if not sys.argv[1:] or {"browser", "docker_services"} & set(sys.argv):
@@ -40,5 +42,5 @@ sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_tr
                     *test_credential_limits.CASES, *test_credential_claims.CASES,
                     *test_credential_paths.CASES, *test_credential_waits.CASES],
                    [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca, *test_manual_recipes.CASES,
-                    test_ssh.ssh],
+                    test_ssh.ssh, test_build_secrets.builds_keep_their_secrets],
                    prepare=prepare, cluster_class=CredentialCluster))

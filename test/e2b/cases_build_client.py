@@ -9,22 +9,26 @@ import random
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 from unittest import mock
 
 import cocoon_sandbox
 import kubernetes
 from cases_envd import raised
-from cocoon_sandbox import BuildError
-from cocoon_sandbox._build import job, kept
+from cocoon_sandbox import BuildError, _copies
+from cocoon_sandbox._build import job, kept, renewal
 from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
+from cocoon_sandbox._build.plan import Image
 
 from case_runner import Skipped
 from cases import PATIENCE, cocoonsnapshot, expect, expect_in
+from claims import cocoonpool
 from cluster import IMAGE, Mismatch, wait
 from oci_layout import entry, tar_of, write_layout
+from plain_guests import agent_of
 from plain_images import busybox_entries
 from tenants import User, account_with_rules
 
@@ -77,7 +81,9 @@ def dockerfiles_are_refused_early(case):
             ("RUN --mount=src=link,dst=/a true", "outside"), ("ADD link /", "outside"), ("SHELL bash", "malformed"),
             ("ENV A='", "single-quote"), ("ENV A=xxxxxxxx\n" + "ENV A=$A$A\n" * 17 + "ENV B=$A\n" * 300, "line 16 of the "
                                           "Dockerfile: ENV: all ENV, USER and WORKDIR exceed 262144 bytes"),
-            ('RUN ["\\ud800"]', "an invalid character")):
+            ('RUN ["\\ud800"]', "an invalid character"), ('CMD ["\\ud800"]', "line 2 of the Dockerfile: CMD"),
+            ('CMD ["\\u0000"]', "NUL"), ("EXPOSE http", "not a port"), ("EXPOSE 2-1", "not a port"), ("EXPOSE 65536", "not a port"),
+            ("EXPOSE 1-65535", "exceed 262144 bytes"), ("STOPSIGNAL", "malformed")):
         (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
@@ -104,6 +110,38 @@ def dockerfiles_are_fuzzed(case):
     expect("some are accepted, and some refused", 0 < accepted < 500, True)
 
 
+def settings_are_planned(case):
+    folder, base = folder_with(case, {}), {"entrypoint": ["e"], "cmd": ["c"], "port": ["1/tcp"], "label": ["a=old", "b=kept"]}
+    for lines, changed in (
+            ("", {}), ('CMD ["a", "$B"]', {"cmd": ["a", "$B"]}), ("CMD a\nCMD b  $C", {"cmd": ["/bin/sh", "-c", "b  $C"]}),
+            ("CMD []", {"cmd": []}), ('ENTRYPOINT ["x"]', {"entrypoint": ["x"], "cmd": []}), ('ENTRYPOINT [""]', {"entrypoint": [], "cmd": []}),
+            ('CMD ["a"]\nENTRYPOINT ["x"]', {"entrypoint": ["x"], "cmd": ["a"]}),
+            ('CMD ["a"]\nFROM first\nENTRYPOINT ["x"]', {"entrypoint": ["x"], "cmd": []}),
+            ('CMD ["a"]\nFROM first\nCMD ["b"]\nFROM first', {"cmd": ["a"]}),
+            ('SHELL ["bash", "-c"]\nENTRYPOINT x', {"shell": ["bash", "-c"], "entrypoint": ["bash", "-c", "x"], "cmd": []}),
+            ('ARG P="2 3/UDP"\nEXPOSE 1 $P 127.0.0.1:9:4-5 $NONE', {"port": ["1/tcp", "2/tcp", "3/udp", "4/tcp", "5/tcp"]}),
+            ('ARG V=1\nLABEL a="$V=x y" c=', {"label": ["b=kept", "a=1=x y", "c="]}),
+            ("ENV S=SIGQUIT\nSTOPSIGNAL $S", {"stopsignal": ["SIGQUIT"]})):
+        recipe = Recipe(f"FROM a AS first\n{lines}", {}, Context(folder, folder / "Dockerfile"), {"a": Image(settings=base)})
+        expect(lines, recipe.stages[-1].settings, base | changed)
+
+
+def copies_of_a_build_name_no_secret(case):
+    """As a kept step, and a build of 0.8.0, have them in their templates."""
+    public = {"env": [{"name": "A", "value": "a"}], "envFrom": [{"configMapRef": {"name": "map"}}]}
+    spec = {"agent": {"env": [*public["env"], {"name": "B", "valueFrom": {"secretKeyRef": {"name": "s", "key": "B"}}}],
+                      "envFrom": [{"secretRef": {"name": "s"}}, *public["envFrom"]]},
+            "egress": {"domains": [{"name": "a.org", "credential": {"secretName": "build"}}]}}
+
+    def copy(label, **credentials):
+        snapshot = {"metadata": {"name": "s", "labels": {label: "1"}}, "status": {"phase": "Ready", "forkTemplate": {"metadata": {}, "spec": spec}}}
+        return _copies.manifest_of(snapshot, _copies.Additions({}, {}, credentials, {}, {}))[0]
+    for label in (job.DIGEST, kept.STEP):
+        expect(label, copy(label), {"agent": public, "egress": {"domains": [{"name": "a.org"}]}})
+    expect("with its own", copy(job.DIGEST, **{"a.org": "own"})["egress"]["domains"], [{"name": "a.org", "credential": {"secretName": "own"}}])
+    expect("the copy of another snapshot", copy("other"), spec)
+
+
 def the_client_builds_and_reuses(case):
     case.add_node()
     text = f"""FROM {IMAGE}
@@ -122,7 +160,8 @@ CMD ["false"]
         return cocoon_sandbox.build(folder, **{"args": {"WORD": "world"}, "spec": {"nodePool": case.pool},
                                                "on_log": log.append, **access, **options})
     first = build()
-    for line in ("it's world", "[5/5] line 7: CMD has no effect"):
+    for line in ("it's world", '[5/5] line 7: CMD ["false"]', f"Warning: {renewal.OWN_KERNEL}",
+                 "Warning: an image with its own kernel does not run CMD and ENTRYPOINT; use `command`"):
         expect_in("the log", line, log)
     with cocoon_sandbox.create(snapshot=first, env={"MORE": "a"}, **access) as box:
         expect("the result", box.shell("greet; echo $MORE $WORD; find . -name '*.key'").text,
@@ -322,6 +361,57 @@ def a_build_keeps_its_server(case):
     raised(BuildError, "exceed 262144 bytes", build)
 
 
-QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed]
+def with_settings(folder):
+    return write_layout(folder, [tar_of(busybox_entries())], {"Cmd": ["false"], "ExposedPorts": {"53/udp": {}}, "Labels": {"base": "image"}})
+
+
+def exported_config(box, path):
+    box.export(path)
+    with tarfile.open(path) as archive:
+        return json.load(archive.extractfile(json.load(archive.extractfile("manifest.json"))[0]["Config"]))["config"]
+
+
+def sandboxes_start_the_dockerfiles_program(case):
+    case.add_node()
+    (image, _), access, log = case.cluster.publish(with_settings), access_of(case), []
+    serve = '#!/bin/sh\necho "started as $WHO" | tee -a starts\nexec "$@"\n'
+    folder = folder_with(case, {"serve": (serve, 0o755), "Dockerfile": f"""FROM {image}
+WORKDIR /srv
+COPY serve .
+EXPOSE 8000
+LABEL own="a b"
+STOPSIGNAL SIGQUIT
+ENTRYPOINT ["./serve"]
+CMD ["httpd", "-f", "-p", "8000"]
+"""})
+    settings = {"Entrypoint": ["./serve"], "Cmd": ["httpd", "-f", "-p", "8000"], "StopSignal": "SIGQUIT",
+                "ExposedPorts": {"53/udp": {}, "8000/tcp": {}}, "Labels": {"base": "image", "own": "a b"}}
+
+    def build(**options):
+        return cocoon_sandbox.build(folder, memory="512Mi", spec={"nodePool": case.pool}, on_log=log.append, **access, **options)
+
+    def page(box):
+        return wait("the server", PATIENCE, lambda: box.shell("wget -q -O - http://127.0.0.1:8000/starts").text, 1)
+
+    def expect_export(box):
+        config = exported_config(box, case.cluster.dir / "export.tar")
+        expect("the export's settings", {name: config.get(name) for name in settings}, settings)
+    snapshot = build()
+    with cocoon_sandbox.create(snapshot=snapshot, env={"WHO": "first"}, **access) as box:
+        expect("it has started once, with the sandbox's variables", page(box), "started as first\n")
+        expect("its log", case.kubectl("logs", box.pod_name), "started as first\n")
+        expect_export(box)
+        with box.fork() as fork:
+            expect("in a fork, it keeps running", page(fork), "started as first\n")
+    with cocoon_sandbox.create(snapshot=build(command="echo own >>starts; httpd -f -p 8000"), **access) as box:
+        expect("with `command`", page(box), "own\n")
+        expect_export(box)
+    expect_in("that build continues the first", "CACHED [2/8]", str(log))
+    case.apply(cocoonpool(case, "built", {"fromSnapshot": snapshot, "agent": agent_of(image, env=[{"name": "WHO", "value": "pool"}])}, replicas=0))
+    with cocoon_sandbox.claim("built", **access) as box:
+        expect("in a pool", page(box), "started as pool\n")
+
+
+QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, settings_are_planned, copies_of_a_build_name_no_secret]
 CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
-REAL = [builds_equal_buildahs, a_build_keeps_its_server]
+REAL = [builds_equal_buildahs, a_build_keeps_its_server, sandboxes_start_the_dockerfiles_program]

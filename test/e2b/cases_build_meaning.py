@@ -12,6 +12,7 @@ from cases_build_client import access_of, accounts, folder_with, live
 from cases_builds import allow, build as build_template, builders, output, start, template
 from cases_envd import raised
 from cocoon_sandbox import BuildError
+from cocoon_sandbox._build import renewal
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 from cocoon_sandbox._build.plan import Image
@@ -38,7 +39,8 @@ class Builds:
 
     @property
     def warnings(self):
-        return [line for line in self.log if line.startswith("Warning: ")]
+        """Without the one that each simulated guest causes."""
+        return [line for line in self.log if line.startswith("Warning: ") and line != f"Warning: {renewal.OWN_KERNEL}"]
 
 
 def expect_outputs(box, outputs, **options):

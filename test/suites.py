@@ -388,14 +388,14 @@ SUITES = [
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms", slots=2,
           samples=ci(260, "requests_are_checked only_its_guest_gets_the_key moves_and_forks one_git_repository")
-          + release(100, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key")),
+          + release(220, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key builds_keep_their_secrets")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
           '--python-executable "$bin/python" python/cocoon_sandbox python/examples', CAMPAIGN, 1200,
           f"{CLIENT}integrations/*.py python/examples/", (*VMS, "hack/default-image > /dev/null"), "vms",
           listing="ls test/frameworks | sed -n 's/^test_\\(.*\\)[.]py$/\\1/p'"),
     Suite("e2b-real", 'test/e2b/run.py --real "$@"', CAMPAIGN, 1800, f"{E2B} {BUILDER}", E2B_PROGRAMS, "vms",
-          slots=2, samples=release(140, "a_template_has_users_and_a_server")),
+          slots=2, samples=release(200, "a_template_has_users_and_a_server sandboxes_start_the_dockerfiles_program")),
     Suite("e2b-typescript", "test/e2b/run.py --real typescript", CI, 120, E2B, ("hack/deps node", *VMS, CLIENTS, "hack/node-e2b > /dev/null"),
           "vms", slots=2),
     Suite("e2b-upstream", 'test/e2b/upstream.py "$UPSTREAM_E2B" "${1:-python}"', CAMPAIGN, 5400, E2B, E2B_PROGRAMS, "vms", ("UPSTREAM_E2B",)),

@@ -82,5 +82,9 @@ int main(void) {
     tcase_add_loop_test(tcase, erase__zeroes_only_free_blocks, 0, CG_LENGTH(LAYOUTS));
     tcase_add_loop_test(tcase, erase__refuses_another_layout, 0, CG_LENGTH(OTHER_LAYOUTS));
     suite_add_tcase(suite, tcase);
-    return cc_test_run(suite);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed ? 1 : 0;
 }

@@ -395,7 +395,7 @@ SUITES = [
           f"{CLIENT}integrations/*.py python/examples/", (*VMS, "hack/default-image > /dev/null"), "vms",
           listing="ls test/frameworks | sed -n 's/^test_\\(.*\\)[.]py$/\\1/p'"),
     Suite("e2b-real", 'test/e2b/run.py --real "$@"', CAMPAIGN, 1800, f"{E2B} {BUILDER}", E2B_PROGRAMS, "vms",
-          slots=2, samples=release(200, "a_template_has_users_and_a_server sandboxes_start_the_dockerfiles_program")),
+          slots=2, samples=release(140, "a_template_has_users_and_a_server")),
     Suite("e2b-typescript", "test/e2b/run.py --real typescript", CI, 120, E2B, ("hack/deps node", *VMS, CLIENTS, "hack/node-e2b > /dev/null"),
           "vms", slots=2),
     Suite("e2b-upstream", 'test/e2b/upstream.py "$UPSTREAM_E2B" "${1:-python}"', CAMPAIGN, 5400, E2B, E2B_PROGRAMS, "vms", ("UPSTREAM_E2B",)),

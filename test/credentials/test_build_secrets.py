@@ -1,5 +1,6 @@
 """A sandbox gets the files of its build, and nothing else that the build has seen. The guests are real."""
 import contextlib
+import os
 import pathlib
 import re
 import secrets
@@ -56,12 +57,26 @@ def memory_of(pid):
                     yield memory.read(min(CHUNK, int(end, 16) - at))
 
 
+def mebibytes_with_data(path):
+    found, end = set(), 0
+    with open(path, "rb", buffering=0) as file, contextlib.suppress(OSError):  # ENXIO after the last
+        while True:
+            begin = file.seek(end, os.SEEK_DATA)
+            end = file.seek(begin, os.SEEK_HOLE)
+            found.update(range(begin >> 20, ((end - 1) >> 20) + 1))
+    return found
+
+
 def places(case, box, **marks):
-    """Where each is found. Root in the guest reads the disk, with its journal and free blocks."""
+    """Where each is found. Root in the guest reads each part of the disk for which a raw file has data, since a base
+    also has what its overlay hides. The overlay is searched on the host."""
     search, (_, vm) = Search(**marks), case.vm_of(case.pods()[box.pod_name])
     search.scan("memory", "", (chunk for chunk in memory_of(vm["pid"]) if chunk != bytes(len(chunk))))
-    blocks = box.shell(r"tr -d '\000' </dev/$(basename /sys/fs/ext4/vd*)", user=0, check=True, timeout=SLOW, limit=1 << 28)
-    search.scan("disk", "", [blocks.stdout])
+    disks = [path for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir() if path.is_file() and path.stat().st_size >= 10 << 30]
+    parts = " ".join(map(str, sorted(set().union(*map(mebibytes_with_data, disks)))))
+    script = f"disk=/dev/$(basename /sys/fs/ext4/vd*); for at in {parts}; do dd if=$disk bs=1M skip=$at count=1 2>/dev/null; done"
+    search.scan("disk", "", [box.shell(script, user=0, check=True, timeout=SLOW, limit=1 << 28).stdout])
+    search.scan_files("disk", [path for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir() if "qcow2" in path.readlink().name])
     return {name: sorted(found) for name, found in search.places.items()}
 
 
@@ -84,7 +99,7 @@ def builds_keep_their_secrets(case):
     def build(last="", **agent):
         log.clear()
         (folder / "Dockerfile").write_text(f"FROM {image}\n{DOCKERFILE}{last}")
-        return cocoon_sandbox.build(folder, args={"VALUE": value}, credentials={GIT: GIT}, memory="512Mi", storage="128Mi",
+        return cocoon_sandbox.build(folder, args={"VALUE": value}, credentials={GIT: GIT}, memory="512Mi",
                                     spec={"nodePool": case.pool, "agent": {"guestAgentTimeoutSeconds": SLOW, **agent}},
                                     on_log=note, timeout=SLOW, **user.access)
 

@@ -5,7 +5,7 @@ import time
 
 from .._deadline import Deadline
 from .._errors import ApiError, BuildError, Disturbed, Timeout, excerpt
-from .._notices import Wait
+from .._notices import ORDINARY, Wait
 from .._objects import Objects
 from .._session import STATUS, exec_session, exit_code_of
 from .._streams import MESSAGE_BYTES_MAX, STDERR
@@ -41,7 +41,7 @@ def _call(objects: Objects, words: list[str], deadline: Deadline) -> tuple[int, 
 
 
 def _await_boot(objects: Objects, is_idle: bool, deadline: Deadline) -> bool:
-    with deadline.waiting(Wait("Rebooting", "the guest reboots after the last step")):
+    with deadline.waiting(Wait("Rebooting", "the guest reboots after the last step", ORDINARY)):
         while True:
             attempt = Deadline(deadline.what, min(deadline.step(), _CALL_SECONDS), is_announced=False)
             try:

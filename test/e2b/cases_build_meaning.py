@@ -202,7 +202,7 @@ def the_log_is_bounded(case):
     builds = Builds(case)
     text = f"FROM {IMAGE}\nRUN seq 450; head -c 5000 /dev/zero | tr '\\0' a\n"
     builds.build(text)
-    expect("a short log", builds.log[2:-1], [*map(str, range(1, 451)), "a" * 1000])
+    expect("a short log", builds.log[2:-1], [*map(str, range(1, 451)), "a" * 1000, f"Warning: {renewal.OWN_KERNEL}"])
     error = raised(BuildError, "exit code 3", builds.build, f"FROM {IMAGE}\nRUN seq 200000; cat /dev/.cocoon-*/log.* | wc -l; exit 3")
     *_, last, kept = str(error).split(" | ")
     expect(f"the last line, and the limit of {kept}", (last, 9800 < int(kept) <= 10050), ("200000", True))

@@ -57,7 +57,8 @@ keep_log() {
 }"""
 
 # Process 1 adopts the processes that a step leaves running, and they are in the script's cgroup. A process that ends
-# during a search leaves children that the search has missed, so two equal searches in a row must find none.
+# during a search leaves children that the search has missed, so two equal searches in a row must find none. The
+# script's parent is no orphan, although process 1 adopts it once the session that started it has ended.
 _PROCESSES = r"""
 as() { "$guest" hosted run "$@"; }
 value() { as '' /bin/sh -c "printf %s \"$1\""; }
@@ -246,7 +247,7 @@ tidy() { { rm -rf "$work" "$caches"; sync; (echo 3 >/proc/sys/vm/drop_caches); }
 steps() {
     for earlier in "${state%/*}"/*; do [ "$earlier" = "$state" ] || rm -rf "$earlier"; done
     find_orphans
-    known=$orphans
+    known="$orphans $PPID"
 @STEPS@
 }
 main() {

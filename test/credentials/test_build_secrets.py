@@ -116,7 +116,8 @@ def builds_keep_their_secrets(case):
             expect("the places of the argument and the Secret, and keys in a request", (found["value"], found["token"], keys), ([], [], {False}))
             expect("the files and variables", box.shell("cat /app/file; echo $TOKEN").text, f"{control}\n")
         template = case.api.get(f"{case.snapshots}/{snapshot}")["status"]["forkTemplate"]["spec"]
-        expect("what any other client inherits", (template["egress"], template["agent"].get("envFrom")), ({"domains": [{"name": GIT}]}, None))
+        expect("what any other client inherits", (template["egress"], template["agent"].get("envFrom")),
+               ({"domains": [{"name": GIT, "ports": [443]}]}, None))
 
     began = time.monotonic()
     check(build(envFrom=[{"secretRef": {"name": "token"}}]))

@@ -388,7 +388,7 @@ SUITES = [
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms", slots=2,
           samples=ci(260, "requests_are_checked only_its_guest_gets_the_key moves_and_forks one_git_repository")
-          + release(220, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key builds_keep_their_secrets")),
+          + release(160, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key builds_keep_their_secrets")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
           '--python-executable "$bin/python" python/cocoon_sandbox python/examples', CAMPAIGN, 1200,

@@ -27,7 +27,7 @@ from credential_lab import CredentialCluster  # noqa: E402
 
 if os.geteuid():
     sys.exit("credentials-check needs root")
-if sys.argv[1:] != [test_build_secrets.builds_keep_their_secrets.__name__]:
+if not sys.argv[1:] or set(sys.argv[1:]) - {case.__name__ for case in test_build_secrets.CASES}:
     guest_image.base_layout()  # may download, which the namespace cannot
 if not sys.argv[1:] or test_credential_recipes.programs_trust_the_ca.__name__ in sys.argv:
     guest_image.programs_layout()
@@ -42,5 +42,5 @@ sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_tr
                     *test_credential_limits.CASES, *test_credential_claims.CASES,
                     *test_credential_paths.CASES, *test_credential_waits.CASES],
                    [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca, *test_manual_recipes.CASES,
-                    test_ssh.ssh, test_build_secrets.builds_keep_their_secrets],
+                    test_ssh.ssh, *test_build_secrets.CASES],
                    prepare=prepare, cluster_class=CredentialCluster))

@@ -80,7 +80,7 @@ def places(case, box, **marks):
     return {name: sorted(found) for name, found in search.places.items()}
 
 
-def builds_keep_their_secrets(case):
+def search_a_build(case, is_resumed):
     lab, user, log = Lab(case), Tenant(case), []
     site, _ = add_forge(lab, user, GIT, f"--git={REPOSITORY}.git")
     value, token, control, given = (secrets.token_hex(16) for _ in range(4))
@@ -120,10 +120,23 @@ def builds_keep_their_secrets(case):
                ({"domains": [{"name": GIT, "ports": [443]}]}, None))
 
     began = time.monotonic()
-    check(build(envFrom=[{"secretRef": {"name": "token"}}]))
-    expect_in("the log", f"{value} {token}", log)
+    if not is_resumed:  # a build with a Secret keeps no step
+        check(build(envFrom=[{"secretRef": {"name": "token"}}]))
+        expect_in("the log", f"{value} {token}", log)
+        return
     raised(cocoon_sandbox.BuildError, "exit code 1", build, "RUN false")
     check(snapshot := build())
     expect_in("a step that was kept with the argument in its memory", "CACHED [1/3]", str(log))
     with cocoon_sandbox.create(snapshot=snapshot, credentials={GIT: GIT}, timeout=SLOW, **user.access) as box:
         expect("keys in the request of a sandbox that is given the credential", has_key(box), {True})
+
+
+def builds_keep_their_secrets(case):
+    search_a_build(case, is_resumed=False)
+
+
+def kept_steps_leave_no_secret(case):
+    search_a_build(case, is_resumed=True)
+
+
+CASES = [builds_keep_their_secrets, kept_steps_leave_no_secret]
